@@ -2,6 +2,7 @@
 
 use crate::brokers::{Connector, CredentialCache};
 use crate::events::Events;
+use crate::health::Health;
 use crate::lease::Leadership;
 use crate::metrics::Metrics;
 use k8s_openapi::NamespaceResourceScope;
@@ -21,6 +22,7 @@ pub struct Context {
     pub connector: Arc<dyn Connector>,
     pub credentials: CredentialCache,
     pub leadership: Arc<Leadership>,
+    pub health: Arc<Health>,
     pub metrics: Metrics,
     pub events: Events,
     /// The broker image of new Clusters that do not set `spec.image`.
@@ -113,8 +115,7 @@ impl Context {
         what: &str,
         write: impl Future<Output = Result<T, E>>,
     ) -> Result<T, ReconcileError> {
-        self.leadership.check()?;
-        let result = write.await;
+        let result = self.leadership.guard(write).await?;
         tracing::debug!(what, "sent write request");
         #[cfg(feature = "fault-injection")]
         crate::fault::after_write(what);
@@ -188,9 +189,10 @@ pub(crate) fn ignore_not_found<T>(written: Result<T, ReconcileError>) -> Result<
     }
 }
 
-fn kube_message(error: &kube::Error) -> String {
+pub(crate) fn kube_message(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) => status.message.clone(),
+        kube::Error::Service(cause) => format!("Kubernetes: {cause}"),
         other => format!("Kubernetes: {other}"),
     }
 }

@@ -8,12 +8,16 @@
 //! deadline to check before a write. `kube-leader-election` 0.44 does not support kube 5.
 
 use crate::context::ReconcileError;
+use crate::health::Health;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, PostParams};
+use std::pin::pin;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::task::Poll;
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// A candidate takes over a Lease that it has observed unchanged for this long.
 const LEASE_DURATION: Duration = Duration::from_secs(15);
@@ -21,6 +25,10 @@ const LEASE_DURATION: Duration = Duration::from_secs(15);
 const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 /// The interval between attempts to acquire or renew the Lease.
 const RETRY_PERIOD: Duration = Duration::from_secs(2);
+/// Leaves time for a second attempt before the deadline.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The name of the election in [`Health`].
+const SOURCE: &str = "acquiring the Lease";
 
 /// The deadline until which this replica may write.
 #[derive(Debug, Default)]
@@ -35,15 +43,39 @@ impl Leadership {
     /// # Errors
     /// If the renew deadline has passed.
     pub fn check(&self) -> Result<(), ReconcileError> {
-        let until = *self.until.lock().unwrap_or_else(PoisonError::into_inner);
-        if until.is_some_and(|until| Instant::now() >= until) {
+        if self.deadline().is_some_and(|until| Instant::now() >= until) {
             Err(ReconcileError::NotLeader)
         } else {
             Ok(())
         }
     }
 
-    fn extend(&self, until: Instant) {
+    /// Runs `work`, but never polls it after the deadline, not even when a frozen process resumes.
+    pub(crate) async fn guard<T>(&self, work: impl Future<Output = T>) -> Result<T, ReconcileError> {
+        let (mut work, mut timer) = (pin!(work), pin!(tokio::time::sleep(RENEW_DEADLINE)));
+        let poll = std::future::poll_fn(|context| {
+            self.check()?;
+            if let Some(deadline) = self.deadline() {
+                timer.as_mut().reset(deadline);
+                if timer.as_mut().poll(context).is_ready() {
+                    return Poll::Ready(Err(ReconcileError::NotLeader));
+                }
+            }
+            work.as_mut().poll(context).map(Ok)
+        });
+        poll.await
+    }
+
+    /// The time for which no other replica can become the leader.
+    pub(crate) fn until_takeover(&self) -> Option<Duration> {
+        Some((self.deadline()? + LEASE_DURATION - RENEW_DEADLINE).saturating_duration_since(Instant::now()))
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        *self.until.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn set_deadline(&self, until: Instant) {
         *self.until.lock().unwrap_or_else(PoisonError::into_inner) = Some(until);
     }
 }
@@ -64,34 +96,46 @@ impl Candidate {
     }
 
     /// Waits until this replica holds the Lease.
-    pub async fn acquire(&mut self, leadership: &Leadership) {
+    pub async fn acquire(&mut self, leadership: &Leadership, health: &Health) {
+        health.starts(SOURCE);
         loop {
-            let started = Instant::now();
-            match self.try_acquire_or_renew().await {
-                Ok(true) => {
-                    // The deadline counts from before the request, so a slow response cannot extend it.
-                    leadership.extend(started + RENEW_DEADLINE);
-                    return;
-                }
-                Ok(false) => {}
-                Err(error) => tracing::warn!(%error, "failed to acquire the Lease, retrying"),
+            match self.attempt(leadership).await {
+                Ok(true) => return health.works(SOURCE),
+                Err(error) if !error.is_conflict() => health.fails(SOURCE, &error),
+                _ => health.works(SOURCE),
             }
             tokio::time::sleep(RETRY_PERIOD).await;
         }
     }
 
-    /// Renews the Lease periodically, and returns when it is lost.
+    /// Renews the Lease periodically. Returns at the deadline, or when the Lease names another holder. A conflict
+    /// is no proof of that, because it also follows a renewal whose response was lost.
     pub async fn renew_until_lost(&mut self, leadership: &Leadership) {
-        while leadership.check().is_ok() {
-            tokio::time::sleep(RETRY_PERIOD).await;
-            let started = Instant::now();
-            match tokio::time::timeout(RENEW_DEADLINE, self.try_acquire_or_renew()).await {
-                Ok(Ok(true)) => leadership.extend(started + RENEW_DEADLINE),
-                Ok(Ok(false)) => return,
-                Ok(Err(error)) => tracing::warn!(%error, "failed to renew the Lease"),
-                Err(_) => return,
+        let renewals = async {
+            let mut started = Instant::now();
+            loop {
+                tokio::time::sleep_until(started + RETRY_PERIOD).await;
+                started = Instant::now();
+                match self.attempt(leadership).await {
+                    Ok(true) => {}
+                    Ok(false) => return leadership.set_deadline(started),
+                    Err(error) => tracing::warn!(%error, "failed to renew the Lease"),
+                }
             }
+        };
+        let _ = leadership.guard(renewals).await;
+    }
+
+    async fn attempt(&mut self, leadership: &Leadership) -> Result<bool, ReconcileError> {
+        // The deadline counts from before the request, so a slow response cannot extend it.
+        let deadline = Instant::now() + RENEW_DEADLINE;
+        let answer = tokio::time::timeout(ATTEMPT_TIMEOUT, self.try_acquire_or_renew()).await;
+        let is_held =
+            answer.map_err(|_| format!("the API server did not respond within {ATTEMPT_TIMEOUT:?}"))??;
+        if is_held {
+            leadership.set_deadline(deadline);
         }
+        Ok(is_held)
     }
 
     /// Releases the Lease, so that a standby replica need not wait for it to expire.
@@ -108,14 +152,14 @@ impl Candidate {
     async fn try_acquire_or_renew(&mut self) -> Result<bool, kube::Error> {
         let Some(lease) = self.api.get_opt(&self.name).await? else {
             let lease = self.renewed(None);
-            return is_acquired(self.api.create(&PostParams::default(), &lease).await);
+            return self.api.create(&PostParams::default(), &lease).await.map(|_| true);
         };
         let holder = lease.spec.as_ref().and_then(|spec| spec.holder_identity.clone()).unwrap_or_default();
         if !holder.is_empty() && holder != self.identity && !self.is_expired(&lease) {
             return Ok(false);
         }
         let lease = self.renewed(Some(lease));
-        is_acquired(self.api.replace(&self.name, &PostParams::default(), &lease).await)
+        self.api.replace(&self.name, &PostParams::default(), &lease).await.map(|_| true)
     }
 
     /// True if the Lease has not changed for [`LEASE_DURATION`].
@@ -148,14 +192,5 @@ impl Candidate {
             ..spec
         };
         Lease { metadata, spec: Some(spec) }
-    }
-}
-
-/// A conflict means that another candidate wrote the Lease first.
-fn is_acquired(written: Result<Lease, kube::Error>) -> Result<bool, kube::Error> {
-    match written {
-        Ok(_) => Ok(true),
-        Err(kube::Error::Api(status)) if status.code == 409 => Ok(false),
-        Err(error) => Err(error),
     }
 }

@@ -5,6 +5,7 @@
 //! brokers and volumes are based on uncached reads. All state that must survive a reconciliation is stored in
 //! the resource's status, so the operator can crash between any two writes.
 
+pub mod api_client;
 pub mod args;
 pub mod brokers;
 pub mod cluster;
@@ -13,6 +14,7 @@ mod dependents;
 pub mod events;
 #[cfg(feature = "fault-injection")]
 mod fault;
+pub mod health;
 pub mod http;
 pub mod lease;
 pub mod metrics;
@@ -22,3 +24,4 @@ mod results;
 pub mod run;
 pub mod topics;
 pub mod users;
+mod watch;

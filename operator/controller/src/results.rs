@@ -14,7 +14,8 @@ use std::time::Duration;
 const ERROR_REQUEUE: Duration = Duration::from_secs(5);
 /// This is short because terminating brokers wait for the cleanup.
 const CLEANUP_RETRY_DELAY: Duration = Duration::from_secs(1);
-/// If all attempts fail, the brokers still stop, but one at a time.
+/// After these attempts, only an API server that is unavailable is tried again. The brokers still stop, but one
+/// at a time.
 const CLEANUP_ATTEMPTS: u32 = 100;
 
 pub(crate) type Failure = ControllerError<ReconcileError, watcher::Error>;
@@ -61,16 +62,22 @@ async fn retry_cleanup<F>(
     F: Future<Output = Result<(), ReconcileError>>,
 {
     let (namespace, cluster) = key;
-    for _ in 0..CLEANUP_ATTEMPTS {
+    for attempt in 1..=u32::MAX {
         match cleanup(namespace.clone(), cluster.clone()).await {
             Ok(()) if running.has_changed(key) => continue,
             Ok(()) | Err(ReconcileError::NotLeader) => return,
+            Err(error)
+                if attempt >= CLEANUP_ATTEMPTS
+                    && (error.is_refusal() || !matches!(error, ReconcileError::Kube(_))) =>
+            {
+                return;
+            }
             Err(error) => {
                 tracing::warn!(%error, namespace, cluster, "cleanup of deleted Cluster failed, retrying")
             }
         }
         tokio::select! {
-            () = tokio::time::sleep(CLEANUP_RETRY_DELAY) => {}
+            () = tokio::time::sleep(if attempt < CLEANUP_ATTEMPTS { CLEANUP_RETRY_DELAY } else { ERROR_REQUEUE }) => {}
             () = stop.clone() => return,
         }
     }

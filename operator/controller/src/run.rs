@@ -1,10 +1,10 @@
 //! Starts and stops the HTTP server, leader election, and the Cluster, Topic and User controllers.
 
 use crate::args::Args;
-use crate::brokers::{CredentialCache, KafkaConnector};
+use crate::brokers::{Connector, CredentialCache, KafkaConnector};
 use crate::cluster;
 use crate::context::{Context, Object, ReconcileError, key};
-use crate::dependents::DependentContext;
+use crate::dependents::{DependentContext, cluster_of};
 use crate::events::Events;
 use crate::http;
 use crate::lease::{Candidate, Leadership};
@@ -13,22 +13,22 @@ use crate::release::guard::{self, Guard};
 use crate::results::{drive, retry};
 use crate::topics::{self, TopicContext};
 use crate::users::{self, UserContext};
+use crate::{api_client, watch};
 use anyhow::Context as _;
+use futures::channel::mpsc;
 use futures::future::{BoxFuture, Shared};
 use futures::stream::{self, BoxStream};
-use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
+use futures::{FutureExt, SinkExt, Stream, StreamExt};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::api::Api;
 use kube::core::PartialObjectMeta;
 use kube::runtime::controller::{Action, Config as ControllerConfig};
-use kube::runtime::predicates;
-use kube::runtime::reflector::{self, ObjectRef, Store};
-use kube::runtime::watcher::{self, watcher};
-use kube::runtime::{Controller, Predicate, PredicateConfig, WatchStreamExt};
-use kube::{Client, Resource, ResourceExt};
+use kube::runtime::reflector::ObjectRef;
+use kube::runtime::{Controller, watcher};
+use kube::{Client, ResourceExt};
 use ottla_operator_core::cluster::Cluster;
-use ottla_operator_core::dependent::Dependent;
+use ottla_operator_core::dependent::{Dependent, is_plain_name};
 use ottla_operator_core::names;
 use ottla_operator_core::topic::Topic;
 use ottla_operator_core::user::User;
@@ -41,6 +41,8 @@ use tokio::signal::unix::{SignalKind, signal};
 const CONCURRENCY: u16 = 4;
 /// Watch events within this period trigger a single reconciliation.
 const DEBOUNCE: Duration = Duration::from_millis(100);
+/// The triggers that can wait for the controller of one namespace before the watches pause.
+const TRIGGER_QUEUE: usize = 1024;
 /// The time that running reconciliations get to finish at shutdown.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 
@@ -57,28 +59,10 @@ pub type Stop = Shared<BoxFuture<'static, ()>>;
 pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
     #[cfg(feature = "fault-injection")]
     crate::fault::init();
-    let default_image =
-        args.broker_image.clone().context("set --broker-image or OTTLA_OPERATOR_BROKER_IMAGE")?;
+    anyhow::ensure!(args.broker_image.is_some(), "set --broker-image or OTTLA_OPERATOR_BROKER_IMAGE");
     let client =
-        Client::try_default().await.context("cannot load a kubeconfig or the in-cluster configuration")?;
-    let identity = args.identity();
-    let leadership = Arc::new(Leadership::default());
-    let context = Arc::new(Context {
-        connector: Arc::new(KafkaConnector::default()),
-        credentials: CredentialCache::default(),
-        leadership: leadership.clone(),
-        metrics: Metrics::new()?,
-        events: Events::new(client.clone(), identity.clone()),
-        pull_secrets: ottla_operator_core::objects::PullSecrets::new(
-            &default_image,
-            &args.broker_pull_secrets,
-        ),
-        default_image,
-        read_nodes: args.read_nodes,
-        resync: Duration::from_secs(args.resync_seconds),
-        cache: std::sync::Mutex::default(),
-        client: client.clone(),
-    });
+        api_client::connect().await.context("cannot load a kubeconfig or the in-cluster configuration")?;
+    let context = context(&args, client.clone(), Arc::new(KafkaConnector::default()))?;
     if let Some(address) = args.http() {
         let listener = bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
         tokio::spawn(http::serve(listener, context.clone()));
@@ -89,6 +73,42 @@ pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
         let guard = Guard { client: client.clone(), namespaces: args.namespaces(), certificates };
         tokio::spawn(guard::serve(listener, guard));
     }
+    lead(&args, client, context, stop).await
+}
+
+/// Creates the state of the process, whose writes depend on the election in [`lead`].
+///
+/// # Errors
+/// If the metrics cannot be registered.
+pub fn context(args: &Args, client: Client, connector: Arc<dyn Connector>) -> anyhow::Result<Arc<Context>> {
+    let default_image = args.broker_image.clone().unwrap_or_default();
+    let leadership = Arc::new(Leadership::default());
+    let client = api_client::fenced(client, leadership.clone());
+    Ok(Arc::new(Context {
+        connector,
+        credentials: CredentialCache::default(),
+        leadership,
+        health: Arc::default(),
+        metrics: Metrics::new()?,
+        events: Events::new(client.clone(), args.identity()),
+        pull_secrets: ottla_operator_core::objects::PullSecrets::new(
+            &default_image,
+            &args.broker_pull_secrets,
+        ),
+        default_image,
+        read_nodes: args.read_nodes,
+        resync: Duration::from_secs(args.resync_seconds),
+        cache: std::sync::Mutex::default(),
+        client,
+    }))
+}
+
+/// Acquires the Lease with `client`, and runs the controllers until `stop` resolves.
+///
+/// # Errors
+/// If the Lease is lost.
+pub async fn lead(args: &Args, client: Client, context: Arc<Context>, stop: Stop) -> anyhow::Result<()> {
+    let (identity, leadership) = (args.identity(), context.leadership.clone());
     let mut candidate = args.leader_elect.then(|| {
         let leases = Api::namespaced(client, &args.lease_namespace);
         Candidate::new(leases, args.lease_name.clone(), identity.clone())
@@ -96,7 +116,7 @@ pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
     if let Some(candidate) = &mut candidate {
         tracing::info!(identity, "acquiring the leader election Lease");
         tokio::select! {
-            () = candidate.acquire(&leadership) => {}
+            () = candidate.acquire(&leadership, &context.health) => {}
             () = stop.clone() => return Ok(()),
         }
     }
@@ -151,69 +171,35 @@ pub fn stop_signal() -> std::io::Result<Stop> {
     .shared())
 }
 
+/// A watched namespace, or `None` for all.
+type Scope<'a> = Option<&'a str>;
+
 /// Runs all controllers for each namespace, until at most [`SHUTDOWN_GRACE`] after `stop`.
 async fn run_controllers(context: &Arc<Context>, namespaces: &[String], stop: &Stop) {
-    let all = [None];
-    let scopes: Vec<Option<&String>> =
-        if namespaces.is_empty() { all.to_vec() } else { namespaces.iter().map(Some).collect() };
-    let each = scopes.into_iter().map(|namespace| {
-        let namespace = namespace.map(String::as_str);
-        futures::future::join3(
-            clusters(context, namespace, stop),
-            topics(context, namespace, stop),
-            users(context, namespace, stop),
-        )
-    });
+    let mut scopes: Vec<Scope<'_>> = namespaces.iter().map(|namespace| Some(namespace.as_str())).collect();
+    scopes.sort_unstable();
+    scopes.dedup();
+    if scopes.is_empty() {
+        scopes.push(None);
+    }
+    let clusters = futures::future::join_all(scopes.iter().map(|scope| clusters(context, *scope, stop)));
+    let all = futures::future::join3(clusters, topics(context, &scopes, stop), users(context, &scopes, stop));
     let deadline = async {
         stop.clone().await;
         tokio::time::sleep(SHUTDOWN_GRACE).await;
     };
     tokio::select! {
-        _ = futures::future::join_all(each) => {}
+        _ = all => {}
         () = deadline => tracing::warn!("shutdown timed out, cancelling running reconciliations"),
     }
 }
 
-fn scoped<K>(client: &Client, namespace: Option<&str>) -> Api<K>
-where
-    K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,
-{
-    match namespace {
-        Some(namespace) => Api::namespaced(client.clone(), namespace),
-        None => Api::all(client.clone()),
-    }
-}
-
-/// A predicate on generation, annotations and finalizers, so that status updates trigger no reconciliation.
-fn spec_changes<K: Resource>(object: &K) -> Option<u64> {
-    predicates::generation
-        .combine(predicates::annotations)
-        .combine(predicates::finalizers)
-        .hash_property(object)
-}
-
-/// The last state of a deleted object equals the one before it, so [`spec_changes`] would hide the deletion.
-fn mark_deletion<K: Resource>(mut event: watcher::Event<K>) -> watcher::Event<K> {
-    if let watcher::Event::Delete(object) = &mut event {
-        object.meta_mut().generation = Some(-1);
-    }
-    event
-}
-
-/// Returns a store of all Clusters, and a stream of those that are deleted or whose spec changes.
-fn changed_clusters(
-    context: &Context,
-    namespace: Option<&str>,
-) -> (Store<Cluster>, impl Stream<Item = watcher::Result<Cluster>> + Send + use<>) {
-    let (reader, writer) = reflector::store();
-    let stream = watcher(scoped::<Cluster>(&context.client, namespace), watcher::Config::default())
-        .default_backoff()
-        .modify(|cluster| cluster.managed_fields_mut().clear())
-        .reflect(writer)
-        .map_ok(mark_deletion)
-        .touched_objects()
-        .predicate_filter(spec_changes, PredicateConfig::default());
-    (reader, stream)
+/// A controller that is triggered by Clusters that are deleted or whose spec changes.
+fn controller(context: &Context, scope: Scope<'_>, purpose: &str, stop: &Stop) -> Controller<Cluster> {
+    let (store, changed) = watch::cached::<Cluster>(context, scope, purpose);
+    Controller::for_stream(changed.map(|cluster| Ok(Arc::unwrap_or_clone(cluster))), store)
+        .with_config(ControllerConfig::default().debounce(DEBOUNCE).concurrency(CONCURRENCY))
+        .graceful_shutdown_on(stop.clone())
 }
 
 fn clusters(
@@ -221,13 +207,11 @@ fn clusters(
     namespace: Option<&str>,
     stop: &Stop,
 ) -> impl Future<Output = ()> + use<> {
-    let (reader, stream) = changed_clusters(context, namespace);
-    let known = reader.clone();
-    let results = Controller::for_stream(stream, reader)
-        .with_config(ControllerConfig::default().debounce(DEBOUNCE).concurrency(CONCURRENCY))
+    let controller = controller(context, namespace, "", stop);
+    let known = controller.store();
+    let results = controller
         .reconcile_on(watch_children::<Pod>(context, namespace))
         .reconcile_on(watch_children::<StatefulSet>(context, namespace))
-        .graceful_shutdown_on(stop.clone())
         .run(cluster::reconcile, |_, error, _| retry(error, DEBOUNCE), context.clone());
     let (context, last) = (context.clone(), context.clone());
     let results = drive(results, stop.clone(), move |namespace, name| {
@@ -244,106 +228,101 @@ fn clusters(
 }
 
 /// Maps changes of broker objects to their Cluster by label. Only metadata is watched, and nothing is cached.
-fn watch_children<K>(
-    context: &Arc<Context>,
-    namespace: Option<&str>,
-) -> impl Stream<Item = ObjectRef<Cluster>> + Send + use<K>
-where
-    K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>
-        + Clone
-        + std::fmt::Debug
-        + serde::de::DeserializeOwned
-        + Send
-        + 'static,
-{
+fn watch_children<K: Object + Send + 'static>(
+    context: &Context,
+    scope: Scope<'_>,
+) -> impl Stream<Item = ObjectRef<Cluster>> + Send + use<K> {
     let ours =
         watcher::Config::default().labels("app.kubernetes.io/name=ottla,app.kubernetes.io/component=broker");
-    let stream = watcher(scoped::<PartialObjectMeta<K>>(&context.client, namespace), ours)
-        .default_backoff()
-        .touched_objects();
-    stream.filter_map(|touched| async move {
-        let child: PartialObjectMeta<K> =
-            touched.inspect_err(|error| tracing::debug!(%error, "watch failed")).ok()?;
-        let cluster = child.labels().get(names::CLUSTER_LABEL)?;
+    watch::touched::<PartialObjectMeta<K>>(context, scope, ours).filter_map(|child| async move {
+        let cluster = child.labels().get(names::CLUSTER_LABEL).filter(|name| is_plain_name(name))?;
         Some(ObjectRef::new(cluster).within(&child.namespace()?))
     })
 }
 
-fn topics(context: &Arc<Context>, namespace: Option<&str>, stop: &Stop) -> impl Future<Output = ()> + use<> {
-    let (shared, changed) = watch_dependents::<Topic>(context, namespace);
+/// The Clusters whose Topics or Users have to be reconciled.
+type Triggers = BoxStream<'static, ObjectRef<Cluster>>;
+
+async fn topics(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
+    let (shared, changed) = watch_dependents::<Topic>(context, scopes);
     let reconcile = |shared: Arc<TopicContext>, namespace: String, name: String| {
         async move { topics::reconcile_all(&shared, &namespace, &name).await }.boxed()
     };
-    run_dependents(shared, namespace, changed.boxed(), stop, reconcile)
+    run_dependents(shared, scopes, changed, stop, reconcile).await;
 }
 
-fn users(context: &Arc<Context>, namespace: Option<&str>, stop: &Stop) -> impl Future<Output = ()> + use<> {
-    let (shared, changed) = watch_dependents::<User>(context, namespace);
-    let known = shared.store.clone();
-    // Only the metadata of Secrets is watched, and nothing is cached.
-    let secrets =
-        watcher(scoped::<PartialObjectMeta<Secret>>(&context.client, namespace), watcher::Config::default())
-            .default_backoff()
-            .touched_objects()
-            .flat_map(move |touched| {
-                let secret = touched.inspect_err(|error| tracing::debug!(%error, "watch failed"));
-                stream::iter(
-                    secret
-                        .map(|secret| users::clusters_of_secret(&secret.metadata, &known))
-                        .unwrap_or_default(),
-                )
-            });
+async fn users(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
+    let (shared, mut changed) = watch_dependents::<User>(context, scopes);
+    for scope in scopes {
+        let known = shared.clone();
+        let secrets =
+            watch::touched::<PartialObjectMeta<Secret>>(context, *scope, watcher::Config::default());
+        changed.push(
+            secrets
+                .flat_map(move |secret| stream::iter(users::clusters_of_secret(&secret.metadata, &known)))
+                .boxed(),
+        );
+    }
     let reconcile = |shared: Arc<UserContext>, namespace: String, name: String| {
         async move { users::reconcile_all(&shared, &namespace, &name).await }.boxed()
     };
-    run_dependents(shared, namespace, stream::select(changed, secrets).boxed(), stop, reconcile)
+    run_dependents(shared, scopes, changed, stop, reconcile).await;
 }
 
 /// Caches all resources of a kind, and yields the Cluster of each that is deleted or whose spec changes.
 fn watch_dependents<K: Object + Dependent + Send + Sync + 'static>(
     context: &Arc<Context>,
-    namespace: Option<&str>,
-) -> (Arc<DependentContext<K>>, impl Stream<Item = ObjectRef<Cluster>> + Send + use<K>) {
-    let (store, writer) = reflector::store();
-    let changed = watcher(scoped::<K>(&context.client, namespace), watcher::Config::default())
-        .default_backoff()
-        .modify(|resource| resource.managed_fields_mut().clear())
-        .reflect(writer)
-        .map_ok(mark_deletion)
-        .touched_objects()
-        .predicate_filter(spec_changes, PredicateConfig::default())
-        .filter_map(|touched| async move {
-            let resource = touched.inspect_err(|error| tracing::debug!(%error, "watch failed")).ok()?;
-            Some(ObjectRef::new(resource.cluster_name()).within(&resource.namespace()?))
-        });
-    (Arc::new(DependentContext::new(context.clone(), store)), changed)
+    scopes: &[Scope<'_>],
+) -> (Arc<DependentContext<K>>, Vec<Triggers>) {
+    let each = scopes.iter().map(|scope| {
+        let (store, changed) = watch::cached::<K>(context, *scope, "");
+        ((scope.map(str::to_owned), store), changed.map(|resource| cluster_of(&*resource)).boxed())
+    });
+    let (stores, triggers) = each.unzip();
+    (Arc::new(DependentContext::with_namespaces(context.clone(), stores)), triggers)
 }
 
 /// Reconciles the resources of the Cluster with the given namespace and name.
 type ReconcileAll<K> =
     fn(Arc<DependentContext<K>>, String, String) -> BoxFuture<'static, Result<Action, ReconcileError>>;
 
-/// Runs `reconcile` for each Cluster that changes or that `changed` yields.
-fn run_dependents<K: Object + Dependent + Send + Sync + 'static>(
+/// Runs `reconcile` for each Cluster that changes or that `changed` yields. Each scope has a controller for its
+/// Clusters, and the first also takes those in namespaces that are not watched.
+async fn run_dependents<K: Object + Dependent + Send + Sync + 'static>(
     shared: Arc<DependentContext<K>>,
-    namespace: Option<&str>,
-    changed: BoxStream<'static, ObjectRef<Cluster>>,
+    scopes: &[Scope<'_>],
+    changed: Vec<Triggers>,
     stop: &Stop,
     reconcile: ReconcileAll<K>,
-) -> impl Future<Output = ()> + use<K> {
-    let (reader, stream) = changed_clusters(&shared.context, namespace);
-    let of_cluster = move |cluster: Arc<Cluster>, shared| {
-        reconcile(shared, cluster.namespace().unwrap_or_default(), cluster.name_any())
+) {
+    let (mut queues, mut controllers) = (Vec::new(), Vec::new());
+    for scope in scopes {
+        let (queue, triggers) = mpsc::channel(TRIGGER_QUEUE);
+        queues.push(queue);
+        let of_cluster = move |cluster: Arc<Cluster>, shared| {
+            reconcile(shared, cluster.namespace().unwrap_or_default(), cluster.name_any())
+        };
+        let results = controller(&shared.context, *scope, &format!(" for {}", K::plural(&())), stop)
+            .reconcile_on(triggers)
+            .run(of_cluster, |_, error, _| retry(error, DEBOUNCE), shared.clone());
+        // Resources of a missing Cluster still need a status update and the removal of their finalizer.
+        controllers.push(drive(results, stop.clone(), |namespace, name| {
+            reconcile(shared.clone(), namespace, name).map(|result| result.map(drop))
+        }));
+    }
+    let route = async {
+        let mut changed = stream::select_all(changed);
+        while let Some(cluster) = changed.next().await {
+            let index = scopes.iter().position(|scope| *scope == cluster.namespace.as_deref());
+            if let Some(queue) = queues.get_mut(index.unwrap_or(0)) {
+                // A queue closes only at shutdown.
+                let _ = queue.feed(cluster).await;
+            }
+        }
     };
-    let results = Controller::for_stream(stream, reader)
-        .with_config(ControllerConfig::default().debounce(DEBOUNCE).concurrency(CONCURRENCY))
-        .reconcile_on(changed)
-        .graceful_shutdown_on(stop.clone())
-        .run(of_cluster, |_, error, _| retry(error, DEBOUNCE), shared.clone());
-    let last = shared.clone();
-    // Resources of a missing Cluster still need a status update and the removal of their finalizer.
-    let results = drive(results, stop.clone(), move |namespace, name| {
-        reconcile(shared.clone(), namespace, name).map(|result| result.map(drop))
-    });
-    results.then(move |()| async move { last.shutdown_cleanup().await })
+    tokio::select! {
+        _ = futures::future::join_all(controllers) => {}
+        () = route => {}
+    }
+    shared.shutdown_cleanup().await;
 }

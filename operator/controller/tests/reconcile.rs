@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod any_resource;
+mod api_faults;
 mod fake;
 mod secrets;
 mod termination;

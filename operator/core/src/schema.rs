@@ -23,6 +23,11 @@ pub fn definitions() -> [(&'static str, CustomResourceDefinition); 3] {
     all
 }
 
+/// Keeps the API server from filling in a field, so that a validation rule can tell that it was omitted.
+pub(crate) fn without_default(schema: &mut schemars::Schema) {
+    schema.remove("default");
+}
+
 /// Joins the lines of each paragraph, and drops descriptions that are `levels` or more levels down. Those of
 /// embedded Kubernetes types would exceed the 256 KiB that `kubectl apply` can store in its annotation.
 fn format_descriptions(schema: &mut JSONSchemaProps, levels: usize) {

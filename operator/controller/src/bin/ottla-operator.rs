@@ -31,7 +31,7 @@ fn main() -> anyhow::Result<()> {
 }
 
 async fn run_command(command: Command) -> anyhow::Result<()> {
-    let client = kube::Client::try_default;
+    let client = ottla_operator::api_client::connect;
     let result = match command {
         Command::Apply(hook) => release::apply(client().await?, &hook).await,
         Command::Remove(hook) => release::uninstall(client().await?, &hook).await,

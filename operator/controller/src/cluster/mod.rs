@@ -16,9 +16,9 @@ pub use image_check::report_feature_levels;
 pub use termination::{cleanup_deleted, shutdown_cleanup};
 pub(crate) use termination::{is_namespace_terminating, terminating_namespaces};
 
-use crate::context::{Context, ReconcileError, ignore_not_found, key};
+use crate::context::{Context, ReconcileError, key};
+use crate::dependents;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{Api, PostParams};
 use kube::runtime::controller::Action;
 use kube::{Resource, ResourceExt};
 use observe::Observation;
@@ -26,7 +26,7 @@ use ottla_operator_core::cluster::{Cluster, ClusterStatus};
 use ottla_operator_core::observed::Observed;
 use ottla_operator_core::plan::{self, OperationKind, Plan, WaitReason};
 use ottla_operator_core::status::{self, RefusalReason};
-use ottla_operator_core::{conditions, events};
+use ottla_operator_core::{conditions, decoding, events};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -47,8 +47,7 @@ pub async fn reconcile(cluster: Arc<Cluster>, context: Arc<Context>) -> Result<A
 async fn reconcile_inner(cached: &Cluster, context: &Context) -> Result<Action, ReconcileError> {
     let (name, namespace) = (cached.name_any(), cached.namespace().unwrap_or_default());
     let key = key(&namespace, &name);
-    let api: Api<Cluster> = Api::namespaced(context.client.clone(), &namespace);
-    let Some(mut cluster) = api.get_opt(&name).await? else {
+    let Some(mut cluster) = dependents::read_cluster(&context.client, &namespace, &name).await? else {
         context.forget(&key);
         cleanup_deleted(context, &namespace, &name).await?;
         return Ok(Action::await_change());
@@ -61,9 +60,14 @@ async fn reconcile_inner(cached: &Cluster, context: &Context) -> Result<Action, 
     if cluster.metadata.deletion_timestamp.is_some() {
         cleanup_deleted(context, &namespace, &name).await?;
     }
+    if let Some(error) = decoding::spec_error(&cluster).map(str::to_owned) {
+        report_unreadable(context, &mut cluster, RefusalReason::InvalidSpec, &error).await?;
+        return Ok(Action::await_change());
+    }
     let observation = match observe::observe(context, &cluster).await {
         Err(error) if error.is_refusal() => {
-            report_unreadable(context, &mut cluster, &error).await?;
+            report_unreadable(context, &mut cluster, RefusalReason::RequestRefused, &error.to_string())
+                .await?;
             return Err(error);
         }
         observation => observation?,
@@ -112,11 +116,7 @@ async fn write_status(
     }
     let events = events::between(&cluster.status.take().unwrap_or_default(), &status);
     cluster.status = Some(status);
-    let api = context.api::<Cluster>(cluster);
-    let name = cluster.name_any();
-    let written =
-        context.write("cluster status", api.replace_status(&name, &PostParams::default(), cluster)).await;
-    let Some(written) = ignore_not_found(written)? else { return Ok(()) };
+    let Some(written) = dependents::write_status(context, cluster).await? else { return Ok(()) };
     *cluster = written;
     for event in events {
         if event.is_warning {
@@ -128,18 +128,21 @@ async fn write_status(
     Ok(())
 }
 
-/// Reports that the operator may not read the cluster's objects. The other conditions keep their last known
-/// state.
+/// Reports that the operator cannot read the cluster's spec or objects. The other conditions keep their last
+/// known state.
 async fn report_unreadable(
     context: &Context,
     cluster: &mut Cluster,
-    error: &ReconcileError,
+    reason: RefusalReason,
+    message: &str,
 ) -> Result<(), ReconcileError> {
     let mut status = cluster.status.clone().unwrap_or_default();
-    let (reason, generation) = (RefusalReason::RequestRefused.as_str(), cluster.metadata.generation);
+    let (reason, generation) = (reason.as_str(), cluster.metadata.generation);
     status.observed_generation = generation;
-    conditions::set(&mut status.conditions, "Stalled", true, reason, &error.to_string(), generation);
+    conditions::set(&mut status.conditions, "Stalled", true, reason, message, generation);
     conditions::stamp(&mut status.conditions, Timestamp::now());
+    let labels = (cluster.namespace().unwrap_or_default(), cluster.name_any());
+    context.metrics.cluster_problems((&labels.0, &labels.1), &status, cluster.spec.hibernate);
     write_status(context, cluster, status).await
 }
 

@@ -22,6 +22,7 @@ pub struct Metrics {
     reconcile_seconds: HistogramVec,
     reconcile_errors: IntCounterVec,
     pub leader: IntGauge,
+    pub is_ready: IntGauge,
     pub clusters: IntGaugeVec,
     pub topics: Readiness,
     pub users: Readiness,
@@ -72,6 +73,7 @@ impl Metrics {
                 &["kind", "reason"],
             )?,
             leader: IntGauge::new("ottla_operator_leader", "1 while this replica is the leader.")?,
+            is_ready: IntGauge::new("ottla_operator_ready", "1 while the Lease and all watches work.")?,
             clusters: gauge("ottla_operator_clusters", "Number of Clusters by readiness.", &["state"])?,
             topics: Readiness::register(&registry, "Topic")?,
             users: Readiness::register(&registry, "User")?,
@@ -141,6 +143,7 @@ impl Metrics {
         ] {
             registry.register(Box::new(gauge.clone()))?;
         }
+        registry.register(Box::new(self.is_ready.clone()))?;
         registry.register(Box::new(self.leader.clone()))?;
         registry.register(Box::new(self.since_unsafe.clone()))?;
         for state in ["ready", "not_ready"] {
@@ -159,8 +162,12 @@ impl Metrics {
     pub fn reconciled(&self, kind: &str, duration: Duration, error: Option<&ReconcileError>) {
         self.reconcile_seconds.with_label_values(&[kind]).observe(duration.as_secs_f64());
         if let Some(error) = error.filter(|error| !error.is_conflict()) {
-            self.reconcile_errors.with_label_values(&[kind, error.reason()]).inc();
+            self.failed(kind, error);
         }
+    }
+
+    pub(crate) fn failed(&self, kind: &str, error: &ReconcileError) {
+        self.reconcile_errors.with_label_values(&[kind, error.reason()]).inc();
     }
 
     /// Records how many brokers a rolling restart has left, and why it is waiting.

@@ -7,7 +7,7 @@
 
 use super::{Hook, belongs_to};
 use crate::context::{Object, ReconcileError, ignore_not_found};
-use crate::dependents::{finalizers_patch, list};
+use crate::dependents::{finalizers_patch, lenient, list, read_cluster};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::api::{Api, DeleteParams, ListParams, PatchParams};
@@ -50,7 +50,7 @@ pub async fn uninstall(client: Client, hook: &Hook) -> anyhow::Result<()> {
     delete(&users, &values).await?;
 
     let started = Instant::now();
-    let removal = Removal { values: &values, clusters: &clusters, names: &names, started };
+    let removal = Removal { values: &values, names: &names, started };
     loop {
         let held = removal.count_held(&topics).await? + removal.count_held(&users).await?;
         let mut running = 0;
@@ -83,8 +83,10 @@ async fn delete<K: Object>(api: &Api<K>, values: &ConfigMap) -> Result<Vec<Strin
     let mut names = Vec::new();
     for resource in list(api).await?.iter().filter(|resource| belongs_to(*resource, values)) {
         let name = resource.name_any();
-        if ignore_not_found(api.delete(&name, &DeleteParams::default()).await.map_err(ReconcileError::from))?
-            .is_some()
+        if ignore_not_found(
+            lenient(api).delete(&name, &DeleteParams::default()).await.map_err(ReconcileError::from),
+        )?
+        .is_some()
         {
             println!("{name} deleted");
         }
@@ -96,7 +98,6 @@ async fn delete<K: Object>(api: &Api<K>, values: &ConfigMap) -> Result<Vec<Strin
 /// The wait for the operator to remove its finalizers.
 struct Removal<'a> {
     values: &'a ConfigMap,
-    clusters: &'a Api<Cluster>,
     /// The Clusters that were deleted.
     names: &'a [String],
     started: Instant,
@@ -110,15 +111,23 @@ impl Removal<'_> {
         let mut held = list(api).await?;
         held.retain(|resource| {
             resource.has_finalizer()
+                && !resource.is_of_team()
                 && (belongs_to(resource, self.values)
                     || self.names.iter().any(|name| name == resource.cluster_name()))
         });
         for resource in held.iter().filter(|_| self.started.elapsed() > FINALIZER_TIMEOUT) {
-            if self.clusters.get_opt(resource.cluster_name()).await?.is_some() {
+            if read_cluster(&api.clone().into_client(), resource.cluster_namespace(), resource.cluster_name())
+                .await?
+                .is_some()
+            {
                 continue;
             }
             let (kind, name, patch) = (K::kind(&()), resource.name_any(), finalizers_patch(resource, false));
-            match api.patch(&name, &PatchParams::default(), &patch).await.map_err(ReconcileError::from) {
+            match lenient(api)
+                .patch(&name, &PatchParams::default(), &patch)
+                .await
+                .map_err(ReconcileError::from)
+            {
                 Ok(_) => {
                     println!("removed the finalizer of {kind} {name}: timed out waiting for the operator")
                 }

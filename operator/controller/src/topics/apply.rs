@@ -2,7 +2,7 @@
 
 use crate::brokers::{Brokers, ConfigChange, NewPartitions, NewTopic, Refusals};
 use crate::context::{Context, ReconcileError};
-use crate::dependents::{self, concurrently, set_finalizer};
+use crate::dependents::{self, Failures, concurrently, set_finalizer};
 use k8s_openapi::jiff::Timestamp;
 use ottla_operator_core::conditions;
 use ottla_operator_core::plan::Move;
@@ -14,10 +14,11 @@ use std::sync::Arc;
 /// Determines how soon the Topics are reconciled again.
 #[derive(Debug, Default)]
 pub(super) struct ApplySummary {
-    /// At least one change was sent to the brokers.
+    /// The brokers accepted the changes of at least one topic.
     pub changed: bool,
     /// The brokers or the API server refused at least one change.
     pub refused: bool,
+    pub failures: Failures,
 }
 
 /// The changes of all topics, grouped by admin API.
@@ -37,44 +38,32 @@ pub(super) async fn apply(
     plans: &[TopicPlan],
 ) -> Result<ApplySummary, ReconcileError> {
     // Finalizers and `status.creating` are stored first, so that a crash cannot orphan a new topic.
-    let mut refused = Refusals::new();
-    let ready = prepare_all(context, resources, plans, &mut refused).await?;
-    let requests = collect(resources, plans, &ready);
-    let mut changed = false;
-    if let Some(admin) = admin {
-        let by_brokers;
-        (by_brokers, changed) = send(context, admin, requests).await?;
-        refused.extend(by_brokers);
-    }
-    let statuses = plans.iter().filter_map(|plan| status(resources, plan, &refused));
-    let writes = statuses.map(|(topic, status)| write_status(context, topic, status));
-    concurrently(writes.collect()).await.into_iter().collect::<Result<(), _>>()?;
-    Ok(ApplySummary { changed, refused: !refused.is_empty() })
-}
-
-/// Updates finalizers and announces creations. Returns the resources for which that succeeded.
-async fn prepare_all(
-    context: &Context,
-    resources: &[&Topic],
-    plans: &[TopicPlan],
-    refused: &mut Refusals,
-) -> Result<BTreeSet<usize>, ReconcileError> {
-    let pairs = plans.iter().filter_map(|plan| Some((plan, *resources.get(plan.resource)?)));
-    let writes: Vec<_> = pairs
-        .map(|(plan, topic)| async move { (plan.resource, topic, prepare(context, topic, plan).await) })
-        .collect();
-    let results = concurrently(writes).await;
-    let mut ready = BTreeSet::new();
-    for (resource, topic, result) in results {
+    let writes = resources.iter().zip(plans).map(|(topic, plan)| prepare(context, topic, plan));
+    let (mut summary, mut ready, mut refusals) = (ApplySummary::default(), BTreeSet::new(), BTreeMap::new());
+    for (resource, result) in concurrently(writes.collect()).await.into_iter().enumerate() {
         match result {
-            Ok(()) => drop(ready.insert(resource)),
-            Err(error) if error.is_refusal() => {
-                drop(refused.insert(topic.topic_name().to_owned(), error.to_string()))
-            }
-            Err(error) => return Err(error),
+            Err(error) if error.is_refusal() => drop(refusals.insert(resource, error.to_string())),
+            result => ready.extend(summary.failures.keep(result).map(|()| resource)),
         }
     }
-    Ok(ready)
+    if let Some(admin) = admin {
+        let refused = send(context, admin, collect(resources, plans, &ready)).await?;
+        let is_request = |action: &Action| !matches!(action, Action::AddFinalizer | Action::RemoveFinalizer);
+        let is_sent =
+            |plan: &TopicPlan| ready.contains(&plan.resource) && plan.actions.iter().any(is_request);
+        for (topic, plan) in resources.iter().zip(plans).filter(|(_, plan)| is_sent(plan)) {
+            match refused.get(topic.topic_name()) {
+                Some(message) => drop(refusals.insert(plan.resource, message.clone())),
+                None => summary.changed = true,
+            }
+        }
+    }
+    let statuses = plans.iter().filter_map(|plan| status(resources, plan, refusals.get(&plan.resource)));
+    let writes = statuses.map(|(topic, status)| write_status(context, topic, status));
+    for result in concurrently(writes.collect()).await {
+        summary.failures.keep(result);
+    }
+    Ok(ApplySummary { refused: !refusals.is_empty(), ..summary })
 }
 
 async fn prepare(context: &Context, topic: &Topic, plan: &TopicPlan) -> Result<(), ReconcileError> {
@@ -124,28 +113,23 @@ fn collect(resources: &[&Topic], plans: &[TopicPlan], ready: &BTreeSet<usize>) -
     requests
 }
 
-/// Returns the refusals by topic name, and whether any request was sent.
+/// Returns the refusals by topic name.
 async fn send(
     context: &Context,
     admin: &Arc<dyn Brokers>,
     requests: Requests,
-) -> Result<(Refusals, bool), ReconcileError> {
+) -> Result<Refusals, ReconcileError> {
     let mut refused = Refusals::new();
-    let mut changed = false;
     if !requests.create.is_empty() {
-        changed = true;
         refused.extend(context.write("create topics", admin.create_topics(requests.create)).await?);
     }
     if !requests.grow.is_empty() {
-        changed = true;
         refused.extend(context.write("create partitions", admin.create_partitions(requests.grow)).await?);
     }
     if !requests.alter.is_empty() {
-        changed = true;
         refused.extend(context.write("alter topics", admin.alter_topics(requests.alter)).await?);
     }
     if !requests.moves.is_empty() {
-        changed = true;
         let response = context.write("move", admin.reassign(requests.moves)).await?;
         let by_topic = response
             .into_iter()
@@ -153,17 +137,16 @@ async fn send(
         refused.extend(by_topic);
     }
     if !requests.delete.is_empty() {
-        changed = true;
         refused.extend(context.write("delete topics", admin.delete_topics(requests.delete)).await?);
     }
-    Ok((refused, changed))
+    Ok(refused)
 }
 
 /// Returns the status to write, if it has changed. A new topic gets its status once it has been observed.
 fn status<'a>(
     resources: &[&'a Topic],
     plan: &TopicPlan,
-    refused: &Refusals,
+    refusal: Option<&String>,
 ) -> Option<(&'a Topic, TopicStatus)> {
     let topic = *resources.get(plan.resource)?;
     // A changed finalizer outdates this copy of the resource, and triggers the reconciliation that writes the
@@ -179,8 +162,8 @@ fn status<'a>(
                 | Action::Move(_)
         )
     });
-    let mut status = match refused.get(topic.topic_name()) {
-        Some(message) if !plan.actions.is_empty() => failed(topic, message),
+    let mut status = match refusal {
+        Some(message) => failed(topic, message),
         _ if is_outdated || is_changing && plan.status.topic_id.is_none() => return None,
         _ => plan.status.clone(),
     };

@@ -5,15 +5,18 @@ mod apply;
 use crate::brokers::{self, Brokers, ClusterMetadata};
 use crate::context::{Context, ReconcileError, key};
 use crate::dependents::{
-    BLOCKED_REQUEUE, BUSY_REQUEUE, CHANGED_REQUEUE, DependentContext, Observed, UNREACHABLE_REQUEUE,
+    BLOCKED_REQUEUE, BUSY_REQUEUE, CHANGED_REQUEUE, DependentContext, Observed, Snapshot,
+    UNREACHABLE_REQUEUE, list,
 };
 use k8s_openapi::jiff::Timestamp;
+use kube::Api;
 use kube::ResourceExt;
-use kube::api::ListParams;
 use kube::runtime::controller::Action;
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::conditions;
 use ottla_operator_core::config::Properties;
+use ottla_operator_core::dependent::Dependent;
+use ottla_operator_core::teams::{Admission, Team};
 use ottla_operator_core::topic::Topic;
 use ottla_operator_core::topics::{self, ClusterState, ObservedTopics, TopicPlan, TopicsView};
 use std::collections::{BTreeMap, HashSet};
@@ -48,7 +51,8 @@ async fn reconcile_inner(
     name: &str,
 ) -> Result<Action, ReconcileError> {
     let context = &topics.context;
-    let resources = topics.of_cluster(namespace, name).await?;
+    let snapshot = topics.of_cluster(namespace, name).await?;
+    let resources = &snapshot.resources;
     let key = key(namespace, name);
     if resources.is_empty() {
         context.metrics.topics.set(&key, 0, 0);
@@ -59,16 +63,17 @@ async fn reconcile_inner(
         cache.drift_checked_at.is_none_or(|at| at.elapsed() > DRIFT_CHECK_INTERVAL)
     });
     let query = |cluster| query_brokers(context, cluster, &refs, check_drift);
-    let observed = Observed::read(context, namespace, name, PURPOSE, query).await?;
-    let state = observed.state(|Observation { metadata, configs, .. }| TopicsView {
+    let observed = Observed::read(context, &snapshot, namespace, name, PURPOSE, query).await?;
+    let state = observed.state(|Observation { metadata, configs, teams, .. }| TopicsView {
+        teams,
         brokers: &metadata.view,
         ids: &metadata.ids,
         configs,
     });
     let plans = topics::plan(&ObservedTopics { resources: &refs, cluster: state });
     // A successor may have appeared while the brokers were queried.
-    let deletes = plans.iter().any(|plan| plan.actions.contains(&topics::Action::Delete));
-    if deletes && has_new_claimant(context, &refs).await? {
+    let teams = observed.response().map(|observation| observation.teams.as_slice()).unwrap_or_default();
+    if has_new_claimant(context, &snapshot, &plans, teams).await? {
         return Ok(Action::requeue(CHANGED_REQUEUE));
     }
     let admin = observed.response().map(|observation| &observation.admin);
@@ -92,22 +97,44 @@ async fn reconcile_inner(
     } else {
         context.resync
     };
-    Ok(Action::requeue(delay))
+    summary.failures.requeue(context, "Topic", &observed, delay)
 }
 
-/// True if the API server has a Topic that is not in `known` and names the topic of one that is being
-/// deleted.
-async fn has_new_claimant(context: &Context, known: &[&Topic]) -> Result<bool, ReconcileError> {
-    let Some(first) = known.first() else { return Ok(false) };
-    let uids: HashSet<_> = known.iter().map(|topic| &topic.metadata.uid).collect();
-    let deleting = known.iter().filter(|topic| topic.metadata.deletion_timestamp.is_some());
-    let names: HashSet<_> = deleting.map(|topic| topic.topic_name()).collect();
-    let current = context.api::<Topic>(*first).list(&ListParams::default()).await?;
-    Ok(current.iter().any(|topic| {
-        topic.spec.cluster_ref == first.spec.cluster_ref
+/// True if the API server has a Topic that is not in `known` and may claim a topic that the plans delete.
+async fn has_new_claimant(
+    context: &Context,
+    known: &Snapshot<Topic>,
+    plans: &[TopicPlan],
+    teams: &[Team],
+) -> Result<bool, ReconcileError> {
+    let deleting =
+        known.resources.iter().zip(plans).filter(|(_, plan)| plan.actions.contains(&topics::Action::Delete));
+    let names: HashSet<_> = deleting.map(|(topic, _)| topic.topic_name()).collect();
+    let Some(first) = known.resources.first().filter(|_| !names.is_empty()) else { return Ok(false) };
+    let uids: HashSet<_> = known.resources.iter().map(|topic| &topic.metadata.uid).collect();
+    let mut namespaces: Vec<&str> = teams.iter().map(|team| team.namespace.as_str()).collect();
+    namespaces.retain(|namespace| {
+        let owns_any = |admission: Admission<'_>| names.iter().any(|name| admission.owns_topic(name));
+        known.is_complete(namespace) && Admission::find(teams, namespace).is_some_and(owns_any)
+    });
+    namespaces.push(first.cluster_namespace());
+    let is_new = |topic: &Topic| {
+        topic.refers_to(first.cluster_namespace(), first.cluster_name())
             && names.contains(topic.topic_name())
             && !uids.contains(&topic.metadata.uid)
-    }))
+            && topics::check_name(topic, teams).is_ok()
+    };
+    for namespace in namespaces {
+        let current = match list(&Api::namespaced(context.client.clone(), namespace)).await {
+            // The operator's Role in a team's namespace is deleted with that namespace.
+            Err(error) if error.is_refusal() && namespace != first.cluster_namespace() => continue,
+            current => current?,
+        };
+        if current.iter().any(is_new) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn is_ready(plan: &TopicPlan) -> bool {
@@ -121,6 +148,7 @@ fn is_progressing(plan: &TopicPlan) -> bool {
 struct Observation {
     metadata: ClusterMetadata,
     configs: BTreeMap<String, Properties>,
+    teams: Vec<Team>,
     admin: Arc<dyn Brokers>,
 }
 
@@ -136,7 +164,7 @@ async fn query_brokers(
     let existing =
         needed.into_iter().filter(|name| metadata.ids.contains_key(*name)).map(str::to_owned).collect();
     let configs = admin.topic_configs(existing).await?;
-    Ok(Observation { metadata, configs, admin })
+    Ok(Observation { metadata, configs, teams: cluster.spec.teams, admin })
 }
 
 /// Records the number of ready Topics, and the time that each took to become ready.

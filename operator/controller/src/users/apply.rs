@@ -2,9 +2,10 @@
 //!
 //! A User whose write fails is skipped, so that it holds up no other.
 
+use super::records::RecordStore;
 use crate::brokers::{Brokers, Refusals};
 use crate::context::{Context, ReconcileError};
-use crate::dependents::{concurrently, set_finalizer, write_status};
+use crate::dependents::{Failures, concurrently, set_finalizer, write_status};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -17,8 +18,9 @@ use ottla_operator_core::{conditions, names};
 #[derive(Debug, Default)]
 pub(super) struct Summary {
     pub ready: usize,
-    /// A change was accepted, or a write met a newer version of its object.
+    /// A change was accepted.
     pub must_repeat: bool,
+    pub failures: Failures,
 }
 
 /// A User as the operator's latest write left it.
@@ -30,79 +32,81 @@ struct Prepared {
 }
 
 pub(super) async fn apply(
-    context: &Context,
+    store: RecordStore<'_>,
     admin: Option<&dyn Brokers>,
     batch: Vec<(&User, UserPlan)>,
     summary: &mut Summary,
 ) -> Result<(), ReconcileError> {
     let mut writes = Vec::new();
     for (user, plan) in batch {
-        writes.push(prepare(context, user.clone(), plan));
+        writes.push(prepare(store, Prepared { user: user.clone(), plan, refusal: None }));
     }
-    let prepared: Vec<Prepared> =
-        without_conflicts(concurrently(writes).await, summary)?.into_iter().flatten().collect();
-    let accepted = prepared.iter().filter(|it| it.refusal.is_none() && !it.plan.changes.is_empty());
-    let changes: Vec<_> = accepted.map(|it| it.plan.changes.clone()).collect();
+    let prepared = concurrently(writes).await.into_iter();
+    let prepared: Vec<Prepared> = prepared.filter_map(|result| summary.failures.keep(result)?).collect();
+    let changes: Vec<_> =
+        prepared.iter().map(|it| it.plan.changes.clone()).filter(|it| !it.is_empty()).collect();
     let mut refused = Refusals::new();
     if let Some(admin) = admin.filter(|_| !changes.is_empty()) {
-        let sent = changes.len();
-        refused = context.write("alter users", admin.alter_access(changes)).await?;
-        summary.must_repeat |= refused.len() < sent;
+        refused = store.context.write("alter users", admin.alter_access(changes)).await?;
     }
     let mut writes = Vec::new();
     for Prepared { user, plan, refusal } in prepared {
         let by_brokers = refused.get(&plan.changes.user).filter(|_| !plan.changes.is_empty());
-        writes.push(finish(context, user, plan, refusal.or_else(|| by_brokers.cloned())));
+        let refusal = refusal.or_else(|| by_brokers.cloned());
+        summary.must_repeat |= refusal.is_none() && !plan.changes.is_empty();
+        writes.push(finish(store, user, plan, refusal));
     }
-    summary.ready +=
-        without_conflicts(concurrently(writes).await, summary)?.into_iter().filter(|ready| *ready).count();
+    for result in concurrently(writes).await {
+        summary.ready += usize::from(summary.failures.keep(result) == Some(true));
+    }
     Ok(())
 }
 
-fn without_conflicts<T>(
-    mut results: Vec<Result<T, ReconcileError>>,
-    summary: &mut Summary,
-) -> Result<Vec<T>, ReconcileError> {
-    let is_conflict =
-        |result: &mut Result<T, ReconcileError>| result.as_ref().is_err_and(ReconcileError::is_conflict);
-    summary.must_repeat |= results.extract_if(.., is_conflict).count() > 0;
-    results.into_iter().collect()
-}
-
 /// Returns `None` if the User no longer exists.
-async fn prepare(
-    context: &Context,
-    mut user: User,
-    mut plan: UserPlan,
-) -> Result<Option<Prepared>, ReconcileError> {
-    let refusal = match store_intent(context, &mut user, &mut plan).await {
-        Ok(true) => None,
-        Ok(false) => return Ok(None),
-        Err(error) if error.is_refusal() => Some(error.to_string()),
-        Err(error) => return Err(error),
-    };
-    Ok(Some(Prepared { user, plan, refusal }))
+async fn prepare(store: RecordStore<'_>, mut prepared: Prepared) -> Result<Option<Prepared>, ReconcileError> {
+    match store_intent(store, &mut prepared).await {
+        Ok(exists) => Ok(exists.then_some(prepared)),
+        Err(error) if error.is_refusal() => {
+            Ok(Some(Prepared { plan: UserPlan::default(), refusal: Some(error.to_string()), ..prepared }))
+        }
+        Err(error) => Err(error),
+    }
 }
 
 /// Stores everything that must survive a crash before the brokers are changed. Returns whether the User exists.
-async fn store_intent(
-    context: &Context,
-    user: &mut User,
-    plan: &mut UserPlan,
-) -> Result<bool, ReconcileError> {
+async fn store_intent(store: RecordStore<'_>, prepared: &mut Prepared) -> Result<bool, ReconcileError> {
+    let (context, Prepared { user, plan, refusal }) = (store.context, prepared);
     if plan.add_finalizer {
         let Some(updated) = set_finalizer(context, user, true).await? else { return Ok(false) };
         *user = updated;
     }
     if let Some(secret) = plan.secret.take() {
-        write_secret(context, &secret).await?;
+        match write_secret(context, &secret).await {
+            // Access can be taken away even so.
+            Err(error) if error.is_refusal() => {
+                plan.changes.keep_restrictions();
+                plan.intended_record = None;
+                *refusal = Some(error.to_string());
+            }
+            written => written?,
+        }
     }
     // This is written even if it is unchanged, because it fails if the plan is based on an outdated User.
-    if let Some(intent) = plan.intent.take() {
+    if let Some(intent) = plan.intent.take().filter(|_| !plan.changes.is_empty()) {
         let Some(updated) = write_status(context, &with_status(user, intent)).await? else {
             return Ok(false);
         };
         *user = updated;
+    }
+    if let Some(record) = plan.intended_record.take() {
+        match store.write(record).await {
+            // A quota on ConfigMaps must not keep access from being taken away.
+            Err(error) if error.is_refusal() => {
+                plan.changes.keep_restrictions();
+                *refusal = Some(error.to_string());
+            }
+            written => written?,
+        }
     }
     Ok(true)
 }
@@ -120,11 +124,15 @@ async fn write_secret(context: &Context, secret: &Secret) -> Result<(), Reconcil
 
 /// Stores the outcome, and returns whether the User is ready.
 async fn finish(
-    context: &Context,
+    store: RecordStore<'_>,
     mut user: User,
     plan: UserPlan,
     refusal: Option<String>,
 ) -> Result<bool, ReconcileError> {
+    let context = store.context;
+    if let Some(record) = plan.record.filter(|_| refusal.is_none()) {
+        store.write(record).await?;
+    }
     if plan.remove_finalizer && refusal.is_none() {
         let updated = set_finalizer(context, &user, false).await?;
         let Some(updated) = updated.filter(|updated| !updated.is_deleted()) else { return Ok(false) };

@@ -2,18 +2,21 @@
 
 mod apply;
 mod observe;
+mod records;
 
 use crate::context::{ReconcileError, key};
-use crate::dependents::{BLOCKED_REQUEUE, CHANGED_REQUEUE, DependentContext, Observed, UNREACHABLE_REQUEUE};
+use crate::dependents::{
+    BLOCKED_REQUEUE, CHANGED_REQUEUE, DependentContext, Observed, UNREACHABLE_REQUEUE, cluster_of,
+};
 use apply::Summary;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::runtime::controller::Action;
-use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::reflector::ObjectRef;
 use observe::Observation;
 use ottla_operator_core::cluster::Cluster;
-use ottla_operator_core::dependent::Dependent;
 use ottla_operator_core::user::User;
-use ottla_operator_core::users;
+use ottla_operator_core::users::{self, Records};
+use records::RecordStore;
 use std::time::{Duration, Instant};
 
 /// The number of Users whose plans are held in memory and sent to the brokers together.
@@ -44,25 +47,29 @@ async fn reconcile_inner(
     name: &str,
 ) -> Result<Action, ReconcileError> {
     let (context, key) = (&*shared.context, key(namespace, name));
-    let resources = shared.of_cluster(namespace, name).await?;
-    if resources.is_empty() {
+    let snapshot = shared.of_cluster(namespace, name).await?;
+    let store = RecordStore { context, namespace, cluster: name };
+    let records = store.read(&snapshot).await?;
+    if snapshot.resources.is_empty() && records.is_empty() {
         context.metrics.users.set(&key, 0, 0);
         return Ok(Action::await_change());
     }
-    let resources: Vec<&User> = resources.iter().map(AsRef::as_ref).collect();
+    let resources: Vec<&User> = snapshot.resources.iter().map(AsRef::as_ref).collect();
     let query = |cluster| observe::observe(context, cluster, &resources);
-    let observed = Observed::read(context, namespace, name, PURPOSE, query).await?;
-    let summary = plan_and_apply(shared, &resources, &observed).await?;
+    let observed = Observed::read(context, &snapshot, namespace, name, PURPOSE, query).await?;
+    let mut summary = Summary::default();
+    if let Some(observation) = observed.response()
+        && store.revoke(&records, &snapshot, observation, &mut summary.failures).await?
+    {
+        return Ok(Action::requeue(CHANGED_REQUEUE));
+    }
+    plan_and_apply(store, &resources, &records, &observed, &mut summary).await?;
     match observed {
         // Users of a hibernating or paused cluster must not raise an alert.
         Observed::Paused(_) => context.metrics.users.set(&key, 0, 0),
         _ => context.metrics.users.set(&key, summary.ready, resources.len() - summary.ready),
     }
     let delay = match &observed {
-        // Without a Cluster there is no requeue, so only an error makes the caller try again.
-        Observed::Missing if summary.must_repeat => {
-            return Err(ReconcileError::Brokers("a User was modified concurrently".to_owned()));
-        }
         _ if summary.must_repeat => CHANGED_REQUEUE,
         Observed::Queried(Err(_)) => UNREACHABLE_REQUEUE,
         Observed::Queried(Ok(observation)) if summary.ready == resources.len() => {
@@ -70,17 +77,18 @@ async fn reconcile_inner(
         }
         _ => BLOCKED_REQUEUE,
     };
-    Ok(Action::requeue(delay))
+    summary.failures.requeue(context, "User", &observed, delay)
 }
 
 async fn plan_and_apply(
-    shared: &UserContext,
+    store: RecordStore<'_>,
     resources: &[&User],
+    records: &Records,
     observed: &Observed<Observation>,
-) -> Result<Summary, ReconcileError> {
+    summary: &mut Summary,
+) -> Result<(), ReconcileError> {
     let admin = observed.response().map(|observation| &*observation.admin);
-    let mut plans = users::plan(resources, observed.state(|observation| &observation.view));
-    let mut summary = Summary::default();
+    let mut plans = users::plan(resources, records, observed.state(|observation| &observation.view));
     for users in resources.chunks(BATCH_USERS) {
         let mut batch = Vec::with_capacity(users.len());
         for &user in users {
@@ -88,9 +96,9 @@ async fn plan_and_apply(
             // Generating thousands of keys must not keep the only thread from renewing the Lease.
             tokio::task::yield_now().await;
         }
-        apply::apply(&shared.context, admin, batch, &mut summary).await?;
+        apply::apply(store, admin, batch, summary).await?;
     }
-    Ok(summary)
+    Ok(())
 }
 
 /// Certificates are renewed in the last third of their life, which this interval fits into twice.
@@ -100,14 +108,13 @@ fn renewal_interval(cluster: &Cluster) -> Duration {
 }
 
 /// The Clusters whose Users own this Secret or take their password from it.
-pub(crate) fn clusters_of_secret(secret: &ObjectMeta, users: &Store<User>) -> Vec<ObjectRef<Cluster>> {
-    let cluster = |name: &str| ObjectRef::new(name).within(secret.namespace.as_deref().unwrap_or_default());
-    if let Some(name) = users::cluster_of_secret(secret) {
-        return vec![cluster(name)];
+pub(crate) fn clusters_of_secret(secret: &ObjectMeta, users: &UserContext) -> Vec<ObjectRef<Cluster>> {
+    if let Some((namespace, name)) = users::cluster_of_secret(secret) {
+        return vec![ObjectRef::new(name).within(namespace)];
     }
-    let readers = users.state_filter(|user| {
+    let readers = users.filter(|user| {
         user.metadata.namespace == secret.namespace
             && user.password_from().map(|source| &source.name) == secret.name.as_ref()
     });
-    readers.iter().map(|user| cluster(user.cluster_name())).collect()
+    readers.iter().map(|user| cluster_of(&**user)).collect()
 }

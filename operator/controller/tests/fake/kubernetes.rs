@@ -43,7 +43,7 @@ impl FakeKubernetes {
         self.objects.lock().unwrap().remove(path);
     }
 
-    async fn response(&self, request: Request<Body>) -> Response<Body> {
+    pub async fn response(&self, request: Request<Body>) -> Response<Body> {
         let (parts, body) = request.into_parts();
         let path = parts.uri.path().to_owned();
         let body = body.collect().await.unwrap().to_bytes();
@@ -52,7 +52,9 @@ impl FakeKubernetes {
         let (status, response) = match parts.method {
             Method::GET => self.read(&path),
             _ if query.contains("dryRun") || !body["dryRun"].is_null() => self.read(&path),
-            Method::POST if path.ends_with("/secrets") => self.create(&path, body),
+            Method::POST if path.ends_with("/secrets") || path.ends_with("/leases") => {
+                self.create(&path, body)
+            }
             Method::POST => (StatusCode::CREATED, body),
             Method::PATCH => {
                 self.patch(&path, body, parts.headers["content-type"] == "application/apply-patch+yaml")
@@ -79,6 +81,8 @@ impl FakeKubernetes {
             "clusters",
             "events",
             "services",
+            "configmaps",
+            "statefulsets",
         ]
         .iter()
         .any(|kind| path.ends_with(kind));
@@ -107,6 +111,9 @@ impl FakeKubernetes {
     fn patch(&self, path: &str, body: Value, is_apply: bool) -> (StatusCode, Value) {
         self.log.record(format!("PATCH {path}"));
         let mut objects = self.objects.lock().unwrap();
+        if !is_apply && !objects.contains_key(path) {
+            return missing(path);
+        }
         let object = objects.entry(path.to_owned()).or_insert(json!({"metadata": {"uid": path}}));
         merge(object, &body);
         if is_apply {
@@ -126,7 +133,8 @@ impl FakeKubernetes {
         if object["metadata"]["resourceVersion"] != body["metadata"]["resourceVersion"] {
             return conflict(path);
         }
-        object["status"] = body["status"].clone();
+        let part = if path.ends_with("/status") { "status" } else { "spec" };
+        object[part] = body[part].clone();
         let version: u64 = object["metadata"]["resourceVersion"].as_str().unwrap().parse().unwrap();
         object["metadata"]["resourceVersion"] = json!((version + 1).to_string());
         if path.contains("/secrets/") {
@@ -170,7 +178,7 @@ fn merge(into: &mut Value, from: &Value) {
     }
 }
 
-fn failure(code: StatusCode, reason: &str, path: &str) -> (StatusCode, Value) {
+pub fn failure(code: StatusCode, reason: &str, path: &str) -> (StatusCode, Value) {
     let status = json!({
         "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
         "message": format!("{reason}: {path}"), "reason": reason, "code": code.as_u16()

@@ -2,6 +2,7 @@
 
 pub mod brokers;
 pub mod kubernetes;
+pub mod process;
 
 use brokers::FakeBrokers;
 use kubernetes::FakeKubernetes;
@@ -42,6 +43,7 @@ pub fn fixture() -> Fixture {
         connector: brokers.clone(),
         credentials: Default::default(),
         leadership: Arc::new(Leadership::default()),
+        health: Arc::default(),
         metrics: Metrics::new().unwrap(),
         events: Events::new(client.clone(), "me".to_owned()),
         default_image: "ottla:1".to_owned(),

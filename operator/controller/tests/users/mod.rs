@@ -45,6 +45,7 @@ async fn the_brokers_are_changed_after_the_secret_and_the_intent_are_stored() {
         &format!("PATCH {USERS}/alice"),
         &format!("POST {SECRETS}/alice"),
         &status,
+        "PATCH /api/v1/namespaces/shop/configmaps/prod-user-2bd806c97f0e00af1a1fc332",
         "alter 1 users",
         &status,
     ];

@@ -13,6 +13,17 @@ const HOST: &str = r"^([a-z0-9.:-]|\{id\})+$";
 
 /// A port on which the brokers accept clients.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[x_kube(
+    validation = Rule::new("has(self.authentication) || !has(oldSelf.authentication) || oldSelf.authentication.type == 'none'")
+        .message("removing authentication would open the listener to everyone: set its type to none instead"),
+    validation = Rule::new("has(self.networkPolicyPeers) || !has(oldSelf.networkPolicyPeers) || size(oldSelf.networkPolicyPeers) == 0")
+        .message("removing networkPolicyPeers would allow any source: set an empty list instead"),
+    validation = Rule::new(
+        "has(self.loadBalancerSourceRanges) || !has(oldSelf.loadBalancerSourceRanges) || \
+         size(oldSelf.loadBalancerSourceRanges) == 0"
+    )
+    .message("removing loadBalancerSourceRanges would allow any source: set an empty list instead")
+)]
 #[serde(rename_all = "camelCase")]
 pub struct Listener {
     /// Name of the listener, which is part of the names of its Services.
@@ -28,8 +39,9 @@ pub struct Listener {
     /// Whether connections are encrypted.
     #[serde(default = "super::yes")]
     pub tls: bool,
-    /// How the clients prove their identity.
+    /// How the clients prove their identity. By default, they do not.
     #[serde(default)]
+    #[schemars(transform = crate::schema::without_default)]
     pub authentication: Authentication,
     /// Secret with `tls.crt` and `tls.key` that the listener presents instead of a managed certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -90,7 +90,12 @@ const DNS_SUBDOMAIN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9
     validation = Rule::new("!(self.hibernate && self.storage.ephemeral)")
         .message("a cluster with ephemeral storage cannot hibernate: it would lose every record"),
     validation = Rule::new("!has(oldSelf.listeners) || has(self.listeners)")
-        .message("removing spec.listeners would open the cluster to everyone: list a plaintext listener instead")
+        .message("removing spec.listeners would open the cluster to everyone: list a plaintext listener instead"),
+    validation = Rule::new(
+        "!has(oldSelf.authorization) || has(self.authorization) || \
+         has(oldSelf.authorization.enabled) && !oldSelf.authorization.enabled"
+    )
+    .message("removing spec.authorization would turn off all ACLs: set spec.authorization.enabled to false first")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterSpec {
@@ -145,6 +150,12 @@ pub struct ClusterSpec {
     /// Enables ACLs. Without this field, every client may do everything. A change causes a rolling restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authorization: Option<Authorization>,
+
+    /// Other namespaces whose Topics and Users may refer to this Cluster. Removing an entry revokes the access
+    /// of its Users and keeps its topics.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 500), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["namespace"]))]
+    pub teams: Vec<crate::teams::Team>,
 
     /// Enables rack awareness, which spreads the replicas of each partition across racks or zones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -202,6 +213,12 @@ impl ClusterSpec {
     pub fn client_listeners(&self) -> &[Listener] {
         static DEFAULT: LazyLock<[Listener; 1]> = LazyLock::new(|| [Listener::plaintext()]);
         self.listeners.as_deref().unwrap_or(&*DEFAULT)
+    }
+
+    /// The settings of ACLs, unless they are turned off.
+    #[must_use]
+    pub fn enabled_authorization(&self) -> Option<&Authorization> {
+        self.authorization.as_ref().filter(|authorization| authorization.enabled != Some(false))
     }
 
     /// True if the spec uses a security feature, all of which rely on mutual TLS between the brokers.

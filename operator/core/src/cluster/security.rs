@@ -101,6 +101,9 @@ pub struct IssuerRef {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Authorization {
+    /// Set this to false to turn ACLs off, so that every client may do everything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
     /// Principals that may do everything, such as `User:admin`. The brokers and the operator are added.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100), inner(length(max = 1000), regex(pattern = r"^User:[^;]+$")))]

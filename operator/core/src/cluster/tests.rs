@@ -83,3 +83,13 @@ fn labels_of_the_operator_cannot_be_set() {
     assert!(refusal(&cluster("demo", spec)).contains("set by the operator"));
     validate_cel(&cluster("demo", json!({"podTemplate": {"labels": {"team": "a"}}}))).unwrap();
 }
+
+#[test]
+fn acls_are_turned_off_only_explicitly() {
+    let [on, off, omitted] = [json!({}), json!({"enabled": false}), json!(null)]
+        .map(|it| cluster("demo", json!({"authorization": it})));
+    assert!(validate_cel_update(&omitted, &on).unwrap_err().to_string().contains("would turn off all ACLs"));
+    validate_cel_update(&off, &on).unwrap();
+    validate_cel_update(&omitted, &off).unwrap();
+    assert!(on.spec.enabled_authorization().is_some() && off.spec.enabled_authorization().is_none());
+}

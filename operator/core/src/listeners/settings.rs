@@ -186,7 +186,7 @@ fn oauth_settings(oauth: &OAuth) -> Settings {
 }
 
 fn authorization_settings(cluster: &Cluster) -> Settings {
-    let Some(authorization) = &cluster.spec.authorization else { return Vec::new() };
+    let Some(authorization) = cluster.spec.enabled_authorization() else { return Vec::new() };
     let own = [names::BROKER_IDENTITY, names::OPERATOR_IDENTITY]
         .map(|identity| format!("{}{identity}", names::RESERVED_PRINCIPAL_PREFIX));
     vec![

@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
     namespaced,
     derive = "PartialEq",
     status = "TopicStatus",
-    doc = "A topic of a Cluster in the same namespace.",
+    doc = "A topic of a Cluster.",
     selectable = ".spec.clusterRef.name",
     printcolumn(
         name = "Ready",
@@ -56,7 +56,7 @@ use std::collections::BTreeMap;
 )]
 #[serde(rename_all = "camelCase")]
 pub struct TopicSpec {
-    /// The Cluster that hosts the topic, in the same namespace. This field is immutable.
+    /// The Cluster that hosts the topic. This field is immutable.
     #[x_kube(
         validation = Rule::new("self == oldSelf").message("clusterRef cannot be changed: create a new Topic for the other cluster")
     )]
@@ -162,7 +162,11 @@ impl Topic {
 impl Dependent for Topic {
     const FINALIZER: &'static str = "ottla.dev/topic";
 
-    fn cluster_name(&self) -> &str {
-        &self.spec.cluster_ref.name
+    fn cluster_ref(&self) -> &ClusterRef {
+        &self.spec.cluster_ref
+    }
+
+    fn has_status(&self) -> bool {
+        self.status.is_some()
     }
 }

@@ -3,24 +3,28 @@
 //! All Topics of a cluster are planned together, so that admin requests can be batched. The only persistent
 //! state is each resource's status, which holds the topic id and the managed config keys.
 
+mod admission;
 mod plan_topic;
 mod status;
 #[cfg(test)]
 mod tests;
 
+pub use admission::check_name;
 pub use status::{Reason, failed, is_up_to_date};
 
 use crate::config::Properties;
 use crate::dependent::{self, Dependent};
 use crate::observed::{BrokersView, PartitionView};
 use crate::plan::{Move, placement_brokers};
+use crate::teams::Team;
 use crate::topic::{Topic, TopicStatus};
+use admission::PartitionBudget;
 use std::collections::BTreeMap;
 
 /// The input of [`plan`] for one cluster.
 #[derive(Debug)]
 pub struct ObservedTopics<'a> {
-    /// The resources, in any order.
+    /// The resources. Earlier ones take precedence when a team reaches its limit.
     pub resources: &'a [&'a Topic],
     pub cluster: ClusterState<'a>,
 }
@@ -28,10 +32,11 @@ pub struct ObservedTopics<'a> {
 /// The state of the Cluster that the Topics refer to.
 pub type ClusterState<'a> = dependent::ClusterState<'a, TopicsView<'a>>;
 
-/// The metadata that the brokers reported.
+/// The metadata that the brokers reported, and the teams of the Cluster.
 #[derive(Debug, Clone, Copy)]
 pub struct TopicsView<'a> {
     pub brokers: &'a BrokersView,
+    pub teams: &'a [Team],
     /// Ids of all topics, by name.
     pub ids: &'a BTreeMap<String, String>,
     /// The config overrides of the topics that [`configs_needed`] returned.
@@ -82,9 +87,15 @@ pub enum Action {
 /// Returns one plan per resource, in the order of the resources.
 #[must_use]
 pub fn plan(observed: &ObservedTopics<'_>) -> Vec<TopicPlan> {
-    let owners = owners(observed.resources);
+    let up = if let ClusterState::Up(view) = observed.cluster { Some(view) } else { None };
+    let mut budget = up.map(PartitionBudget::new);
+    let owners = owners(observed.resources, up.map(|view| view.teams).unwrap_or_default());
     let partitions = by_topic(observed);
     let each = observed.resources.iter().enumerate().map(|(resource, topic)| {
+        if let Some(Err(why)) = up.map(|view| check_name(topic, view.teams)) {
+            let (actions, status) = plan_topic::not_allowed(topic, &why);
+            return TopicPlan { resource, actions, status };
+        }
         let name = topic.topic_name();
         let owner = owners.get(name).copied().filter(|owner| *owner != resource);
         let view = plan_topic::TopicView {
@@ -92,7 +103,10 @@ pub fn plan(observed: &ObservedTopics<'_>) -> Vec<TopicPlan> {
             other_owner: owner.and_then(|owner| observed.resources.get(owner).copied()),
             partitions: partitions.get(name).map(Vec::as_slice).unwrap_or_default(),
         };
-        let (actions, status) = plan_topic::plan(&view, observed.cluster);
+        let (mut actions, mut status) = plan_topic::plan(&view, observed.cluster);
+        if let Some(Err(why)) = budget.as_mut().map(|budget| budget.reserve(topic, &actions)) {
+            (actions, status) = view.decide(vec![], Reason::LimitExceeded, why);
+        }
         TopicPlan { resource, actions, status }
     });
     each.collect()
@@ -115,9 +129,10 @@ pub fn configs_needed<'a>(resources: &[&'a Topic], check_drift: bool) -> Vec<&'a
 
 /// Chooses the owner among the resources that name one topic: one that is not being deleted, then the one
 /// that already manages the topic, then the oldest.
-fn owners<'a>(resources: &[&'a Topic]) -> BTreeMap<&'a str, usize> {
+fn owners<'a>(resources: &[&'a Topic], teams: &[Team]) -> BTreeMap<&'a str, usize> {
     let is_new = |topic: &Topic| topic.status.as_ref().is_none_or(|status| status.topic_id.is_none());
-    dependent::owners(resources, Topic::topic_name, |topic| (topic.is_deleted(), is_new(topic)))
+    let claim = |topic: &'a Topic| check_name(topic, teams).is_ok().then(|| topic.topic_name());
+    dependent::owners(resources, claim, |topic| (topic.is_deleted(), is_new(topic)))
 }
 
 fn by_topic<'a>(observed: &ObservedTopics<'a>) -> BTreeMap<&'a str, Vec<&'a PartitionView>> {

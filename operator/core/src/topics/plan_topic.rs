@@ -7,11 +7,13 @@ use crate::dependent::Dependent;
 use crate::observed::{BrokersView, PartitionView};
 use crate::plan::Move;
 use crate::topic::{AdoptionPolicy, ConfigPolicy, DeletionPolicy, Topic, TopicStatus};
-use crate::validate;
-use kube::ResourceExt;
+use crate::{decoding, validate};
 use ottla_core::placement;
 use ottla_types::BrokerId;
 use std::collections::BTreeMap;
+
+/// Limits the config of one Topic, so that it cannot make a request too large for the others in its batch.
+const MAX_CONFIG_BYTES: usize = 32_000;
 
 /// A Topic resource and the observed partitions of its Kafka topic.
 pub(super) struct TopicView<'a> {
@@ -24,7 +26,7 @@ pub(super) struct TopicView<'a> {
 type Decision = (Vec<Action>, TopicStatus);
 
 impl TopicView<'_> {
-    fn decide(&self, actions: Vec<Action>, reason: Reason, message: impl AsRef<str>) -> Decision {
+    pub(super) fn decide(&self, actions: Vec<Action>, reason: Reason, message: impl AsRef<str>) -> Decision {
         let before = self.topic.status.clone().unwrap_or_default();
         (actions, status::with(self, before, reason, message.as_ref()))
     }
@@ -34,16 +36,22 @@ impl TopicView<'_> {
     }
 }
 
+/// The resource learns nothing about the topic, and deleting it keeps the records.
+pub(super) fn not_allowed(topic: &Topic, why: &str) -> Decision {
+    let view = TopicView { topic, other_owner: None, partitions: &[] };
+    let (actions, status) = view.decide(remove_finalizer(&view), Reason::NotAllowed, why);
+    (actions, TopicStatus { partitions: None, ..status })
+}
+
 pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision {
     if view.topic.metadata.deletion_timestamp.is_some() {
         return delete(view, cluster);
     }
     let cluster_name = &view.topic.spec.cluster_ref.name;
     let (brokers, ids, configs) = match cluster {
-        ClusterState::Up(TopicsView { brokers, ids, configs }) => (brokers, ids, configs),
+        ClusterState::Up(TopicsView { brokers, ids, configs, .. }) => (brokers, ids, configs),
         ClusterState::Missing => {
-            let message =
-                format!("Cluster {cluster_name} not found in this namespace; check spec.clusterRef");
+            let message = view.topic.missing_cluster_message();
             return view.decide(remove_finalizer(view), Reason::ClusterMissing, message);
         }
         ClusterState::Terminating => {
@@ -57,10 +65,22 @@ pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision 
         ClusterState::Paused(cause) => return view.decide(vec![], Reason::Paused, cause),
     };
     if let Some(owner) = view.other_owner {
-        let (owner, topic) = (owner.name_any(), view.topic.topic_name());
+        let (owner, topic) = (owner.name_seen_from(view.topic), view.topic.topic_name());
         let message =
             format!("Topic {owner} manages {topic:?}; delete it to hand the topic and its records over");
         return view.decide(vec![], Reason::Conflict, message);
+    }
+    if let Some(error) = decoding::spec_error(view.topic) {
+        return view.decide(vec![], Reason::Invalid, error);
+    }
+    if view.topic.spec.config.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>()
+        > MAX_CONFIG_BYTES
+    {
+        return view.decide(
+            vec![],
+            Reason::InvalidConfig,
+            format!("spec.config has more than {MAX_CONFIG_BYTES} bytes"),
+        );
     }
     let invalid = validate::topic_config(&view.topic.spec.config);
     if !invalid.is_empty() {

@@ -25,6 +25,9 @@ pub enum Reason {
     Deleting,
     Offline,
     Refused,
+    Invalid,
+    NotAllowed,
+    LimitExceeded,
 }
 
 impl Reason {
@@ -49,6 +52,9 @@ impl Reason {
             Self::Deleting => "Deleting",
             Self::Offline => "Offline",
             Self::Refused => "Refused",
+            Self::Invalid => "Invalid",
+            Self::NotAllowed => "NotAllowed",
+            Self::LimitExceeded => "LimitExceeded",
         }
     }
 

@@ -23,6 +23,7 @@ fn known(mut topic: Topic, id: &str, keys: &[&str]) -> Topic {
 /// The metadata of a cluster with three brokers in three racks.
 struct Metadata {
     view: BrokersView,
+    teams: Vec<Team>,
     ids: BTreeMap<String, String>,
     configs: BTreeMap<String, Properties>,
 }
@@ -34,7 +35,7 @@ impl Metadata {
             (id, BrokerView { is_active: true, is_caught_up: true, rack, ..BrokerView::default() })
         };
         let view = BrokersView { brokers: (0..3).map(broker).collect(), ..BrokersView::default() };
-        Self { view, ids: BTreeMap::new(), configs: BTreeMap::new() }
+        Self { view, teams: vec![], ids: BTreeMap::new(), configs: BTreeMap::new() }
     }
 
     fn with(mut self, name: &str, id: &str, partitions: i32, replicas: &[i32]) -> Self {
@@ -60,8 +61,12 @@ impl Metadata {
     }
 
     fn plan(&self, topics: &[&Topic]) -> Vec<TopicPlan> {
-        let cluster =
-            ClusterState::Up(TopicsView { brokers: &self.view, ids: &self.ids, configs: &self.configs });
+        let cluster = ClusterState::Up(TopicsView {
+            brokers: &self.view,
+            teams: &self.teams,
+            ids: &self.ids,
+            configs: &self.configs,
+        });
         plan(&ObservedTopics { resources: topics, cluster })
     }
 
@@ -278,4 +283,51 @@ fn only_the_last_resource_that_names_a_topic_deletes_it() {
         new.metadata.deletion_timestamp = Some(Time(Timestamp::UNIX_EPOCH));
         assert_eq!(brokers.plan(&[&old, &new])[0].actions, [Action::Delete]);
     }
+}
+
+fn of_team(namespace: &str, name: &str, mut spec: serde_json::Value) -> Topic {
+    spec["clusterRef"] = json!({"name": "demo", "namespace": "kafka"});
+    let mut topic = topic(name, spec);
+    topic.metadata.namespace = Some(namespace.to_owned());
+    topic
+}
+
+fn with_teams() -> Metadata {
+    let teams = json!([
+        {"namespace": "shop", "topicPrefixes": ["shop-"], "maxPartitions": 5},
+        {"namespace": "eu", "topicPrefixes": ["shop-eu-"]}
+    ]);
+    Metadata { teams: serde_json::from_value(teams).unwrap(), ..Metadata::new() }
+}
+
+#[test]
+fn a_topic_of_another_team_can_be_neither_seen_nor_squatted_nor_deleted() {
+    let metadata = with_teams().with("shop-eu-orders", "id", 2, &[0]);
+    for (namespace, is_deleted) in [("shop", false), ("shop", true), ("stranger", false), ("stranger", true)]
+    {
+        let mut rival =
+            known(of_team(namespace, "shop-eu-orders", json!({"deletionPolicy": "Delete"})), "id", &[]);
+        rival.metadata.finalizers = Some(vec![Topic::FINALIZER.to_owned()]);
+        rival.metadata.deletion_timestamp = is_deleted.then_some(Time(Timestamp::UNIX_EPOCH));
+        let (actions, refusal, status) = metadata.plan_one(&rival);
+        assert_eq!(
+            (actions, &*refusal, status.partitions),
+            (vec![Action::RemoveFinalizer], "NotAllowed", None)
+        );
+        assert_eq!(
+            reason(&metadata.plan(&[&rival, &of_team("eu", "shop-eu-orders", json!({}))])[1].status),
+            "Ready"
+        );
+    }
+}
+
+#[test]
+fn a_teams_limit_counts_retained_topics_and_those_of_the_same_batch() {
+    let metadata = with_teams().with("shop-kept", "id", 2, &[0]).with("shop-eu-large", "other", 50, &[0]);
+    let topics = [("shop-a", 2), ("shop-b", 2), ("shop-c", 1), ("shop-kept", 3)]
+        .map(|(name, partitions)| of_team("shop", name, json!({"partitions": partitions})));
+    let plans = metadata.plan(&topics.each_ref());
+    let reasons: Vec<_> = plans.iter().map(|plan| reason(&plan.status)).collect();
+    assert_eq!(reasons, ["Creating", "LimitExceeded", "Creating", "LimitExceeded"]);
+    assert!(plans[1].actions.is_empty() && plans[3].actions.is_empty());
 }

@@ -39,7 +39,7 @@ pub struct AclRule {
     pub permission: Permission,
 }
 
-const fn literal() -> PatternType {
+pub(crate) const fn literal() -> PatternType {
     PatternType::Literal
 }
 

@@ -4,6 +4,7 @@
 mod access;
 mod status;
 
+pub(crate) use access::literal;
 pub use access::{AclRule, Quotas};
 pub use status::{Managed, UserStatus};
 
@@ -13,6 +14,7 @@ use ottla_types::scram::ScramMechanism;
 use ottla_types::security::Principal;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Desired state of the user.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -26,7 +28,7 @@ use serde::{Deserialize, Serialize};
     namespaced,
     derive = "PartialEq",
     status = "UserStatus",
-    doc = "A client of a Cluster in the same namespace, with its credentials, ACLs and quotas.",
+    doc = "A client of a Cluster, with its credentials, ACLs and quotas.",
     selectable = ".spec.clusterRef.name",
     printcolumn(
         name = "Ready",
@@ -54,7 +56,7 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct UserSpec {
-    /// The Cluster that the user connects to, in the same namespace. This field is immutable.
+    /// The Cluster that the user connects to. This field is immutable.
     #[x_kube(
         validation = Rule::new("self == oldSelf").message("clusterRef cannot be changed: create a new User for the other cluster")
     )]
@@ -86,15 +88,42 @@ pub struct UserSpec {
     #[schemars(length(min = 1, max = 253), regex(pattern = r"^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$"))]
     pub secret_name: Option<String>,
 
+    /// Labels and annotations of the Secret.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret_template: Option<SecretTemplate>,
+
+    /// Whether the Secret also holds the CAs and the client certificate as PKCS #12 stores.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pkcs12: bool,
+
+    /// Policy for a password that the principal already has. `Refuse`, the default, changes nothing and reports
+    /// the reason `Exists`. `Adopt` replaces it, for all SCRAM mechanisms.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>", extend("enum" = ["Adopt", "Refuse"]))]
+    pub adoption_policy: Option<crate::topic::AdoptionPolicy>,
+
     /// The listener whose address the Secret holds. Defaults to the first one that accepts the user's
     /// authentication. This does not keep the user from connecting to other listeners.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub listener: Option<String>,
 
-    /// Whether the credential, ACLs, quotas and Secret that this resource created are deleted with it.
+    /// Whether the credential, ACLs, quotas and Secret that this resource manages are deleted with it.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
+}
+
+/// Metadata of a User's Secret.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct SecretTemplate {
+    /// Additional labels.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 50))]
+    pub labels: BTreeMap<String, String>,
+    /// Additional annotations.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 50))]
+    pub annotations: BTreeMap<String, String>,
 }
 
 /// How a user authenticates.
@@ -199,7 +228,11 @@ impl User {
 impl Dependent for User {
     const FINALIZER: &'static str = "ottla.dev/user";
 
-    fn cluster_name(&self) -> &str {
-        &self.spec.cluster_ref.name
+    fn cluster_ref(&self) -> &ClusterRef {
+        &self.spec.cluster_ref
+    }
+
+    fn has_status(&self) -> bool {
+        self.status.is_some()
     }
 }

@@ -24,7 +24,7 @@ pub struct UserStatus {
     /// Identifies the password that the brokers have, by the time at which the operator first saw it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_revision: Option<String>,
-    /// Everything that this resource has created for the principal. The operator removes nothing else.
+    /// Everything that this resource manages for the principal. The operator removes nothing else.
     #[serde(default, skip_serializing_if = "Managed::is_empty")]
     pub managed: Managed,
     /// Conditions of the user, of which Ready is the only one.
@@ -48,6 +48,17 @@ pub struct Managed {
 }
 
 impl Managed {
+    /// Adds the entries of `other`.
+    pub(crate) fn merge(&mut self, other: &Self) {
+        fn add<T: Clone + PartialEq>(all: &mut Vec<T>, others: &[T]) {
+            let missing: Vec<T> = others.iter().filter(|other| !all.contains(other)).cloned().collect();
+            all.extend(missing);
+        }
+        add(&mut self.credentials, &other.credentials);
+        add(&mut self.acls, &other.acls);
+        add(&mut self.quotas, &other.quotas);
+    }
+
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()

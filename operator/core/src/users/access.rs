@@ -1,8 +1,9 @@
 //! Compares the credentials, ACLs and quotas that a User wants with those that the brokers have.
 
+use crate::teams::Admission;
 use crate::user::{AclRule, Managed, User};
 use ottla_security::sasl::Password;
-use ottla_types::acl::Acl;
+use ottla_types::acl::{Acl, Permission};
 use ottla_types::quota::QuotaKey;
 use ottla_types::scram::ScramMechanism;
 use ottla_types::security::Principal;
@@ -31,6 +32,13 @@ pub struct AccessChanges {
 }
 
 impl AccessChanges {
+    /// Drops all changes but the removal of ACLs that allow something, which need no record and no Secret.
+    pub fn keep_restrictions(&mut self) {
+        let Self { user, mut delete_acls, .. } = std::mem::take(self);
+        delete_acls.retain(|acl| acl.permission == Permission::Allow);
+        *self = Self { user, delete_acls, ..Self::default() };
+    }
+
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.delete_credentials.is_empty()
@@ -47,14 +55,19 @@ pub(super) struct DesiredAccess {
     mechanism: Option<ScramMechanism>,
     acls: BTreeSet<Acl>,
     quotas: BTreeMap<QuotaKey, f64>,
+    /// A team does not adopt a denial, which it could then remove.
+    adopts_denials: bool,
 }
 
 impl DesiredAccess {
-    pub(super) fn of(user: &User) -> Self {
+    pub(super) fn of(user: &User, admission: Option<Admission<'_>>) -> Self {
+        let mut quotas = admission.map(|admission| admission.max_quotas()).unwrap_or_default();
+        quotas.extend(user.spec.quotas.unwrap_or_default().limits());
         Self {
             mechanism: user.scram_mechanism(),
             acls: acls_of(&user.spec.acls, &user.principal()),
-            quotas: user.spec.quotas.unwrap_or_default().limits(),
+            quotas,
+            adopts_denials: admission.is_none(),
         }
     }
 }
@@ -67,8 +80,6 @@ pub(super) struct Difference {
     pub after: Managed,
     /// ACLs have to be created or deleted, but authorization is disabled.
     pub needs_authorization: bool,
-    /// The number of wanted ACLs that exist without being managed.
-    pub foreign_acls: usize,
 }
 
 impl Difference {
@@ -85,9 +96,7 @@ impl Difference {
         difference.compare_credentials(&managed.credentials, wanted.mechanism, password);
         difference.compare_quotas(&managed.quotas, &wanted.quotas, view.quotas.get(principal.name()));
         match &view.acls {
-            Some(existing) => {
-                difference.compare_acls(&acls_of(&managed.acls, principal), &wanted.acls, existing)
-            }
+            Some(existing) => difference.compare_acls(&acls_of(&managed.acls, principal), wanted, existing),
             None => {
                 difference.needs_authorization = !wanted.acls.is_empty() || !managed.acls.is_empty();
                 (difference.during.acls, difference.after.acls) =
@@ -135,7 +144,7 @@ impl Difference {
             if must_change {
                 self.changes.quotas.insert(key, value.copied());
             }
-            if must_change || is_managed {
+            if value.is_some() || is_managed {
                 self.after.quotas.extend(value.map(|_| name.clone()));
                 self.during.quotas.push(name);
             }
@@ -143,16 +152,18 @@ impl Difference {
     }
 
     /// Deletions do not depend on `existing`, because the broker that reported it may lag behind.
-    fn compare_acls(&mut self, managed: &BTreeSet<Acl>, wanted: &BTreeSet<Acl>, existing: &BTreeSet<Acl>) {
+    fn compare_acls(&mut self, managed: &BTreeSet<Acl>, desired: &DesiredAccess, existing: &BTreeSet<Acl>) {
+        let wanted = &desired.acls;
         self.changes.create_acls = wanted.iter().filter(|acl| !existing.contains(acl)).cloned().collect();
         self.changes.delete_acls = managed.difference(wanted).cloned().collect();
-        let during: BTreeSet<&Acl> = managed.iter().chain(&self.changes.create_acls).collect();
-        self.foreign_acls = wanted.iter().filter(|acl| !during.contains(acl)).count();
+        let adopted =
+            wanted.iter().filter(|acl| desired.adopts_denials || acl.permission == Permission::Allow);
+        let during: BTreeSet<&Acl> = managed.iter().chain(&self.changes.create_acls).chain(adopted).collect();
         self.after.acls = AclRule::group(during.iter().copied().filter(|acl| wanted.contains(acl)));
         self.during.acls = AclRule::group(during);
     }
 }
 
-fn acls_of(rules: &[AclRule], principal: &Principal) -> BTreeSet<Acl> {
+pub(super) fn acls_of(rules: &[AclRule], principal: &Principal) -> BTreeSet<Acl> {
     rules.iter().flat_map(|rule| rule.acls(principal)).collect()
 }

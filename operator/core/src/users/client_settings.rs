@@ -97,7 +97,8 @@ pub(super) fn values(
     values.insert(BOOTSTRAP_SERVERS, listener.bootstrap.clone().unwrap_or_default());
     values.insert(SECURITY_PROTOCOL, listener.security_protocol.clone());
     if SecurityProtocol::from_name(&listener.security_protocol).is_some_and(SecurityProtocol::uses_tls) {
-        values.extend(view.ca_bundle.clone().map(|bundle| (CA_CERTIFICATE, bundle)));
+        let bundle = crate::objects::listener_bundle(&view.ca_bundles, &listener.name);
+        values.extend(bundle.map(|bundle| (CA_CERTIFICATE, bundle.to_owned())));
     }
     let files = [
         ("client.properties", java_properties(&values)),

@@ -4,22 +4,30 @@
 //! new passwords and keys, a plan depends only on that observation.
 //!
 //! Invariants:
-//! - An entry is recorded in `status.managed` before it is created, and only recorded entries are removed.
+//! - An entry is in the principal's [`Record`] before it is created, and only recorded entries are removed.
 //! - A password is stored in the Secret before it is sent to the brokers, and is sent once.
 //! - A principal belongs to at most one User, and a privileged one to none.
 //! - A Secret that the operator did not create for the User is never written.
 
 mod access;
+mod admission;
 mod client_settings;
+mod pkcs12;
 mod plan_user;
+mod record;
+mod revocation;
 mod secret;
+mod secret_metadata;
 mod status;
 #[cfg(test)]
 mod tests;
 mod validate;
 
 pub use access::{AccessChanges, AccessView};
-pub use secret::{SECRET_SELECTOR, cluster_of_secret};
+pub use record::{Record, RecordChange, Records, cluster_id};
+pub use revocation::{Revocation, revocations};
+pub use secret::MAX_PASSWORD_BYTES;
+pub use secret_metadata::{SECRET_SELECTOR, cluster_of_secret};
 pub use status::{Reason, refused};
 
 use crate::certificates::Authority;
@@ -34,10 +42,10 @@ use std::collections::BTreeMap;
 pub struct UsersView {
     pub cluster: Cluster,
     pub access: AccessView,
-    /// The Secrets that the Users name, as far as they exist.
-    pub secrets: BTreeMap<String, Secret>,
-    /// The CAs that clients trust, unless a public CA signs the listeners' certificates.
-    pub ca_bundle: Option<String>,
+    /// The Secrets that the Users name, by namespace and name, or the errors of reading them.
+    pub secrets: BTreeMap<(String, String), Result<Secret, String>>,
+    /// The data of the ConfigMap with the CAs that clients trust.
+    pub ca_bundles: BTreeMap<String, String>,
     pub clients_ca: Option<Authority>,
     pub now: Timestamp,
 }
@@ -50,22 +58,39 @@ pub struct UserPlan {
     pub secret: Option<Secret>,
     /// The status to store before `changes` are sent; `None` if there are none.
     pub intent: Option<UserStatus>,
+    pub intended_record: Option<RecordChange>,
     pub changes: AccessChanges,
+    pub record: Option<RecordChange>,
     /// The status to store once the brokers have accepted `changes`.
     pub status: UserStatus,
     pub remove_finalizer: bool,
 }
 
 /// Returns one plan per resource, in order. The plans are computed lazily, because each may generate a key.
+///
+/// [`revocations`] must have been applied to `records`. Earlier resources take precedence at a team's limit.
 pub fn plan<'a>(
     resources: &'a [&'a User],
+    records: &'a Records,
     cluster: ClusterState<'a, &'a UsersView>,
 ) -> impl Iterator<Item = UserPlan> + 'a {
+    let claim = |user: &User| match cluster {
+        ClusterState::Up(view) => admission::check_name(user, view).is_ok().then(|| user.principal()),
+        _ => None,
+    };
     // A User that is being deleted keeps its principal until it has removed its entries.
-    let is_newcomer = |user: &User| plan_user::held_principal(user) != Some(user.principal());
-    let owners = dependent::owners(resources, User::principal, is_newcomer);
+    let is_newcomer = |user: &User| records.status_of(user).principal != Some(user.principal().to_string());
+    let mut owners = dependent::owners(resources, claim, is_newcomer);
+    let holders = resources
+        .iter()
+        .enumerate()
+        .filter_map(|(index, user)| Some((records.of_user(user)?.principal(), index)));
+    owners.extend(holders);
+    let mut usage = admission::Usage::new(records);
     resources.iter().enumerate().map(move |(index, user)| {
         let other_owner = owners.get(&user.principal()).filter(|owner| **owner != index);
-        plan_user::plan(user, other_owner.and_then(|owner| resources.get(*owner).copied()), cluster)
+        let other_owner = other_owner.and_then(|owner| resources.get(*owner).copied());
+        plan_user::Planner { user, before: records.status_of(user), other_owner, records }
+            .plan(cluster, &mut usage)
     })
 }

@@ -2,29 +2,22 @@
 
 use super::client_settings::{self, Credential};
 use super::status::{Reason, UserState};
-use super::{UsersView, validate};
+use super::{UsersView, pkcs12, secret_metadata, validate};
 use crate::certificates::{self, text};
 use crate::dependent::Dependent;
-use crate::names;
-use crate::user::{DeletionPolicy, Method, SecretKeyRef, User};
+use crate::user::{Method, SecretKeyRef, User};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
-use kube::{Resource, ResourceExt};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::ResourceExt;
 use ottla_security::certificates::{CertificateInfo, IssuedCertificate};
 use ottla_security::sasl::Password;
 use std::collections::BTreeMap;
 
-/// Selects the Secrets of all Users.
-pub const SECRET_SELECTOR: &str =
-    "app.kubernetes.io/managed-by=ottla-operator,app.kubernetes.io/component=user";
-const COMPONENT: (&str, &str) = ("app.kubernetes.io/component", "user");
-const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", names::MANAGER);
-/// The annotation that names the User of a Secret. A label's value would be too short.
-const USER: &str = "ottla.dev/user";
 /// The annotation that changes with the password. Unlike a hash, it can be copied to the status safely.
 const PASSWORD_REVISION: &str = "ottla.dev/password-revision";
-const MAX_PASSWORD_BYTES: usize = 1024;
+/// The longest value that `passwordFrom` accepts.
+pub const MAX_PASSWORD_BYTES: usize = 1024;
 
 pub(super) struct ClientSecret {
     /// The Secret to write, unless the existing one is up to date.
@@ -40,12 +33,17 @@ pub(super) struct RevisedPassword {
     pub revision: String,
 }
 
-/// The name of the Cluster, if the operator created this Secret for one of its Users.
-#[must_use]
-pub fn cluster_of_secret(secret: &ObjectMeta) -> Option<&str> {
-    let label = |key: &str| secret.labels.as_ref()?.get(key).map(String::as_str);
-    let is_ours = [COMPONENT, MANAGED_BY].iter().all(|(key, value)| label(key) == Some(value));
-    label(names::CLUSTER_LABEL).filter(|_| is_ours)
+/// True if the operator has stored a password for this principal, so the brokers' credential stems from it.
+pub(super) fn has_password(user: &User, view: &UsersView) -> bool {
+    own_secret(user, view).ok().flatten().is_some_and(|secret| {
+        text(secret, client_settings::JAAS_CONFIG).is_some()
+            && text(secret, client_settings::USER_NAME) == Some(user.user_name())
+    })
+}
+
+fn find<'a>(user: &User, name: &str, view: &'a UsersView) -> Result<Option<&'a Secret>, UserState> {
+    let found = view.secrets.get(&(user.own_namespace().to_owned(), name.to_owned()));
+    found.map(Result::as_ref).transpose().map_err(|error| Reason::Refused.because(error))
 }
 
 pub(super) fn build(user: &User, view: &UsersView) -> Result<ClientSecret, UserState> {
@@ -58,6 +56,11 @@ pub(super) fn build(user: &User, view: &UsersView) -> Result<ClientSecret, UserS
     let listener = client_settings::listener(user, &view.cluster);
     let values = client_settings::values(user, &credential, listener.clone().ok().flatten(), view);
     let mut secret = with_values(user, existing, values);
+    if user.spec.pkcs12 {
+        pkcs12::add_stores(&mut secret, existing).map_err(|error| {
+            Reason::CertificateUnavailable.because(format!("cannot create a PKCS #12 store: {error}"))
+        })?;
+    }
     let (password, certificate_not_after) = match credential {
         Credential::Password(_, password) => {
             let revision = revision(existing, &secret, view);
@@ -77,46 +80,29 @@ pub(super) fn build(user: &User, view: &UsersView) -> Result<ClientSecret, UserS
 /// The existing Secret, which may stem from an earlier User of the same name.
 fn own_secret<'a>(user: &User, view: &'a UsersView) -> Result<Option<&'a Secret>, UserState> {
     let name = user.secret_name();
-    let is_own = |secret: &Secret| {
-        cluster_of_secret(&secret.metadata) == Some(user.cluster_name())
-            && secret.annotations().get(USER) == user.metadata.name.as_ref()
-    };
-    let why = match view.secrets.get(name) {
+    let why = match find(user, name, view)? {
         _ if validate::is_cluster_secret(name) => "has a name that is reserved for Clusters",
-        Some(secret) if !is_own(secret) => "exists and was not created for this User",
+        Some(secret) if !secret_metadata::is_own(secret, user) => "exists and was not created for this User",
         existing => return Ok(existing),
     };
     Err(Reason::SecretConflict
         .because(format!("Secret {name} {why}; create the User with another spec.secretName")))
 }
 
-/// Replaces the data. Labels, annotations and owners that others have added are kept.
 fn with_values(user: &User, existing: Option<&Secret>, values: BTreeMap<&str, String>) -> Secret {
     let mut secret = existing.cloned().unwrap_or_default();
     let data = values.into_iter().map(|(key, value)| (key.to_owned(), ByteString(value.into_bytes())));
     secret.data = Some(data.collect());
-    secret.metadata.name = Some(user.secret_name().to_owned());
-    secret.metadata.namespace = user.namespace();
-    let labels = [COMPONENT, MANAGED_BY, (names::CLUSTER_LABEL, user.cluster_name())];
-    secret.labels_mut().extend(labels.map(|(key, value)| (key.to_owned(), value.to_owned())));
-    secret.annotations_mut().insert(USER.to_owned(), user.name_any());
-    let mut owners = secret.metadata.owner_references.take().unwrap_or_default();
-    owners.retain(|owner| owner.kind != User::kind(&()) || owner.api_version != User::api_version(&()));
-    if user.spec.deletion_policy == DeletionPolicy::Delete {
-        owners.extend(user.controller_owner_ref(&()));
-    }
-    secret.metadata.owner_references = Some(owners).filter(|owners| !owners.is_empty());
+    secret_metadata::update(&mut secret, user);
     secret
 }
 
 fn password(user: &User, existing: Option<&Secret>, view: &UsersView) -> Result<Password, UserState> {
     let (source, found) = match user.password_from() {
         Some(SecretKeyRef { name, key }) => {
-            let secret = view.secrets.get(name);
+            let secret = find(user, name, view)?;
             // The password is copied into the User's Secret, which must not reveal the operator's other secrets.
-            let is_managed =
-                |secret: &Secret| secret.labels().get(MANAGED_BY.0).is_some_and(|by| by == MANAGED_BY.1);
-            if validate::is_cluster_secret(name) || secret.is_some_and(is_managed) {
+            if validate::is_cluster_secret(name) || secret.is_some_and(secret_metadata::is_managed) {
                 let message = format!("Secret {name} belongs to the operator and cannot provide a password");
                 return Err(Reason::PasswordUnavailable.because(message));
             }

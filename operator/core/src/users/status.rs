@@ -20,6 +20,9 @@ pub enum Reason {
     NoListener,
     AuthorizationDisabled,
     Refused,
+    Exists,
+    NotAllowed,
+    LimitExceeded,
 }
 
 /// A reason with the message for the administrator.
@@ -49,5 +52,9 @@ impl UserState {
 /// The status of a User after the brokers or the API server refused a change.
 #[must_use]
 pub fn refused(user: &User, message: &str) -> UserStatus {
-    Reason::Refused.because(message).report(user, user.status.clone().unwrap_or_default())
+    let remedy =
+        if message.contains("requires level") { "; raise it with the Cluster's spec.features" } else { "" };
+    Reason::Refused
+        .because(format!("{message}{remedy}"))
+        .report(user, user.status.clone().unwrap_or_default())
 }

@@ -1,9 +1,10 @@
 //! Rejects Users that are malformed or would gain a privileged identity.
 
+use super::secret_metadata;
 use super::status::{Reason, UserState};
 use crate::cluster::Cluster;
-use crate::names;
 use crate::user::{AclRule, Method, User};
+use crate::{decoding, names};
 use ottla_types::acl::{Operation, WILDCARD, WILDCARD_PRINCIPAL};
 use ottla_types::security::Principal;
 use std::net::IpAddr;
@@ -12,6 +13,11 @@ use std::net::IpAddr;
 const COMMON_NAME_BYTES: usize = 64;
 
 pub(super) fn check(user: &User, cluster: &Cluster) -> Result<(), UserState> {
+    if let Some(error) = decoding::spec_error(user) {
+        return Err(Reason::Invalid.because(error));
+    }
+    secret_metadata::check_template(user)
+        .map_err(|why| Reason::Invalid.because(format!("spec.secretTemplate: {why}")))?;
     let principal = user.principal();
     check_principal(&principal, cluster).map_err(|why| Reason::ReservedPrincipal.because(why))?;
     check_name(user).map_err(|why| Reason::Invalid.because(format!("spec.userName: {why}")))?;
@@ -27,7 +33,7 @@ pub(super) fn is_cluster_secret(name: &str) -> bool {
     kinds.iter().any(|of_cluster| name.ends_with(&of_cluster("")))
 }
 
-fn check_principal(principal: &Principal, cluster: &Cluster) -> Result<(), String> {
+pub(super) fn check_principal(principal: &Principal, cluster: &Cluster) -> Result<(), String> {
     let mut super_users =
         cluster.spec.authorization.iter().flat_map(|authorization| &authorization.super_users);
     // Brokers trim the entries of `super.users`.
@@ -49,6 +55,7 @@ fn check_name(user: &User) -> Result<(), String> {
     let name = user.user_name();
     let is_simple = name.chars().all(|c| c.is_ascii_alphanumeric() || "._@-".contains(c));
     match user.method() {
+        _ if name.contains(char::is_control) => Err("control characters are not allowed".to_owned()),
         None | Some(Method::TlsExternal) => Ok(()),
         Some(_) if !is_simple => Err("only letters, digits and ._@- are allowed".to_owned()),
         Some(Method::Tls) if name.len() > COMMON_NAME_BYTES => {

@@ -1,3 +1,5 @@
+mod ownership;
+
 use super::*;
 use crate::certificates::{CaKind, text};
 use crate::conditions;
@@ -18,7 +20,7 @@ fn view() -> UsersView {
     let cluster = json!({
         "apiVersion": "ottla.dev/v1", "kind": "Cluster", "metadata": {"name": "prod", "namespace": "shop"},
         "spec": {"authorization": {"superUsers": ["User:root", "User:CN=root"]}},
-        "status": {"listeners": [listener("tls", "SSL"), listener("scram", "SASL_SSL")]}
+        "status": {"clusterId": "id", "listeners": [listener("tls", "SSL"), listener("scram", "SASL_SSL")]}
     });
     let cluster: Cluster = serde_json::from_value(cluster).unwrap();
     let now = Timestamp::from_second(1_800_000_000).unwrap();
@@ -27,7 +29,7 @@ fn view() -> UsersView {
         cluster,
         access: AccessView { acls: Some([].into()), ..AccessView::default() },
         secrets: BTreeMap::new(),
-        ca_bundle: Some("first line\nsecond line\n".to_owned()),
+        ca_bundles: [("ca.crt".to_owned(), "first line\nsecond line\n".to_owned())].into(),
         now,
     }
 }
@@ -59,17 +61,25 @@ fn acl(operation: Operation) -> Acl {
 }
 
 fn plan_of(user: &User, view: &UsersView) -> UserPlan {
-    plan(&[user], ClusterState::Up(view)).next().unwrap()
+    plan(&[user], &Records::default(), ClusterState::Up(view)).next().unwrap()
 }
 
 /// Executes the plan for `user` a second later, and returns the changes on the brokers.
 fn reconcile(user: &mut User, view: &mut UsersView) -> AccessChanges {
     view.now += Duration::from_secs(1);
-    let UserPlan { add_finalizer, secret, changes, status, remove_finalizer, .. } = plan_of(user, view);
+    execute(plan_of(user, view), user, view)
+}
+
+fn execute(plan: UserPlan, user: &mut User, view: &mut UsersView) -> AccessChanges {
+    let UserPlan { add_finalizer, secret, changes, status, remove_finalizer, .. } = plan;
     user.finalizers_mut().extend(add_finalizer.then(|| User::FINALIZER.to_owned()));
     user.finalizers_mut().retain(|_| !remove_finalizer);
     user.status = Some(status);
-    view.secrets.extend(secret.map(|secret| (secret.name_any(), secret)));
+    view.secrets.extend(secret.map(|secret| ((secret.namespace().unwrap(), secret.name_any()), Ok(secret))));
+    alter(view, changes)
+}
+
+fn alter(view: &mut UsersView, changes: AccessChanges) -> AccessChanges {
     let credentials = view.access.credentials.entry(changes.user.clone()).or_default();
     credentials.retain(|mechanism| !changes.delete_credentials.contains(mechanism));
     credentials.extend(changes.set_credential.iter().map(|(mechanism, _)| *mechanism));
@@ -87,12 +97,27 @@ fn reason(status: &UserStatus) -> &str {
     &conditions::find(&status.conditions, "Ready").unwrap().reason
 }
 
+fn key_of(secret: &str) -> (String, String) {
+    ("shop".to_owned(), secret.to_owned())
+}
+
+fn stored<'a>(view: &'a UsersView, secret: &str) -> &'a Secret {
+    view.secrets[&key_of(secret)].as_ref().unwrap()
+}
+
 fn value(view: &UsersView, secret: &str, key: &str) -> String {
-    text(&view.secrets[secret], key).unwrap().to_owned()
+    text(stored(view, secret), key).unwrap().to_owned()
 }
 
 fn put(view: &mut UsersView, secret: &str, key: &str, value: &str) {
-    let data = view.secrets.entry(secret.to_owned()).or_default().data.get_or_insert_default();
+    let data = view
+        .secrets
+        .entry(key_of(secret))
+        .or_insert(Ok(Secret::default()))
+        .as_mut()
+        .unwrap()
+        .data
+        .get_or_insert_default();
     data.insert(key.to_owned(), ByteString(value.into()));
 }
 
@@ -145,7 +170,7 @@ fn a_credential_is_written_only_when_its_password_changes_or_it_is_lost() {
     let (mut user, mut view) = (alice(), view());
     reconcile(&mut user, &mut view);
     let first = value(&view, "alice", "password");
-    view.ca_bundle = Some("another CA".to_owned());
+    view.ca_bundles.insert("scram.ca.crt".to_owned(), "another CA".to_owned());
     assert!(reconcile(&mut user, &mut view).is_empty());
     assert_eq!(value(&view, "alice", "ca.crt"), "another CA");
     view.access.credentials.clear();
@@ -167,24 +192,30 @@ fn a_password_change_survives_a_crash_before_the_brokers_get_it() {
     put(&mut view, "own", "password", "new");
     view.now += DAY;
     let interrupted = plan_of(&user, &view);
-    view.secrets.insert("alice".to_owned(), interrupted.secret.unwrap());
+    view.secrets.insert(key_of("alice"), Ok(interrupted.secret.unwrap()));
     assert_eq!(sent_password(&plan_of(&user, &view).changes), Some("new"));
     user.status = interrupted.intent;
     assert_eq!(sent_password(&plan_of(&user, &view).changes), Some("new"));
 }
 
 #[test]
-fn deletion_removes_only_what_the_resource_created() {
+fn deletion_removes_only_what_the_spec_lists() {
     let (mut user, mut view) = (alice(), view());
-    view.access.acls = Some([acl(Operation::Read), acl(Operation::Delete)].into());
-    view.access.credentials.insert("alice".to_owned(), [ScramMechanism::Sha256].into());
+    view.access.acls = Some([acl(Operation::Delete)].into());
+    view.access.credentials.insert("alice".to_owned(), [].into());
     view.access.quotas.insert("alice".to_owned(), [(QuotaKey::ConsumerByteRate, 5.0)].into());
     let before = view.access.clone();
+    view.access.acls.as_mut().unwrap().insert(acl(Operation::Read));
     reconcile(&mut user, &mut view);
     assert_ne!(view.access, before);
     user.metadata.deletion_timestamp = Some(Time(view.now));
-    assert!(!plan(&[&user], ClusterState::Unreachable("no answer")).next().unwrap().remove_finalizer);
-    assert!(plan(&[&user], ClusterState::Terminating).next().unwrap().remove_finalizer);
+    assert!(
+        !plan(&[&user], &Records::default(), ClusterState::Unreachable("no answer"))
+            .next()
+            .unwrap()
+            .remove_finalizer
+    );
+    assert!(plan(&[&user], &Records::default(), ClusterState::Terminating).next().unwrap().remove_finalizer);
     reconcile(&mut user, &mut view);
     assert_eq!((view.access, user.has_finalizer()), (before, false));
 }
@@ -193,10 +224,10 @@ fn deletion_removes_only_what_the_resource_created() {
 fn a_retained_user_leaves_its_secret_to_a_successor() {
     let (mut user, mut view) = (alice(), view());
     reconcile(&mut user, &mut view);
-    assert_eq!(view.secrets["alice"].owner_references().len(), 1);
+    assert_eq!(stored(&view, "alice").owner_references().len(), 1);
     user.spec.deletion_policy = crate::user::DeletionPolicy::Retain;
     reconcile(&mut user, &mut view);
-    assert!(view.secrets["alice"].owner_references().is_empty() && !user.has_finalizer());
+    assert!(stored(&view, "alice").owner_references().is_empty() && !user.has_finalizer());
     user.metadata.deletion_timestamp = Some(Time(view.now));
     assert!(reconcile(&mut user, &mut view).is_empty());
     let password = value(&view, "alice", "password");
@@ -212,7 +243,7 @@ fn a_new_principal_is_granted_after_the_old_one_is_revoked() {
     assert_eq!((revoked.delete_credentials, revoked.delete_acls.len()), (vec![ScramMechanism::Sha512], 2));
     let granted = reconcile(&mut user, &mut view);
     assert_eq!((&*granted.user, &*granted.create_acls[0].principal), ("CN=alice", "User:CN=alice"));
-    assert_eq!(text(&view.secrets["alice"], "password"), None);
+    assert_eq!(text(stored(&view, "alice"), "password"), None);
 }
 
 #[test]
@@ -235,7 +266,7 @@ fn a_principal_stays_with_the_user_that_has_it() {
     let (mut holder, mut view) = (alice(), view());
     reconcile(&mut holder, &mut view);
     let rival = user("aaa", json!({"userName": "alice", "authentication": {"type": "scram-sha-256"}}));
-    let plans: Vec<_> = plan(&[&rival, &holder], ClusterState::Up(&view)).collect();
+    let plans: Vec<_> = plan(&[&rival, &holder], &Records::default(), ClusterState::Up(&view)).collect();
     assert_eq!([reason(&plans[0].status), reason(&plans[1].status)], ["Conflict", "Ready"]);
     assert!(plans[0].changes.is_empty() && plans[0].secret.is_none());
 }
@@ -285,7 +316,7 @@ fn an_acl_is_revoked_even_while_the_password_is_unavailable() {
     let (mut user, mut view) = (with_password_from("own"), view());
     put(&mut view, "own", "password", "secret");
     reconcile(&mut user, &mut view);
-    view.secrets.remove("own");
+    view.secrets.remove(&key_of("own"));
     user.spec.acls[0].operations.pop();
     let expected = AccessChanges {
         user: "alice".to_owned(),
@@ -310,4 +341,32 @@ fn the_schema_refuses_a_password_for_a_certificate() {
         |method| user("u", json!({"authentication": {"type": method, "passwordFrom": {"name": "s"}}}));
     assert!(kube::core::cel::validate_cel(&with_password("scram-sha-256")).is_ok());
     assert!(kube::core::cel::validate_cel(&with_password("tls")).is_err());
+}
+
+#[test]
+fn a_listener_with_a_public_certificate_gets_no_ca() {
+    let mut view = view();
+    view.ca_bundles.insert("scram.ca.crt".to_owned(), String::new());
+    reconcile(&mut alice(), &mut view);
+    assert_eq!(text(stored(&view, "alice"), "ca.crt"), None);
+}
+
+#[test]
+fn the_secret_follows_its_template_and_keeps_its_stores() {
+    let template = json!({"labels": {"a": "1"}, "annotations": {"b": "2"}});
+    let mut user =
+        user("app", json!({"authentication": {"type": "tls"}, "pkcs12": true, "secretTemplate": template}));
+    let mut view = view();
+    view.ca_bundles.insert("ca.crt".to_owned(), view.clients_ca.as_ref().unwrap().bundle());
+    reconcile(&mut user, &mut view);
+    let secret = stored(&view, "app").clone();
+    assert_eq!((&*secret.labels()["a"], &*secret.annotations()["b"]), ("1", "2"));
+    assert!(["ca.p12", "user.p12"].iter().all(|key| secret.data.as_ref().unwrap().contains_key(*key)));
+    assert!(plan_of(&user, &view).secret.is_none());
+    user.spec.secret_template = None;
+    let bare = plan_of(&user, &view).secret.unwrap();
+    assert_eq!((bare.labels().get("a"), bare.annotations().len(), &bare.data), (None, 1, &secret.data));
+    view.now += 300 * DAY;
+    let (old, new) = (secret.data.unwrap(), plan_of(&user, &view).secret.unwrap().data.unwrap());
+    assert!(old["user.p12"] != new["user.p12"] && old["user.password"] == new["user.password"]);
 }

@@ -1,17 +1,22 @@
 //! The parts that the Topic and User reconcilers share. Each reconciles all resources of a Cluster together.
 
-use crate::cluster::{is_namespace_terminating, terminating_namespaces};
+mod cache;
+
+pub use cache::DependentContext;
+pub(crate) use cache::Snapshot;
+
+use crate::cluster::is_namespace_terminating;
 use crate::context::{Context, Object, ReconcileError, ignore_not_found};
 use futures::StreamExt;
-use futures::future::{BoxFuture, FutureExt, Shared};
 use kube::ResourceExt;
 use kube::api::{Api, ListParams, Patch, PatchParams, PostParams};
-use kube::runtime::reflector::Store;
+use kube::runtime::controller::Action;
+use kube::runtime::reflector::ObjectRef;
 use ottla_operator_core::cluster::Cluster;
-use ottla_operator_core::dependent::{ClusterState, Dependent};
+use ottla_operator_core::decoding::{self, Lenient};
+use ottla_operator_core::dependent::{ClusterState, Dependent, is_plain_name};
 use ottla_operator_core::names;
 use serde_json::json;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// The requeue interval while a change is in progress.
@@ -26,53 +31,56 @@ pub(crate) const BLOCKED_REQUEUE: Duration = Duration::from_secs(10);
 const OBSERVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum number of concurrent requests to the API server.
 const MAX_CONCURRENT_REQUESTS: usize = 16;
+/// Keeps each response of the API server to a few megabytes.
+const OBJECTS_PER_PAGE: u32 = 500;
 
-/// The shared [`Context`] and the cache of all watched resources of one kind.
-pub struct DependentContext<K: Object + 'static> {
-    pub context: Arc<Context>,
-    pub store: Store<K>,
-    /// Resolves when `store` holds the initial list. [`Store::wait_until_ready`] wakes only the task that
-    /// polled it last, so all reconciles share one call.
-    synced: Shared<BoxFuture<'static, Result<(), String>>>,
+pub(crate) fn cluster_of(resource: &impl Dependent) -> ObjectRef<Cluster> {
+    ObjectRef::new(resource.cluster_name()).within(resource.cluster_namespace())
 }
 
-impl<K: Object + Dependent + Send + Sync + 'static> DependentContext<K> {
-    /// Creates the context. `store` may still be waiting for its initial list.
-    pub fn new(context: Arc<Context>, store: Store<K>) -> Self {
-        let reader = store.clone();
-        let synced = async move { reader.wait_until_ready().await.map_err(|error| error.to_string()) };
-        Self { context, store, synced: synced.boxed().shared() }
+/// The writes of single resources that failed in one reconciliation, which goes on for the others.
+#[derive(Debug, Default)]
+pub(crate) struct Failures {
+    /// A write met a newer version of its object.
+    has_conflict: bool,
+    error: Option<ReconcileError>,
+}
+
+impl Failures {
+    pub(crate) fn keep<T>(&mut self, result: Result<T, ReconcileError>) -> Option<T> {
+        let note = |error: ReconcileError| {
+            self.has_conflict |= error.is_conflict();
+            if self.error.as_ref().is_none_or(ReconcileError::is_conflict) {
+                self.error = Some(error);
+            }
+        };
+        result.map_err(note).ok()
     }
 
-    /// The resources that refer to a Cluster, once the initial list is complete.
-    pub(crate) async fn of_cluster(
-        &self,
-        namespace: &str,
-        cluster: &str,
-    ) -> Result<Vec<Arc<K>>, ReconcileError> {
-        self.synced.clone().await?;
-        Ok(self.store.state_filter(|resource| {
-            resource.meta().namespace.as_deref() == Some(namespace) && resource.cluster_name() == cluster
-        }))
-    }
-
-    /// Removes the finalizers of resources in terminating namespaces before the operator exits.
-    pub async fn shutdown_cleanup(&self) {
-        let held = self.store.state_filter(K::has_finalizer);
-        let namespaces = held.iter().filter_map(|resource| resource.namespace()).collect();
-        let terminating = terminating_namespaces(&self.context, namespaces).await;
-        let held =
-            held.iter().filter(|it| it.namespace().is_some_and(|namespace| terminating.contains(&namespace)));
-        let writes = held.map(|resource| set_finalizer(&self.context, &**resource, false)).collect();
-        if let Some(error) = concurrently(writes).await.into_iter().find_map(Result::err) {
-            tracing::warn!(%error, kind = &*K::kind(&()), "failed to remove finalizers in a terminating namespace");
+    /// Shortens `delay` for another attempt. Without a Cluster there is no requeue, so the error is returned.
+    pub(crate) fn requeue<T>(
+        self,
+        context: &Context,
+        kind: &str,
+        observed: &Observed<T>,
+        delay: Duration,
+    ) -> Result<Action, ReconcileError> {
+        let Some(error) = self.error else { return Ok(Action::requeue(delay)) };
+        if matches!(observed, Observed::Missing | Observed::Unwatched) {
+            return Err(error);
         }
+        if !error.is_conflict() {
+            tracing::warn!(%error, kind, "failed to update a resource, retrying");
+            context.metrics.failed(kind, &error);
+        }
+        Ok(Action::requeue(delay.min(if self.has_conflict { CHANGED_REQUEUE } else { BLOCKED_REQUEUE })))
     }
 }
 
 /// The result of querying the brokers of a Cluster, or the reason why they were not queried.
 pub(crate) enum Observed<T> {
     Missing,
+    Unwatched,
     Terminating,
     Paused(&'static str),
     Queried(Result<T, String>),
@@ -81,18 +89,28 @@ pub(crate) enum Observed<T> {
 impl<T> Observed<T> {
     /// Reads a Cluster and, if its brokers should be running, calls `query`. A failure drops the admin client
     /// that is cached for `purpose`.
-    pub(crate) async fn read<F: Future<Output = Result<T, String>>>(
+    pub(crate) async fn read<K, F: Future<Output = Result<T, String>>>(
         context: &Context,
+        snapshot: &Snapshot<K>,
         namespace: &str,
         name: &str,
         purpose: &str,
         query: impl FnOnce(Cluster) -> F,
     ) -> Result<Self, ReconcileError> {
-        let api: Api<Cluster> = Api::namespaced(context.client.clone(), namespace);
-        let Some(cluster) = api.get_opt(name).await? else { return Ok(Self::Missing) };
+        if !snapshot.is_complete(namespace) {
+            return Ok(Self::Unwatched);
+        }
+        let Some(cluster) = read_cluster(&context.client, namespace, name).await? else {
+            return Ok(Self::Missing);
+        };
         if cluster.metadata.deletion_timestamp.is_some() || is_namespace_terminating(context, namespace).await
         {
             return Ok(Self::Terminating);
+        }
+        if decoding::spec_error(&cluster).is_some() {
+            return Ok(Self::Queried(Err(
+                "the spec of the Cluster cannot be read; see its status".to_owned()
+            )));
         }
         if cluster.spec.hibernate {
             return Ok(Self::Paused("the cluster is hibernating"));
@@ -117,6 +135,9 @@ impl<T> Observed<T> {
     pub(crate) fn state<'a, V>(&'a self, view: impl FnOnce(&'a T) -> V) -> ClusterState<'a, V> {
         match self {
             Self::Missing => ClusterState::Missing,
+            Self::Unwatched => {
+                ClusterState::Unreachable("the operator does not watch the namespace in spec.clusterRef")
+            }
             Self::Terminating => ClusterState::Terminating,
             Self::Paused(why) => ClusterState::Paused(why),
             Self::Queried(Err(message)) => ClusterState::Unreachable(message),
@@ -130,20 +151,53 @@ pub(crate) async fn concurrently<F: Future>(requests: Vec<F>) -> Vec<F::Output> 
     futures::stream::iter(requests).buffered(MAX_CONCURRENT_REQUESTS).collect().await
 }
 
-/// Lists all resources of a kind. There are none if its CRD is not installed.
-pub(crate) async fn list<K: Object>(api: &Api<K>) -> Result<Vec<K>, ReconcileError> {
-    let listed = ignore_not_found(api.list(&ListParams::default()).await.map_err(ReconcileError::from))?;
-    Ok(listed.map(|list| list.items).unwrap_or_default())
+/// Reads a Cluster whose namespace and name may be any text.
+pub(crate) async fn read_cluster(
+    client: &kube::Client,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<Cluster>, ReconcileError> {
+    if !is_plain_name(namespace) || !is_plain_name(name) {
+        return Ok(None);
+    }
+    Ok(Api::namespaced(client.clone(), namespace).get_opt(name).await?.map(|Lenient(cluster)| cluster))
 }
 
-/// Removes the operator's finalizer from all resources of a kind in a namespace.
+/// The same objects, for requests whose responses must not fail to decode.
+pub(crate) fn lenient<K: Object>(api: &Api<K>) -> Api<Lenient<K>> {
+    Api::namespaced(api.clone().into_client(), api.namespace().unwrap_or_default())
+}
+
+/// Lists all resources of a kind in a namespace. There are none if its CRD is not installed.
+pub(crate) async fn list<K: Object>(api: &Api<K>) -> Result<Vec<K>, ReconcileError> {
+    Ok(ignore_not_found(list_pages(api, ListParams::default(), Some).await)?.unwrap_or_default())
+}
+
+/// Keeps only what `extract` returns from each page.
+pub(crate) async fn list_pages<K: Object, T>(
+    api: &Api<K>,
+    params: ListParams,
+    extract: impl Fn(K) -> Option<T>,
+) -> Result<Vec<T>, ReconcileError> {
+    let (api, mut params, mut all) = (lenient(api), params.limit(OBJECTS_PER_PAGE), Vec::new());
+    loop {
+        let page = api.list(&params).await?;
+        all.extend(page.items.into_iter().filter_map(|Lenient(object)| extract(object)));
+        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+        if params.continue_token.is_none() {
+            return Ok(all);
+        }
+    }
+}
+
+/// Removes the operator's finalizer from the resources of a kind that share a namespace with their Cluster.
 pub(crate) async fn remove_finalizers<K: Object + Dependent>(
     context: &Context,
     namespace: &str,
 ) -> Result<(), ReconcileError> {
     let all = list(&Api::<K>::namespaced(context.client.clone(), namespace)).await?;
     let mut writes = Vec::new();
-    for resource in all.iter().filter(|resource| resource.has_finalizer()) {
+    for resource in all.iter().filter(|resource| resource.has_finalizer() && !resource.is_of_team()) {
         writes.push(set_finalizer(context, resource, false));
     }
     concurrently(writes).await.into_iter().try_for_each(|result| result.map(drop))
@@ -163,9 +217,11 @@ pub(crate) async fn set_finalizer<K: Object + Dependent>(
     resource: &K,
     present: bool,
 ) -> Result<Option<K>, ReconcileError> {
-    let (api, patch) = (context.api::<K>(resource), finalizers_patch(resource, present));
+    let (api, patch) = (context.api::<Lenient<K>>(resource), finalizers_patch(resource, present));
     let params = PatchParams { field_manager: Some(names::MANAGER.to_owned()), ..PatchParams::default() };
-    ignore_not_found(context.write("finalizer", api.patch(&resource.name_any(), &params, &patch)).await)
+    ignore_not_found(
+        context.write("finalizer", api.patch(&resource.name_any(), &params, &patch)).await.map(|it| it.0),
+    )
 }
 
 /// Stores the status of `resource`, unless another write has outdated it. Returns like [`set_finalizer`].
@@ -173,7 +229,13 @@ pub(crate) async fn write_status<K: Object>(
     context: &Context,
     resource: &K,
 ) -> Result<Option<K>, ReconcileError> {
-    let (api, what) = (context.api::<K>(resource), format!("{} status", K::kind(&()).to_lowercase()));
+    let (api, what) =
+        (context.api::<Lenient<K>>(resource), format!("{} status", K::kind(&()).to_lowercase()));
     let (name, params) = (resource.name_any(), PostParams::default());
-    ignore_not_found(context.write(&what, api.replace_status(&name, &params, resource)).await)
+    ignore_not_found(
+        context
+            .write(&what, api.replace_status(&name, &params, &Lenient(resource.clone())))
+            .await
+            .map(|it| it.0),
+    )
 }

@@ -1,0 +1,96 @@
+//! Reads and writes the ConfigMaps that record what Users manage, and applies revocations.
+
+use super::observe::Observation;
+use crate::context::{Context, ReconcileError, ignore_not_found};
+use crate::dependents::{Failures, Snapshot, concurrently, list_pages};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams};
+use ottla_operator_core::dependent::{Dependent, is_plain_name};
+use ottla_operator_core::names;
+use ottla_operator_core::user::User;
+use ottla_operator_core::users::{self, Record, RecordChange, Records};
+use std::collections::HashSet;
+
+/// The records of one Cluster.
+#[derive(Clone, Copy)]
+pub(super) struct RecordStore<'a> {
+    pub context: &'a Context,
+    pub namespace: &'a str,
+    pub cluster: &'a str,
+}
+
+impl RecordStore<'_> {
+    fn api(self) -> Api<ConfigMap> {
+        Api::namespaced(self.context.client.clone(), self.namespace)
+    }
+
+    pub(super) async fn read(self, users: &Snapshot<User>) -> Result<Records, ReconcileError> {
+        if !(users.is_complete(self.namespace)
+            && is_plain_name(self.namespace)
+            && is_plain_name(self.cluster))
+        {
+            return Ok(Records::default());
+        }
+        let params = ListParams::default().labels(&Record::selector(self.cluster));
+        Ok(list_pages(&self.api(), params, |map| Record::from_config_map(&map, self.cluster))
+            .await?
+            .into_iter()
+            .collect())
+    }
+
+    pub(super) async fn write(self, change: RecordChange) -> Result<(), ReconcileError> {
+        let (api, what) = (self.api(), "user record");
+        match change {
+            RecordChange::Store(record) => {
+                let (params, patch) = (
+                    PatchParams::apply(names::MANAGER).force(),
+                    Patch::Apply(record.to_config_map(self.cluster)),
+                );
+                self.context
+                    .write(what, api.patch(&record.object_name(self.cluster), &params, &patch))
+                    .await
+                    .map(drop)
+            }
+            RecordChange::Delete(record) => {
+                let (name, params) = (record.object_name(self.cluster), DeleteParams::default());
+                ignore_not_found(self.context.write(what, api.delete(&name, &params)).await).map(drop)
+            }
+        }
+    }
+
+    /// Returns true if a record has changed, which outdates `records` and `observation`.
+    pub(super) async fn revoke(
+        self,
+        records: &Records,
+        users: &Snapshot<User>,
+        observation: &Observation,
+        failures: &mut Failures,
+    ) -> Result<bool, ReconcileError> {
+        // A record is written only for a cached User, so the cache cannot lag behind it.
+        let present: HashSet<_> =
+            users.resources.iter().map(|user| (user.own_namespace(), user.metadata.name.as_ref())).collect();
+        let is_gone = |it: &Record| {
+            users.is_complete(&it.namespace) && !present.contains(&(&it.namespace, Some(&it.name)))
+        };
+        let mut revocations = users::revocations(records, &observation.view, is_gone);
+        let changes: Vec<_> =
+            revocations.iter().map(|it| it.changes.clone()).filter(|it| !it.is_empty()).collect();
+        if !changes.is_empty() {
+            let refused =
+                self.context.write("revoke access", observation.admin.alter_access(changes)).await?;
+            revocations.retain(|it| !refused.contains_key(&it.changes.user));
+            for (user, why) in refused {
+                failures.keep::<()>(Err(format!("cannot revoke the access of User:{user}: {why}").into()));
+            }
+        }
+        let mut writes = Vec::new();
+        for revocation in revocations {
+            if !revocation.changes.is_empty() {
+                let (namespace, cluster, user) = (self.namespace, self.cluster, &revocation.changes.user);
+                tracing::info!(namespace, cluster, user, "revoked access whose User or admission is gone");
+            }
+            writes.push(self.write(revocation.record));
+        }
+        Ok(concurrently(writes).await.into_iter().filter_map(|result| failures.keep(result)).count() > 0)
+    }
+}

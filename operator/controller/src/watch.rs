@@ -1,0 +1,107 @@
+//! Watches that no single object can stop, and whose failures make the operator unready.
+
+use crate::api_client;
+use crate::context::{Context, Object, kube_message};
+use futures::{Stream, StreamExt, stream};
+use kube::runtime::reflector::{self, ObjectRef, Store};
+use kube::runtime::watcher::{self, Event, watcher};
+use kube::runtime::{Predicate, WatchStreamExt, predicates};
+use kube::{Api, Resource};
+use ottla_operator_core::decoding::Lenient;
+use std::future::ready;
+use std::sync::Arc;
+
+/// Yields each object that is listed, changes or is deleted, in one namespace or in all. Nothing is cached.
+pub(crate) fn touched<K: Object + Send + 'static>(
+    context: &Context,
+    namespace: Option<&str>,
+    config: watcher::Config,
+) -> impl Stream<Item = K> + Send + use<K> {
+    events(context, namespace, config, "").filter_map(|event| {
+        ready(match event {
+            Event::Apply(object) | Event::Delete(object) | Event::InitApply(object) => Some(object),
+            Event::Init | Event::InitDone => None,
+        })
+    })
+}
+
+/// Returns a store of all objects, and a stream of those that are deleted or whose spec changes. The store has
+/// a change before the stream yields it. `purpose` tells watches of the same kind apart.
+pub(crate) fn cached<K: Object + Send + Sync + 'static>(
+    context: &Context,
+    namespace: Option<&str>,
+    purpose: &str,
+) -> (Store<K>, impl Stream<Item = Arc<K>> + Send + use<K>) {
+    let (store, mut writer) = reflector::store::<K>();
+    let known = store.clone();
+    let changed = events(context, namespace, watcher::Config::default(), purpose).flat_map(move |event| {
+        let mut changed = match &event {
+            Event::Apply(object) => known.get(&ObjectRef::from_obj(object)).into_iter().collect(),
+            // A new list does not name the objects that were deleted meanwhile.
+            Event::InitDone => known.state(),
+            _ => Vec::new(),
+        };
+        writer.apply_watcher_event(&event);
+        match event {
+            Event::Apply(object)
+                if changed.iter().any(|before| spec_hash(&**before) == spec_hash(&object)) =>
+            {
+                changed.clear()
+            }
+            Event::Apply(object) | Event::Delete(object) => changed.push(Arc::new(object)),
+            Event::InitDone => changed.extend(known.state()),
+            Event::Init | Event::InitApply(_) => {}
+        }
+        stream::iter(changed)
+    });
+    (store, changed)
+}
+
+/// Covers generation, annotations and finalizers, so that status updates trigger no reconciliation.
+fn spec_hash<K: Resource>(object: &K) -> Option<u64> {
+    predicates::generation
+        .combine(predicates::annotations)
+        .combine(predicates::finalizers)
+        .hash_property(object)
+}
+
+fn events<K: Object + Send + 'static>(
+    context: &Context,
+    namespace: Option<&str>,
+    config: watcher::Config,
+    purpose: &str,
+) -> impl Stream<Item = Event<K>> + Send + use<K> {
+    let source = format!("watching {}{purpose} in {}", K::plural(&()), namespace.unwrap_or("all namespaces"));
+    let health = context.health.clone();
+    health.starts(&source);
+    let client = api_client::reporting_watches(context.client.clone(), health.clone(), source.clone());
+    let api: Api<Lenient<K>> = match namespace {
+        Some(namespace) => Api::namespaced(client, namespace),
+        None => Api::all(client),
+    };
+    watcher(api, config).default_backoff().filter_map(move |event| {
+        match &event {
+            Ok(Event::Apply(_) | Event::Delete(_)) => health.works(&source),
+            // The watcher lists again when its position has expired.
+            Err(watcher::Error::WatchError(status)) if status.code == 410 => {}
+            Err(error) => health.fails(&source, &describe(error)),
+            Ok(_) => {}
+        }
+        ready(event.ok().map(|event| match event {
+            Event::Apply(Lenient(object)) => Event::Apply(object),
+            Event::Delete(Lenient(object)) => Event::Delete(object),
+            Event::InitApply(Lenient(object)) => Event::InitApply(object),
+            Event::Init => Event::Init,
+            Event::InitDone => Event::InitDone,
+        }))
+    })
+}
+
+fn describe(error: &watcher::Error) -> String {
+    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
+    match error {
+        InitialListFailed(cause) | WatchStartFailed(cause) | WatchFailed(cause) => kube_message(cause),
+        WatchError(status) => status.message.clone(),
+        other => other.to_string(),
+    }
+}
