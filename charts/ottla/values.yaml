@@ -62,6 +62,9 @@ serviceAccount:
 rbac:
   # Set to false to manage the operator's roles and bindings yourself.
   create: true
+  # Add Ottla's resources to the ClusterRoles view, edit and admin. Defaults to true if the release installs the CRDs
+  # or sets operator.clusterWide, which need cluster-wide rights too.
+  aggregate: null
 
 crds:
   # Install and upgrade the CRDs with the chart.

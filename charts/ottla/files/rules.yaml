@@ -242,6 +242,13 @@ groups:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaoperatoraway
           summary: No Ottla operator is active
           description: Brokers keep running and failing over, but changes to Clusters and Topics are not applied.
+      - alert: OttlaOperatorNotReady
+        expr: min by (namespace) (ottla_operator_ready) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaoperatornotready
+          summary: The operator cannot watch its resources or its Lease
       - alert: OttlaOperatorErrors
         expr: sum by (namespace, kind, reason) (increase(ottla_operator_reconcile_errors_total[10m])) > 3
         for: 10m

@@ -146,6 +146,7 @@ INCIDENTS = [
     ("CertificateReloadFails", 10, {RELOAD_FAILED: 1}, {"broker": "1", "listener": "TLS"},
      "Broker 1 of cluster prod cannot use the new certificate of listener TLS"),
     ("OperatorAway", 5, {series("ottla_operator_leader"): 0}, {"namespace": None, "cluster": None}, "No Ottla operator is active"),
+    ("OperatorNotReady", 5, {series("ottla_operator_ready"): 0}, {"cluster": None}, "The operator cannot watch its resources or its Lease"),
     ("OperatorErrors", 15, {series("ottla_operator_reconcile_errors_total", kind="Cluster", reason="forbidden"): counter},
      {"cluster": None, "kind": "Cluster", "reason": "forbidden"}, "The operator fails to reconcile Cluster resources (forbidden)"),
     ("ClusterNotReady", 10, {series("ottla_operator_cluster_problem", problem="not_ready"): 1}, {}, "Cluster prod is not Ready"),

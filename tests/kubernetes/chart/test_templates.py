@@ -72,7 +72,8 @@ EVERYTHING = {
 def test_the_default_operator_is_confined_to_its_own_namespace():
     objects = render()
     assert environment(operator_of(objects))["OTTLA_OPERATOR_WATCH_NAMESPACES"] == "shop"
-    assert not [name for kind, name in objects if kind.startswith("ClusterRole")]
+    assert [key for key in objects if key[0].startswith("ClusterRole")] == [
+        ("ClusterRole", "shop-ottla-operator-view"), ("ClusterRole", "shop-ottla-operator-edit")]
     assert objects["Role", "ottla-operator"]["metadata"]["namespace"] == "shop"
     kinds = {kind for kind, _ in objects}
     assert not kinds & {"PodMonitor", "ServiceMonitor", "PrometheusRule", "NetworkPolicy", "Job", "ConfigMap"}
