@@ -1,4 +1,4 @@
-# Users of the cluster "demo", which needs listeners with authentication, and authorization; see secure.yaml.
+# Users of the cluster in secure.yaml.
 # The operator generates a password, and stores it with complete client settings in the Secret "shop".
 apiVersion: ottla.dev/v1
 kind: User
@@ -6,7 +6,7 @@ metadata:
   name: shop
 spec:
   clusterRef:
-    name: demo
+    name: secure
   authentication:
     type: scram-sha-512
   acls:
@@ -28,7 +28,7 @@ metadata:
   name: reporting
 spec:
   clusterRef:
-    name: demo
+    name: secure
   authentication:
     type: tls
   acls:
