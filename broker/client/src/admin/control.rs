@@ -139,7 +139,11 @@ impl Admin {
 
     /// Sends the request, retrying on another broker after a lost connection or while no controller is known.
     /// Retrying is safe because all these requests are idempotent.
-    async fn control(&self, what: &str, request: &AdminRequest) -> Result<AdminResponse, ClientError> {
+    pub(super) async fn control(
+        &self,
+        what: &str,
+        request: &AdminRequest,
+    ) -> Result<AdminResponse, ClientError> {
         let options = self.client().options();
         let timeout = options.request_timeout + CONTROLLER_LOOKUP_TIMEOUT;
         let deadline = Instant::now() + options.retry_timeout;
@@ -193,6 +197,6 @@ async fn exchange(
     }
 }
 
-fn unexpected(what: &str, response: &AdminResponse) -> ClientError {
+pub(super) fn unexpected(what: &str, response: &AdminResponse) -> ClientError {
     ClientError::Protocol { what: what.to_owned(), reason: format!("unexpected response: {response:?}") }
 }

@@ -10,6 +10,7 @@ mod coordinator;
 mod features;
 mod groups;
 mod hanging;
+mod move_plans;
 mod offsets;
 mod placement;
 mod producers;

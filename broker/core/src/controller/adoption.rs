@@ -5,7 +5,7 @@
 //! - Repeating a report changes nothing.
 
 use super::draft::Draft;
-use super::{ApiError, Controller, ControllerResult, Reply, is_valid_topic_name, sweep};
+use super::{ApiError, Controller, ControllerResult, Reply, is_valid_topic_name, moves, sweep};
 use crate::metadata::record::{self, PartitionChange, brokers, directory_bytes, topic_id_bytes};
 use crate::metadata::{ConfigResource, Image, LOST_DIRECTORY, PartitionImage};
 use crate::recovery::Generation;
@@ -230,6 +230,9 @@ impl Adopter {
             new.last_known_elr.extend((!new.elr.contains(&self.broker)).then_some(self.broker));
             new.last_known_elr.sort_unstable();
             new.last_known_elr.dedup();
+        }
+        if new.replicas != old.replicas {
+            moves::release(&mut self.draft, key);
         }
         if new != *old {
             let change = PartitionChange {

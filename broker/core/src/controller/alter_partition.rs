@@ -37,6 +37,7 @@ pub type AlteredPartitions = Vec<(TopicId, Vec<(i32, Result<LeaderAndIsr, ErrorC
 impl Controller {
     pub(super) fn alter_partition(
         &mut self,
+        now_ms: u64,
         broker: BrokerId,
         epoch: BrokerEpoch,
         topics: &[(TopicId, Vec<IsrChange>)],
@@ -46,12 +47,19 @@ impl Controller {
         }
         let mut draft = self.draft();
         let mut results = AlteredPartitions::with_capacity(topics.len());
+        let mut has_shrunk = false;
         for (topic_id, changes) in topics {
             let altered = changes.iter().map(|change| {
                 let result = self.alter_isr(&mut draft, broker, *topic_id, change);
+                let key = TopicIdPartition { topic_id: *topic_id, partition: change.partition };
+                has_shrunk |= result.is_ok()
+                    && self.image.partition(key).is_some_and(|before| change.isr.len() < before.isr.len());
                 (change.partition, result)
             });
             results.push((*topic_id, altered.collect()));
+        }
+        if has_shrunk {
+            self.move_pace.slow_down(now_ms, &mut draft);
         }
         self.finish(draft, Reply::AlterPartition(Ok(results)))
     }

@@ -26,6 +26,19 @@ impl Controller {
                 "permit never expires: {permit:?}"
             );
         }
+        for plan in self.image.move_plans().values() {
+            let is_empty = plan.pending.is_empty() && plan.moving.is_empty();
+            assert!(is_empty || !plan.state.is_finished(), "finished plan has moves: {plan:?}");
+            assert!(
+                plan.state.is_finished() || self.move_pace.poll_timeout().is_some(),
+                "plan never advances: {plan:?}"
+            );
+            for (key, planned) in &plan.moving {
+                let Some(partition) = self.image.partition(*key) else { continue };
+                let target = partition.replicas.iter().filter(|id| !partition.removing.contains(id));
+                assert!(target.eq(&planned.target), "{partition:?} does not follow its move {planned:?}");
+            }
+        }
         for key in records.iter().flat_map(MetadataRecord::partitions) {
             // A partition that was already invalid is bad input from the log, not a bug of this controller.
             if let Some(rule) = violation(&self.image, key) {

@@ -30,6 +30,7 @@ mod heartbeat;
 mod invariants;
 pub mod membership;
 mod move_away;
+mod moves;
 mod mutation_quota;
 mod partition;
 mod permits;
@@ -92,6 +93,7 @@ pub struct Controller {
     random: SplitMix64,
     permit_deadlines: Deadlines,
     mutation_quota: MutationQuota,
+    move_pace: moves::Pace,
     /// When this controller took over, monotonic milliseconds.
     since_ms: u64,
     /// The time of the next automatic preferred leader election.
@@ -114,6 +116,7 @@ impl Controller {
         let balance_at_ms = config.balance_interval_ms.map(|interval| now_ms + interval);
         let permit_deadlines = Deadlines::default();
         let mut controller = Self {
+            move_pace: moves::Pace::new(now_ms, &image),
             image,
             mutation_quota: MutationQuota::new(config.mutation_window, config.seed),
             config,
@@ -161,6 +164,7 @@ impl Controller {
     pub fn handle(&mut self, now_ms: u64, request: Request) -> ControllerResult {
         self.checked(|controller| {
             let outcome = controller.dispatch(now_ms, request);
+            controller.move_pace.observe(now_ms, &controller.image, !outcome.records.is_empty());
             controller.end_completed_permits(now_ms, outcome)
         })
     }
@@ -193,12 +197,17 @@ impl Controller {
                 self.alter_client_quotas(&alterations, validate_only)
             }
             Request::Metered { client, request } => self.handle_metered(now_ms, &client, *request),
-            Request::AlterPartition { broker, epoch, topics } => self.alter_partition(broker, epoch, &topics),
+            Request::AlterPartition { broker, epoch, topics } => {
+                self.alter_partition(now_ms, broker, epoch, &topics)
+            }
             Request::AssignReplicas(request) => self.assign_replicas(&request),
             Request::ElectLeaders { kind, partitions } => self.elect_leaders(kind, partitions),
             Request::Reassign { moves, allow_replication_factor_change } => {
                 self.reassign(moves, allow_replication_factor_change)
             }
+            Request::SubmitMovePlan(plan) => self.submit_move_plan(plan),
+            Request::AlterMovePlan { name, action } => self.alter_move_plan(&name, action),
+            Request::DescribeMovePlans => self.describe_move_plans(),
             Request::UpdateFeatures { updates, validate_only } => {
                 self.update_features(&updates, validate_only)
             }
@@ -236,10 +245,12 @@ impl Controller {
         let unfenced = |id| self.image.broker(id).is_some_and(|broker| !broker.fenced);
         let sessions = self.sessions.iter().filter(|(id, _)| unfenced(*id));
         let sessions = sessions.map(|(_, session)| session.deadline_ms(&self.config));
-        sessions.chain(self.permit_deadlines.poll_timeout()).chain(self.balance_at_ms).min()
+        let timers =
+            [self.permit_deadlines.poll_timeout(), self.balance_at_ms, self.move_pace.poll_timeout()];
+        sessions.chain(timers.into_iter().flatten()).min()
     }
 
-    /// Expires sessions and permits, and runs automatic preferred leader election.
+    /// Expires sessions and permits, advances move plans, and runs automatic preferred leader election.
     pub fn tick(&mut self, now_ms: u64) -> ControllerResult {
         self.checked(|controller| controller.handle_timeouts(now_ms))
     }
@@ -253,8 +264,11 @@ impl Controller {
             let has_more = self.balance_leaders(&mut draft);
             self.balance_at_ms = Some(now_ms + if has_more { BALANCE_BATCH_INTERVAL_MS } else { interval });
         }
+        self.move_pace.recover(now_ms, &mut draft);
+        self.advance_plans(now_ms, &mut draft);
         self.end_permits(now_ms, &mut draft);
         let outcome = self.finish(draft, Reply::Done);
+        self.move_pace.observe(now_ms, &self.image, !outcome.records.is_empty());
         self.observe_permits(now_ms);
         outcome
     }

@@ -1,7 +1,7 @@
 //! Implements [`SingleReplicaPolicy::MoveAway`]: reassigns unreplicated partitions before their broker stops.
 
-use super::topics;
 use super::{Controller, ControllerResult, Draft, Reply};
+use super::{moves, topics};
 use crate::permit::{AcquirePermit, Blockers, PermitPolicy, PermitReply, SingleReplicaPolicy};
 use crate::placement::{self, Availability};
 use ottla_types::{BrokerId, TopicPartition};
@@ -29,6 +29,12 @@ impl Controller {
 
     fn move_single_replicas(&mut self, draft: &mut Draft, broker: BrokerId) {
         let image = &self.image;
+        // A paused or slow plan must not hold up the restart, so its moves of these replicas lose their throttle.
+        for (key, planned) in image.unfinished_plans().flat_map(|plan| &plan.moving) {
+            if planned.original == [broker] {
+                moves::release(draft, *key);
+            }
+        }
         let unreplicated = image.partitions_of(broker).filter_map(|key| {
             let (topic, partition) = (image.topic(key.topic_id)?, image.partition(key)?);
             let is_single = partition.replicas == [broker] && partition.isr == [broker];

@@ -6,9 +6,9 @@
 use super::draft::Draft;
 use super::error::ApiError;
 use super::partition::Election;
-use super::sweep;
 use super::topics::{self, Assignment};
 use super::{Controller, ControllerResult, Reply};
+use super::{moves, sweep};
 use crate::metadata::{Image, PartitionImage};
 use ottla_types::{BrokerId, DirectoryId, ErrorCode, TopicIdPartition, TopicPartition};
 
@@ -30,6 +30,7 @@ impl Controller {
         self.finish(draft, Reply::Reassign(results))
     }
 
+    /// Starts or cancels a reassignment, which supersedes any planned move of the partition.
     pub(super) fn reassign_one(
         &self,
         draft: &mut Draft,
@@ -37,6 +38,18 @@ impl Controller {
         target: Option<Vec<BrokerId>>,
         allow_replication_factor_change: bool,
     ) -> Result<(), ApiError> {
+        let key = self.change_assignment(draft, name, target, allow_replication_factor_change)?;
+        moves::release(draft, key);
+        Ok(())
+    }
+
+    pub(super) fn change_assignment(
+        &self,
+        draft: &mut Draft,
+        name: &TopicPartition,
+        target: Option<Vec<BrokerId>>,
+        allow_replication_factor_change: bool,
+    ) -> Result<TopicIdPartition, ApiError> {
         let unknown = |what| ApiError::new(ErrorCode::UnknownTopicOrPartition, what);
         let topic = draft.image.topic_by_name(&name.topic);
         let topic = topic.ok_or_else(|| unknown(format!("Unable to find a topic named {}.", name.topic)))?;
@@ -62,11 +75,11 @@ impl Controller {
         }
         let change = update.build();
         sweep::apply(draft, key, change);
-        Ok(())
+        Ok(key)
     }
 }
 
-fn cancel(
+pub(super) fn cancel(
     update: &mut super::partition::PartitionUpdate<'_>,
     partition: &PartitionImage,
     name: &TopicPartition,

@@ -20,6 +20,7 @@ use crate::metadata::{ConfigResource, MetadataRecord};
 use crate::permit::{AcquirePermit, PermitReply};
 use crate::quota::QuotaAlteration;
 use ottla_types::acl::{Acl, AclFilter};
+use ottla_types::move_plan::{MovePlanAction, MovePlanStatus, NewMovePlan};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicId, TopicPartition};
 use std::ops::Range;
 
@@ -84,6 +85,13 @@ pub enum Request {
         moves: Vec<ReassignmentTarget>,
         allow_replication_factor_change: bool,
     },
+    /// The requests about move plans are sent only at metadata version 4 or later.
+    SubmitMovePlan(NewMovePlan),
+    AlterMovePlan {
+        name: String,
+        action: MovePlanAction,
+    },
+    DescribeMovePlans,
     UpdateFeatures {
         updates: Vec<FeatureUpdate>,
         validate_only: bool,
@@ -148,6 +156,9 @@ pub enum Reply {
     AssignReplicas(Result<AssignedReplicas, ApiError>),
     ElectLeaders(Vec<(TopicPartition, Result<(), ApiError>)>),
     Reassign(Vec<(TopicPartition, Result<(), ApiError>)>),
+    /// The plan after it was submitted or altered.
+    MovePlan(Result<MovePlanStatus, ApiError>),
+    MovePlans(Result<Vec<MovePlanStatus>, ApiError>),
     /// An error names the first feature that was rejected.
     UpdateFeatures(Result<(), (String, ApiError)>),
     /// One result per user.

@@ -2,8 +2,10 @@
 //!
 //! Invariant: a description contains no secret.
 
+use super::Examples;
 use crate::controller::{AlterOp, Reply, Request, ScramAlteration, TopicRef};
 use crate::metadata::ConfigResource;
+use ottla_types::move_plan::NewMovePlan;
 use ottla_types::scram::ScramMechanism;
 use ottla_types::settings::{broker, group, topic};
 use std::collections::BTreeSet;
@@ -32,6 +34,7 @@ impl Changes {
             | Request::AlterConfigs { validate_only: true, .. }
             | Request::AlterClientQuotas { validate_only: true, .. }
             | Request::UpdateFeatures { validate_only: true, .. }
+            | Request::DescribeMovePlans
             | Request::DescribeSessions => Self::default(),
             Request::Metered { request, .. } => Self::requested(request),
             Request::AlterClientQuotas { alterations, .. } => {
@@ -76,6 +79,10 @@ impl Changes {
                     None => format!("{partition} cancelled"),
                 }),
             ),
+            Request::SubmitMovePlan(plan) => Self::new("submit move plan", [move_plan(plan)]),
+            Request::AlterMovePlan { name, action } => {
+                Self::new("alter move plan", [format!("{name}: {action:?}")])
+            }
             Request::AskPermit(permit) if permit.dry_run => Self::default(),
             Request::ElectLeaders { .. }
             | Request::UpdateFeatures { .. }
@@ -121,6 +128,7 @@ impl Changes {
             Reply::Reassign(results) => self.select(results.iter().map(|(_, result)| result.is_ok())),
             Reply::UpdateFeatures(Err(_))
             | Reply::UnregisterBroker(Err(_))
+            | Reply::MovePlan(Err(_))
             | Reply::CordonBroker(Err(_))
             | Reply::ReleasePermit(Err(_))
             | Reply::PreferVoter(Err(_))
@@ -138,6 +146,12 @@ impl Changes {
 
 fn succeeded<T, E>(results: &[(String, Result<T, E>)]) -> impl Iterator<Item = String> {
     results.iter().filter(|(_, result)| result.is_ok()).map(|(name, _)| name.clone())
+}
+
+fn move_plan(NewMovePlan { name, reason, moves, limits }: &NewMovePlan) -> String {
+    let topics: BTreeSet<&str> = moves.iter().map(|planned| &*planned.topic).collect();
+    let topics: Examples = topics.into_iter().map(str::to_owned).collect();
+    format!("{name}: {} partitions of {topics} with {limits:?}: {reason}", moves.len())
 }
 
 fn credential(alteration: &ScramAlteration) -> String {

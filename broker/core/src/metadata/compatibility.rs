@@ -1,6 +1,6 @@
-//! Pins the records of metadata version 3 and the snapshot, and requires a fixture for every kind of record.
+//! Pins the records of metadata versions 3 and 4 and the snapshot, and requires a fixture for every kind of record.
 //!
-//! The fixtures have the bytes of the released build 4633718, and never change.
+//! The fixtures never change. Up to level 3, they have the bytes of the released build 4633718.
 
 use super::feature::METADATA_VERSION_MAX;
 use super::record::*;
@@ -15,6 +15,7 @@ const LEVELS: [&[u8]; METADATA_VERSION_MAX as usize] = [
     include_bytes!("fixtures/format-1.bin"),
     include_bytes!("fixtures/level-2.bin"),
     include_bytes!("fixtures/level-3.bin"),
+    include_bytes!("fixtures/level-4.bin"),
 ];
 
 fn level_3() -> Vec<MetadataRecord> {
@@ -55,6 +56,37 @@ fn level_3() -> Vec<MetadataRecord> {
 fn the_bytes_of_level_3_are_still_read_and_written() {
     assert_eq!(decode(Bytes::from_static(LEVELS[2])).unwrap(), level_3());
     assert_eq!(encode(&level_3()), LEVELS[2]);
+}
+
+#[test]
+fn the_bytes_of_level_4_are_still_read_and_written() {
+    let plans =
+        [PlanState::Running, PlanState::Paused, PlanState::Completed, PlanState::Cancelled].map(|state| {
+            MetadataRecord::from(MovePlan {
+                plan_id: 7,
+                name: "p".into(),
+                reason: "why".into(),
+                state: state as i32,
+                max_moves: Some(2),
+                bytes_per_second: Some(8),
+                halvings: 1,
+                done: 3,
+                skipped: 5,
+            })
+        });
+    let moves = [MoveStage::Pending, MoveStage::Moving, MoveStage::Done, MoveStage::Skipped].map(|stage| {
+        MetadataRecord::from(MoveChange {
+            plan_id: 7,
+            topic_id: vec![9; 16].into(),
+            partition: 4,
+            stage: stage as i32,
+            original: vec![1, 2],
+            target: vec![3, 1],
+        })
+    });
+    let records = [&plans[..], &moves, &[RemoveMovePlan { plan_id: 7 }.into()]].concat();
+    assert_eq!(decode(Bytes::from_static(LEVELS[3])).unwrap(), records);
+    assert_eq!(encode(&records), LEVELS[3]);
 }
 
 #[test]

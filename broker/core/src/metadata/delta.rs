@@ -33,6 +33,8 @@ pub struct ImageDelta {
     pub permits: bool,
     /// An ACL was created or deleted.
     pub acls: bool,
+    /// A move plan or one of its moves changed.
+    pub move_plans: bool,
 }
 
 impl ImageDelta {
@@ -60,6 +62,7 @@ impl ImageDelta {
         self.producer_ids |= later.producer_ids;
         self.permits |= later.permits;
         self.acls |= later.acls;
+        self.move_plans |= later.move_plans;
     }
 
     /// The delta from the empty image to `image`.
@@ -79,6 +82,7 @@ impl ImageDelta {
             producer_ids: old.next_producer_id != new.next_producer_id,
             permits: old.permits != new.permits,
             acls: old.acls != new.acls,
+            move_plans: old.move_plans != new.move_plans,
             ..Self::default()
         };
         for (id, topic) in old.topics.iter().filter(|(id, _)| !new.topics.contains_key(*id)) {
@@ -147,6 +151,7 @@ impl ImageDelta {
             Kind::ProducerIds(_) => self.producer_ids = true,
             Kind::GrantPermit(_) | Kind::EndPermit(_) => self.permits = true,
             Kind::AccessControlEntry(_) | Kind::RemoveAccessControlEntry(_) => self.acls = true,
+            Kind::MovePlan(_) | Kind::MoveChange(_) | Kind::RemoveMovePlan(_) => self.move_plans = true,
         }
         Ok(())
     }

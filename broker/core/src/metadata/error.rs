@@ -22,6 +22,10 @@ pub enum ReplayError {
     UnknownQuotaName(String),
     #[error("the quota {0} is not positive")]
     InvalidQuotaValue(String),
+    #[error("unknown move plan {0}")]
+    UnknownMovePlan(u64),
+    #[error("unknown state {0} in a move plan")]
+    UnknownMoveState(i32),
     #[error("unknown vote preference {0}")]
     UnknownPreference(i32),
     #[error("unknown code {0} in an ACL")]

@@ -10,8 +10,12 @@ pub const METADATA_VERSION: &str = "ottla.metadata.version";
 pub const METADATA_VERSION_MIN: i32 = 1;
 
 /// The highest supported level of [`METADATA_VERSION`]. Level 1 has the records with tags 1 to 13; level 2
-/// adds [`super::record::VotePreference`]; level 3 adds the records of [`SECURITY_RECORDS`].
-pub const METADATA_VERSION_MAX: i32 = 3;
+/// adds [`super::record::VotePreference`]; level 3 adds the records of [`SECURITY_RECORDS`], and level 4
+/// those of [`MOVE_PLANS`].
+pub const METADATA_VERSION_MAX: i32 = 4;
+
+/// The first level at which the controller executes move plans, and leaders throttle them.
+pub const MOVE_PLANS: i32 = 4;
 
 /// The first level that supports ACLs, SCRAM credentials and client quotas.
 pub const SECURITY_RECORDS: i32 = 3;

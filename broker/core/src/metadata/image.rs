@@ -6,6 +6,7 @@
 
 use super::acls::Acls;
 use super::membership::{Membership, NodeId};
+use super::move_plans::MovePlanImage;
 use super::record::{Endpoint, FeatureRange, Preference};
 use super::resource::ConfigResource;
 use super::scram::ScramUser;
@@ -34,6 +35,7 @@ pub struct Image {
     pub(super) by_broker: OrdMap<BrokerId, OrdSet<TopicIdPartition>>,
     pub(super) leaderless: OrdSet<TopicIdPartition>,
     pub(super) reassigning: OrdSet<TopicIdPartition>,
+    pub(super) move_plans: OrdMap<u64, MovePlanImage>,
     pub(super) partition_count: usize,
     pub(super) configs: OrdMap<ConfigResource, Arc<BTreeMap<String, String>>>,
     pub(super) client_quotas: ClientQuotas,

@@ -12,13 +12,17 @@ pub use super::scram::{RemoveUserScramCredential, UserScramCredential};
 use bytes::Bytes;
 use ottla_types::{BrokerId, DirectoryId, TopicId, Uuid};
 
+pub use super::move_record::{MoveChange, MovePlan, MoveStage, PlanState, RemoveMovePlan};
 pub use super::quota_record::{ClientQuota, QuotaEntityPart, QuotaLimit};
 
 /// One change to the cluster metadata.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct MetadataRecord {
     /// `None` only while a record of a newer version is being decoded.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19")]
+    #[prost(
+        oneof = "Kind",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22"
+    )]
     pub kind: Option<Kind>,
 }
 
@@ -57,6 +61,9 @@ kinds! {
     "17" UserScramCredential,
     "18" RemoveUserScramCredential,
     "19" ClientQuota,
+    "20" MovePlan,
+    "21" MoveChange,
+    "22" RemoveMovePlan,
 }
 
 /// The identity of the cluster; the first record of its log.

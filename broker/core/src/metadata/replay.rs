@@ -28,7 +28,7 @@ fn directories(bytes: &Bytes) -> Result<Vec<DirectoryId>, ReplayError> {
     }
 }
 
-fn broker_ids(ids: &[i32]) -> Vec<BrokerId> {
+pub(super) fn broker_ids(ids: &[i32]) -> Vec<BrokerId> {
     ids.iter().copied().map(BrokerId).collect()
 }
 
@@ -106,6 +106,9 @@ impl Image {
             Kind::VotePreference(record) => self.prefer_voter(record)?,
             Kind::AccessControlEntry(entry) => self.acls.insert(entry.parse()?),
             Kind::RemoveAccessControlEntry(removal) => self.acls.remove(&removal.entry.parse()?),
+            Kind::MovePlan(plan) => self.set_move_plan(plan)?,
+            Kind::MoveChange(change) => self.change_move(change)?,
+            Kind::RemoveMovePlan(removal) => _ = self.move_plans.remove(&removal.plan_id),
             Kind::EndPermit(end) => {
                 let id = BrokerId(end.broker_id);
                 if self.permits.get(&id).is_some_and(|permit| permit.epoch == end.permit_epoch) {

@@ -118,6 +118,7 @@ impl Image {
             };
             records.push(grant.into());
         }
+        self.move_plan_records(&mut records);
         records
     }
 }

@@ -7,6 +7,7 @@
 mod fetcher;
 mod follower;
 mod leader;
+pub mod move_throttle;
 mod partition_state;
 
 pub use fetcher::{Fetcher, FetcherConfig};

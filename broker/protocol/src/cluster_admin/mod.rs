@@ -16,6 +16,7 @@ pub use report::{
 };
 
 use bytes::Bytes;
+use ottla_types::move_plan::{MovePlanAction, MovePlanStatus, NewMovePlan};
 use serde::{Deserialize, Serialize};
 
 /// The only supported request version.
@@ -23,6 +24,9 @@ pub const VERSION: i16 = 0;
 
 /// The maximum size of a request body.
 pub const MAX_REQUEST_BYTES: usize = 1 << 16;
+
+/// The maximum size of an [`AdminRequest::SubmitMovePlan`], which fits a full plan with the longest topic names.
+pub const MAX_PLAN_REQUEST_BYTES: usize = 8 << 20;
 
 /// The body of a ClusterAdmin request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +55,12 @@ pub enum AdminRequest {
     ReleasePermit { broker: i32, epoch: i64 },
     /// Excludes a broker from replica placement, or readmits it.
     Cordon { broker: i32, cordoned: bool },
+    /// Returns the progress of all move plans.
+    DescribeMovePlans {},
+    /// Hands reassignments to the controller, which executes them at a limited pace.
+    SubmitMovePlan(NewMovePlan),
+    /// Pauses, resumes, cancels or limits a move plan.
+    AlterMovePlan { name: String, action: MovePlanAction },
     /// Permanently removes a broker from the cluster.
     Unregister {
         broker: i32,
@@ -95,6 +105,10 @@ pub enum AdminResponse {
     #[serde(skip)]
     Backup(Bytes),
     Disconnected(Disconnected),
+    MovePlan(MovePlanStatus),
+    MovePlans {
+        plans: Vec<MovePlanStatus>,
+    },
     Done {},
     /// The request failed with this Kafka error code. After a timeout, it may still have taken effect.
     Failed {

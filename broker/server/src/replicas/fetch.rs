@@ -1,5 +1,6 @@
 //! Multi-partition reads that wait for `min_bytes`, the counterpart of Kafka's `DelayedFetch`.
 
+use super::move_quota::SharedBudget;
 use super::partition::Partition;
 use super::quota::Quota;
 use super::read::{ReadRequest, ReadResult};
@@ -26,15 +27,15 @@ pub struct FetchTarget {
     pub throttle: Throttle,
 }
 
-/// How the leader replication quota applies to a partition in a follower's fetch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Throttle {
-    #[default]
-    Exempt,
-    /// The bytes read count against the quota.
-    Counted,
-    /// The quota is exceeded, so the partition is skipped.
-    Exceeded,
+/// How the replication quotas apply to a partition in a follower's fetch. By default, none does.
+#[derive(Debug, Default)]
+pub struct Throttle {
+    /// The bytes read count against the leader replication quota.
+    pub is_counted: bool,
+    /// The bytes read count against this budget of a planned move.
+    pub move_budget: Option<SharedBudget>,
+    /// One of the two is used up, so the partition is skipped.
+    pub is_exceeded: bool,
 }
 
 /// Size and time limits of a whole fetch.
@@ -140,7 +141,7 @@ impl<T: Fn(TopicIdPartition) -> Option<FetchTarget>> FollowerSession<'_, T> {
                 break;
             }
             let Some(target) = (self.target)(id) else { continue };
-            if target.throttle == Throttle::Exceeded {
+            if target.throttle.is_exceeded {
                 deferred.push(id);
                 continue;
             }
@@ -153,8 +154,11 @@ impl<T: Fn(TopicIdPartition) -> Option<FetchTarget>> FollowerSession<'_, T> {
                     replica.read(&ReadRequest { max_bytes, min_one_batch, ..target.request }, now_ms)
                 }
             };
-            if target.throttle == Throttle::Counted {
+            if target.throttle.is_counted {
                 self.quota.record(now_ms, result.bytes());
+            }
+            if let Some(budget) = &target.throttle.move_budget {
+                budget.lock().record(result.bytes());
             }
             is_urgent |= result.is_urgent();
             left = left.saturating_sub(result.bytes());

@@ -8,6 +8,7 @@ pub mod fetch;
 pub mod flush;
 pub mod maintenance;
 pub mod move_dirs;
+mod move_quota;
 pub mod partition;
 pub mod quota;
 pub mod read;

@@ -3,6 +3,7 @@
 //! A bucket holds one second's worth of bytes. One response may overdraw it; throttled traffic then pauses
 //! until the debt is repaid, so the rate holds on average.
 
+use super::move_quota::MoveQuota;
 use ottla_types::BrokerId;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -116,6 +117,7 @@ pub struct Quotas {
     pub follower: Quota,
     /// Limits copying between log directories (`replica.alter.log.dirs.io.max.bytes.per.second`).
     pub between_dirs: Quota,
+    pub moves: MoveQuota,
 }
 
 #[cfg(test)]

@@ -277,7 +277,7 @@ impl Running {
         };
         let awaits_publication = request.awaits_publication();
         fail_point!("heartbeat-waits-for-replicas", let awaits_publication = true);
-        let must_be_current = matches!(request, Request::DescribeSessions);
+        let must_be_current = matches!(request, Request::DescribeSessions | Request::DescribeMovePlans);
         let outcome = controller.handle(self.node.clock.now_ms(), request);
         if must_be_current && outcome.records.is_empty() {
             return self.confirm(outcome.reply, to);

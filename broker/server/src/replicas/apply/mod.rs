@@ -140,6 +140,10 @@ impl ReplicaApplier {
     }
 
     fn apply_delta(&mut self, image: &Image, delta: &ImageDelta) {
+        // A new replica gets its budget before its leader accepts fetches from it.
+        if delta.move_plans || image.unfinished_plans().next().is_some() {
+            self.replicas.quotas.moves.apply(image, self.me);
+        }
         for topic in delta.topics_deleted.values() {
             self.delete_topic(topic);
         }

@@ -5,6 +5,7 @@
 //! new message gets a sample and a line in a new file, and a new field needs `#[serde(default)]`.
 
 mod envelopes;
+mod move_plans;
 mod recovery;
 mod replies;
 mod requests;
@@ -60,9 +61,15 @@ fn pinned() -> Vec<(Sample, String)> {
         }
     }
     let (mut pairs, mut missing) = (Vec::new(), String::new());
-    for sample in [envelopes::samples(), requests::samples(), replies::samples(), recovery::samples()]
-        .into_iter()
-        .flatten()
+    for sample in [
+        envelopes::samples(),
+        requests::samples(),
+        replies::samples(),
+        recovery::samples(),
+        move_plans::samples(),
+    ]
+    .into_iter()
+    .flatten()
     {
         match stored.remove(sample.name) {
             Some(body) => pairs.push((sample, body)),

@@ -5,6 +5,7 @@
 
 mod backup;
 mod disconnect;
+mod move_plans;
 mod status;
 
 use crate::api::Context;
@@ -21,6 +22,7 @@ use ottla_protocol::cluster_admin::{
     ReasonKind, Reasons,
 };
 use ottla_types::acl::{Operation, Resource};
+use ottla_types::move_plan::NewMovePlan;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, TopicIdPartition};
 use std::time::Duration;
 
@@ -32,7 +34,7 @@ const MAX_RESERVATION_MS: i64 = 600_000;
 
 /// A malformed request gets an error response instead of a disconnect.
 pub async fn handle(context: &Context, body: &Bytes) -> Response {
-    let response = match decode(context.version, body).and_then(|request| authorize(context, request)) {
+    let response = match decode(context, body).and_then(|request| authorize(context, request)) {
         Ok(request) => execute(context, request).await,
         Err((code, message)) => failed(code, message),
     };
@@ -43,15 +45,25 @@ pub async fn handle(context: &Context, body: &Bytes) -> Response {
         .map_or(Response::Close, Response::bytes)
 }
 
-fn decode(version: i16, body: &Bytes) -> Result<AdminRequest, (ErrorCode, String)> {
+fn decode(context: &Context, body: &Bytes) -> Result<AdminRequest, (ErrorCode, String)> {
+    let version = context.version;
     if version != wire::VERSION {
         let message = format!("version {version} of ClusterAdmin is unsupported; use {}", wire::VERSION);
         return Err((ErrorCode::UnsupportedVersion, message));
     }
-    if body.len() > wire::MAX_REQUEST_BYTES {
-        return Err((ErrorCode::InvalidRequest, format!("request too large: {} bytes", body.len())));
+    let too_large = || (ErrorCode::InvalidRequest, format!("request too large: {} bytes", body.len()));
+    if body.len() <= wire::MAX_REQUEST_BYTES {
+        return wire::from_bytes(body).map_err(|error| (ErrorCode::InvalidRequest, error));
     }
-    wire::from_bytes(body).map_err(|error| (ErrorCode::InvalidRequest, error))
+    if body.len() > wire::MAX_PLAN_REQUEST_BYTES {
+        return Err(too_large());
+    }
+    // Only a plan may be this large, so it is decoded only for a client that may submit one.
+    if !context.has_cluster_permission(Operation::Alter) {
+        authorize(context, AdminRequest::SubmitMovePlan(NewMovePlan::default()))?;
+    }
+    let request = blocking::run_if(true, || wire::from_bytes(body)).ok();
+    request.filter(|request| matches!(request, AdminRequest::SubmitMovePlan(_))).ok_or_else(too_large)
 }
 
 fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (ErrorCode, String)> {
@@ -60,12 +72,15 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         AdminRequest::CheckMetadata {}
         | AdminRequest::DescribeBroker {}
         | AdminRequest::DescribeCluster {}
+        | AdminRequest::DescribeMovePlans {}
         | AdminRequest::AskPermit(PermitRequest { dry_run: true, .. }) => &[Operation::Describe],
         AdminRequest::AskPermit(_)
         | AdminRequest::PermitAll { .. }
         | AdminRequest::ReleasePermit { .. }
         | AdminRequest::Disconnect { .. }
         | AdminRequest::Cordon { .. }
+        | AdminRequest::SubmitMovePlan(_)
+        | AdminRequest::AlterMovePlan { .. }
         | AdminRequest::Unregister { .. } => &[Operation::Alter],
     };
     let is_allowed = |operation| match request {
@@ -111,6 +126,15 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
         AdminRequest::DescribeBroker {} => return AdminResponse::Broker(describe_broker(context).await),
         AdminRequest::BackUpMetadata {} => return backup::take(context).await,
         AdminRequest::Disconnect { principal } => return disconnect::close(context, &principal).await,
+        AdminRequest::DescribeMovePlans {} => {
+            return move_plans::forward(context, Request::DescribeMovePlans).await;
+        }
+        AdminRequest::SubmitMovePlan(plan) => {
+            return move_plans::forward(context, Request::SubmitMovePlan(plan)).await;
+        }
+        AdminRequest::AlterMovePlan { name, action } => {
+            return move_plans::forward(context, Request::AlterMovePlan { name, action }).await;
+        }
         AdminRequest::DescribeCluster {} => Request::DescribeSessions,
         AdminRequest::AskPermit(ref request) => Request::AskPermit(acquire_command(request)),
         AdminRequest::PermitAll { duration_ms, ref reason } => {
@@ -162,7 +186,7 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
         }
         (Reply::PermitAll, _) => AdminResponse::Done {},
         (Reply::ReleasePermit(result) | Reply::CordonBroker(result) | Reply::UnregisterBroker(result), _) => {
-            done_or(result)
+            result.map_or_else(refused, |()| AdminResponse::Done {})
         }
         _ => failed(ErrorCode::UnknownServerError, "unexpected response from the controller".to_owned()),
     }
@@ -197,14 +221,8 @@ fn failed(code: ErrorCode, message: String) -> AdminResponse {
     AdminResponse::Failed { code: code.code(), message }
 }
 
-fn done_or(result: Result<(), controller::ApiError>) -> AdminResponse {
-    match result {
-        Ok(()) => AdminResponse::Done {},
-        Err(error) => {
-            let message = error.message.unwrap_or_else(|| error.code.to_string());
-            failed(error.code, message)
-        }
-    }
+fn refused(error: controller::ApiError) -> AdminResponse {
+    failed(error.code, error.message.unwrap_or_else(|| error.code.to_string()))
 }
 
 fn acquire_command(request: &PermitRequest) -> controller::AcquirePermit {

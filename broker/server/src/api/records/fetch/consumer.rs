@@ -57,7 +57,7 @@ fn targets(
         };
         let request = read_request(reader, position, any_replica);
         let preferred = preferred.unwrap_or(BrokerId::NONE);
-        targets.push(FetchTarget { replica, request, preferred, throttle: Throttle::Exempt });
+        targets.push(FetchTarget { replica, request, preferred, throttle: Throttle::default() });
     }
     (keys, targets)
 }

@@ -89,8 +89,7 @@ pub(super) async fn read(
         let key = PartitionKey::by_id(id.topic_id, id.partition);
         let (_, position) = session.get(&key)?;
         let replica = context.replica_of(&image, &key);
-        let throttle =
-            replica.as_ref().map_or(Throttle::Exempt, |replica| throttle(context, replica, broker));
+        let throttle = replica.as_ref().map(|replica| throttle(context, replica, broker)).unwrap_or_default();
         let request = read_request(Reader::Follower { broker, epoch }, position, false);
         Some(FetchTarget { replica, request, preferred: BrokerId::NONE, throttle })
     };
@@ -109,15 +108,21 @@ pub(super) async fn read(
     (keys, found)
 }
 
-/// An in-sync follower counts against the quota but is never delayed (KIP-73).
 fn throttle(context: &Context, replica: &Partition, follower: BrokerId) -> Throttle {
+    let mut throttle = configured_throttle(context, replica, follower);
+    context.broker.replicas.quotas.moves.restrict(&mut throttle, replica, follower, context.broker.clock);
+    throttle
+}
+
+/// An in-sync follower counts against the quota but is never delayed (KIP-73).
+fn configured_throttle(context: &Context, replica: &Partition, follower: BrokerId) -> Throttle {
     let Some(topic) = context.broker.replicas.topic_by_id(replica.id.topic_id) else {
-        return Throttle::Exempt;
+        return Throttle::default();
     };
     if !topic.settings.load().throttled_leaders.contains(replica.id.partition, context.broker.id()) {
-        return Throttle::Exempt;
+        return Throttle::default();
     }
     let is_over = context.broker.replicas.quotas.leader.wait(context.broker.clock.now_ms()).is_some();
     let is_in_sync = || replica.lock().leader().is_ok_and(|leader| leader.isr().contains(&follower));
-    if is_over && !is_in_sync() { Throttle::Exceeded } else { Throttle::Counted }
+    Throttle { is_counted: true, move_budget: None, is_exceeded: is_over && !is_in_sync() }
 }

@@ -1,0 +1,46 @@
+//! Holds the budgets of the replicas that move plans are copying from this broker.
+
+use super::Partition;
+use super::fetch::Throttle;
+use crate::process::clock::Clock;
+use arc_swap::ArcSwap;
+use ottla_core::metadata::Image;
+use ottla_core::replication::move_throttle::{self, TransferBudget};
+use ottla_types::{BrokerId, TopicIdPartition};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+pub type SharedBudget = Arc<Mutex<TransferBudget>>;
+
+/// The budgets by partition and follower. Other fetches pass without taking a lock.
+#[derive(Debug, Default)]
+pub struct MoveQuota(ArcSwap<BTreeMap<(TopicIdPartition, BrokerId), SharedBudget>>);
+
+impl MoveQuota {
+    /// Adopts the rates of `image`. A transfer that continues keeps its balance.
+    pub fn apply(&self, image: &Image, me: BrokerId) {
+        let known = self.0.load_full();
+        let led = move_throttle::shares(image).into_iter().filter(|(transfer, _)| transfer.leader == me);
+        let budgets = led.map(|(transfer, bytes_per_second)| {
+            let key = (transfer.partition, transfer.follower);
+            let budget = known.get(&key).cloned().unwrap_or_default();
+            budget.lock().set_rate(bytes_per_second);
+            (key, budget)
+        });
+        self.0.store(Arc::new(budgets.collect()));
+    }
+
+    /// Adds the limit of the follower's move, if it has one, to `throttle`.
+    pub fn restrict(&self, throttle: &mut Throttle, replica: &Partition, follower: BrokerId, clock: Clock) {
+        let Some(budget) = self.0.load().get(&(replica.id, follower)).cloned() else { return };
+        let state = replica.lock();
+        // Producers wait for a follower from the moment that it is proposed for the ISR.
+        if state.leader().is_ok_and(|leader| leader.maximal_isr().all(|member| member != follower))
+            && let Ok(log_bytes) = state.log().map(|log| log.size_bytes())
+        {
+            throttle.is_exceeded |= !budget.lock().admits(clock.now_ms(), log_bytes);
+            throttle.move_budget = Some(budget);
+        }
+    }
+}
