@@ -2,9 +2,12 @@
 
 mod backup;
 mod control;
+mod execution;
 mod features;
 pub(crate) mod health;
 pub(crate) mod moves;
+mod placement;
+mod plans;
 mod throttle;
 
 use crate::args::{ConnectArgs, OutputArgs};
@@ -103,7 +106,7 @@ enum ClusterCommand {
     },
     /// List or cancel ongoing partition reassignments.
     Moves {
-        /// Cancel all reassignments and remove their throttles.
+        /// Cancel all reassignments and move plans, and remove their throttles.
         #[arg(long)]
         cancel: bool,
         #[command(flatten)]
@@ -111,6 +114,8 @@ enum ClusterCommand {
         #[command(flatten)]
         connect: ConnectArgs,
     },
+    /// Show, pause, resume, limit or cancel the plans by which the controller moves replicas.
+    Plans(plans::PlansArgs),
     /// Move leadership back to the preferred replicas.
     ElectLeaders {
         /// Elect leaders only for this topic. Can be repeated.
@@ -156,6 +161,7 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<()> {
         ClusterCommand::Rebalance { topics, args } => moves::rebalance(topics, args).await,
         ClusterCommand::Drain { brokers, args } => moves::drain(brokers, args).await,
         ClusterCommand::Moves { cancel, output, connect } => moves::moves(cancel, output, connect).await,
+        ClusterCommand::Plans(args) => plans::run(args).await,
         ClusterCommand::ElectLeaders { topics, unclean, connect } => {
             moves::elect_leaders(topics, unclean, connect).await
         }

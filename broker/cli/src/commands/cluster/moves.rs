@@ -1,24 +1,25 @@
 //! `ottla cluster rebalance`, `drain`, `moves` and `elect-leaders`.
 //!
 //! The CLI computes the plan from the cluster's metadata with the same placement code as the controller.
-//! Interrupting a command does not cancel reassignments that have started; `moves --cancel` does.
 
-use super::throttle::{self, Throttle};
+use super::execution::{METADATA_TIMEOUT, POLL_INTERVAL, elect, execute};
+use super::placement::{Placement, replicas};
+use super::plans;
+use super::throttle;
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
-use crate::progress::Progress;
 use anyhow::{Context, bail};
 use clap::Args;
-use ottla_client::Admin;
-use ottla_core::placement::{self, Availability, Broker, Move};
-use ottla_types::{BrokerId, ErrorCode, TopicPartition};
+use ottla_client::{Admin, MoveLimits, MovePlanAction, MovePlanStatus, NewMovePlan, Reassignment, murmur2};
+use ottla_core::diagnostics::Examples;
+use ottla_core::metadata::feature::METADATA_VERSION;
+use ottla_core::placement::{self, Move};
+use ottla_types::move_plan::DEFAULT_MAX_MOVES;
+use ottla_types::{BrokerId, ErrorCode};
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::collections::BTreeSet;
+use std::time::Instant;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The time allowed for a change to appear in the brokers' metadata.
-const METADATA_TIMEOUT: Duration = Duration::from_secs(30);
 /// Breaks ties between equally loaded brokers. A constant keeps the preview and the execution identical.
 const SEED: u64 = 0;
 
@@ -28,10 +29,10 @@ pub(super) struct MoveArgs {
     #[arg(long)]
     execute: bool,
     /// Maximum number of concurrent partition reassignments.
-    #[arg(long, default_value_t = 50, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, default_value_t = DEFAULT_MAX_MOVES, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     parallel: u32,
-    /// Limit each broker's reassignment traffic to this many bytes per second. The throttle is removed on
-    /// completion. After an interruption, rerun the command or use `ottla cluster moves --cancel`.
+    /// Limit each broker's copying to this many bytes per second. The default is 10 MiB/s, or unlimited below
+    /// ottla.metadata.version 4. `ottla cluster plans` changes it while the plan runs.
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     throttle: Option<u64>,
     #[command(flatten)]
@@ -40,44 +41,24 @@ pub(super) struct MoveArgs {
     connect: ConnectArgs,
 }
 
-/// The current replica placement. `partitions` and `replicas` are parallel lists.
-struct Placement {
-    brokers: Vec<Broker>,
-    partitions: Vec<TopicPartition>,
-    replicas: Vec<Vec<BrokerId>>,
-}
-
-impl Placement {
-    async fn of(admin: &Admin, topics: &[String]) -> anyhow::Result<Self> {
-        let status = admin.cluster_status().await?;
-        let brokers = status.brokers.into_iter().map(|broker| Broker {
-            availability: match (broker.cordoned, broker.fenced || broker.stopping) {
-                (true, _) => Availability::Cordoned,
-                (false, true) => Availability::Inactive,
-                (false, false) => Availability::Active,
-            },
-            ..Broker::new(BrokerId(broker.id), broker.rack)
-        });
-        let mut current = Self { brokers: brokers.collect(), partitions: Vec::new(), replicas: Vec::new() };
-        let all = admin.list_topics().await?;
-        if let Some(missing) = topics.iter().find(|name| all.iter().all(|topic| topic.name != **name)) {
-            bail!("topic {missing:?} does not exist; see `ottla topic list`");
-        }
-        for topic in all.iter().filter(|topic| topics.is_empty() || topics.contains(&topic.name)) {
-            for partition in &topic.partitions {
-                current.partitions.push(TopicPartition::new(&topic.name, partition.index));
-                current.replicas.push(partition.replicas.iter().copied().map(BrokerId).collect());
-            }
-        }
-        Ok(current)
-    }
+/// Returns a plan without moves. The same command gets the same name, so a rerun replaces its plan. The scope is
+/// hashed because clients that may not describe a topic can list the plans.
+fn new_plan(command: &str, scope: &[impl ToString], reason: String) -> NewMovePlan {
+    let scope: BTreeSet<String> = scope.iter().map(ToString::to_string).collect();
+    let name = if scope.is_empty() {
+        format!("cli/{command}")
+    } else {
+        format!("cli/{command}/{:08x}", murmur2(Vec::from_iter(scope).join(",").as_bytes()))
+    };
+    NewMovePlan { name, reason, ..NewMovePlan::default() }
 }
 
 pub(super) async fn rebalance(topics: Vec<String>, args: MoveArgs) -> anyhow::Result<()> {
     let admin = Admin::confirmed(args.connect.connect().await?).await?;
     let current = Placement::of(&admin, &topics).await?;
     let moves = placement::rebalance(&current.brokers, &current.replicas, SEED);
-    run_plan(&admin, &current, moves, &args).await
+    let plan = new_plan("rebalance", &topics, "balance replicas and leaders".to_owned());
+    run_plan(&admin, &current, moves, plan, &args).await
 }
 
 pub(super) async fn drain(leaving: Vec<i32>, args: MoveArgs) -> anyhow::Result<()> {
@@ -86,18 +67,27 @@ pub(super) async fn drain(leaving: Vec<i32>, args: MoveArgs) -> anyhow::Result<(
     let ids: Vec<BrokerId> = leaving.iter().copied().map(BrokerId).collect();
     if let Some(unknown) = ids.iter().find(|id| {
         current.brokers.iter().all(|broker| broker.id != **id)
-            && current.replicas.iter().all(|replicas| !replicas.contains(id))
+            && current.replicas.iter().chain(&current.removing).all(|replicas| !replicas.contains(id))
     }) {
         bail!("broker {unknown} does not exist; see `ottla cluster info`");
     }
-    let moves = placement::drain(&current.brokers, &current.replicas, &ids, SEED)
+    let mut moves = placement::drain(&current.brokers, &current.replicas, &ids, SEED)
         .context("cannot place the replicas on the remaining brokers")?;
+    // The drain must also wait for the replicas that are already leaving.
+    let planned: BTreeSet<usize> = moves.iter().map(|to| to.partition).collect();
+    for (partition, removing) in current.removing.iter().enumerate() {
+        if !planned.contains(&partition) && removing.iter().any(|id| ids.contains(id)) {
+            moves.push(Move { partition, replicas: current.replicas[partition].clone() });
+        }
+    }
     if args.execute {
         for id in ids.iter().filter(|id| current.brokers.iter().any(|broker| broker.id == **id)) {
             admin.cordon(id.0, true).await?;
         }
     }
-    run_plan(&admin, &current, moves, &args).await?;
+    let brokers: Examples = leaving.iter().map(i32::to_string).collect();
+    let plan = new_plan("drain", &leaving, format!("drain broker {brokers}"));
+    run_plan(&admin, &current, moves, plan, &args).await?;
     if args.execute { verify_drained(&admin, &leaving).await } else { Ok(()) }
 }
 
@@ -141,7 +131,8 @@ pub(crate) async fn change_replication_factor(
     let wanted = usize::try_from(replication_factor).unwrap_or(0);
     let moves = placement::change_replication_factor(&current.brokers, &current.replicas, wanted, SEED)?;
     let count = moves.len();
-    execute(admin, &current, moves, 50).await?;
+    let plan = new_plan("topic", &[topic], format!("change a replication factor to {wanted}"));
+    execute(admin, &current, moves, plan).await?;
     Ok(count)
 }
 
@@ -149,25 +140,17 @@ async fn run_plan(
     admin: &Admin,
     current: &Placement,
     moves: Vec<Move>,
+    plan: NewMovePlan,
     args: &MoveArgs,
 ) -> anyhow::Result<()> {
     show(current, &moves, args)?;
     if moves.is_empty() {
         eprintln!("no reassignments needed");
-        return Ok(());
-    }
-    if !args.execute {
+    } else if !args.execute {
         eprintln!("dry run: nothing was changed; add --execute to apply this plan");
-        return Ok(());
     }
-    let topics: BTreeSet<String> =
-        moves.iter().map(|to| current.partitions[to.partition].topic.clone()).collect();
-    if let Some(rate) = args.throttle {
-        let throttle = Throttle::of(&moves, &current.partitions, &current.replicas);
-        throttle.set(admin, rate).await?;
-    }
-    execute(admin, current, moves, args.parallel as usize).await?;
-    if args.throttle.is_some() { throttle::clear(admin, &topics).await } else { Ok(()) }
+    let limits = MoveLimits { max_moves: Some(args.parallel), bytes_per_second: args.throttle };
+    if args.execute { execute(admin, current, moves, NewMovePlan { limits, ..plan }).await } else { Ok(()) }
 }
 
 fn show(current: &Placement, moves: &[Move], args: &MoveArgs) -> anyhow::Result<()> {
@@ -199,101 +182,17 @@ fn show(current: &Placement, moves: &[Move], args: &MoveArgs) -> anyhow::Result<
     Ok(())
 }
 
-/// Runs up to `parallel` reassignments at a time, then elects the preferred leaders.
-async fn execute(
-    admin: &Admin,
-    current: &Placement,
-    moves: Vec<Move>,
-    parallel: usize,
-) -> anyhow::Result<()> {
-    let total = moves.len();
-    let targets: BTreeMap<TopicPartition, Vec<BrokerId>> =
-        moves.iter().map(|to| (current.partitions[to.partition].clone(), to.replicas.clone())).collect();
-    let mut waiting = moves.into_iter();
-    let mut progress = Progress::new(false);
-    loop {
-        let in_flight = admin.reassignments().await?;
-        let ours = in_flight.iter().filter(|moving| targets.contains_key(&moving.partition)).count();
-        let next: Vec<_> = waiting
-            .by_ref()
-            .take(parallel.saturating_sub(ours))
-            .map(|to| {
-                let ids = to.replicas.iter().map(|id| id.0).collect();
-                (current.partitions[to.partition].clone(), Some(ids))
-            })
-            .collect();
-        let started = next.len();
-        if started + ours == 0 {
-            break;
-        }
-        if started > 0 {
-            for (at, result) in admin.reassign(&next).await? {
-                result.map_err(|error| anyhow::anyhow!("{at}: {error}"))?;
-            }
-        }
-        let done = total.saturating_sub(waiting.len() + ours + started);
-        progress.show(|| format!("{done} of {total} partitions moved"));
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-    progress.clear();
-    await_metadata(admin, &targets).await?;
-    let moved: Vec<TopicPartition> = targets.into_keys().collect();
-    elect(admin, Some(&moved), false).await?;
-    Ok(())
-}
-
-/// Waits until the brokers' metadata shows the target replicas.
-async fn await_metadata(
-    admin: &Admin,
-    targets: &BTreeMap<TopicPartition, Vec<BrokerId>>,
-) -> anyhow::Result<()> {
-    let deadline = Instant::now() + METADATA_TIMEOUT;
-    loop {
-        let now = Placement::of(admin, &[]).await?;
-        let actual = now.partitions.iter().zip(&now.replicas);
-        let late =
-            actual.filter(|(at, replicas)| targets.get(at).is_some_and(|target| target != *replicas)).count();
-        if late == 0 {
-            return Ok(());
-        }
-        if Instant::now() >= deadline {
-            bail!(
-                "{} did not move as planned; `ottla cluster moves` shows why",
-                output::count(late, "partition")
-            );
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// Returns the partitions whose leader changed.
-async fn elect(
-    admin: &Admin,
-    partitions: Option<&[TopicPartition]>,
-    unclean: bool,
-) -> anyhow::Result<Vec<TopicPartition>> {
-    let (mut elected, mut failed) = (Vec::new(), Vec::new());
-    for (at, result) in admin.elect_leaders(partitions, unclean).await? {
-        match result {
-            Ok(()) => elected.push(at),
-            Err(error) if error.code == ErrorCode::ElectionNotNeeded => {}
-            Err(error) => failed.push(format!("{at}: {error}")),
-        }
-    }
-    if !failed.is_empty() {
-        bail!("{}", failed.join("\n       "));
-    }
-    Ok(elected)
-}
-
 pub(super) async fn elect_leaders(
     topics: Vec<String>,
     unclean: bool,
     connect: ConnectArgs,
 ) -> anyhow::Result<()> {
     let admin = Admin::confirmed(connect.connect().await?).await?;
-    let partitions =
-        if topics.is_empty() { None } else { Some(Placement::of(&admin, &topics).await?.partitions) };
+    let partitions = if topics.is_empty() {
+        None
+    } else {
+        Some(Vec::from_iter(replicas(&admin, &topics).await?.into_keys()))
+    };
     if unclean && partitions.is_none() {
         bail!("an unclean election can lose records; select the topics with --topic");
     }
@@ -303,17 +202,33 @@ pub(super) async fn elect_leaders(
     Ok(())
 }
 
+async fn unfinished_plans(admin: &Admin) -> anyhow::Result<Vec<MovePlanStatus>> {
+    // Apache Kafka lists and cancels reassignments too, but closes the connection on a ClusterAdmin request.
+    if admin.describe_features().await?.iter().all(|feature| feature.name != METADATA_VERSION) {
+        return Ok(Vec::new());
+    }
+    Ok(admin.move_plans().await?.into_iter().flatten().filter(|plan| !plan.state.is_finished()).collect())
+}
+
+async fn cancel_all(admin: &Admin, moving: &[Reassignment]) -> anyhow::Result<()> {
+    for plan in unfinished_plans(admin).await? {
+        eprintln!("{}", plans::summary(&admin.alter_move_plan(&plan.name, MovePlanAction::Cancel).await?));
+    }
+    let cancelled: Vec<_> = moving.iter().map(|moving| (moving.partition.clone(), None)).collect();
+    for (at, result) in admin.reassign(&cancelled).await? {
+        if let Some(error) = result.err().filter(|error| error.code != ErrorCode::NoReassignmentInProgress) {
+            bail!("{at}: {error}");
+        }
+    }
+    throttle::clear(admin, &moving.iter().map(|moving| moving.partition.topic.clone()).collect()).await?;
+    Ok(output::line(&format!("{} cancelled", output::count(moving.len(), "move")))?)
+}
+
 pub(super) async fn moves(cancel: bool, output: OutputArgs, connect: ConnectArgs) -> anyhow::Result<()> {
     let admin = Admin::confirmed(connect.connect().await?).await?;
     let moving = admin.reassignments().await?;
     if cancel {
-        let cancelled: Vec<_> = moving.iter().map(|moving| (moving.partition.clone(), None)).collect();
-        for (at, result) in admin.reassign(&cancelled).await? {
-            result.map_err(|error| anyhow::anyhow!("{at}: {error}"))?;
-        }
-        throttle::clear(&admin, &moving.iter().map(|moving| moving.partition.topic.clone()).collect())
-            .await?;
-        return Ok(output::line(&format!("{} cancelled", output::count(moving.len(), "move")))?);
+        return cancel_all(&admin, &moving).await;
     }
     if output.is_json() {
         let list = moving.iter().map(|moving| {
@@ -321,6 +236,9 @@ pub(super) async fn moves(cancel: bool, output: OutputArgs, connect: ConnectArgs
                 "replicas": moving.replicas, "adding": moving.adding, "removing": moving.removing})
         });
         return Ok(output::json(&list.collect())?);
+    }
+    for plan in unfinished_plans(&admin).await? {
+        eprintln!("{}", plans::summary(&plan));
     }
     if moving.is_empty() {
         eprintln!("no reassignments in progress");

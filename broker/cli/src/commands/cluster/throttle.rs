@@ -1,5 +1,5 @@
-//! Replication throttles for reassignments. As with Kafka's reassignment tool, each broker gets a rate and
-//! each topic gets lists of throttled replicas.
+//! Replication throttles for clusters without move plans. As with Kafka's reassignment tool, each broker gets
+//! a rate and each topic gets lists of throttled replicas.
 
 use ottla_client::{Admin, AlterOp, ConfigResource, ResourceKind};
 use ottla_core::placement::Move;

@@ -1,0 +1,70 @@
+//! Reads the placement of replicas, on which the plans of the CLI are based.
+
+use anyhow::bail;
+use ottla_client::Admin;
+use ottla_core::placement::{Availability, Broker};
+use ottla_types::{BrokerId, TopicPartition};
+use std::collections::BTreeMap;
+
+/// The placement once the reassignments in flight have completed. All lists but `brokers` are parallel.
+#[derive(Default)]
+pub(super) struct Placement {
+    pub brokers: Vec<Broker>,
+    pub partitions: Vec<TopicPartition>,
+    pub replicas: Vec<Vec<BrokerId>>,
+    /// The replicas that those reassignments have yet to remove.
+    pub removing: Vec<Vec<BrokerId>>,
+}
+
+impl Placement {
+    /// Reads the placement of `topics`, or of all topics if none is named.
+    pub(super) async fn of(admin: &Admin, topics: &[String]) -> anyhow::Result<Self> {
+        let status = admin.cluster_status().await?;
+        let brokers = status.brokers.into_iter().map(|broker| Broker {
+            availability: match (broker.cordoned, broker.fenced || broker.stopping) {
+                (true, _) => Availability::Cordoned,
+                (false, true) => Availability::Inactive,
+                (false, false) => Availability::Active,
+            },
+            ..Broker::new(BrokerId(broker.id), broker.rack)
+        });
+        let mut current = Self { brokers: brokers.collect(), ..Self::default() };
+        // Metadata lists the old and the new replicas of a moving partition together. If a move ends just before
+        // the reassignments are listed, or starts just after, the shorter of the two lists is the true one.
+        let mut before = replicas(admin, topics).await?;
+        let moving = admin.reassignments().await?;
+        for (at, after) in replicas(admin, topics).await? {
+            let (mut replicas, removing) = match moving.binary_search_by(|it| it.partition.cmp(&at)) {
+                Ok(index) => (ids(&moving[index].replicas), ids(&moving[index].removing)),
+                Err(_) => {
+                    (before.remove(&at).filter(|it| it.len() < after.len()).unwrap_or(after), Vec::new())
+                }
+            };
+            replicas.retain(|id| !removing.contains(id));
+            current.partitions.push(at);
+            current.replicas.push(replicas);
+            current.removing.push(removing);
+        }
+        Ok(current)
+    }
+}
+
+/// The replicas in the metadata, which include those that a reassignment is adding or removing.
+pub(super) async fn replicas(
+    admin: &Admin,
+    topics: &[String],
+) -> anyhow::Result<BTreeMap<TopicPartition, Vec<BrokerId>>> {
+    let all = admin.list_topics().await?;
+    if let Some(missing) = topics.iter().find(|name| all.iter().all(|topic| topic.name != **name)) {
+        bail!("topic {missing:?} does not exist; see `ottla topic list`");
+    }
+    let selected = all.iter().filter(|topic| topics.is_empty() || topics.contains(&topic.name));
+    let partitions = selected.flat_map(|topic| {
+        topic.partitions.iter().map(|it| (TopicPartition::new(&topic.name, it.index), ids(&it.replicas)))
+    });
+    Ok(partitions.collect())
+}
+
+fn ids(ids: &[i32]) -> Vec<BrokerId> {
+    ids.iter().copied().map(BrokerId).collect()
+}
