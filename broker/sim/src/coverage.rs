@@ -35,6 +35,8 @@ pub enum Path {
     MissingSegmentHealed,
     /// A replica was removed from a fenced broker and assigned to it again.
     ReplicaReturned,
+    /// The controller completed a move of a plan.
+    PlannedMoveDone,
 }
 
 #[derive(Debug, Default)]

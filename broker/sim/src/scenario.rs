@@ -123,6 +123,8 @@ pub enum Operation {
     ChangeTransactionVersion,
     /// Hands a partition of `__transaction_state` to another of its replicas.
     MoveTransactionCoordinator,
+    /// Submits, pauses, resumes, limits or cancels a plan that the controller executes.
+    MovePlan,
     Drain,
     /// Drains and removes the last broker, down to three.
     Decommission,
@@ -236,7 +238,10 @@ impl Profile {
             }
             Self::Restarts => vec![Misuse],
             Self::Isr => vec![Reassign, Reassign, ElectPreferredLeaders],
-            Self::Scaling => [subset(&routine, 0.5), subset(&[Decommission], 0.6), vec![Drain]].concat(),
+            Self::Scaling => {
+                [subset(&routine, 0.5), subset(&[Decommission], 0.6), vec![Drain, MovePlan, MovePlan]]
+                    .concat()
+            }
             Self::Controller => routine.into(),
             Self::Reconfiguration => {
                 vec![ChangeMinInsyncReplicas, ChangeMinInsyncReplicas, ToggleFlush, ChangeReplicationFactor]

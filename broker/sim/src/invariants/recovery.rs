@@ -20,6 +20,9 @@ pub fn check_metadata(image: &Image) -> Result<(), String> {
             }
         }
     }
+    if let Some(plan) = image.unfinished_plans().next() {
+        return Err(format!("a move plan is unfinished: {plan:?}"));
+    }
     let membership = image.membership();
     let expected_voters = if brokers.len() < 5 { 3 } else { 5 };
     let are_registered = membership.nodes().all(|node| brokers.values().any(|broker| broker.node() == node));

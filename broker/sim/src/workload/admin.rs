@@ -3,6 +3,7 @@
 //! Requests may fail or time out at any point. Each decision is therefore based on the committed metadata.
 
 use super::maintenance::{delete_records, move_replicas};
+use super::move_plans;
 use super::session::{
     COMPACTED_TOPIC, LARGE_TOPIC_PREFIX, MAIN_TOPIC, Session, TRIMMED_TOPIC, client_options, sleep_ms,
 };
@@ -38,6 +39,19 @@ impl Administrator {
             self.perform(operation).await;
             // Without an occasional long pause, the next change would repair a follower that this one left stuck.
             sleep_ms(if random_bool(0.1) { 4_000 } else { random_range(100..700) }).await;
+        }
+        self.finish_plans().await;
+    }
+
+    async fn finish_plans(&self) {
+        while self.image().unfinished_plans().next().is_some() {
+            if let Some(admin) = self.connect().await {
+                move_plans::resume_all(&admin, &self.image()).await;
+            }
+            sleep_ms(500).await;
+        }
+        if self.image().move_plans().values().any(|plan| plan.done > 0) {
+            self.history.lock().coverage.count(Path::PlannedMoveDone);
         }
     }
 
@@ -96,6 +110,7 @@ impl Administrator {
                 admin.reassign(&[next_preferred_leader(&image, TRANSACTIONS_TOPIC)?]).await.ok()?;
                 _ = admin.elect_leaders(None, false).await;
             }
+            Operation::MovePlan => move_plans::submit_or_alter(&admin, &image).await,
             Operation::Drain => {
                 self.drain(broker).await;
                 self.uncordon(broker).await;

@@ -4,6 +4,7 @@ mod admin;
 mod consumer;
 mod group;
 mod maintenance;
+mod move_plans;
 mod producer;
 mod session;
 mod straggler;
