@@ -14,6 +14,8 @@ class LedgerProducer:
         self.size, self.pause = settings.pop("size", 200), settings.pop("pause", 0.0005)
         self.acknowledged = {index: {} for index in range(partitions)}
         self.failed, self.sent = [], 0
+        # The seconds from each acknowledged send to its acknowledgement.
+        self.latencies = []
         self.last_ack = {index: None for index in range(partitions)}
         self.longest_gap = {index: 0.0 for index in range(partitions)}
         self.producer = Producer(
@@ -63,6 +65,7 @@ class LedgerProducer:
             if self.last_ack[partition] is not None:
                 self.longest_gap[partition] = max(self.longest_gap[partition], now - self.last_ack[partition])
             self.last_ack[partition] = now
+            self.latencies.append(message.latency())
 
         return on_delivery
 

@@ -16,7 +16,7 @@ from harness.certificates import Authority
 from harness.cluster import Cluster
 from harness.transactions import ABORT, GROUP_KEY, TV1, Client
 from harness.waiting import eventually
-from harness.wire import fetch, produce
+from harness.wire import call_private, fetch, produce
 
 from . import Surface, endpoints, programs
 
@@ -238,6 +238,10 @@ def stopped_broker(tour: Tour) -> None:
     with tour.cluster.brokers[1].wire() as wire:
         assert wire.call("AlterPartitionReassignments", move, 0)["ErrorCode"] == 0
     tour.show("cluster moves")
+    moves = [{"topic": "moving", "partition": 0, "replicas": [1, 3]}]
+    with tour.cluster.brokers[1].wire() as wire:
+        assert "move_plan" in call_private(wire, 10_005, {"submit_move_plan": {"name": "tour", "moves": moves}})
+    tour.show("cluster plans", "--parallel 1 --throttle 1000000", lambda plans: plans[0]["wait"])
     tour.show("cluster info", until=lambda info: info["fenced_brokers"])
     tour.show("topic describe", "orders", lambda topics: topics[0]["partitions"][0]["offline_replicas"])
     for name in ("status", "cluster health"):

@@ -23,7 +23,7 @@ pub(super) struct PlansArgs {
     /// Start no more moves, and stop copying for those in flight.
     #[arg(long, group = "state")]
     pause: bool,
-    /// Continue after --pause.
+    /// Continue a plan that was paused.
     #[arg(long, group = "state")]
     resume: bool,
     /// Drop the pending moves and revert those in flight.
