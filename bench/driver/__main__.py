@@ -13,8 +13,8 @@ from pathlib import Path
 
 from harness import schema
 
-from . import (acl_scenarios, clusters, group_scenarios, report, scenarios, tls_scenarios, transaction_scenarios,
-               transaction_throughput)
+from . import (acl_scenarios, clusters, group_scenarios, move_scenarios, report, scenarios, tls_scenarios,
+               transaction_scenarios, transaction_throughput)
 
 SCENARIOS = {
     **scenarios.SCENARIOS,
@@ -25,8 +25,8 @@ SCENARIOS = {
     **acl_scenarios.SCENARIOS,
 }
 CLUSTER_SCENARIOS = {**clusters.SCENARIOS, **transaction_scenarios.CLUSTER_SCENARIOS}
-ALL = {**SCENARIOS, **CLUSTER_SCENARIOS}
-OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE
+ALL = {**SCENARIOS, **CLUSTER_SCENARIOS, **move_scenarios.SCENARIOS}
+OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE | set(move_scenarios.SCENARIOS)
 
 
 def arguments():
@@ -37,6 +37,7 @@ def arguments():
     parser.add_argument("--systems", nargs="+", default=["kafka", "ottla"], choices=["kafka", "ottla"])
     parser.add_argument("--gigabytes", type=float, default=4.0, help="produced and consumed with 1,000 B")
     parser.add_argument("--cluster-gigabytes", type=float, default=2.0, help="produced to three replicas")
+    parser.add_argument("--fill-gigabytes", type=float, default=0.8, help="on each of three brokers before a fourth is filled")
     parser.add_argument("--millions", type=float, default=8.0, help="messages of 100 B")
     parser.add_argument("--compaction-millions", type=float, default=20.0, help="keyed records of 100 B")
     parser.add_argument("--latency-seconds", type=int, default=20)

@@ -158,6 +158,19 @@ CLUSTER = [
     Target("cluster-ten-thousand", "cluster_10000_failover_s", "10,000 partitions: failover of one broker", "s", limit=2),
     Target("cluster-create-beside", "cluster_create_gap_ms", "creating 10,000 partitions: a producer's longest pause", "ms", limit=100),
     *(
+        Target("cluster-fill", f"fill_{mode}_{key}", f"filling a broker, {how}: {title}", unit, limit=limit if mode == "plan" else None)
+        for mode, how in (("plan", "move plan"), ("plain", "plain reassignments"))
+        for key, title, unit, limit in (
+            ("isr_shrinks", "ISR shrinks", "", 0),
+            ("failed", "failed sends", "", 0),
+            ("p50_ms", "median acknowledgement", "ms", None),
+            ("p99_ms", "p99 acknowledgement", "ms", None),
+            ("worst_ms", "slowest acknowledgement", "ms", None),
+            ("mb", "copied", "MB", None),
+            ("s", "duration", "s", None),
+        )
+    ),
+    *(
         Target("cluster-flush", key, f"one Produce to 1,000 partitions, RF {replicas}: {title}", "ms", limit=limit)
         for replicas in (1, 2)
         for key, title, limit in (
