@@ -1,7 +1,6 @@
 //! Decides which records and batches compaction retains (Kafka's `Cleaner.shouldRetainRecord`).
 
 use super::key_map::{HashedKey, KeyMap};
-use crate::producer_state::LastBatch;
 use ottla_records::{BatchHeader, RecordRef};
 use ottla_types::{Offset, ProducerId, TimestampMs};
 use std::collections::BTreeMap;
@@ -10,7 +9,7 @@ use std::collections::BTreeMap;
 pub(crate) struct RetainPolicy<'a> {
     /// The latest offset of each key in the dirty range.
     pub(crate) latest: &'a KeyMap,
-    pub(crate) producers: &'a BTreeMap<ProducerId, LastBatch>,
+    pub(crate) producers: &'a BTreeMap<ProducerId, Offset>,
     /// All replicas have the records below this offset. Tombstones and markers at or above it are retained.
     pub(crate) replicated_offset: Offset,
     pub(crate) now: TimestampMs,
@@ -43,8 +42,8 @@ impl RetainPolicy<'_> {
 
     /// True if the producer's state is rebuilt from this batch, which is then retained even if empty.
     pub(crate) fn is_last_of_producer(&self, header: &BatchHeader) -> bool {
-        let last = self.producers.get(&ProducerId(header.producer_id));
-        last.is_some_and(|last| last.last_offset == Some(header.last_offset()))
+        let oldest = self.producers.get(&ProducerId(header.producer_id));
+        !header.is_control() && oldest.is_some_and(|oldest| header.last_offset() >= *oldest)
     }
 }
 
@@ -128,17 +127,17 @@ mod tests {
     }
 
     #[test]
-    fn the_last_batch_of_a_producer_is_retained() {
+    fn the_last_batches_of_a_producer_are_retained() {
         let latest = map(&[], 0);
         let is_last = |last_offset, batch: &RecordBatch| {
-            let last = LastBatch { last_offset };
-            let producers = BTreeMap::from([(ProducerId(7), last)]);
+            let producers = Option::into_iter(last_offset).map(|offset| (ProducerId(7), offset)).collect();
             RetainPolicy { latest: &latest, producers: &producers, replicated_offset: 0, now: 0 }
                 .is_last_of_producer(&batch.header)
         };
         assert!(is_last(Some(12), &batch(10, false)));
+        assert!(is_last(Some(5), &batch(10, false)));
         assert!(!is_last(Some(13), &batch(10, false)));
-        assert!(!is_last(None, &batch(10, true)), "no state is rebuilt from an emptied marker");
+        assert!(!is_last(Some(5), &batch(10, true)), "no state is rebuilt from an emptied marker");
         assert!(!is_last(None, &batch(10, false)));
     }
 }

@@ -7,7 +7,6 @@ use crate::config::LogConfig;
 use crate::disk::Disk;
 use crate::error::{CleanError, DiskError, LogError};
 use crate::names;
-use crate::producer_state::LastBatch;
 use crate::segment::index::AbortedEntry;
 use crate::segment::{Segment, SegmentDir};
 use ottla_types::{Offset, ProducerId, TimestampMs};
@@ -36,7 +35,7 @@ pub(crate) struct CleanPlan {
     pub(crate) cleanable: LogToClean,
     /// All segments below the first uncleanable offset.
     pub(crate) sources: Vec<SourceSegment>,
-    pub(crate) producers: BTreeMap<ProducerId, LastBatch>,
+    pub(crate) producers: BTreeMap<ProducerId, Offset>,
     truncations: u64,
 }
 
@@ -128,7 +127,7 @@ impl Log {
             config: Arc::clone(&self.config),
             cleanable,
             sources,
-            producers: self.producers.last_batches().collect(),
+            producers: self.producers.oldest_cached_batches().collect(),
             truncations: self.sync.truncations(),
         }))
     }

@@ -135,13 +135,6 @@ pub struct CompletedTransaction {
     pub aborted: bool,
 }
 
-/// Identifies the batch that compaction must retain to preserve a producer's sequence or epoch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct LastBatch {
-    /// The last offset of the producer's latest data batch, if known.
-    pub(crate) last_offset: Option<Offset>,
-}
-
 /// All producers of one partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ProducerStates {
@@ -306,11 +299,9 @@ impl ProducerStates {
         self.debug_check();
     }
 
-    pub(crate) fn last_batches(&self) -> impl Iterator<Item = (ProducerId, LastBatch)> + '_ {
-        self.producers.iter().map(|(&producer_id, producer)| {
-            let last_offset = producer.batches.last().map(|batch| batch.last_offset);
-            (producer_id, LastBatch { last_offset })
-        })
+    /// The last offset of each producer's oldest batch that it may still retry.
+    pub(crate) fn oldest_cached_batches(&self) -> impl Iterator<Item = (ProducerId, Offset)> + '_ {
+        self.producers.iter().filter_map(|(&id, producer)| Some((id, producer.batches.first()?.last_offset)))
     }
 
     pub fn views(&self) -> impl Iterator<Item = ActiveProducer> + '_ {

@@ -65,7 +65,7 @@ fn producer_sequences_survive_compaction() {
         .iter()
         .map(|batch| (batch.header.base_offset, batch.header.record_count, batch.header.base_sequence))
         .collect();
-    assert_eq!(left, [(5, 0, 5), (6, 1, -1), (7, 1, -1)]);
+    assert_eq!(left, [(1, 0, 1), (2, 0, 2), (3, 0, 3), (4, 0, 4), (5, 0, 5), (6, 1, -1), (7, 1, -1)]);
     drop(log);
     // Without snapshots, the producer state must be rebuilt from the batches.
     for entry in disk.list(Path::new(DIR)).unwrap() {
@@ -76,8 +76,10 @@ fn producer_sequences_survive_compaction() {
     let log = open(&disk);
     let refused = batch(&[("a", Some("1"))], Compression::None, Some((7, 0, 9)));
     assert!(log.lock().append_as_leader(&[refused], LeaderEpoch(0), NOW).is_err());
-    let again = batch(&[("a", Some("1"))], Compression::None, Some((7, 0, 5)));
-    assert!(log.lock().append_as_leader(&[again], LeaderEpoch(0), NOW).unwrap().duplicate);
+    for sequence in 1..=5 {
+        let again = batch(&[("a", Some("1"))], Compression::None, Some((7, 0, sequence)));
+        assert!(log.lock().append_as_leader(&[again], LeaderEpoch(0), NOW).unwrap().duplicate);
+    }
     append_batch(&log, batch(&[("a", Some("1"))], Compression::None, Some((7, 0, 6))));
 }
 
