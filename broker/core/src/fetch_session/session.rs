@@ -163,11 +163,53 @@ impl Partitions {
             entry.log_start_offset = response.log_start_offset;
             changed = true;
         }
-        if response.error != ErrorCode::None {
-            // Forces the partition into the next response, so the client sees that the error has cleared.
+        // A follower cannot join the ISR before it has the log start offset, which it may have failed to store.
+        changed |= (0..response.log_start_offset).contains(&entry.params.log_start_offset);
+        if response.error != ErrorCode::None || response.has_redirect {
+            // Forces the partition into the next response, because the client ignores the offsets of this one.
             entry.high_watermark = -1;
             changed = true;
         }
         changed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const IDLE: PartitionResponse = PartitionResponse {
+        has_records: false,
+        high_watermark: 9,
+        log_start_offset: 5,
+        has_redirect: false,
+        error: ErrorCode::None,
+    };
+
+    fn included(log_start_offset: Offset, responses: [PartitionResponse; 3]) -> [bool; 3] {
+        let epoch = LeaderEpoch(1);
+        let params = FetchPartition {
+            fetch_offset: 9,
+            log_start_offset,
+            max_bytes: 1,
+            current_leader_epoch: epoch,
+            last_fetched_epoch: epoch,
+        };
+        let mut partitions = Partitions::new(vec![(PartitionKey::by_name("t", 0), params)]);
+        responses.map(|response| partitions.record_response(0, &response))
+    }
+
+    #[test]
+    fn offsets_are_repeated_after_a_diverging_epoch() {
+        assert_eq!(
+            included(5, [PartitionResponse { has_redirect: true, ..IDLE }, IDLE, IDLE]),
+            [true, true, false]
+        );
+    }
+
+    #[test]
+    fn the_log_start_offset_is_repeated_until_the_follower_has_it() {
+        assert_eq!(included(4, [IDLE; 3]), [true; 3]);
+        assert_eq!(included(-1, [IDLE; 3]), [true, false, false]);
     }
 }
