@@ -156,3 +156,16 @@ def test_reading_needs_describe_and_changes_need_alter_and_are_audited():
             codes = [answer.get("failed", {}).get("code") for answer in answers]
             assert codes == [None] * allowed + [CLUSTER_DENIED] * (4 - allowed)
         eventually(lambda: all(text in audit.read_text() for text in ("large: 2000 partitions of t", "small: Cancel")))
+
+
+def test_a_replica_that_producers_wait_for_is_not_throttled(cluster):
+    create(cluster, [1], batch_count=0)
+    records = batches.batch([bytes(20_000)])
+    moves = [{"topic": "t", "partition": 0, "replicas": [1, 2]}]
+    request = {"submit_move_plan": {"name": "p", "moves": moves, "limits": {"bytes_per_second": 1}}}
+    with cluster.brokers[1].wire() as wire:
+        assert produce(wire, "t", records)["ErrorCode"] == 0
+        call_private(wire, CLUSTER_ADMIN, request)
+        for _ in range(1500):
+            assert produce(wire, "t", batches.batch([b"x"]))["ErrorCode"] == 0
+            time.sleep(0.001)

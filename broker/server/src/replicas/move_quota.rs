@@ -35,8 +35,7 @@ impl MoveQuota {
     pub fn restrict(&self, throttle: &mut Throttle, replica: &Partition, follower: BrokerId, clock: Clock) {
         let Some(budget) = self.0.load().get(&(replica.id, follower)).cloned() else { return };
         let state = replica.lock();
-        // Producers wait for a follower from the moment that it is proposed for the ISR.
-        if state.leader().is_ok_and(|leader| leader.maximal_isr().all(|member| member != follower))
+        if state.leader().is_ok_and(|leader| !leader.waits_for(clock.now_ms(), follower))
             && let Ok(log_bytes) = state.log().map(|log| log.size_bytes())
         {
             throttle.is_exceeded |= !budget.lock().admits(clock.now_ms(), log_bytes);

@@ -93,6 +93,8 @@ pub struct Leader {
     next_proposal: u64,
     /// No new proposal before this time: the controller refused the last one.
     propose_not_before_ms: u64,
+    /// The time at which a follower outside the ISR stops holding back the high watermark.
+    held_until_ms: Option<u64>,
     /// True if [`Effect::UnderMinIsr`] was emitted since the ISR last had its minimum size.
     under_min_isr_reported: bool,
     effects: Vec<Effect>,
@@ -134,6 +136,7 @@ impl Leader {
             // proposal.
             next_proposal: u64::from(state.leader_epoch.0.unsigned_abs()) << 32,
             propose_not_before_ms: 0,
+            held_until_ms: None,
             under_min_isr_reported: false,
             effects: Vec::new(),
         };
@@ -209,7 +212,11 @@ impl Leader {
         let joining = paused
             && self.followers.iter().any(|follower| self.may_join(self.propose_not_before_ms, follower));
         let is_due = joining || self.must_confirm_isr();
-        lagging.chain(is_due.then_some(0)).map(|at| at.max(self.propose_not_before_ms)).min()
+        lagging
+            .chain(is_due.then_some(0))
+            .map(|at| at.max(self.propose_not_before_ms))
+            .chain(self.held_until_ms)
+            .min()
     }
 
     /// Returns the pending effects in order. The buffer is reused, so that a produce request does not
@@ -232,6 +239,7 @@ impl Leader {
         let own_end = if self.config.count_flushed_only { self.flushed_offset } else { self.log_end_offset };
         fail_point!("ack-before-flush", let own_end = self.log_end_offset);
         let mut committed = own_end;
+        self.held_until_ms = None;
         if !self.followers.is_empty() {
             let is_unconfirmed = self.former_members != FormerMembers::None;
             fail_point!("commit-before-confirming-isr", let is_unconfirmed = false);
@@ -240,10 +248,12 @@ impl Leader {
             }
             for follower in &self.followers {
                 let end = follower.log_end_offset.unwrap_or(-1);
-                if end < committed
-                    && (self.in_maximal_isr(follower.broker) || self.is_about_to_join(now_ms, follower))
-                {
+                if end < committed && self.in_maximal_isr(follower.broker) {
                     committed = end;
+                } else if end < committed && self.is_about_to_join(now_ms, follower) {
+                    committed = end;
+                    let lag = self.config.replica_lag_time_max_ms;
+                    self.held_until_ms = follower.last_caught_up_ms.map(|then| then.saturating_add(lag + 1));
                 }
             }
         }
@@ -264,6 +274,13 @@ impl Leader {
                 _ => self.effects.push(Effect::HighWatermarkAdvanced(committed)),
             }
         }
+    }
+
+    /// True if the high watermark waits for this follower, so that throttling it would delay producers.
+    #[must_use]
+    pub fn waits_for(&self, now_ms: u64, broker: BrokerId) -> bool {
+        self.in_maximal_isr(broker)
+            || self.followers.iter().any(|it| it.broker == broker && self.is_about_to_join(now_ms, it))
     }
 
     fn is_about_to_join(&self, now_ms: u64, follower: &FollowerProgress) -> bool {

@@ -391,6 +391,20 @@ fn a_caught_up_follower_outside_of_the_isr_holds_the_high_watermark() {
 }
 
 #[test]
+fn a_follower_that_stops_short_of_the_isr_holds_producers_only_until_a_timeout() {
+    let mut leader = leader(&[1, 2]);
+    for (end, joining) in [(5, 0), (9, 5), (12, 5)] {
+        leader.handle_append(1, end);
+        leader.handle_follower_fetch(1, fetch(2, end)).unwrap();
+        leader.handle_follower_fetch(1, fetch(3, joining)).unwrap();
+        assert_eq!(leader.waits_for(1, BrokerId(3)), joining > 0);
+    }
+    assert_eq!((leader.high_watermark(), leader.poll_timeout()), (9, Some(LAG_MS + 2)));
+    leader.tick(LAG_MS + 2);
+    assert_eq!((leader.high_watermark(), leader.poll_timeout()), (12, None));
+}
+
+#[test]
 fn latest_offset_is_not_available_until_earlier_epochs_are_committed() {
     let mut leader = Leader::new(0, (BrokerId(1), EPOCH), config(), &state(&[1, 2]), log(10, 4), &alive);
     assert_eq!(leader.latest_offset(), Err(ErrorCode::OffsetNotAvailable));
