@@ -41,6 +41,7 @@ impl Controller {
     fn end_moves(&self, draft: &mut Draft, id: u64) {
         let plan = draft.image.move_plans()[&id].clone();
         for (&key, planned) in &plan.moving {
+            self.complete_after_election(draft, key);
             if draft.image.partition(key).is_some_and(|partition| !partition.is_reassigning()) {
                 self.elect_preferred(draft, key);
                 end_move(draft, id, key, MoveStage::Done);
@@ -65,6 +66,19 @@ impl Controller {
                 // A broker that was to keep its replica has been unregistered.
                 Err(_) => end_move(draft, id, key, MoveStage::Skipped),
             }
+        }
+    }
+
+    /// An unclean election can put the new replica into the ISR, after which no leader proposes a change.
+    fn complete_after_election(&self, draft: &mut Draft, key: TopicIdPartition) {
+        let image = &draft.image;
+        let (Some(topic), Some(partition)) = (image.topic(key.topic_id), image.partition(key)) else {
+            return;
+        };
+        if partition.adding == [partition.leader] {
+            let change =
+                sweep::update(image, partition, key, self.config.topic_policy(image, &topic.name)).build();
+            sweep::apply(draft, key, change);
         }
     }
 

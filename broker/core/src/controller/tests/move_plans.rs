@@ -225,7 +225,6 @@ fn an_offline_partition_moves_only_once_its_brokers_are_unregistered() {
     assert_eq!((it.replicas(0), it.status("p").wait), (vec![1], Some(MoveWait::NoLeader)));
     it.send(Request::UnregisterBroker { broker: BrokerId(1), only_if_unused: false });
     it.send(Request::ElectLeaders { kind: ElectionType::Unclean, partitions: None });
-    it.set_isr(0, &[2]);
     assert_eq!((it.replicas(0), it.counts("p")), (vec![2], [0, 0, 1, 0]));
 }
 
