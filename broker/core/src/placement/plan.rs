@@ -56,8 +56,8 @@ pub fn drain(
     Ok(fleet.moves(partitions))
 }
 
-/// Plans a new replication factor. Replicas are removed from the most loaded rack and broker, and never from
-/// the preferred leader.
+/// Plans a new replication factor. Replicas are removed from the most loaded rack and broker, and from the
+/// preferred leader only if it is down or cordoned.
 ///
 /// # Errors
 /// If there are too few active brokers.
@@ -74,9 +74,12 @@ pub fn change_replication_factor(
     for set in 0..fleet.sets.len() {
         while fleet.sets[set].len() > replication_factor {
             let in_racks = fleet.in_racks(set);
-            let spare = fleet.sets[set][1..].iter().copied().max_by_key(|&member| {
-                (!fleet.is_open(member), in_racks[fleet.rack(member)], fleet.load(member), member)
-            });
+            let spare = fleet.sets[set][usize::from(fleet.is_open(fleet.sets[set][0]))..]
+                .iter()
+                .copied()
+                .max_by_key(|&member| {
+                    (!fleet.is_open(member), in_racks[fleet.rack(member)], fleet.load(member), member)
+                });
             let Some(spare) = spare else { break };
             fleet.remove(set, spare);
         }

@@ -221,3 +221,13 @@ fn a_large_cluster_is_balanced_with_minimal_movement() {
     let held = after.iter().filter(|set| set.contains(&BrokerId(7))).count();
     assert_eq!(replicas_moved(&after, &drained), held);
 }
+
+#[test]
+fn a_lower_replication_factor_drops_a_leader_that_is_not_active() {
+    for availability in [Availability::Cordoned, Availability::Inactive] {
+        let mut brokers = brokers(3, 0);
+        brokers[0].availability = availability;
+        let before = [brokers.iter().map(|broker| broker.id).collect::<Vec<_>>()];
+        assert_eq!(change_replication_factor(&brokers, &before, 2, 0).unwrap()[0].replicas, before[0][1..]);
+    }
+}
