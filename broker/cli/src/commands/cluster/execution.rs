@@ -6,10 +6,10 @@
 use super::placement::{Placement, replicas};
 use super::plans;
 use super::throttle::{self, Throttle};
-use crate::output;
 use crate::progress::Progress;
 use anyhow::bail;
 use ottla_client::{Admin, MoveLimits, NewMovePlan, PlannedMove};
+use ottla_core::diagnostics::Examples;
 use ottla_core::placement::Move;
 use ottla_types::move_plan::DEFAULT_MAX_MOVES;
 use ottla_types::{BrokerId, ErrorCode, TopicPartition};
@@ -32,6 +32,14 @@ pub(super) async fn execute(
     };
     if moves.is_empty() && known.iter().all(|known| known.name != plan.name || known.state.is_finished()) {
         return Ok(());
+    }
+    for other in known.iter().filter(|other| !other.state.is_finished()) {
+        let effect = if other.name == plan.name {
+            "is replaced, and runs again if it was paused"
+        } else {
+            "skips the partitions that this command moves"
+        };
+        eprintln!("warning: the unfinished plan {} ({}) {effect}", other.name, other.reason);
     }
     let targets = targets(current, &moves);
     plan.moves.extend(targets.iter().map(|(at, replicas)| PlannedMove {
@@ -121,17 +129,18 @@ async fn await_metadata(
     let deadline = Instant::now() + METADATA_TIMEOUT;
     loop {
         let actual = replicas(admin, &[]).await?;
-        let late = actual
+        let late: Vec<_> = actual
             .iter()
             .filter(|(at, replicas)| targets.get(at).is_some_and(|target| target != *replicas))
-            .count();
-        if late == 0 {
+            .map(|(at, _)| at.to_string())
+            .collect();
+        if late.is_empty() {
             return Ok(());
         }
         if Instant::now() >= deadline {
+            let late: Examples = late.into_iter().collect();
             bail!(
-                "{} did not move as planned; `ottla cluster moves` shows why",
-                output::count(late, "partition")
+                "{late} did not move as planned, because of another reassignment or a cordoned broker; rerun the command"
             );
         }
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -111,7 +111,10 @@ async fn verify_drained(admin: &Admin, leaving: &[i32]) -> anyhow::Result<()> {
             }
             Some(broker) if broker.replicas > 0 => {
                 let held = output::count(broker.replicas, "replica");
-                bail!("broker {} still has {held}; rerun the drain", broker.id);
+                bail!(
+                    "broker {} still has {held}; rerun the drain, as a principal that may describe all topics",
+                    broker.id
+                );
             }
             Some(broker) if Instant::now() >= deadline => {
                 bail!("broker {} is still a voter in the metadata quorum; rerun the drain", broker.id);
@@ -211,7 +214,8 @@ async fn unfinished_plans(admin: &Admin) -> anyhow::Result<Vec<MovePlanStatus>> 
 }
 
 async fn cancel_all(admin: &Admin, moving: &[Reassignment]) -> anyhow::Result<()> {
-    for plan in unfinished_plans(admin).await? {
+    let plans = unfinished_plans(admin).await?;
+    for plan in &plans {
         eprintln!("{}", plans::summary(&admin.alter_move_plan(&plan.name, MovePlanAction::Cancel).await?));
     }
     let cancelled: Vec<_> = moving.iter().map(|moving| (moving.partition.clone(), None)).collect();
@@ -220,7 +224,10 @@ async fn cancel_all(admin: &Admin, moving: &[Reassignment]) -> anyhow::Result<()
             bail!("{at}: {error}");
         }
     }
-    throttle::clear(admin, &moving.iter().map(|moving| moving.partition.topic.clone()).collect()).await?;
+    // Plans write no throttle settings, so any that exist beside them are the administrator's.
+    if plans.is_empty() {
+        throttle::clear(admin, &moving.iter().map(|moving| moving.partition.topic.clone()).collect()).await?;
+    }
     Ok(output::line(&format!("{} cancelled", output::count(moving.len(), "move")))?)
 }
 
