@@ -5,7 +5,7 @@
 
 use crate::cluster::{ClusterStatus, RecoveryPhase, RecoveryPlan, StepStatus};
 use crate::conditions::{find, is_true};
-use crate::plan::WaitReason;
+use crate::plan::{OperationKind, WaitReason};
 
 /// Waits that are not part of every rolling restart.
 const NOTABLE_WAITS: [WaitReason; 5] = [
@@ -42,6 +42,7 @@ pub fn between(before: &ClusterStatus, after: &ClusterStatus) -> Vec<Event> {
     if let Some(plan) = executing(after).filter(|plan| executing(before) != Some(plan)) {
         events.push(warning("RecoveryAccepted", format!("executing {}: {}", plan.id, plan.summary)));
     }
+    events.extend(rebalance(before, after));
     let flipped = |kind| {
         find(&after.conditions, kind)
             .filter(|_| is_true(&before.conditions, kind) != is_true(&after.conditions, kind))
@@ -76,6 +77,13 @@ pub fn between(before: &ClusterStatus, after: &ClusterStatus) -> Vec<Event> {
     events
 }
 
+fn rebalance(before: &ClusterStatus, after: &ClusterStatus) -> Option<Event> {
+    let now = after.rebalance.as_ref()?;
+    let is_known = before.rebalance.as_ref().is_some_and(|it| it.id == now.id && it.phase == now.phase);
+    let note = format!("{}: {} of {} partitions are moved", now.id, now.done, now.total);
+    (!is_known).then(|| normal(format!("Rebalance{:?}", now.phase), note))
+}
+
 fn executing(status: &ClusterStatus) -> Option<&RecoveryPlan> {
     status.recovery.as_ref().filter(|recovery| recovery.phase == RecoveryPhase::Executing)?.plan.as_ref()
 }
@@ -89,7 +97,8 @@ fn progress(before: &ClusterStatus, after: &ClusterStatus) -> Option<Event> {
             Some(normal(format!("{}Waiting", step.kind), &step.message))
         }
         (Some(step), None)
-            if before.observed_generation == after.observed_generation
+            if step.kind != OperationKind::Rebalance.as_str()
+                && before.observed_generation == after.observed_generation
                 && is_true(&after.conditions, "ConfigurationApplied") =>
         {
             Some(normal(

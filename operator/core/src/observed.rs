@@ -6,6 +6,7 @@ use crate::config::Properties;
 use crate::listeners::{InterBroker, RouteState};
 use crate::objects::{ClaimMetadata, ClaimTemplate, RecoveryTask};
 use k8s_openapi::jiff::Timestamp;
+use ottla_types::move_plan::MovePlanStatus;
 use std::collections::BTreeMap;
 
 /// The input of [`crate::plan::next`] for one reconciliation.
@@ -167,6 +168,8 @@ pub struct BrokersView {
     pub dynamic: Properties,
     /// The feature levels. The supported ones are those of whichever broker responded.
     pub features: Vec<FeatureLevel>,
+    /// The plans of the controller's reassignment executor, or `None` if the brokers or their level lack it.
+    pub move_plans: Option<Vec<MovePlanStatus>>,
 }
 
 /// The state of a registered broker.

@@ -14,6 +14,7 @@ use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::{BrokerView, BrokersView, PartitionView, PermitScope};
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
+use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
 
@@ -40,6 +41,8 @@ impl KafkaBrokers {
 
     async fn fetch_metadata(&self) -> Result<ClusterMetadata, ClientError> {
         let status = self.admin.cluster_status().await?;
+        // The plans are read first, so that the partitions show every move of a finished one.
+        let move_plans = self.admin.move_plans().await?;
         let topics = self.admin.list_topics().await?;
         let moving = self.admin.reassignments().await?;
         let dynamic = self.defaults().await?;
@@ -51,7 +54,8 @@ impl KafkaBrokers {
             partitions: partitions(&topics, &moving),
             under_min_isr: count(status.partitions.under_min_isr),
             dynamic,
-            ..BrokersView::default()
+            move_plans,
+            features: Vec::new(),
         };
         Ok(ClusterMetadata { view, ids })
     }
@@ -212,6 +216,14 @@ impl Brokers for KafkaBrokers {
             ))
         }
         .boxed()
+    }
+
+    fn submit_move_plan(&self, plan: NewMovePlan) -> AdminFuture<'_, ()> {
+        async move { self.admin.submit_move_plan(plan).await.map(drop).map_err(text) }.boxed()
+    }
+
+    fn alter_move_plan(&self, name: String, action: MovePlanAction) -> AdminFuture<'_, ()> {
+        async move { self.admin.alter_move_plan(&name, action).await.map(drop).map_err(text) }.boxed()
     }
 
     fn elect_preferred(&self, partitions: Vec<(String, i32)>) -> AdminFuture<'_, ()> {

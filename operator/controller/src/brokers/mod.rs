@@ -16,6 +16,7 @@ use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::BrokersView;
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
+use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -93,6 +94,10 @@ pub trait Brokers: Send + Sync {
     fn unregister(&self, broker: i32) -> AdminFuture<'_, ()>;
     /// Starts partition reassignments. Errors are keyed by `topic-partition`.
     fn reassign(&self, moves: Vec<Move>) -> AdminFuture<'_, Refusals>;
+    /// Stores a plan in the executor, in place of any with the same name.
+    fn submit_move_plan(&self, plan: NewMovePlan) -> AdminFuture<'_, ()>;
+    /// Pauses, resumes, cancels or throttles a plan.
+    fn alter_move_plan(&self, name: String, action: MovePlanAction) -> AdminFuture<'_, ()>;
     /// Triggers a preferred leader election for these partitions.
     fn elect_preferred(&self, partitions: Vec<(String, i32)>) -> AdminFuture<'_, ()>;
     /// Alters the cluster-wide dynamic broker settings.

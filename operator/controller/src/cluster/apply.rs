@@ -210,6 +210,12 @@ async fn apply_step(
             Ok(())
         }
         Step::PermitAll => context.write("permit all", admin()?.permit_all("hibernation".to_owned())).await,
+        Step::SubmitMoves(moves) => {
+            context.write("submit moves", admin()?.submit_move_plan(moves.clone())).await
+        }
+        Step::AlterMoves { name, action } => {
+            context.write("alter moves", admin()?.alter_move_plan((*name).to_owned(), *action)).await
+        }
         Step::Move(moves) => {
             let refused = context.write("move", admin()?.reassign(moves.clone())).await?;
             first_refusal(refused)

@@ -12,6 +12,7 @@ use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::PartitionView;
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
+use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -143,6 +144,14 @@ impl Brokers for FakeAdmin {
 
     fn reassign(&self, moves: Vec<Move>) -> AdminFuture<'_, Refusals> {
         self.this.done(format!("move {}", moves.len()), Refusals::new())
+    }
+
+    fn submit_move_plan(&self, plan: NewMovePlan) -> AdminFuture<'_, ()> {
+        self.this.done(format!("submit {} {}", plan.name, plan.moves.len()), ())
+    }
+
+    fn alter_move_plan(&self, name: String, action: MovePlanAction) -> AdminFuture<'_, ()> {
+        self.this.done(format!("{action:?} {name}"), ())
     }
 
     fn elect_preferred(&self, partitions: Vec<(String, i32)>) -> AdminFuture<'_, ()> {

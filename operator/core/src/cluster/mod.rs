@@ -4,6 +4,7 @@
 mod features;
 mod listeners;
 mod pods;
+mod rebalance;
 mod recovery;
 mod security;
 mod services;
@@ -18,6 +19,7 @@ pub use listeners::{
     ListenerCheck, ListenerType, OAuth, TrafficPolicy,
 };
 pub use pods::{DisruptionBudget, EvictionPolicy, NetworkPolicySpec, PodTemplate};
+pub use rebalance::{Rebalance, RebalancePhase, RebalanceState, RebalanceStatus};
 pub use recovery::{Recovery, RecoveryAction, RecoveryPhase, RecoveryPlan, RecoveryStatus, VolumeReport};
 pub use security::{Authorization, CaSpec, IssuerRef, Tls};
 pub use services::{IpFamily, IpFamilyPolicy, ServiceTemplate, Services};
@@ -158,6 +160,10 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub features: Option<Features>,
 
+    /// Requests a rebalancing of the partitions. `status.rebalance` shows its progress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rebalance: Option<Rebalance>,
+
     /// Customization of the broker pods. A change causes a rolling restart.
     #[serde(default)]
     pub pod_template: PodTemplate,
@@ -262,6 +268,11 @@ pub struct Rollout {
     #[serde(default = "default_max_moves")]
     #[schemars(range(min = 1, max = 1000))]
     pub max_moves: i32,
+    /// Rate at which each broker sends and receives the replicas that are moved. The default is 10 MiB a
+    /// second. Moves are throttled only from `ottla.metadata.version` 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 1_000_000_000_000_i64))]
+    pub move_bytes_per_second: Option<i64>,
 }
 
 impl Default for Rollout {
@@ -271,6 +282,7 @@ impl Default for Rollout {
             single_replica: SingleReplica::default(),
             spread: true,
             max_moves: default_max_moves(),
+            move_bytes_per_second: None,
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The status subresource of a Cluster.
 
-use super::{AuthenticationType, FeaturesStatus, RecoveryStatus};
+use super::{AuthenticationType, FeaturesStatus, RebalanceStatus, RecoveryStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -64,6 +64,9 @@ pub struct ClusterStatus {
     /// The current incident, if the brokers have no quorum or one of them cannot use its metadata log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
+    /// Progress of the latest request in `spec.rebalance`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rebalance: Option<RebalanceStatus>,
     /// Ids of new brokers onto which partitions are being rebalanced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub spreading: Vec<i32>,
@@ -216,7 +219,7 @@ pub struct PartitionCounts {
 #[serde(rename_all = "camelCase")]
 pub struct StepStatus {
     /// Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize, VolumeReplacement,
-    /// ListenerSetup, CertificateRenewal, ImageCheck, FeatureUpgrade or Recovery.
+    /// ListenerSetup, CertificateRenewal, ImageCheck, FeatureUpgrade, Rebalance or Recovery.
     pub kind: String,
     /// Id of the broker that the operation currently affects.
     #[serde(default, skip_serializing_if = "Option::is_none")]

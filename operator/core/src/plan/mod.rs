@@ -11,8 +11,10 @@ mod founding;
 mod image_check;
 mod listener_faults;
 mod listeners;
+mod move_plans;
 mod moves;
 mod operation;
+mod rebalance;
 mod recovery;
 mod replace;
 mod roll;
@@ -22,12 +24,13 @@ mod size;
 mod tests;
 
 pub use listener_faults::ListenerFault;
-pub use moves::Move;
+pub use move_plans::limits as move_limits;
 pub(crate) use moves::placement_brokers;
 pub use operation::{Operation, OperationKind, WaitReason};
+pub use ottla_types::move_plan::PlannedMove as Move;
 
 use crate::certificates::CaKind;
-use crate::cluster::{FeaturesStatus, RecoveryStatus, SingleReplica, TlsMode};
+use crate::cluster::{FeaturesStatus, RebalanceStatus, RecoveryStatus, SingleReplica, TlsMode};
 use crate::config::{self, ClusterConfig, ConfigInputs, Properties};
 use crate::listeners::Listeners;
 use crate::objects::{self, Certificate, ExternalObjects, StatefulSetShape};
@@ -36,6 +39,7 @@ use crate::status::Refusal;
 use crate::validate::{self, FieldError};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
+use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The actions of one reconciliation, and the progress to report.
@@ -53,6 +57,8 @@ pub struct Plan {
     pub refusals: Vec<Refusal>,
     /// The feature levels to report in the status.
     pub features: Option<FeaturesStatus>,
+    /// The progress of a rebalancing to report in the status.
+    pub rebalance: Option<RebalanceStatus>,
     /// The StatefulSet to apply, or `None` if the Cluster is paused, invalid or being deleted.
     pub shape: Option<StatefulSetShape>,
     /// The StatefulSet is deleted without its pods and created again, because its claim template is
@@ -135,7 +141,11 @@ pub enum Step {
     RecordLeaving(Vec<i32>),
     /// Stores the ids of new brokers in `status.spreading`.
     RecordSpreading(Vec<i32>),
-    /// Starts these partition reassignments.
+    /// Hands reassignments to the controller's executor, in place of any plan with the same name.
+    SubmitMoves(NewMovePlan),
+    /// Pauses, resumes, cancels or throttles a plan of the executor.
+    AlterMoves { name: &'static str, action: MovePlanAction },
+    /// Starts these partition reassignments, on brokers without the executor.
     Move(Vec<Move>),
     /// Triggers a preferred leader election for these partitions.
     ElectPreferred(Vec<(String, i32)>),
@@ -195,6 +205,7 @@ pub fn next(observed: &Observed<'_>) -> Plan {
     let mut plan =
         Plan { invalid: validate::cluster(cluster), replicas: cluster.spec.replicas, ..Plan::default() };
     plan.recovery = recovery::status(observed);
+    plan.rebalance = rebalance::status(observed);
     let namespace = cluster.namespace().unwrap_or_default();
     let size = size::decide(observed);
     let name = cluster.name_any();
@@ -237,6 +248,7 @@ pub fn next(observed: &Observed<'_>) -> Plan {
         claims::plan(observed, &mut plan);
         listeners::await_routes(&mut plan);
         features::plan(observed, &mut plan);
+        rebalance::plan(observed, &size, &mut plan);
         certificates::await_reload(observed, &mut plan);
     }
     // Finalizers and permits keep brokers out of service, so even a paused operator returns its own.

@@ -1,123 +1,151 @@
 //! Plans the reassignments that drain brokers and fill new ones, with the controller's placement algorithm.
 
-use super::size::Size;
-use super::{Operation, OperationKind, Plan, Step, WaitReason};
-use crate::observed::{BrokersView, Observed};
-use ottla_core::placement::{self, Availability, Broker};
+use super::move_plans::{self, DRAIN, MovePlan, REBALANCE, SPREAD};
+use super::size::{Size, too_many_replicas};
+use super::{Move, Operation, OperationKind, Plan, Step, WaitReason};
+use crate::observed::{BrokersView, Observed, PartitionView};
+use ottla_core::placement::{self, Availability, Broker, PlacementError};
 use ottla_types::BrokerId;
-
-/// The reassignment of one partition.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Move {
-    pub topic: String,
-    pub partition: i32,
-    /// The target replicas, preferred leader first.
-    pub replicas: Vec<i32>,
-}
+use ottla_types::move_plan::{MovePlanState, MovePlanStatus};
 
 pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     let Ok(view) = &observed.brokers else { return };
     if size.is_hibernating {
         return;
     }
+    if view.move_plans.is_none() && observed.cluster.spec.rollout.move_bytes_per_second.is_some() {
+        plan.refusals.push(move_plans::unsupported("spec.rollout.moveBytesPerSecond"));
+        return;
+    }
     // A scale-down that a replication factor blocks must not start draining.
-    let is_refused = plan
-        .operation
-        .as_ref()
-        .is_some_and(|operation| operation.wait == Some(WaitReason::ReplicationFactor));
-    if !size.leaving.is_empty() && !is_refused {
+    if !size.leaving.is_empty() && too_many_replicas(observed).is_none() {
         drain(observed, view, size, plan);
-    } else if size.leaving.is_empty() && plan.listener_faults.iter().all(|fault| fault.broker.is_none()) {
-        // A broker that clients cannot reach must not be given partitions.
+    } else if !DRAIN.cancel(view, plan) && size.leaving.is_empty() {
         spread(observed, view, plan);
     }
 }
 
 fn drain(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &mut Plan) {
-    let left = view
-        .partitions
-        .iter()
-        .filter(|partition| size.leaving.iter().any(|&broker| partition.is_on(broker)))
-        .count();
-    let mut message = format!("{left} partitions remain on draining brokers {:?}", size.leaving);
-    let mut wait = WaitReason::Moving;
-    if left > 0 {
-        let leaving: Vec<BrokerId> = size.leaving.iter().copied().map(BrokerId).collect();
-        let (candidates, assignments) = (placement_brokers(view, &size.leaving), assignments(view));
-        let shrunk =
-            shrink(&assignments, &leaving, usize::try_from(observed.cluster.spec.replicas).unwrap_or(1));
-        let moves = if shrunk.is_empty() {
-            placement::drain(&candidates, &assignments, &leaving, seed(observed))
-        } else {
-            Ok(shrunk)
-        };
-        match moves {
-            Ok(moves) => push(observed, view, moves, plan),
-            Err(error) => {
-                message = format!("{message}; {error}");
-                wait = WaitReason::ReplicationFactor;
+    let is_left = |partition: &&PartitionView| size.leaving.iter().any(|&broker| partition.is_on(broker));
+    let left = view.partitions.iter().filter(is_left).count();
+    let message = format!("{left} partitions remain on draining brokers {:?}", size.leaving);
+    let mut operation =
+        Operation::new(OperationKind::ScaleDown, None, Some(WaitReason::Moving), message, left);
+    // These plans were computed for more brokers, and a paused one would keep its partitions from the drain.
+    let is_reverting = SPREAD.cancel(view, plan) | REBALANCE.cancel(view, plan);
+    if left == 0 {
+        DRAIN.cancel(view, plan);
+        operation.message = format!("brokers {:?} are drained and are being removed", size.leaving);
+        operation.wait = Some(WaitReason::PodStopping);
+    } else if !is_reverting {
+        let reason = format!("scaling down to {} brokers", observed.cluster.spec.replicas);
+        if !follow(observed, DRAIN, &reason, &mut operation, plan) {
+            match drain_moves(observed, view, size) {
+                Ok(moves) => plan.steps.extend(start(observed, view, DRAIN, reason, moves)),
+                Err(error) => {
+                    operation.message += &format!("; {error}");
+                    operation.wait = Some(WaitReason::ReplicationFactor);
+                }
             }
         }
-    } else {
-        message = format!("brokers {:?} are drained and are being removed", size.leaving);
-        wait = WaitReason::PodStopping;
     }
-    plan.report(Operation::new(OperationKind::ScaleDown, None, Some(wait), message, left));
+    plan.report(operation);
+}
+
+fn drain_moves(
+    observed: &Observed<'_>,
+    view: &BrokersView,
+    size: &Size,
+) -> Result<Vec<placement::Move>, PlacementError> {
+    let leaving: Vec<BrokerId> = size.leaving.iter().copied().map(BrokerId).collect();
+    let assignments = assignments(view);
+    let shrunk = shrink(&assignments, &leaving, usize::try_from(observed.cluster.spec.replicas).unwrap_or(1));
+    if !shrunk.is_empty() {
+        return Ok(shrunk);
+    }
+    placement::drain(&placement_brokers(view, &size.leaving), &assignments, &leaving, seed(observed))
 }
 
 fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
     let recorded =
         observed.cluster.status.as_ref().map(|status| status.spreading.as_slice()).unwrap_or_default();
     if !observed.cluster.spec.rollout.spread || view.partitions.is_empty() {
-        if !recorded.is_empty() {
-            plan.steps.push(Step::RecordSpreading(Vec::new()));
-        }
+        SPREAD.cancel(view, plan);
+        plan.steps.extend((!recorded.is_empty()).then(|| Step::RecordSpreading(Vec::new())));
         return;
     }
-    let is_new = |id: i32| {
-        let Some(broker) = view.brokers.get(&id) else { return false };
-        broker.is_active && !broker.is_cordoned && broker.replicas == 0
-    };
-    let new: Vec<i32> = view.brokers.keys().copied().filter(|&id| is_new(id)).collect();
-    if recorded.is_empty() && new.is_empty() {
-        return;
-    }
-    let moves = placement::rebalance(&placement_brokers(view, &[]), &assignments(view), seed(observed));
-    if recorded.is_empty() {
-        if !moves.is_empty() {
-            // The ids are stored first, because a broker no longer counts as new once it hosts a replica.
-            plan.steps.push(Step::RecordSpreading(new));
-        }
-        return;
-    }
-    if moves.is_empty() && view.moving() == 0 {
-        plan.steps.push(Step::RecordSpreading(Vec::new()));
-        return;
-    }
-    let remaining = moves.len().max(view.moving());
-    let message = format!("rebalancing {remaining} partitions onto new brokers {recorded:?}");
+    let open = view.brokers.iter().filter(|(_, it)| !it.is_cordoned && (it.is_active || it.replicas > 0));
+    let reason = format!("spreading over {} brokers", open.clone().count());
+    let message = format!("rebalancing partitions onto new brokers {recorded:?}");
+    let remaining = SPREAD.unfinished(view).map(MovePlanStatus::remaining);
     let wait = Some(WaitReason::Moving);
-    push(observed, view, moves, plan);
-    plan.report(Operation::new(OperationKind::Spread, None, wait, message, remaining));
+    let mut operation = Operation::new(OperationKind::Spread, None, wait, message, remaining.unwrap_or(0));
+    if follow(observed, SPREAD, &reason, &mut operation, plan) {
+        return plan.report(operation);
+    }
+    let new: Vec<i32> = open.filter(|(_, it)| it.replicas == 0).map(|(id, _)| *id).collect();
+    // A broker that clients cannot reach must not be given partitions.
+    let is_reachable = plan.listener_faults.iter().all(|fault| fault.broker.is_none())
+        && new.iter().all(|id| observed.pods.get(id).is_some_and(|pod| pod.is_running));
+    if recorded.is_empty() && new.is_empty() || !is_reachable {
+        return;
+    }
+    let moves = even_moves(observed, view);
+    if recorded.is_empty() {
+        // The ids are stored first, because a broker no longer counts as new once it hosts a replica.
+        plan.steps.extend((!moves.is_empty()).then_some(Step::RecordSpreading(new)));
+    } else if moves.is_empty() && view.moving() == 0 && remaining.is_none() {
+        plan.steps.push(Step::RecordSpreading(Vec::new()));
+    } else {
+        operation.remaining = i32::try_from(moves.len().max(view.moving())).unwrap_or(i32::MAX);
+        if !REBALANCE.cancel(view, plan) {
+            plan.steps.extend(start(observed, view, SPREAD, reason, moves));
+        }
+        plan.report(operation);
+    }
 }
 
-/// Adds as many reassignments to the plan as `spec.rollout.maxMoves` allows.
-fn push(observed: &Observed<'_>, view: &BrokersView, moves: Vec<placement::Move>, plan: &mut Plan) {
-    let max_moves = usize::try_from(observed.cluster.spec.rollout.max_moves).unwrap_or(1);
-    let room = max_moves.saturating_sub(view.moving());
-    let moves: Vec<Move> = moves
-        .into_iter()
-        .filter_map(|planned| {
-            let partition =
-                view.partitions.get(planned.partition).filter(|partition| !partition.is_moving)?;
-            let replicas = planned.replicas.iter().map(|id| id.0).collect();
-            Some(Move { topic: partition.topic.clone(), partition: partition.partition, replicas })
-        })
-        .take(room)
-        .collect();
-    if !moves.is_empty() {
-        plan.steps.push(Step::Move(moves));
+/// The moves that spread the replicas and the preferred leaders evenly.
+pub(super) fn even_moves(observed: &Observed<'_>, view: &BrokersView) -> Vec<placement::Move> {
+    placement::rebalance(&placement_brokers(view, &[]), &assignments(view), seed(observed))
+}
+
+/// Returns true if the executor is working on a plan for `reason`, and then adds its state to `operation`.
+fn follow(
+    observed: &Observed<'_>,
+    name: MovePlan,
+    reason: &str,
+    operation: &mut Operation,
+    plan: &mut Plan,
+) -> bool {
+    let stored = observed.brokers.as_ref().ok().and_then(|view| name.unfinished(view));
+    let Some(stored) = stored.filter(|stored| stored.reason == reason) else { return false };
+    plan.steps.extend(name.throttle(stored, move_plans::limits(&observed.cluster.spec.rollout, None, None)));
+    if stored.state == MovePlanState::Paused {
+        operation.wait = Some(WaitReason::Paused);
+        operation.message += &format!("; an administrator has paused the plan {}", stored.name);
+    } else if let Some(wait) = stored.wait {
+        operation.message += &format!("; {wait}");
     }
+    true
+}
+
+/// Submits all moves to the executor. Without one, starts as many as `spec.rollout.maxMoves` allows.
+fn start(
+    observed: &Observed<'_>,
+    view: &BrokersView,
+    name: MovePlan,
+    reason: String,
+    moves: Vec<placement::Move>,
+) -> Option<Step> {
+    let (rollout, moves) = (&observed.cluster.spec.rollout, move_plans::startable(view, moves));
+    if view.move_plans.is_some() {
+        let is_needed = !moves.is_empty() || name.unfinished(view).is_some();
+        return is_needed.then(|| name.submit(reason, moves, move_plans::limits(rollout, None, None)));
+    }
+    let room = usize::try_from(rollout.max_moves).unwrap_or(1).saturating_sub(view.moving());
+    let moves: Vec<Move> = moves.into_iter().take(room).collect();
+    (!moves.is_empty()).then_some(Step::Move(moves))
 }
 
 /// Removes leaving replicas from partitions that have more replicas than `brokers`. These belong to internal
@@ -143,7 +171,7 @@ pub(crate) fn placement_brokers(view: &BrokersView, leaving: &[i32]) -> Vec<Brok
         } else {
             Availability::Inactive
         };
-        let on = |partition: &&crate::observed::PartitionView| partition.replicas.contains(&id);
+        let on = |partition: &&PartitionView| partition.replicas.contains(&id);
         let replicas = view.partitions.iter().filter(on).count();
         let leaders =
             view.partitions.iter().filter(|partition| partition.replicas.first() == Some(&id)).count();

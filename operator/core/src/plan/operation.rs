@@ -29,12 +29,13 @@ pub enum OperationKind {
     Recovery,
     ImageCheck,
     FeatureUpgrade,
+    Rebalance,
 }
 
 /// The reason why an operation is waiting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum WaitReason {
-    /// The field `spec.rollout.paused` is set.
+    /// The field `spec.rollout.paused` is set, or the moves are paused.
     Paused,
     /// Admin requests to the brokers fail.
     BrokersUnreachable,
@@ -131,6 +132,7 @@ impl OperationKind {
             Self::Recovery => "Recovery",
             Self::ImageCheck => "ImageCheck",
             Self::FeatureUpgrade => "FeatureUpgrade",
+            Self::Rebalance => "Rebalance",
         }
     }
 }

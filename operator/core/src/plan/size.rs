@@ -63,7 +63,7 @@ fn can_remove_last(observed: &Observed<'_>, current: i32) -> bool {
 }
 
 /// Returns the largest replication factor and its topic, if it exceeds the desired number of brokers.
-fn too_many_replicas(observed: &Observed<'_>) -> Option<(usize, String)> {
+pub(super) fn too_many_replicas(observed: &Observed<'_>) -> Option<(usize, String)> {
     let wanted = usize::try_from(observed.cluster.spec.replicas).unwrap_or(0);
     let (largest, topic) = observed.brokers.as_ref().ok()?.largest_replication_factor()?;
     (largest > wanted).then(|| (largest, topic.to_owned()))

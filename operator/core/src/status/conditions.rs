@@ -180,7 +180,7 @@ fn applied(plan: &Plan) -> Verdict {
         _ if !brokers.is_empty() => {
             (false, "RestartPending", format!("brokers {} still need a restart", brokers.join(", ")))
         }
-        Some(operation) if operation.kind != OperationKind::Spread => {
+        Some(operation) if !matches!(operation.kind, OperationKind::Spread | OperationKind::Rebalance) => {
             (false, operation.kind.as_str(), operation.message.clone())
         }
         _ => (true, "Applied", String::new()),

@@ -9,6 +9,7 @@ use ottla_core::metadata::feature::{self, METADATA_VERSION, TRANSACTION_VERSION}
 const CAPABILITIES: &[(&str, i32, &str)] = &[
     (METADATA_VERSION, feature::VOTE_PREFERENCES, "the choice of voters"),
     (METADATA_VERSION, feature::SECURITY_RECORDS, "Users, ACLs and quotas"),
+    (METADATA_VERSION, feature::MOVE_PLANS, "throttled moves and spec.rebalance"),
     (TRANSACTION_VERSION, 2, "the transaction protocol of KIP-890"),
 ];
 

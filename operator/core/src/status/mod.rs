@@ -63,7 +63,7 @@ pub enum RefusalReason {
     RecoveryPlanned,
     /// The inspected volumes allow no recovery.
     RecoveryBlocked,
-    /// The brokers' image does not support a level of `spec.features.minLevels`.
+    /// The spec needs a feature level that the image or the cluster does not have.
     FeatureUnsupported,
     /// The image of the spec does not support the cluster's feature levels.
     ImageIncompatible,
@@ -135,6 +135,7 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
         partitions: view.map(partitions),
         step: operation.as_ref().map(|operation| step(operation, observed, before.step.as_ref(), now)),
         recovery: plan.recovery.clone(),
+        rebalance: plan.rebalance.clone(),
         spreading: before.spreading,
         leaving: before.leaving,
         dynamic_config_keys: before.dynamic_config_keys,

@@ -3,15 +3,17 @@ mod features;
 mod listener_faults;
 mod model;
 mod model_features;
+mod model_moves;
 mod model_security;
 mod model_volumes;
+mod moves;
 mod recovery;
 mod reporting;
 mod security;
 mod storage;
 
 use super::*;
-use crate::cluster::{ClusterSpec, UpdateStrategy};
+use crate::cluster::{ClusterSpec, Rebalance, RebalancePhase, RebalanceState, UpdateStrategy};
 use model::Model;
 use proptest::prelude::*;
 use serde_json::json;
@@ -295,6 +297,9 @@ enum Event {
     Scale(i32),
     Image(u8),
     AutomaticFeatures,
+    Rebalance(Option<(u8, RebalanceState)>),
+    /// New topics are placed on the first three brokers, which gives a rebalancing something to do.
+    Skew,
     Setting(u8),
     Storage(u8, UpdateStrategy),
     Hibernate(bool),
@@ -310,7 +315,12 @@ enum Event {
 }
 
 fn event() -> impl Strategy<Value = Event> {
+    let states = prop::sample::select(
+        &[RebalanceState::Running, RebalanceState::Paused, RebalanceState::Cancelled][..],
+    );
     prop_oneof![
+        2 => prop::option::weighted(0.9, (0u8..2, states)).prop_map(Event::Rebalance),
+        1 => Just(Event::Skew),
         1 => (3..=6).prop_map(Event::Scale),
         1 => (1u8..4).prop_map(Event::Image),
         1 => (1u8..4).prop_map(Event::Setting),
@@ -331,8 +341,15 @@ proptest! {
 
     /// The model asserts safety after every event, and the cluster must converge once the events stop.
     #[test]
-    fn no_order_of_events_breaks_an_invariant_and_the_plan_ends(events in prop::collection::vec(event(), 1..80)) {
-        let mut model = settled(json!({"replicas": 4, "storage": {"retention": {"whenScaled": "Delete"}}}));
+    fn no_order_of_events_breaks_an_invariant_and_the_plan_ends(
+        events in prop::collection::vec(event(), 1..80),
+        image in 1..=2,
+        max_moves in 2..20,
+    ) {
+        let mut model = settled(json!({
+            "replicas": 4, "image": format!("ottla:{image}"), "rollout": {"maxMoves": max_moves},
+            "storage": {"retention": {"whenScaled": "Delete"}},
+        }));
         for event in events {
             match event {
                 Event::Scale(replicas) => model.cluster.spec.replicas = replicas,
@@ -351,6 +368,10 @@ proptest! {
                     let plan = next(&model.observe());
                     model.apply(&plan, writes);
                 }
+                Event::Rebalance(request) => {
+                    model.cluster.spec.rebalance = request.map(|(id, state)| moves::request(id, state));
+                }
+                Event::Skew => moves::skew(&mut model, 6),
                 Event::Tick => model.tick(),
                 Event::Run(ticks) => model.run(ticks),
                 Event::AutomaticFeatures => {
@@ -363,7 +384,11 @@ proptest! {
             model.cluster.spec.image = Some("ottla:2".to_owned());
         }
         model.cluster.spec.hibernate = false;
+        if let Some(request) = &mut model.cluster.spec.rebalance {
+            request.state = RebalanceState::Running;
+        }
         model.settle();
+        prop_assert!(model.executor.view().iter().all(|stored| stored.state.is_finished()));
         let wanted: Vec<i32> = (0..model.cluster.spec.replicas).collect();
         prop_assert_eq!(model.pods(), wanted.clone());
         prop_assert_eq!(model.registered(), wanted.clone());

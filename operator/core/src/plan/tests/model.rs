@@ -2,6 +2,7 @@
 //! and permits follow the controller's rule. Every transition asserts the safety invariants.
 
 use super::model_features::{Features, supported};
+use super::model_moves::{self, Executor};
 use super::model_security::Security;
 use super::{Disruption, Plan, Step};
 use crate::cluster::{BrokerPodStatus, Cluster, ClusterSpec, ClusterStatus, RetentionPolicy};
@@ -10,6 +11,7 @@ use crate::observed::{
     BrokerView, BrokersView, ClaimView, Observed, PartitionView, PermitScope, PodView, ServiceView,
     StatefulSetView,
 };
+use ottla_core::metadata::feature::MOVE_PLANS;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// In-sync replicas that each partition of the model must keep if it can.
@@ -31,6 +33,7 @@ pub(super) struct Model {
     pub refuses_expansion: bool,
     pub security: Security,
     pub features: Features,
+    pub executor: Executor,
     pub services: BTreeMap<String, ServiceView>,
     uids: u64,
 }
@@ -74,6 +77,7 @@ impl Model {
             security: Security::new(),
             features: Features::default(),
             services: BTreeMap::new(),
+            executor: Executor::default(),
             uids: 0,
         }
     }
@@ -160,6 +164,7 @@ impl Model {
             brokers: brokers.collect(),
             partitions: self.partitions.clone(),
             under_min_isr: 0,
+            move_plans: (self.features.level >= MOVE_PLANS).then(|| self.executor.view()),
             dynamic: self.dynamic.clone(),
             features: responding.iter().map(|pod| self.features.view(&pod.view.image)).collect(),
         }
@@ -182,6 +187,7 @@ impl Model {
         if let Some(bundles) = &plan.ca_bundle {
             self.security.secrets.published = crate::objects::ca_bundle(&self.cluster, bundles).data.unwrap();
         }
+        self.status().rebalance.clone_from(&plan.rebalance);
         self.status().features.clone_from(&plan.features);
         if plan.holds_pods {
             return true;
@@ -280,19 +286,16 @@ impl Model {
                 self.registered.entry(*broker).or_default().is_cordoned = *cordoned;
             }
             Step::Move(moves) => {
+                assert!(self.features.level < MOVE_PLANS, "the executor was bypassed");
                 for to in moves {
-                    assert_eq!(to.replicas.iter().collect::<BTreeSet<_>>().len(), to.replicas.len());
-                    let Some(partition) =
-                        self.partitions.iter_mut().find(|partition| partition.topic == to.topic)
-                    else {
-                        continue;
-                    };
-                    partition.removing =
-                        partition.replicas.iter().copied().filter(|id| !to.replicas.contains(id)).collect();
-                    partition.replicas.clone_from(&to.replicas);
-                    partition.is_moving = true;
+                    model_moves::start(&mut self.partitions, to);
                 }
             }
+            Step::SubmitMoves(moves) => {
+                assert!(self.features.level >= MOVE_PLANS, "the brokers have no executor");
+                self.executor.submit(moves.clone());
+            }
+            Step::AlterMoves { name, action } => self.executor.alter(name, *action, &mut self.partitions),
             Step::ElectPreferred(partitions) => {
                 for partition in &mut self.partitions {
                     if partitions.contains(&(partition.topic.clone(), partition.partition))
@@ -476,6 +479,8 @@ impl Model {
         let running = self.pods.iter().filter(|(_, pod)| pod.view.is_running);
         self.security.tick(&running.map(|(id, pod)| (*id, pod.view.inter_broker.mode)).collect());
         self.catch_up();
+        let brokers = self.view().brokers;
+        self.executor.tick(&mut self.partitions, &brokers);
         self.record_brokers();
         if !self.registered.is_empty() {
             self.status().cluster_id = Some("c".to_owned());
@@ -515,7 +520,8 @@ impl Model {
     fn catch_up(&mut self) {
         let up: BTreeSet<i32> = self.pods.keys().copied().filter(|id| self.is_up(*id)).collect();
         for partition in &mut self.partitions {
-            for id in partition.replicas.iter().filter(|id| up.contains(id)) {
+            let fetching = self.executor.paused(&partition.topic).unwrap_or(&partition.replicas);
+            for id in fetching.iter().chain(&partition.removing).filter(|id| up.contains(id)) {
                 if !partition.isr.contains(id) {
                     partition.isr.push(*id);
                 }
