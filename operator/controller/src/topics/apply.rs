@@ -8,6 +8,7 @@ use ottla_operator_core::conditions;
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::topic::{Topic, TopicStatus};
 use ottla_operator_core::topics::{Action, TopicPlan, failed};
+use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -28,6 +29,8 @@ struct Requests {
     grow: Vec<NewPartitions>,
     alter: BTreeMap<String, ConfigChange>,
     moves: Vec<Move>,
+    submit_moves: BTreeMap<String, NewMovePlan>,
+    alter_moves: BTreeMap<String, (String, MovePlanAction)>,
     delete: Vec<String>,
 }
 
@@ -106,6 +109,10 @@ fn collect(resources: &[&Topic], plans: &[TopicPlan], ready: &BTreeSet<usize>) -
                     requests.alter.insert(name.clone(), ConfigChange { set, delete });
                 }
                 Action::Move(moves) => requests.moves.extend(moves),
+                Action::SubmitMoves(moves) => _ = requests.submit_moves.insert(name.clone(), moves),
+                Action::AlterMoves { name: plan, action } => {
+                    _ = requests.alter_moves.insert(name.clone(), (plan, action))
+                }
                 Action::Delete => requests.delete.push(name.clone()),
             }
         }
@@ -136,10 +143,25 @@ async fn send(
             .filter_map(|(at, message)| Some((at.rsplit_once('-')?.0.to_owned(), message)));
         refused.extend(by_topic);
     }
+    for (topic, moves) in requests.submit_moves {
+        refused.extend(refusal(topic, context.write("submit moves", admin.submit_move_plan(moves)).await)?);
+    }
+    for (topic, (plan, action)) in requests.alter_moves {
+        refused
+            .extend(refusal(topic, context.write("alter moves", admin.alter_move_plan(plan, action)).await)?);
+    }
     if !requests.delete.is_empty() {
         refused.extend(context.write("delete topics", admin.delete_topics(requests.delete)).await?);
     }
     Ok(refused)
+}
+
+/// Attributes the brokers' error to one topic, so that the others continue.
+fn refusal(topic: String, result: Result<(), ReconcileError>) -> Result<Refusals, ReconcileError> {
+    match result {
+        Err(ReconcileError::Brokers(message)) => Ok([(topic, message)].into()),
+        result => result.map(|()| Refusals::new()),
+    }
 }
 
 /// Returns the status to write, if it has changed. A new topic gets its status once it has been observed.

@@ -16,9 +16,11 @@ use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::conditions;
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::dependent::Dependent;
+use ottla_operator_core::plan;
 use ottla_operator_core::teams::{Admission, Team};
 use ottla_operator_core::topic::Topic;
 use ottla_operator_core::topics::{self, ClusterState, ObservedTopics, TopicPlan, TopicsView};
+use ottla_types::move_plan::MoveLimits;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -64,7 +66,8 @@ async fn reconcile_inner(
     });
     let query = |cluster| query_brokers(context, cluster, &refs, check_drift);
     let observed = Observed::read(context, &snapshot, namespace, name, PURPOSE, query).await?;
-    let state = observed.state(|Observation { metadata, configs, teams, .. }| TopicsView {
+    let state = observed.state(|Observation { metadata, configs, teams, move_limits, .. }| TopicsView {
+        move_limits: *move_limits,
         teams,
         brokers: &metadata.view,
         ids: &metadata.ids,
@@ -149,6 +152,7 @@ struct Observation {
     metadata: ClusterMetadata,
     configs: BTreeMap<String, Properties>,
     teams: Vec<Team>,
+    move_limits: MoveLimits,
     admin: Arc<dyn Brokers>,
 }
 
@@ -164,7 +168,8 @@ async fn query_brokers(
     let existing =
         needed.into_iter().filter(|name| metadata.ids.contains_key(*name)).map(str::to_owned).collect();
     let configs = admin.topic_configs(existing).await?;
-    Ok(Observation { metadata, configs, teams: cluster.spec.teams, admin })
+    let move_limits = plan::move_limits(&cluster.spec.rollout, None, None);
+    Ok(Observation { metadata, move_limits, configs, teams: cluster.spec.teams, admin })
 }
 
 /// Records the number of ready Topics, and the time that each took to become ready.

@@ -4,6 +4,7 @@
 //! state is each resource's status, which holds the topic id and the managed config keys.
 
 mod admission;
+mod moves;
 mod plan_topic;
 mod status;
 #[cfg(test)]
@@ -19,6 +20,7 @@ use crate::plan::{Move, placement_brokers};
 use crate::teams::Team;
 use crate::topic::{Topic, TopicStatus};
 use admission::PartitionBudget;
+use ottla_types::move_plan::{MoveLimits, MovePlanAction, NewMovePlan};
 use std::collections::BTreeMap;
 
 /// The input of [`plan`] for one cluster.
@@ -37,6 +39,8 @@ pub type ClusterState<'a> = dependent::ClusterState<'a, TopicsView<'a>>;
 pub struct TopicsView<'a> {
     pub brokers: &'a BrokersView,
     pub teams: &'a [Team],
+    /// The limits of the Cluster's `spec.rollout`.
+    pub move_limits: MoveLimits,
     /// Ids of all topics, by name.
     pub ids: &'a BTreeMap<String, String>,
     /// The config overrides of the topics that [`configs_needed`] returned.
@@ -79,8 +83,15 @@ pub enum Action {
         set: Properties,
         delete: Vec<String>,
     },
-    /// Reassigns partitions to change the replication factor.
+    /// Reassigns partitions to change the replication factor, on brokers without the executor.
     Move(Vec<Move>),
+    /// Hands those reassignments to the controller's executor.
+    SubmitMoves(NewMovePlan),
+    /// Cancels or throttles the topic's plan in the executor.
+    AlterMoves {
+        name: String,
+        action: MovePlanAction,
+    },
     Delete,
 }
 
@@ -89,6 +100,7 @@ pub enum Action {
 pub fn plan(observed: &ObservedTopics<'_>) -> Vec<TopicPlan> {
     let up = if let ClusterState::Up(view) = observed.cluster { Some(view) } else { None };
     let mut budget = up.map(PartitionBudget::new);
+    let mut executor = up.and_then(|view| moves::Executor::new(view, observed.resources));
     let owners = owners(observed.resources, up.map(|view| view.teams).unwrap_or_default());
     let partitions = by_topic(observed);
     let each = observed.resources.iter().enumerate().map(|(resource, topic)| {
@@ -107,7 +119,11 @@ pub fn plan(observed: &ObservedTopics<'_>) -> Vec<TopicPlan> {
         if let Some(Err(why)) = budget.as_mut().map(|budget| budget.reserve(topic, &actions)) {
             (actions, status) = view.decide(vec![], Reason::LimitExceeded, why);
         }
-        TopicPlan { resource, actions, status }
+        let mut plan = TopicPlan { resource, actions, status };
+        if let Some(executor) = &mut executor {
+            executor.take_over(&view, &mut plan);
+        }
+        plan
     });
     each.collect()
 }

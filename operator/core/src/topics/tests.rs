@@ -2,6 +2,7 @@ use super::*;
 use crate::observed::BrokerView;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
+use ottla_types::move_plan::{MovePlanState, MovePlanStatus};
 use serde_json::json;
 
 fn topic(name: &str, spec: serde_json::Value) -> Topic {
@@ -64,6 +65,7 @@ impl Metadata {
         let cluster = ClusterState::Up(TopicsView {
             brokers: &self.view,
             teams: &self.teams,
+            move_limits: MoveLimits::default(),
             ids: &self.ids,
             configs: &self.configs,
         });
@@ -128,6 +130,34 @@ fn a_new_replication_factor_starts_and_tracks_a_reassignment() {
     let brokers = Metadata::new().with("orders", "A", 2, &[0]);
     let (_, state, _) = brokers.plan_one(&topic("orders", json!({"replicationFactor": 4})));
     assert_eq!(state, "NoPlacement");
+}
+
+#[test]
+fn a_new_replication_factor_is_submitted_once_and_cancelled_when_it_is_undone() {
+    let with_factor = |factor| topic("orders", json!({"replicationFactor": factor}));
+    let mut brokers = Metadata::new().with("orders", "A", 2, &[0]);
+    brokers.view.move_plans = Some(Vec::new());
+    let (actions, ..) = brokers.plan_one(&with_factor(3));
+    let [Action::SubmitMoves(new)] = &actions[..] else { panic!("{actions:?}") };
+    let (name, reason) = (new.name.clone(), new.reason.clone());
+    let stored = MovePlanStatus { name, reason, state: MovePlanState::Running, ..Default::default() };
+    brokers.view.move_plans = Some(vec![stored]);
+    let cancel = Action::AlterMoves { name: "operator/topic/A".to_owned(), action: MovePlanAction::Cancel };
+    for (factor, expected) in [(3, vec![]), (1, vec![cancel])] {
+        let (actions, state, _) = brokers.plan_one(&with_factor(factor));
+        assert_eq!((actions, state.as_str()), (expected, "Moving"));
+    }
+}
+
+#[test]
+fn the_topics_of_one_namespace_do_not_fill_the_executor() {
+    let names: Vec<String> = (0..70).map(|index| format!("t{index}")).collect();
+    let mut brokers = names.iter().fold(Metadata::new(), |all, name| all.with(name, name, 2, &[0]));
+    brokers.view.move_plans = Some(Vec::new());
+    let topics: Vec<Topic> = names.iter().map(|name| topic(name, json!({"replicationFactor": 2}))).collect();
+    let plans = brokers.plan(&Vec::from_iter(&topics));
+    assert_eq!(plans.iter().flat_map(|plan| &plan.actions).count(), 16);
+    assert_eq!(reason(&plans[69].status), "Moving");
 }
 
 #[test]
