@@ -1,10 +1,10 @@
 //! Predicts the request that a chart's Job sends for one resource during a rollback, and judges its result.
 
 use super::{MANAGER, access, items, retain, text};
+use crate::cluster::{FeaturesStatus, ImageLevels};
 use crate::quantity::is_larger;
+use ottla_core::metadata::feature::{METADATA_VERSION, TRANSACTION_VERSION};
 use serde_json::{Value, json};
-
-const METADATA_VERSION: &str = "ottla.metadata.version";
 
 /// The versions of the chart whose Jobs behave differently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,18 +88,19 @@ impl Chart {
 
     /// An image that the status does not list is taken to be as old as the chart.
     fn unreadable_level(self, spec: &Value, status: &Value) -> Option<String> {
-        let (features, image) = (&status["features"], spec.get("image").unwrap_or(&status["defaultImage"]));
-        let level = items(&features["levels"]).iter().find(|one| one["name"] == METADATA_VERSION)?["level"]
-            .as_i64()?;
-        let readable = match (items(&features["images"]).iter().find(|one| one["image"] == *image), self) {
-            (Some(known), _) => known["metadataVersion"].as_i64()?,
-            (None, Self::V0_2) => 2,
-            (None, Self::V0_3) => 3,
+        let features: FeaturesStatus = serde_json::from_value(status["features"].clone()).ok()?;
+        let image = text(spec.get("image").unwrap_or(&status["defaultImage"]));
+        let (metadata, transactions) = match (features.images.iter().find(|known| known.image == image), self)
+        {
+            (Some(known), _) => return known.incompatibility(&features.levels),
+            (None, Self::V0_2) => (2, 0),
+            (None, Self::V0_3) => (3, 2),
             // This operator checks an unknown image before it restarts a broker.
             (None, Self::Current) => return None,
         };
-        (level > readable)
-            .then(|| format!("{METADATA_VERSION} is {level}, and the image {image} reads at most {readable}"))
+        let highest =
+            [(METADATA_VERSION.to_owned(), metadata), (TRANSACTION_VERSION.to_owned(), transactions)];
+        ImageLevels::new(image, highest.into()).incompatibility(&features.levels)
     }
 }
 

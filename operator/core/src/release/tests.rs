@@ -107,7 +107,8 @@ fn volumes_keep_their_size_unless_they_refused_it() {
 #[test]
 fn brokers_never_return_to_an_image_that_cannot_read_their_metadata() {
     let images = json!([{"image": "new", "metadataVersion": 4}, {"image": "old", "metadataVersion": 2}]);
-    let features = json!({"levels": [{"name": "ottla.metadata.version", "level": 3}], "images": images});
+    let features =
+        json!({"levels": [{"name": "ottla.metadata.version", "level": 3, "supported": 4}], "images": images});
     let existing = json!({"status": {"defaultImage": "old", "features": features}});
     for (label, spec, count) in [
         ("ottla-0.2.0", json!({"image": "new"}), 0),
