@@ -168,11 +168,10 @@ def test_rbac_rules_match_the_documentation():
     documented = (ROOT / "docs" / "kubernetes.md").read_text()
     section = documented.split("### Permissions")[1].split("###")[0]
     rules = render()["Role", "ottla-operator"]["rules"]
-    for rule in rules:
-        for resource in rule["resources"]:
-            row = next(line for line in section.splitlines() if resource in line and line.startswith("|"))
-            verbs = {verb.strip() for verb in row.split("|")[3].split(",")}
-            assert set(rule["verbs"]) == verbs, resource
+    rows = [[set(cell.replace(",", " ").split()) for cell in line.split("|")[2:4]] for line in section.splitlines() if line.startswith("|")]
+    for resource in {resource for rule in rules for resource in rule["resources"]}:
+        granted = {verb for rule in rules if resource in rule["resources"] for verb in rule["verbs"]}
+        assert granted == {verb for resources, verbs in rows if resource in resources for verb in verbs}, resource
 
 
 @pytest.mark.parametrize("cluster,scope,create", list(itertools.product([False, True], ["own", "some", "all"], [False, True])))
