@@ -35,10 +35,10 @@ def released(request, name, tmp_path):
     subprocess.run([ROOT / "tests/kubernetes/released", request.param, image], check=True)
     subprocess.run([os.environ["OTTLA_TEST_KUBE"], "load", image], check=True)
     subprocess.run(["docker", "image", "rm", image], check=True)
-    archive = subprocess.check_output(["git", "archive", f"{request.param}:charts/ottla"], cwd=ROOT)
+    archive = subprocess.check_output(["git", "archive", request.param, "charts", "crds"], cwd=ROOT)
     subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, check=True)
     namespace.create()
-    Release(namespace, image, name="mine", chart=tmp_path).install(**values(image=image))
+    Release(namespace, image, name="mine", chart=tmp_path / "charts/ottla").install(**values(image=image))
     yield namespace, image
     kubectl("apply", "--server-side", "--force-conflicts", "-f", str(ROOT / "crds"))
     namespace.wipe()
