@@ -40,8 +40,9 @@ impl Health for BrokerHealth {
         if image.permits().contains_key(&me) {
             return Err("holds a permit to restart".to_owned());
         }
+        // A replica that a move adds does not count, or a drain would make every other broker unready.
         let is_behind = |id: &TopicIdPartition| {
-            image.partition(*id).is_some_and(|partition| !partition.isr.contains(&me))
+            image.partition(*id).is_some_and(|it| !it.isr.contains(&me) && !it.adding.contains(&me))
                 || self.replicas.get(*id).is_some_and(|replica| replica.lock().log.is_err())
         };
         match image.partitions_of(me).find(is_behind) {
