@@ -11,8 +11,8 @@
 //! Invariants:
 //! - the active segment and uncommitted or unsynced records are never modified;
 //! - retained records keep their offsets;
-//! - the last batch of an output segment and the five data batches that each producer may retry are retained,
-//!   even if empty;
+//! - the last batch of an output segment and the last data batch of each producer are retained, as are those
+//!   that it may retry, even if empty;
 //! - so is the first batch of a leader epoch, until all replicas have it;
 //! - a control batch never remains without its record: it is dropped, or becomes a plain empty batch;
 //! - tombstones and markers are retained until their delete horizon (KIP-534) has passed and all replicas

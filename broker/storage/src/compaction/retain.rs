@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 pub(crate) struct RetainPolicy<'a> {
     /// The latest offset of each key in the dirty range.
     pub(crate) latest: &'a KeyMap,
-    pub(crate) producers: &'a BTreeMap<ProducerId, Offset>,
+    pub(crate) producers: &'a BTreeMap<ProducerId, [Offset; 2]>,
     /// All replicas have the records below this offset. Tombstones and markers at or above it are retained.
     pub(crate) replicated_offset: Offset,
     pub(crate) now: TimestampMs,
@@ -42,8 +42,12 @@ impl RetainPolicy<'_> {
 
     /// True if the producer's state is rebuilt from this batch, which is then retained even if empty.
     pub(crate) fn is_last_of_producer(&self, header: &BatchHeader) -> bool {
-        let oldest = self.producers.get(&ProducerId(header.producer_id));
-        !header.is_control() && oldest.is_some_and(|oldest| header.last_offset() >= *oldest)
+        let Some(&[oldest, latest]) = self.producers.get(&ProducerId(header.producer_id)) else {
+            return false;
+        };
+        // Only transactions that have ended are compacted, and their batches are not retried.
+        !header.is_control()
+            && header.last_offset() >= if header.is_transactional() { latest } else { oldest }
     }
 }
 
@@ -130,7 +134,8 @@ mod tests {
     fn the_last_batches_of_a_producer_are_retained() {
         let latest = map(&[], 0);
         let is_last = |last_offset, batch: &RecordBatch| {
-            let producers = Option::into_iter(last_offset).map(|offset| (ProducerId(7), offset)).collect();
+            let producers =
+                Option::into_iter(last_offset).map(|offset| (ProducerId(7), [offset, 20])).collect();
             RetainPolicy { latest: &latest, producers: &producers, replicated_offset: 0, now: 0 }
                 .is_last_of_producer(&batch.header)
         };

@@ -35,7 +35,7 @@ pub(crate) struct CleanPlan {
     pub(crate) cleanable: LogToClean,
     /// All segments below the first uncleanable offset.
     pub(crate) sources: Vec<SourceSegment>,
-    pub(crate) producers: BTreeMap<ProducerId, Offset>,
+    pub(crate) producers: BTreeMap<ProducerId, [Offset; 2]>,
     truncations: u64,
 }
 
@@ -127,7 +127,7 @@ impl Log {
             config: Arc::clone(&self.config),
             cleanable,
             sources,
-            producers: self.producers.oldest_cached_batches().collect(),
+            producers: self.producers.cached_batches().collect(),
             truncations: self.sync.truncations(),
         }))
     }

@@ -299,9 +299,11 @@ impl ProducerStates {
         self.debug_check();
     }
 
-    /// The last offset of each producer's oldest batch that it may still retry.
-    pub(crate) fn oldest_cached_batches(&self) -> impl Iterator<Item = (ProducerId, Offset)> + '_ {
-        self.producers.iter().filter_map(|(&id, producer)| Some((id, producer.batches.first()?.last_offset)))
+    /// The last offsets of each producer's oldest and latest cached batch.
+    pub(crate) fn cached_batches(&self) -> impl Iterator<Item = (ProducerId, [Offset; 2])> + '_ {
+        self.producers.iter().filter_map(|(&id, it)| {
+            Some((id, [it.batches.first()?.last_offset, it.batches.last()?.last_offset]))
+        })
     }
 
     pub fn views(&self) -> impl Iterator<Item = ActiveProducer> + '_ {
