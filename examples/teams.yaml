@@ -22,7 +22,7 @@ spec:
   clusterRef: {name: shared, namespace: kafka}
   partitions: 12
 ---
-# Its Secret "shop-checkout" appears in the namespace "shop".
+# The Secret "shop-checkout" appears in the namespace "shop".
 apiVersion: ottla.dev/v1
 kind: User
 metadata: {name: shop-checkout, namespace: shop}

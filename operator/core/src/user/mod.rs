@@ -116,11 +116,11 @@ pub struct UserSpec {
 /// Metadata of a User's Secret.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct SecretTemplate {
-    /// Additional labels.
+    /// Additional labels of the Secret.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 50))]
     pub labels: BTreeMap<String, String>,
-    /// Additional annotations.
+    /// Additional annotations of the Secret.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 50))]
     pub annotations: BTreeMap<String, String>,
