@@ -25,9 +25,11 @@ def test_every_pod_gets_the_pull_secrets_labels_annotations_and_tolerations():
 
 def test_the_guard_sees_only_the_rollbacks_of_its_release():
     objects = render(**GUARDED)
-    (webhook,) = objects["ValidatingWebhookConfiguration", "ottla-rollback-guard.shop"]["webhooks"]
-    assert webhook["objectSelector"]["matchLabels"] == {"owner": "helm", "name": "ottla", "status": "pending-rollback"}
-    assert webhook["namespaceSelector"]["matchLabels"] == {"kubernetes.io/metadata.name": "shop"}
+    labels = {"owner": "helm", "name": "ottla", "status": "pending-rollback"}
+    for webhook in objects["ValidatingWebhookConfiguration", "ottla-rollback-guard.shop"]["webhooks"]:
+        assert webhook["objectSelector"]["matchLabels"] == labels
+        assert webhook["namespaceSelector"]["matchLabels"] == {"kubernetes.io/metadata.name": "shop"}
+        assert ("Service", webhook["clientConfig"]["service"]["name"]) in objects
     assert "rollback" not in job(objects, "-apply")["metadata"]["annotations"]["helm.sh/hook"]
 
 

@@ -4,6 +4,7 @@ import pytest
 
 from harness.cluster import Cluster, Topic
 from harness.release import Release
+from harness.waiting import eventually
 
 pytestmark = pytest.mark.operator
 
@@ -67,3 +68,20 @@ def test_immutable_fields_revoked_access_and_failed_revisions_refuse_a_rollback(
     with pytest.raises(AssertionError, match="has been rolled back"):
         release.upgrade("--atomic", **values(True, partitions=1))
     assert "never deployed" in release.refused_rollback(3)
+
+
+@pytest.mark.long
+def test_an_operator_that_is_not_ready_still_refuses_a_rollback(mine):
+    release, cluster = mine
+    release.install(**values(True))
+    never_ready = {"spec": {"readinessGates": [{"conditionType": "example.com/never"}]}}
+    change = {"strategy": {"type": "Recreate", "rollingUpdate": None}, "template": never_ready}
+    release.namespace.patch("deployment", release.deployment, {"spec": change})
+    release.namespace.delete("cluster", cluster.name)
+
+    def is_only_running():
+        (pod,) = release.operator_pods()
+        return pod["spec"]["readinessGates"] and pod["status"]["containerStatuses"][0]["ready"]
+
+    eventually(is_only_running)
+    assert "Cluster mine: it was deleted" in release.refused_rollback(1)

@@ -55,6 +55,8 @@ fn a_rollback_may_restrict_a_cluster_but_not_open_it() {
         (listener("authentication", json!({"type": "scram"})), tls(), "listeners"),
         (listener("networkPolicyPeers", json!([{"podSelector": {}}])), tls(), "listeners"),
         (acls(), json!({}), "authorization"),
+        (acls(), json!({"authorization": {"enabled": false}}), "authorization"),
+        (json!({}), json!({"teams": [{"namespace": "a"}]}), "teams"),
         (acls(), json!({"authorization": {"superUsers": ["User:a"]}}), "authorization"),
         (acls(), json!({"authorization": {"allowEveryoneIfNoAclFound": true}}), "authorization"),
         (json!({}), json!({"networkPolicy": {"enabled": false}}), "networkPolicy"),
