@@ -24,7 +24,7 @@ def values(guard, partitions=1, secure=False, size="1Gi", **spec):
 def mine(other_namespace, image):
     release = Release(other_namespace, image, name="mine")
     yield release, Cluster(other_namespace, "mine")
-    release.uninstall()
+    other_namespace.delete("validatingwebhookconfiguration", f"mine-ottla-rollback-guard.{other_namespace.name}")
 
 
 def test_a_rollback_keeps_what_cannot_shrink_and_is_refused_if_it_opens_the_cluster(mine):

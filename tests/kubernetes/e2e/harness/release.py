@@ -5,6 +5,9 @@ import os
 import subprocess
 from pathlib import Path
 
+from .kubectl import Refused
+from .waiting import eventually
+
 ROOT = Path(__file__).resolve().parents[4]
 CHART = ROOT / "charts" / "ottla"
 
@@ -39,6 +42,18 @@ class Release:
         """Upgrades the release. Omitted values revert to the chart's defaults."""
         return self._run("upgrade", values, *args)
 
+    def wait_guarded(self):
+        """Waits until the API server reaches the rollback guard, which lags behind the start of the operator."""
+        labels = {"owner": "helm", "name": self.name, "status": "pending-rollback"}
+        empty = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "probe", "labels": labels}}
+        def is_reviewed():
+            try:
+                self.namespace.apply(empty, "--dry-run=server")
+            except Refused as refusal:
+                return "the Secret has no release" in str(refusal)
+            return False
+        eventually(is_reviewed, what="the guard answers")
+
     def _rollback(self, revision):
         command = [os.environ.get("HELM", "helm"), "rollback", self.name, str(revision), "-n", self.namespace.name]
         return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=180)
@@ -54,6 +69,7 @@ class Release:
         def state():
             objects = self.namespace.get("deployments,clusters.ottla.dev,topics.ottla.dev,users.ottla.dev")
             return helm("history", self.name, "-n", self.namespace.name), [item["spec"] for item in objects]
+        self.wait_guarded()
         before, done = state(), self._rollback(revision)
         print(done.stdout)
         assert done.returncode != 0 and state() == before
