@@ -58,6 +58,10 @@ spec:
                     default: false
                     description: Whether a resource without any ACL is open to every client.
                     type: boolean
+                  enabled:
+                    description: Set this to false to turn ACLs off, so that every client may do everything.
+                    nullable: true
+                    type: boolean
                   superUsers:
                     description: >-
                       Principals that may do everything, such as `User:admin`. The brokers and the
@@ -89,6 +93,80 @@ spec:
                     ids, racks, directories, listeners and the quorum's addresses are set by the
                     operator
                   rule: "!self.exists(key, key in ['node.id', 'broker.id', 'broker.rack', 'log.dir', 'log.dirs', 'metadata.log.dir', 'process.roles', 'listeners', 'advertised.listeners', 'inter.broker.listener.name', 'ottla.cluster.id', 'ottla.founding.brokers', 'ottla.http.listener', 'ottla.shutdown.permit.timeout.ms'] || key.startsWith('controller.'))"
+              disruptionBudget:
+                description: Controls the PodDisruptionBudget of the broker pods.
+                nullable: true
+                properties:
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: Annotations of the budget.
+                    maxProperties: 100
+                    type: object
+                  enabled:
+                    default: true
+                    description: >-
+                      Whether to create the budget. Turn it off to use your own, because Kubernetes
+                      cannot evict a pod that has two.
+                    type: boolean
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Additional labels of the budget.
+                    maxProperties: 100
+                    type: object
+                  maxUnavailable:
+                    default: 1
+                    description: >-
+                      Number of brokers that may be evicted at a time. With 0, a node drain waits
+                      until you delete the pod. Brokers stop one at a time, so a second evicted broker
+                      could be killed while it waits for its turn.
+                    format: int32
+                    maximum: 1.0
+                    minimum: 0.0
+                    type: integer
+                  unhealthyPodEvictionPolicy:
+                    default: IfHealthyBudget
+                    description: >-
+                      When an unready broker may be evicted. `IfHealthyBudget` requires the budget to
+                      be met. `AlwaysAllow` lets drains continue during an outage, but also evicts
+                      brokers that are catching up.
+                    enum:
+                    - IfHealthyBudget
+                    - AlwaysAllow
+                    type: string
+                type: object
+              features:
+                description: >-
+                  Raises the feature levels after an upgrade. A new cluster starts at the highest
+                  levels of its image.
+                nullable: true
+                properties:
+                  checkImage:
+                    default: true
+                    description: >-
+                      Whether a changed image first runs in a pod of its own, to prove that it
+                      supports the cluster's levels.
+                    type: boolean
+                  minLevels:
+                    additionalProperties:
+                      format: int32
+                      maximum: 32767.0
+                      minimum: 0.0
+                      type: integer
+                    description: >-
+                      The lowest level of each feature, such as `ottla.metadata.version`. A level is
+                      raised once all brokers run `spec.image`, and is never lowered.
+                    maxProperties: 20
+                    type: object
+                  upgrade:
+                    default: Manual
+                    description: "`Automatic` raises every level to the highest that the image supports, after each rollout. `Manual` applies only `minLevels`, so that the previous image can still run."
+                    enum:
+                    - Manual
+                    - Automatic
+                    type: string
+                type: object
               hibernate:
                 default: false
                 description: >-
@@ -144,9 +222,7 @@ spec:
                       maxProperties: 100
                       type: object
                     authentication:
-                      default:
-                        type: none
-                      description: How the clients prove their identity.
+                      description: How the clients prove their identity. By default, they do not.
                       properties:
                         caSecretName:
                           description: "For `tls`: a Secret whose `ca.crt` is trusted instead of the operator's clients CA."
@@ -159,7 +235,7 @@ spec:
                           nullable: true
                           properties:
                             audience:
-                              description: Required value of the claim `aud`.
+                              description: Required value of the claim `aud`. Commas separate alternatives.
                               maxLength: 2000
                               minLength: 1
                               type: string
@@ -413,6 +489,16 @@ spec:
                       maximum: 65535.0
                       minimum: 1024.0
                       type: integer
+                    skipChecks:
+                      description: "Checks that do not apply to this listener: `CertificateNames` if its clients do not verify host names, and `RouteStatus` if its proxy writes no status."
+                      items:
+                        description: A check of a listener that can be turned off.
+                        enum:
+                        - CertificateNames
+                        - RouteStatus
+                        type: string
+                      maxItems: 2
+                      type: array
                     tls:
                       default: true
                       description: Whether connections are encrypted.
@@ -433,6 +519,19 @@ spec:
                   - name
                   - port
                   type: object
+                  x-kubernetes-validations:
+                  - message: "removing authentication would open the listener to everyone: set its type to none instead"
+                    rule: >-
+                      has(self.authentication) || !has(oldSelf.authentication) ||
+                      oldSelf.authentication.type == 'none'
+                  - message: "removing networkPolicyPeers would allow any source: set an empty list instead"
+                    rule: >-
+                      has(self.networkPolicyPeers) || !has(oldSelf.networkPolicyPeers) ||
+                      size(oldSelf.networkPolicyPeers) == 0
+                  - message: "removing loadBalancerSourceRanges would allow any source: set an empty list instead"
+                    rule: >-
+                      has(self.loadBalancerSourceRanges) || !has(oldSelf.loadBalancerSourceRanges) ||
+                      size(oldSelf.loadBalancerSourceRanges) == 0
                 maxItems: 10
                 minItems: 1
                 nullable: true
@@ -1010,7 +1109,9 @@ spec:
                       type: object
                     type: array
                   imagePullSecrets:
-                    description: Secrets with credentials for pulling the images.
+                    description: >-
+                      Secrets with credentials for pulling the images, in addition to those of the
+                      operator's default image.
                     items:
                       properties:
                         name:
@@ -3354,6 +3455,43 @@ spec:
                     minLength: 1
                     type: string
                 type: object
+              rebalance:
+                description: Requests a rebalancing of the partitions. `status.rebalance` shows its progress.
+                nullable: true
+                properties:
+                  bytesPerSecond:
+                    description: Replaces `rollout.moveBytesPerSecond` for this request, also while it runs.
+                    format: int64
+                    maximum: 1000000000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  id:
+                    description: >-
+                      Any name for this request, such as a date. It runs once; change the name to
+                      rebalance again.
+                    maxLength: 63
+                    minLength: 1
+                    pattern: ^[-A-Za-z0-9_.:]+$
+                    type: string
+                  maxMoves:
+                    description: Replaces `rollout.maxMoves` for this request, also while it runs.
+                    format: int32
+                    maximum: 1000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  state:
+                    default: Running
+                    description: "`Paused` stops the copying until the state is `Running` again. `Cancelled` reverts the moves in progress and ends the request, as does removing it."
+                    enum:
+                    - Running
+                    - Paused
+                    - Cancelled
+                    type: string
+                required:
+                - id
+                type: object
               recovery:
                 description: >-
                   Recovers the cluster after volumes were lost or restored. The condition
@@ -3458,6 +3596,16 @@ spec:
                     maximum: 1000.0
                     minimum: 1.0
                     type: integer
+                  moveBytesPerSecond:
+                    description: >-
+                      Rate at which each broker sends and receives the replicas that are moved. The
+                      default is 10 MiB a second. Moves are throttled only from `ottla.metadata.version`
+                      4.
+                    format: int64
+                    maximum: 1000000000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
                   paused:
                     default: false
                     description: >-
@@ -3552,6 +3700,12 @@ spec:
                   updateStrategy: InPlace
                 description: Data volume of each broker.
                 properties:
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: Annotations of new and existing claims. A change restarts no broker.
+                    maxProperties: 100
+                    type: object
                   class:
                     description: >-
                       Storage class of the volumes. If not set, new volumes get the default class and
@@ -3567,6 +3721,12 @@ spec:
                       Stores data in an `emptyDir` volume, for tests. All records are lost if all
                       pods are deleted at once. This field is immutable.
                     type: boolean
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Additional labels of new and existing claims. A change restarts no broker.
+                    maxProperties: 100
+                    type: object
                   lostNodeTimeoutSeconds:
                     description: >-
                       Seconds after which a broker gets a new volume if the node of its local volume
@@ -3625,6 +3785,174 @@ spec:
                 x-kubernetes-validations:
                 - message: ephemeral cannot be changed
                   rule: self.ephemeral == oldSelf.ephemeral
+              teams:
+                description: >-
+                  Other namespaces whose Topics and Users may refer to this Cluster. Removing an
+                  entry revokes the access of its Users and keeps its topics.
+                items:
+                  description: >-
+                    The names and rights that the Topics and Users of one namespace may claim. A
+                    name that matches the prefixes of several teams belongs to those with the longest.
+                  properties:
+                    grants:
+                      description: >-
+                        Further rights that the team may give its Users, such as reading a topic of
+                        another team.
+                      items:
+                        description: Operations that a team may allow on the resources that match a name.
+                        properties:
+                          name:
+                            description: The name of a resource, a prefix, or `*` for all and for the `Cluster`.
+                            maxLength: 255
+                            minLength: 1
+                            type: string
+                          operations:
+                            description: The operations, such as `Read`, `Write` or `All`.
+                            items:
+                              enum:
+                              - All
+                              - Read
+                              - Write
+                              - Create
+                              - Delete
+                              - Alter
+                              - Describe
+                              - ClusterAction
+                              - DescribeConfigs
+                              - AlterConfigs
+                              - IdempotentWrite
+                              - CreateTokens
+                              - DescribeTokens
+                              - TwoPhaseCommit
+                              type: string
+                            maxItems: 14
+                            minItems: 1
+                            type: array
+                          patternType:
+                            default: Literal
+                            description: Whether `name` is a whole name or a prefix.
+                            enum:
+                            - Literal
+                            - Prefixed
+                            type: string
+                          resource:
+                            description: The type of the resources.
+                            enum:
+                            - Topic
+                            - Group
+                            - Cluster
+                            - TransactionalId
+                            - DelegationToken
+                            - User
+                            type: string
+                        required:
+                        - name
+                        - operations
+                        - resource
+                        type: object
+                      maxItems: 100
+                      type: array
+                    groupPrefixes:
+                      description: Prefixes of the groups that the team may grant access to.
+                      items:
+                        maxLength: 200
+                        pattern: ^[a-zA-Z0-9][!-)+-~]*$
+                        type: string
+                      maxItems: 20
+                      type: array
+                    maxAcls:
+                      default: 2000
+                      description: Maximum number of ACLs of all principals. Each operation of a rule is one ACL.
+                      format: int32
+                      maximum: 1000000.0
+                      minimum: 0.0
+                      type: integer
+                    maxPartitions:
+                      description: >-
+                        Maximum number of partitions in all topics of the team. With this limit, the
+                        topic operations `Create`, `Alter` and `All` need an entry in `grants`, because
+                        clients could use them to exceed it.
+                      format: int32
+                      maximum: 1000000.0
+                      minimum: 0.0
+                      nullable: true
+                      type: integer
+                    maxQuotas:
+                      description: The highest quotas of each User, which also apply to a User that sets none.
+                      nullable: true
+                      properties:
+                        consumerByteRate:
+                          description: Bytes per second that the user may fetch from each broker.
+                          format: int64
+                          minimum: 1.0
+                          nullable: true
+                          type: integer
+                        controllerMutationRate:
+                          description: Partitions per second that the user may create or delete.
+                          format: double
+                          minimum: 0.001
+                          nullable: true
+                          type: number
+                        producerByteRate:
+                          description: Bytes per second that the user may produce to each broker.
+                          format: int64
+                          minimum: 1.0
+                          nullable: true
+                          type: integer
+                        requestPercentage:
+                          description: >-
+                            The time that each broker may spend on the user's requests, where 100 is one
+                            thread.
+                          format: double
+                          minimum: 0.001
+                          nullable: true
+                          type: number
+                      type: object
+                    maxUsers:
+                      default: 100
+                      description: Maximum number of principals.
+                      format: int32
+                      maximum: 1000000.0
+                      minimum: 0.0
+                      type: integer
+                    namespace:
+                      description: The team's namespace, which the operator must watch.
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    topicPrefixes:
+                      description: Prefixes of the topics that the team may manage and grant access to.
+                      items:
+                        maxLength: 200
+                        pattern: ^[a-zA-Z0-9][!-)+-~]*$
+                        type: string
+                      maxItems: 20
+                      type: array
+                    transactionalIdPrefixes:
+                      description: Prefixes of the transactional ids that the team may grant access to.
+                      items:
+                        maxLength: 200
+                        pattern: ^[a-zA-Z0-9][!-)+-~]*$
+                        type: string
+                      maxItems: 20
+                      type: array
+                    userPrefixes:
+                      description: Prefixes of the names of the team's principals, without `User:` and `CN=`.
+                      items:
+                        maxLength: 200
+                        pattern: ^[a-zA-Z0-9][!-)+-~]*$
+                        type: string
+                      maxItems: 20
+                      type: array
+                  required:
+                  - namespace
+                  type: object
+                maxItems: 500
+                type: array
+                x-kubernetes-list-map-keys:
+                - namespace
+                x-kubernetes-list-type: map
               tls:
                 description: >-
                   Controls the certificates. Brokers use mutual TLS among themselves once this
@@ -3663,6 +3991,15 @@ spec:
                         maximum: 31536000.0
                         minimum: 0.0
                         type: integer
+                      secretName:
+                        description: >-
+                          Secret with your own CA in `tls.crt` and `tls.key`, and the CAs above it in
+                          `ca.crt`. The operator only reads it, and replaces the CA in use when its
+                          certificate changes. By default, it generates a CA.
+                        maxLength: 253
+                        nullable: true
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
                       validitySeconds:
                         default: 315360000
                         description: Lifetime of a new CA. It is replaced after two thirds of it.
@@ -3693,6 +4030,15 @@ spec:
                         maximum: 31536000.0
                         minimum: 0.0
                         type: integer
+                      secretName:
+                        description: >-
+                          Secret with your own CA in `tls.crt` and `tls.key`, and the CAs above it in
+                          `ca.crt`. The operator only reads it, and replaces the CA in use when its
+                          certificate changes. By default, it generates a CA.
+                        maxLength: 253
+                        nullable: true
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
                       validitySeconds:
                         default: 315360000
                         description: Lifetime of a new CA. It is replaced after two thirds of it.
@@ -3731,6 +4077,8 @@ spec:
               rule: "!(self.hibernate && self.storage.ephemeral)"
             - message: "removing spec.listeners would open the cluster to everyone: list a plaintext listener instead"
               rule: "!has(oldSelf.listeners) || has(self.listeners)"
+            - message: "removing spec.authorization would turn off all ACLs: set spec.authorization.enabled to false first"
+              rule: "!has(oldSelf.authorization) || has(self.authorization) || has(oldSelf.authorization.enabled) && !oldSelf.authorization.enabled"
           status:
             description: Most recently observed state of the cluster.
             nullable: true
@@ -3799,8 +4147,9 @@ spec:
                 type: string
               conditions:
                 description: >-
-                  Ready, Healthy, Progressing and ConfigurationApplied. Stalled and Quiesced are
-                  present only while they are true.
+                  Ready, Healthy, Progressing and ConfigurationApplied. Stalled, Quiesced and
+                  FeaturesHeldBack are present only while they are true, and RollbackPossible only
+                  after a change of the image.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -3866,6 +4215,67 @@ spec:
                 items:
                   type: string
                 type: array
+              features:
+                description: The feature levels, and the images to which the cluster can return.
+                nullable: true
+                properties:
+                  images:
+                    description: The last five images that all brokers have run, newest first.
+                    items:
+                      description: An image that the brokers have run.
+                      properties:
+                        image:
+                          description: Name of the image.
+                          type: string
+                        metadataVersion:
+                          description: Highest level of `ottla.metadata.version` that the image reads.
+                          format: int32
+                          type: integer
+                        otherFeatures:
+                          additionalProperties:
+                            format: int32
+                            type: integer
+                          description: Highest levels of the other features that the image supports.
+                          type: object
+                      required:
+                      - image
+                      - metadataVersion
+                      type: object
+                    type: array
+                  levels:
+                    default: []
+                    description: The features of the brokers, ordered by name.
+                    items:
+                      description: The state of one feature.
+                      properties:
+                        level:
+                          description: Level of the cluster, which is 0 if the feature is disabled.
+                          format: int32
+                          type: integer
+                        name:
+                          description: Name of the feature.
+                          type: string
+                        raisingTo:
+                          description: Level that the operator has requested, until the brokers confirm it.
+                          format: int32
+                          nullable: true
+                          type: integer
+                        supported:
+                          description: Highest level that the brokers support.
+                          format: int32
+                          type: integer
+                      required:
+                      - level
+                      - name
+                      - supported
+                      type: object
+                    type: array
+                  rollbackTo:
+                    description: The earlier images to which `spec.image` can still return.
+                    items:
+                      type: string
+                    type: array
+                type: object
               image:
                 description: Container image that the brokers run or are being updated to.
                 nullable: true
@@ -3953,6 +4363,57 @@ spec:
                 default: ""
                 description: Ready and desired brokers, such as `3/3`.
                 type: string
+              rebalance:
+                description: Progress of the latest request in `spec.rebalance`.
+                nullable: true
+                properties:
+                  bytesPerSecond:
+                    description: >-
+                      Current rate limit of each broker, which the controller lowers after an ISR has
+                      shrunk.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  done:
+                    description: Number of partitions that have been moved.
+                    format: int32
+                    type: integer
+                  id:
+                    description: The `id` of the request.
+                    type: string
+                  message:
+                    description: The reason why the rebalancing waits, if it does.
+                    nullable: true
+                    type: string
+                  moving:
+                    description: Number of partitions that are being moved.
+                    format: int32
+                    type: integer
+                  phase:
+                    description: "`Completed` and `Cancelled` are final."
+                    enum:
+                    - Pending
+                    - Running
+                    - Paused
+                    - Completed
+                    - Cancelled
+                    type: string
+                  skipped:
+                    description: Number of partitions whose move was cancelled or has become obsolete.
+                    format: int32
+                    type: integer
+                  total:
+                    description: Number of partitions in the plan.
+                    format: int32
+                    type: integer
+                required:
+                - done
+                - id
+                - moving
+                - phase
+                - skipped
+                - total
+                type: object
               recovery:
                 description: >-
                   The current incident, if the brokers have no quorum or one of them cannot use
@@ -4101,7 +4562,8 @@ spec:
                   kind:
                     description: >-
                       Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize,
-                      VolumeReplacement, ListenerSetup, CertificateRenewal or Recovery.
+                      VolumeReplacement, ListenerSetup, CertificateRenewal, ImageCheck, FeatureUpgrade,
+                      Rebalance or Recovery.
                     type: string
                   message:
                     default: ""

@@ -42,9 +42,7 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: >-
-          A client of a Cluster in the same namespace, with its credentials, ACLs and
-          quotas.
+        description: A client of a Cluster, with its credentials, ACLs and quotas.
         properties:
           spec:
             description: Desired state of the user.
@@ -124,6 +122,16 @@ spec:
                   type: object
                 maxItems: 200
                 type: array
+              adoptionPolicy:
+                description: >-
+                  Policy for a password that the principal already has. `Refuse`, the default,
+                  changes nothing and reports the reason `Exists`. `Adopt` replaces it, for all SCRAM
+                  mechanisms.
+                enum:
+                - Adopt
+                - Refuse
+                nullable: true
+                type: string
               authentication:
                 description: >-
                   How the user authenticates. If not set, the operator manages only ACLs and
@@ -166,14 +174,22 @@ spec:
                 - message: passwordFrom requires a SCRAM type
                   rule: "!has(self.passwordFrom) || self.type.startsWith('scram')"
               clusterRef:
-                description: >-
-                  The Cluster that the user connects to, in the same namespace. This field is
-                  immutable.
+                description: The Cluster that the user connects to. This field is immutable.
                 properties:
                   name:
                     description: Name of the Cluster resource.
                     maxLength: 40
                     minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                    type: string
+                  namespace:
+                    description: >-
+                      Namespace of the Cluster, which must list this resource's namespace in
+                      `spec.teams`. Defaults to the namespace of this resource.
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                 required:
                 - name
@@ -184,7 +200,7 @@ spec:
               deletionPolicy:
                 default: Delete
                 description: >-
-                  Whether the credential, ACLs, quotas and Secret that this resource created are
+                  Whether the credential, ACLs, quotas and Secret that this resource manages are
                   deleted with it.
                 enum:
                 - Delete
@@ -199,6 +215,9 @@ spec:
                 minLength: 1
                 nullable: true
                 type: string
+              pkcs12:
+                description: "Whether the Secret also holds the CAs and the client certificate as PKCS #12 stores."
+                type: boolean
               quotas:
                 description: Limits that all connections of the user share.
                 nullable: true
@@ -239,6 +258,23 @@ spec:
                 nullable: true
                 pattern: ^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$
                 type: string
+              secretTemplate:
+                description: Labels and annotations of the Secret.
+                nullable: true
+                properties:
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: Additional annotations of the Secret.
+                    maxProperties: 50
+                    type: object
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Additional labels of the Secret.
+                    maxProperties: 50
+                    type: object
+                type: object
               userName:
                 description: >-
                   The SCRAM user name, or the common name of the certificate. Defaults to
@@ -318,8 +354,8 @@ spec:
                 x-kubernetes-list-type: map
               managed:
                 description: >-
-                  Everything that this resource has created for the principal. The operator
-                  removes nothing else.
+                  Everything that this resource manages for the principal. The operator removes
+                  nothing else.
                 properties:
                   acls:
                     description: The ACLs, grouped by resource.

@@ -43,7 +43,7 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: A topic of a Cluster in the same namespace.
+        description: A topic of a Cluster.
         properties:
           spec:
             description: Desired state of the topic.
@@ -58,14 +58,22 @@ spec:
                 - Refuse
                 type: string
               clusterRef:
-                description: >-
-                  The Cluster that hosts the topic, in the same namespace. This field is
-                  immutable.
+                description: The Cluster that hosts the topic. This field is immutable.
                 properties:
                   name:
                     description: Name of the Cluster resource.
                     maxLength: 40
                     minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                    type: string
+                  namespace:
+                    description: >-
+                      Namespace of the Cluster, which must list this resource's namespace in
+                      `spec.teams`. Defaults to the namespace of this resource.
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                 required:
                 - name
