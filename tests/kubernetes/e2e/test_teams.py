@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 from confluent_kafka import KafkaException
+
 from conftest import SPEC
 from harness.cluster import Cluster
 from harness.kubectl import Namespace, Refused, condition, kubectl
