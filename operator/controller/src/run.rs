@@ -132,7 +132,8 @@ pub async fn lead(args: &Args, client: Client, context: Arc<Context>, stop: Stop
     };
     let ended = tokio::select! {
         () = run_controllers => Ok(()),
-        () = lost => Err(anyhow::anyhow!("leader election lost: the Lease was not renewed in time")),
+        // An uninstall deletes the Role for the Lease while the operator is stopping.
+        () = lost => stop.clone().now_or_never().context("leader election lost: the Lease was not renewed in time"),
     };
     context.metrics.leader.set(0);
     if let Some(candidate) = candidate.as_mut().filter(|_| ended.is_ok()) {
