@@ -144,3 +144,8 @@ proptest! {
         check(cluster, dependents);
     }
 }
+
+#[test]
+fn a_status_with_an_impossible_broker_id_is_survived() {
+    check(json!({"spec": {}, "status": {"brokers": [{"id": i32::MAX, "pod": ""}]}}), vec![]);
+}

@@ -4,6 +4,7 @@
 //! broker hosts no replica and is not a voter. Restoring `spec.replicas` cancels it at any point.
 
 use super::{Disruption, Operation, OperationKind, Plan, Step, WaitReason, founding};
+use crate::cluster::MAX_REPLICAS;
 use crate::observed::{BrokerView, Observed};
 
 /// The size of the cluster in this reconciliation.
@@ -41,11 +42,11 @@ pub(super) fn decide(observed: &Observed<'_>) -> Size {
     Size { replicas, current, leaving, is_hibernating: spec.hibernate }
 }
 
-/// One more than the highest broker id among the pods and in the status.
+/// One more than the highest broker id among the pods and in the status, either of which may be forged.
 fn last_known_size(observed: &Observed<'_>) -> i32 {
     let recorded = observed.cluster.status.iter().flat_map(|status| &status.brokers).map(|broker| broker.id);
     let pods = observed.pods.keys().copied();
-    recorded.chain(pods).max().map_or(0, |highest| highest + 1)
+    recorded.chain(pods).filter(|id| (0..MAX_REPLICAS).contains(id)).max().map_or(0, |highest| highest + 1)
 }
 
 /// True if the last broker is cordoned and drained, and no other removal or restart is in progress.
