@@ -1,7 +1,7 @@
 //! The fields that keep their value when the values omit them, because the default could lose records,
 //! remove capacity or widen access.
 
-use super::items;
+use super::{MANAGER, items};
 use serde_json::Value;
 
 const FIELDS: [&[&str]; 8] = [
@@ -21,6 +21,14 @@ const DEFAULT_ACLS: &str = "ottla.dev/default-acls";
 
 /// Completes a resource of the values from the `existing` one.
 pub fn retain_omitted(resource: &mut Value, existing: &Value) {
+    // The fields of a request that others have set stay, and are invalid without its id.
+    let steers =
+        |entry: &Value| entry["manager"] != MANAGER && entry["fieldsV1"]["f:spec"]["f:rebalance"].is_object();
+    if resource["spec"]["rebalance"].is_null()
+        && items(&existing["metadata"]["managedFields"]).iter().any(steers)
+    {
+        resource["spec"]["rebalance"]["id"] = existing["spec"]["rebalance"]["id"].clone();
+    }
     let (has_default_acls, existing) =
         (resource["metadata"]["annotations"][DEFAULT_ACLS] == "true", &existing["spec"]);
     let spec = &mut resource["spec"];

@@ -144,3 +144,14 @@ fn fields_that_older_definitions_lack_count_unless_they_have_their_default() {
     assert!(found("Cluster", json!({"rollout": {"singleReplica": "Refuse"}})).contains("Refuse"));
     assert_eq!(found("User", json!({})), "the kind User");
 }
+
+#[test]
+fn a_rebalancing_keeps_its_id_only_if_another_manager_steers_it() {
+    for (manager, expected) in [("kubectl-patch", json!({"id": "a"})), (MANAGER, json!(null))] {
+        let entry = json!({"manager": manager, "fieldsV1": {"f:spec": {"f:rebalance": {"f:state": {}}}}});
+        let existing = json!({"metadata": {"managedFields": [entry]}, "spec": {"rebalance": {"id": "a"}}});
+        let mut resource = json!({"spec": {}});
+        retain_omitted(&mut resource, &existing);
+        assert_eq!(resource["spec"]["rebalance"], expected);
+    }
+}
