@@ -3,6 +3,7 @@
 use super::AclRule;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
+use ottla_types::quota::QuotaKey;
 use serde::{Deserialize, Serialize};
 
 /// Most recently observed state of the user.
@@ -48,6 +49,10 @@ pub struct Managed {
 }
 
 impl Managed {
+    pub(crate) fn has_quota(&self, key: QuotaKey) -> bool {
+        self.quotas.iter().any(|name| name == key.name())
+    }
+
     /// Adds the entries of `other`.
     pub(crate) fn merge(&mut self, other: &Self) {
         fn add<T: Clone + PartialEq>(all: &mut Vec<T>, others: &[T]) {

@@ -60,8 +60,31 @@ pub(super) struct DesiredAccess {
 }
 
 impl DesiredAccess {
-    pub(super) fn of(user: &User, admission: Option<Admission<'_>>) -> Self {
+    /// The ACLs and quotas that a User holds, which stay while those of its spec are refused.
+    pub(super) fn held(user: &User, managed: &Managed, view: &AccessView) -> Self {
+        let principal = user.principal();
+        let mut quotas = view.quotas.get(principal.name()).cloned().unwrap_or_default();
+        quotas.retain(|key, _| managed.has_quota(*key));
+        Self {
+            mechanism: user.scram_mechanism(),
+            acls: acls_of(&managed.acls, &principal),
+            quotas,
+            adopts_denials: false,
+        }
+    }
+
+    pub(super) fn of(
+        user: &User,
+        admission: Option<Admission<'_>>,
+        managed: &Managed,
+        view: &AccessView,
+    ) -> Self {
         let mut quotas = admission.map(|admission| admission.max_quotas()).unwrap_or_default();
+        // The team's default does not replace a lower quota that an administrator has set.
+        let existing = view.quotas.get(user.principal().name());
+        quotas.retain(|key, max| {
+            managed.has_quota(*key) || existing.and_then(|all| all.get(key)).is_none_or(|value| *value > *max)
+        });
         quotas.extend(user.spec.quotas.unwrap_or_default().limits());
         Self {
             mechanism: user.scram_mechanism(),

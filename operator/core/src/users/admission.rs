@@ -19,18 +19,23 @@ pub(super) fn check_name<'a>(user: &User, view: &'a UsersView) -> Result<Option<
     }
 }
 
-pub(super) fn check_rights(user: &User, admission: Admission<'_>, view: &UsersView) -> Result<(), UserState> {
+pub(super) fn check_isolation(view: &UsersView) -> Result<(), UserState> {
     let authorization = view.cluster.spec.enabled_authorization();
     if view.access.acls.is_none() || authorization.is_none_or(|it| it.allow_everyone_if_no_acl_found) {
         return Err(Reason::AuthorizationDisabled.because(
             "Users of other namespaces need a Cluster with spec.authorization, and without allowEveryoneIfNoAclFound",
         ));
     }
+    Ok(())
+}
+
+pub(super) fn check_rights(user: &User, admission: Admission<'_>) -> Result<(), UserState> {
     let principal = user.principal();
     for (index, rule) in user.spec.acls.iter().enumerate() {
         if let Some(acl) = rule.acls(&principal).find(|acl| !admission.allows(acl)) {
             return Err(Reason::NotAllowed.because(format!(
-                "spec.acls[{index}]: {} on {} {:?} ({}) needs an entry in this namespace's grants in the Cluster's spec.teams",
+                "spec.acls[{index}]: {} on {} {:?} ({}) is outside this namespace's prefixes, overlaps those of another \
+                 team or evades maxPartitions; it needs an entry in grants in the Cluster's spec.teams",
                 acl.operation, acl.resource_type, acl.resource_name, acl.pattern_type
             )));
         }

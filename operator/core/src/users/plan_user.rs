@@ -42,34 +42,53 @@ impl Planner<'_> {
             ClusterState::Paused(cause) => return self.wait(&Reason::Paused.because(cause)),
         };
         let held: Option<Principal> = self.before.principal.as_ref().and_then(|name| name.parse().ok());
-        match (held, self.check(view, usage)) {
+        let checked = self.check_identity(view).map(|admission| self.check_access(admission, view, usage));
+        match (held, checked) {
             (Some(held), _) if user.is_deleted() => self.revoke(&held, view),
-            // A mistake in the spec must not take away the access that the user has.
+            // A mistake in the spec must not take away the access that the user has, nor let its certificate expire.
+            (held, Ok(Err(outcome))) if held != Some(user.principal()) => self.wait(&outcome),
             (_, Err(outcome)) => self.wait(&outcome),
             (Some(held), Ok(_)) if held != user.principal() => self.revoke(&held, view),
-            (_, Ok(admission)) => {
+            (_, Ok(wanted)) => {
                 // The record revokes a team's access, even if the operator's rights end with the team's namespace.
                 let needs_finalizer = !is_retained && !user.is_of_team();
                 UserPlan {
                     add_finalizer: needs_finalizer && !user.has_finalizer(),
                     remove_finalizer: !needs_finalizer && user.has_finalizer(),
-                    ..self.grant(admission, view)
+                    ..self.grant(wanted, view)
                 }
             }
         }
     }
 
-    fn check<'v>(&self, view: &'v UsersView, usage: &mut Usage) -> Result<Option<Admission<'v>>, UserState> {
+    fn check_identity<'v>(&self, view: &'v UsersView) -> Result<Option<Admission<'v>>, UserState> {
         let admission =
             admission::check_name(self.user, view).map_err(|why| Reason::NotAllowed.because(why))?;
-        validate::check(self.user, &view.cluster)?;
+        validate::check_identity(self.user, &view.cluster)?;
         self.check_owner()?;
         self.check_adoption(view)?;
-        if let Some(admission) = admission {
-            admission::check_rights(self.user, admission, view)?;
-            usage.reserve(self.user, admission, self.records)?;
+        if admission.is_some()
+            && self.before.managed.credentials.is_empty()
+            && self.before.certificate_not_after.is_none()
+        {
+            admission::check_isolation(view)?;
         }
         Ok(admission)
+    }
+
+    fn check_access(
+        &self,
+        admission: Option<Admission<'_>>,
+        view: &UsersView,
+        usage: &mut Usage,
+    ) -> Result<DesiredAccess, UserState> {
+        validate::check_access(self.user)?;
+        if let Some(admission) = admission {
+            admission::check_isolation(view)?;
+            admission::check_rights(self.user, admission)?;
+            usage.reserve(self.user, admission, self.records)?;
+        }
+        Ok(DesiredAccess::of(self.user, admission, &self.before.managed, &view.access))
     }
 
     fn check_owner(&self) -> Result<(), UserState> {
@@ -150,7 +169,7 @@ impl Planner<'_> {
     }
 
     /// ACLs and quotas are applied even if the Secret has a problem, so that access can always be taken away.
-    fn grant(&self, admission: Option<Admission<'_>>, view: &UsersView) -> UserPlan {
+    fn grant(&self, wanted: Result<DesiredAccess, UserState>, view: &UsersView) -> UserPlan {
         let (user, principal) = (self.user, self.user.principal());
         let (secret, problem) = match secret::build(user, view) {
             Ok(mut secret) => {
@@ -171,7 +190,10 @@ impl Planner<'_> {
             let existing = view.access.credentials.get(principal.name()).into_iter().flatten();
             status.managed.credentials.extend(existing.map(|mechanism| mechanism.name().to_owned()));
         }
-        let wanted = DesiredAccess::of(user, admission);
+        let (wanted, problem) = match wanted {
+            Ok(wanted) => (wanted, problem),
+            Err(refusal) => (DesiredAccess::held(user, &status.managed, &view.access), Some(refusal)),
+        };
         let difference = Difference::new(&principal, &status.managed, &wanted, password, &view.access);
         let problem = problem.or_else(|| difference.needs_authorization.then(authorization_disabled));
         let outcome = problem.unwrap_or_else(|| Reason::Ready.because(""));

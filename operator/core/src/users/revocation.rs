@@ -72,7 +72,7 @@ fn narrow(mut record: Record, admission: Admission<'_>, view: &UsersView) -> Rev
     for (key, max) in admission.max_quotas() {
         if current.and_then(|quotas| quotas.get(&key)).is_none_or(|value| *value > max) {
             changes.quotas.insert(key, Some(max));
-            if !record.managed.quotas.iter().any(|name| name == key.name()) {
+            if !record.managed.has_quota(key) {
                 record.managed.quotas.push(key.name().to_owned());
             }
         }

@@ -12,15 +12,23 @@ use std::net::IpAddr;
 /// The longest common name that X.509 allows.
 const COMMON_NAME_BYTES: usize = 64;
 
-pub(super) fn check(user: &User, cluster: &Cluster) -> Result<(), UserState> {
-    if let Some(error) = decoding::spec_error(user) {
+/// Checks the fields on which the credential and the Secret depend.
+pub(super) fn check_identity(user: &User, cluster: &Cluster) -> Result<(), UserState> {
+    if let Some(error) = decoding::spec_error(user).filter(|error| !error.starts_with("spec.quotas")) {
         return Err(Reason::Invalid.because(error));
     }
     secret_metadata::check_template(user)
         .map_err(|why| Reason::Invalid.because(format!("spec.secretTemplate: {why}")))?;
     let principal = user.principal();
     check_principal(&principal, cluster).map_err(|why| Reason::ReservedPrincipal.because(why))?;
-    check_name(user).map_err(|why| Reason::Invalid.because(format!("spec.userName: {why}")))?;
+    check_name(user).map_err(|why| Reason::Invalid.because(format!("spec.userName: {why}")))
+}
+
+pub(super) fn check_access(user: &User) -> Result<(), UserState> {
+    if let Some(error) = decoding::spec_error(user) {
+        return Err(Reason::Invalid.because(error));
+    }
+    let principal = user.principal();
     user.spec.acls.iter().enumerate().try_for_each(|(index, rule)| {
         check_rule(rule, &principal)
             .map_err(|why| Reason::Invalid.because(format!("spec.acls[{index}]: {why}")))

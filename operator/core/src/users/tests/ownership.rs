@@ -202,3 +202,26 @@ fn a_team_gets_no_credential_for_a_cluster_that_is_open() {
     assert_eq!(world.settle(), ["AuthorizationDisabled"]);
     assert_eq!(world.entries(), [0; 3]);
 }
+
+#[test]
+fn a_user_whose_claims_are_refused_keeps_its_access_and_a_current_certificate() {
+    let mut world = World::new([member("a", "a-app", read(&["a-1"]))]);
+    world.users[0].spec.authentication = serde_json::from_value(json!({"type": "tls"})).unwrap();
+    world.settle();
+    let not_after = |world: &World| world.users[0].status.clone().unwrap().certificate_not_after;
+    let (first, access) = (not_after(&world), world.view.access.clone());
+    world.users[0].spec.acls = alice().spec.acls;
+    world.view.now += 300 * DAY;
+    assert_eq!(world.settle(), ["NotAllowed"]);
+    assert!(not_after(&world) > first && world.view.access == access);
+}
+
+#[test]
+fn a_teams_default_leaves_a_lower_quota_alone() {
+    let mut world = World::new([member("a", "a-app", read(&[]))]);
+    world.view.access.quotas.insert("a-app".to_owned(), [(QuotaKey::ProducerByteRate, 5.0)].into());
+    assert_eq!(world.settle(), ["Ready"]);
+    world.users.clear();
+    world.settle();
+    assert_eq!(world.view.access.quotas["a-app"], [(QuotaKey::ProducerByteRate, 5.0)].into());
+}
