@@ -4079,6 +4079,8 @@ spec:
               rule: "!has(oldSelf.listeners) || has(self.listeners)"
             - message: "removing spec.authorization would turn off all ACLs: set spec.authorization.enabled to false first"
               rule: "!has(oldSelf.authorization) || has(self.authorization) || has(oldSelf.authorization.enabled) && !oldSelf.authorization.enabled"
+            - message: "allowEveryoneIfNoAclFound would let teams reach the topics of others: remove spec.teams first"
+              rule: "!has(self.teams) || size(self.teams) == 0 || !has(self.authorization) || !self.authorization.allowEveryoneIfNoAclFound"
           status:
             description: Most recently observed state of the cluster.
             nullable: true

@@ -97,7 +97,12 @@ const DNS_SUBDOMAIN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9
         "!has(oldSelf.authorization) || has(self.authorization) || \
          has(oldSelf.authorization.enabled) && !oldSelf.authorization.enabled"
     )
-    .message("removing spec.authorization would turn off all ACLs: set spec.authorization.enabled to false first")
+    .message("removing spec.authorization would turn off all ACLs: set spec.authorization.enabled to false first"),
+    validation = Rule::new(
+        "!has(self.teams) || size(self.teams) == 0 || !has(self.authorization) || \
+         !self.authorization.allowEveryoneIfNoAclFound"
+    )
+    .message("allowEveryoneIfNoAclFound would let teams reach the topics of others: remove spec.teams first")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterSpec {

@@ -93,3 +93,10 @@ fn acls_are_turned_off_only_explicitly() {
     validate_cel_update(&omitted, &off).unwrap();
     assert!(on.spec.enabled_authorization().is_some() && off.spec.enabled_authorization().is_none());
 }
+
+#[test]
+fn teams_exclude_access_without_an_acl() {
+    let spec = |is_open| json!({"teams": [{"namespace": "a"}], "authorization": {"allowEveryoneIfNoAclFound": is_open}});
+    assert!(refusal(&cluster("demo", spec(true))).contains("remove spec.teams first"));
+    validate_cel(&cluster("demo", spec(false))).unwrap();
+}
