@@ -133,7 +133,7 @@ def test_the_operator_has_only_the_permissions_of_its_role(release):
             return False
 
     assert may("patch", "statefulsets.apps", release.namespace.name)
-    for verb, what in (("delete", "secrets"), ("create", "pods"), ("create", "roles"), ("delete", "nodes"), ("get", "pods/exec")):
+    for verb, what in (("delete", "secrets"), ("update", "pods"), ("create", "roles"), ("delete", "nodes"), ("get", "pods/exec")):
         assert not may(verb, what, release.namespace.name), (verb, what)
     assert not may("list", "pods", "default")
     assert not may("get", "secrets", "default")
