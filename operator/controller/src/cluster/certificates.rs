@@ -51,7 +51,7 @@ pub(super) async fn observe(
         }
         if let Some(kind) = CaKind::ALL.into_iter().find(|kind| kind.secret_name(&name) == *secret_name) {
             let owner = secret.owner_references().iter().find(|owner| owner.controller == Some(true));
-            if owner != objects::ca_owner(cluster).as_ref() {
+            if owner != objects::volume_owner(cluster).as_ref() {
                 secrets.view.misowned.insert(kind);
             }
             match (Authority::from_secret(&secret), kind) {

@@ -37,7 +37,7 @@ pub struct CertificatesView {
     pub clients_ca: Option<Authority>,
     /// The contents of the existing Secrets in which the user provides a CA.
     pub provided: BTreeMap<CaKind, Result<Signer, CertificateError>>,
-    /// The CAs whose Secret does not have the owner that [`objects::ca_owner`] asks for.
+    /// The CAs whose Secret does not have the owner that [`objects::volume_owner`] asks for.
     pub misowned: BTreeSet<CaKind>,
     /// The data of the ConfigMap with the CAs that clients trust.
     pub published: BTreeMap<String, String>,

@@ -2,11 +2,10 @@
 
 use super::meta;
 use crate::certificates::CA_CERTIFICATE;
-use crate::cluster::{Cluster, IssuerRef, RetentionPolicy};
+use crate::cluster::{Cluster, IssuerRef};
 use crate::names;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{CustomResource, ResourceExt};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,15 +63,6 @@ pub fn listener_certificate(cluster: &Cluster, issuer: &IssuerRef, names: &BTree
 pub fn secret(cluster: &Cluster, name: String, values: BTreeMap<&str, String>) -> Secret {
     let data = values.into_iter().map(|(key, value)| (key.to_owned(), ByteString(value.into_bytes())));
     Secret { metadata: meta(cluster, name), data: Some(data.collect()), ..Secret::default() }
-}
-
-/// The owner of the CAs' Secrets. They have none if the volumes outlive the Cluster, so that clients still
-/// trust the brokers that later start from those volumes.
-#[must_use]
-pub fn ca_owner(cluster: &Cluster) -> Option<OwnerReference> {
-    let storage = &cluster.spec.storage;
-    (storage.ephemeral || storage.retention.when_deleted == RetentionPolicy::Delete)
-        .then(|| super::owner(cluster))
 }
 
 /// The ConfigMap with the CAs that clients trust, from the bundle of each TLS listener. A bundle is empty if a

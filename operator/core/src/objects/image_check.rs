@@ -6,10 +6,10 @@
 use super::{StatefulSetShape, meta, pod};
 use crate::cluster::Cluster;
 use crate::names;
+use crate::release::Chart;
 use k8s_openapi::api::core::v1::{Affinity, Container, Pod, PodSpec, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
-use ottla_core::metadata::feature::{METADATA_VERSION, TRANSACTION_VERSION};
 use std::collections::BTreeMap;
 
 const LEVELS_CONTAINER: &str = "levels";
@@ -71,18 +71,18 @@ pub fn checked_levels(pod: &Pod) -> Option<BTreeMap<String, i32>> {
     let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
     let exit = |name| containers.iter().find(|it| it.name == name)?.state.as_ref()?.terminated.as_ref();
     let report = exit(LEVELS_CONTAINER)?;
-    let (metadata, transactions) = match (report.exit_code, exit(ACLS_CONTAINER)?.exit_code) {
-        (0, 0) => return serde_json::from_str(report.message.as_ref()?).ok(),
-        (USAGE_ERROR, 0) => (3, 2),
-        (USAGE_ERROR, USAGE_ERROR) => (2, 0),
-        _ => return None,
-    };
-    Some([(METADATA_VERSION.to_owned(), metadata), (TRANSACTION_VERSION.to_owned(), transactions)].into())
+    match (report.exit_code, exit(ACLS_CONTAINER)?.exit_code) {
+        (0, 0) => serde_json::from_str(report.message.as_ref()?).ok(),
+        (USAGE_ERROR, 0) => Chart::V0_3.image_levels(),
+        (USAGE_ERROR, USAGE_ERROR) => Chart::V0_2.image_levels(),
+        _ => None,
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ottla_core::metadata::feature::METADATA_VERSION;
     use serde_json::json;
 
     #[test]

@@ -1,8 +1,8 @@
 //! Decides whether an object belongs to a Cluster. A matching name alone is never sufficient.
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, RetentionPolicy};
 use crate::names;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::ResourceExt;
 
 /// True if Kubernetes garbage-collects the object when the Cluster is deleted.
@@ -24,4 +24,13 @@ pub fn is_managed(object: &ObjectMeta, cluster: &Cluster) -> bool {
         || label("app.kubernetes.io/managed-by") == Some(names::MANAGER)
             && label(names::CLUSTER_LABEL) == Some(&ours.name)
             && controllers.all(|owner| owner.api_version == ours.api_version && owner.name == ours.name)
+}
+
+/// The owner of the objects that must last as long as the volumes: the CAs that clients trust, and the records of
+/// Users. They have none if the volumes outlive the Cluster.
+#[must_use]
+pub fn volume_owner(cluster: &Cluster) -> Option<OwnerReference> {
+    let storage = &cluster.spec.storage;
+    (storage.ephemeral || storage.retention.when_deleted == RetentionPolicy::Delete)
+        .then(|| super::owner(cluster))
 }

@@ -5,6 +5,7 @@ use crate::cluster::{FeaturesStatus, ImageLevels};
 use crate::quantity::is_larger;
 use ottla_core::metadata::feature::{METADATA_VERSION, TRANSACTION_VERSION};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 /// The versions of the chart whose Jobs behave differently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,17 +91,20 @@ impl Chart {
     fn unreadable_level(self, spec: &Value, status: &Value) -> Option<String> {
         let features: FeaturesStatus = serde_json::from_value(status["features"].clone()).ok()?;
         let image = text(spec.get("image").unwrap_or(&status["defaultImage"]));
-        let (metadata, transactions) = match (features.images.iter().find(|known| known.image == image), self)
-        {
-            (Some(known), _) => return known.incompatibility(&features.levels),
-            (None, Self::V0_2) => (2, 0),
-            (None, Self::V0_3) => (3, 2),
-            // This operator checks an unknown image before it restarts a broker.
-            (None, Self::Current) => return None,
+        match features.images.iter().find(|known| known.image == image) {
+            Some(known) => known.incompatibility(&features.levels),
+            None => ImageLevels::new(image, self.image_levels()?).incompatibility(&features.levels),
+        }
+    }
+
+    /// The highest feature levels of the chart's own image. Later images report theirs before a rollout.
+    pub(crate) fn image_levels(self) -> Option<BTreeMap<String, i32>> {
+        let (metadata, transactions) = match self {
+            Self::V0_2 => (2, 0),
+            Self::V0_3 => (3, 2),
+            Self::Current => return None,
         };
-        let highest =
-            [(METADATA_VERSION.to_owned(), metadata), (TRANSACTION_VERSION.to_owned(), transactions)];
-        ImageLevels::new(image, highest.into()).incompatibility(&features.levels)
+        Some([(METADATA_VERSION.to_owned(), metadata), (TRANSACTION_VERSION.to_owned(), transactions)].into())
     }
 }
 

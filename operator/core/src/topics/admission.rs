@@ -1,6 +1,7 @@
 //! Checks the Topics of teams against their prefixes and their limit on partitions.
 
-use super::{Action, TopicsView};
+use super::Action;
+use crate::observed::PartitionView;
 use crate::teams::{self, Admission, Team};
 use crate::topic::Topic;
 use std::collections::BTreeMap;
@@ -25,12 +26,8 @@ pub(super) struct PartitionBudget<'a> {
 }
 
 impl<'a> PartitionBudget<'a> {
-    pub(super) fn new(view: TopicsView<'a>) -> Self {
-        let mut counts = BTreeMap::new();
-        for partition in &view.brokers.partitions {
-            *counts.entry(partition.topic.as_str()).or_default() += 1;
-        }
-        Self { teams: view.teams, counts }
+    pub(super) fn new(teams: &'a [Team], partitions: &BTreeMap<&'a str, Vec<&PartitionView>>) -> Self {
+        Self { teams, counts: partitions.iter().map(|(topic, all)| (*topic, all.len() as i64)).collect() }
     }
 
     /// Topics without a resource count too, so that deleting a Topic with `Retain` frees nothing.

@@ -99,10 +99,10 @@ pub enum Action {
 #[must_use]
 pub fn plan(observed: &ObservedTopics<'_>) -> Vec<TopicPlan> {
     let up = if let ClusterState::Up(view) = observed.cluster { Some(view) } else { None };
-    let mut budget = up.map(PartitionBudget::new);
     let mut executor = up.and_then(|view| moves::Executor::new(view, observed.resources));
     let owners = owners(observed.resources, up.map(|view| view.teams).unwrap_or_default());
     let partitions = by_topic(observed);
+    let mut budget = up.map(|view| PartitionBudget::new(view.teams, &partitions));
     let each = observed.resources.iter().enumerate().map(|(resource, topic)| {
         if let Some(Err(why)) = up.map(|view| check_name(topic, view.teams)) {
             let (actions, status) = plan_topic::not_allowed(topic, &why);

@@ -3,7 +3,7 @@
 //! Unlike the User's status, it lasts as long as the volumes, and no team can write it. See
 //! `docs/decisions/0050-teams-and-user-records.md`.
 
-use crate::cluster::{Cluster, RetentionPolicy};
+use crate::cluster::Cluster;
 use crate::dependent::Dependent;
 use crate::user::{DeletionPolicy, Managed, User, UserStatus};
 use crate::{names, objects};
@@ -52,7 +52,7 @@ impl Record {
             uid: user.uid().unwrap_or_default(),
             deletion_policy: user.spec.deletion_policy,
             managed,
-            owner: owner(cluster),
+            owner: objects::volume_owner(cluster),
         }
     }
 
@@ -112,12 +112,6 @@ fn labels(cluster: &str) -> [(&str, &str); 3] {
 #[must_use]
 pub fn cluster_id(cluster: &Cluster) -> Option<&str> {
     cluster.status.as_ref()?.cluster_id.as_deref()
-}
-
-pub(super) fn owner(cluster: &Cluster) -> Option<OwnerReference> {
-    let storage = &cluster.spec.storage;
-    (storage.ephemeral || storage.retention.when_deleted == RetentionPolicy::Delete)
-        .then(|| objects::owner(cluster))
 }
 
 /// All records of a Cluster.

@@ -6,6 +6,7 @@ use super::UsersView;
 use super::access::{AccessChanges, DesiredAccess, Difference, acls_of};
 use super::record::{self, Record, RecordChange, Records};
 use super::validate;
+use crate::objects;
 use crate::teams::Admission;
 use crate::user::{AclRule, DeletionPolicy};
 
@@ -32,7 +33,7 @@ pub fn revocations(
 
 fn revocation(record: &Record, view: &UsersView, is_gone: bool) -> Revocation {
     let cluster = &view.cluster;
-    let record = Record { owner: record::owner(cluster), ..record.clone() };
+    let record = Record { owner: objects::volume_owner(cluster), ..record.clone() };
     if record::cluster_id(cluster) != Some(&record.cluster_id) {
         return Revocation { changes: AccessChanges::default(), record: RecordChange::Delete(record) };
     }

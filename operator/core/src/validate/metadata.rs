@@ -45,7 +45,7 @@ fn label_error(key: &str, value: &str) -> Option<&'static str> {
     if names::labels("").contains_key(key) {
         return Some("this label is set by the operator");
     }
-    key_error(key).or((!value.is_empty() && !is_name(value))
+    key_error(key).or((!value.is_empty() && !is_label_name(value))
         .then_some("the value must have at most 63 letters and digits, with '-', '_' or '.' between them"))
 }
 
@@ -53,12 +53,13 @@ fn key_error(key: &str) -> Option<&'static str> {
     if RESERVED.iter().any(|prefix| key.starts_with(prefix)) {
         return Some("this prefix is reserved for the operator or for Kubernetes");
     }
-    let is_valid =
-        key.split_once('/').map_or(is_name(key), |(domain, name)| is_domain(domain) && is_name(name));
+    let is_valid = key
+        .split_once('/')
+        .map_or(is_label_name(key), |(domain, name)| is_domain(domain) && is_label_name(name));
     (!is_valid).then_some("the key must be a name of at most 63 characters, such as team or example.com/team")
 }
 
-fn is_name(text: &str) -> bool {
+pub(super) fn is_label_name(text: &str) -> bool {
     let is_alphanumeric = |c: char| c.is_ascii_alphanumeric();
     text.len() <= 63
         && text.starts_with(is_alphanumeric)
@@ -69,7 +70,7 @@ fn is_name(text: &str) -> bool {
 fn is_domain(text: &str) -> bool {
     text.len() <= 253
         && !text.contains(|c: char| c == '_' || c.is_uppercase())
-        && text.split('.').all(is_name)
+        && text.split('.').all(is_label_name)
 }
 
 #[cfg(test)]

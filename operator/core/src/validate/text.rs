@@ -5,6 +5,7 @@
 
 use super::FieldError;
 use super::listeners::is_dns_name;
+use super::metadata::is_label_name;
 use crate::cluster::ClusterSpec;
 use ottla_types::settings::ottla;
 
@@ -64,10 +65,7 @@ fn is_name(text: &str) -> bool {
 
 fn label_key(key: &str) -> Option<&'static str> {
     let (prefix, name) = key.split_once('/').map_or((None, key), |(prefix, name)| (Some(prefix), name));
-    let is_valid = prefix.is_none_or(is_dns_name)
-        && (1..=63).contains(&name.len())
-        && is_name(name)
-        && name.trim_matches(['.', '_', '-']) == name;
+    let is_valid = prefix.is_none_or(is_dns_name) && is_label_name(name);
     (!is_valid).then_some("is not the key of a label")
 }
 
