@@ -18,13 +18,17 @@ use ottla_operator_core::release::{Chart, Definitions};
 use revision::Revision;
 use serde_json::{Value, json};
 use std::path::PathBuf;
+use std::sync::LazyLock;
 use std::time::Duration;
+use tokio::task::spawn_blocking;
 
 /// Shorter than the webhook's timeout, after which the API server might admit the rollback.
 const TIMEOUT: Duration = Duration::from_secs(25);
 /// The most objections or notes in one response.
 const MAX_LINES: usize = 20;
 const PAGE_SIZE: u32 = 250;
+
+static CURRENT: LazyLock<Definitions> = LazyLock::new(Definitions::current);
 
 pub(crate) struct Guard {
     pub client: Client,
@@ -57,7 +61,10 @@ impl Guard {
     }
 
     async fn check(&self, secret: &Secret) -> anyhow::Result<Rehearsal> {
-        let mut revision = Revision::decode(secret)?;
+        // Parsing the definitions must not keep the operator's only thread from renewing the Lease.
+        let stored = secret.clone();
+        let (revision, current) = spawn_blocking(move || (Revision::decode(&stored), &*CURRENT)).await?;
+        let mut revision = revision?;
         // Until a Job of a later chart has run, the resources of chart 0.2 belong to its ConfigMap by uid.
         if let (Chart::V0_2, Some(namespace)) = (revision.chart, revision.values.namespace()) {
             let maps = Api::<ConfigMap>::namespaced(self.client.clone(), &namespace);
@@ -71,7 +78,7 @@ impl Guard {
                 .push("the revision never deployed; choose another from helm history".to_owned());
         }
         if !revision.definitions.is_empty() {
-            rehearsal.objections.extend(self.unsupported(&revision).await?);
+            rehearsal.objections.extend(self.unsupported(&revision, current).await?);
         } else if revision.chart != Chart::Current {
             anyhow::bail!("its chart is older, and its resource definitions are not part of the release");
         }
@@ -91,13 +98,17 @@ impl Guard {
     }
 
     /// Checks every watched resource against the revision's operator, whether or not the values name it.
-    async fn unsupported(&self, revision: &Revision) -> Result<Vec<String>, ReconcileError> {
-        let (current, mut found) = (Definitions::current(), Vec::new());
+    async fn unsupported(
+        &self,
+        revision: &Revision,
+        current: &Definitions,
+    ) -> Result<Vec<String>, ReconcileError> {
+        let mut found = Vec::new();
         for (kind, api) in self.apis() {
             let mut params = ListParams::default().limit(PAGE_SIZE);
             while found.len() < MAX_LINES {
                 let page = api.list(&params).await?;
-                found.extend(page.iter().flat_map(|resource| revision.objections(&current, &kind, resource)));
+                found.extend(page.iter().flat_map(|resource| revision.objections(current, &kind, resource)));
                 let Some(token) = page.metadata.continue_.filter(|token| !token.is_empty()) else { break };
                 params = params.continue_token(&token);
             }
