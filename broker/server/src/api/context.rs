@@ -77,13 +77,6 @@ impl Context {
         Response::Close
     }
 
-    /// On a busy broker, pauses the connection until the producer may begin a transaction.
-    pub async fn pace_transaction(&self, transactional_id: &str) {
-        self.connection
-            .in_order(self.broker.transactions.pace(transactional_id, self.retained.bytes()))
-            .await;
-    }
-
     /// The client's address as Kafka shows it in groups.
     pub fn client_host(&self) -> String {
         format!("/{}", self.peer.ip())

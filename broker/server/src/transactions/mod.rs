@@ -8,7 +8,6 @@ mod batcher;
 mod marker_sender;
 mod marker_writer;
 mod metrics;
-mod pacer;
 pub mod receipts;
 mod shard;
 mod verification;
@@ -32,12 +31,10 @@ use metrics::TransactionMetrics;
 use ottla_core::metadata::{Image, feature};
 use ottla_core::transaction::{self as machine, Config, MemoryQuota, State};
 use ottla_types::{ErrorCode, TransactionVersion, broker_key};
-use pacer::Pacer;
 use parking_lot::RwLock;
 use shard::ShardContext;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use verification::RemoteCoordinator;
@@ -65,7 +62,6 @@ pub struct TransactionCoordinator {
     shards: RwLock<BTreeMap<i32, Arc<Shard>>>,
     quota: Arc<MemoryQuota>,
     remote: Arc<Batcher<RemoteCoordinator>>,
-    pacer: Arc<Pacer>,
 }
 
 impl TransactionCoordinator {
@@ -79,7 +75,6 @@ impl TransactionCoordinator {
             metrics: TransactionMetrics::default(),
         };
         Arc::new(Self {
-            pacer: Pacer::new(Handle::current().metrics().num_workers(), config.memory.paced_bytes()),
             quota: Arc::new(MemoryQuota::new(config.memory.transaction_bytes())),
             config,
             metadata,
@@ -96,16 +91,6 @@ impl TransactionCoordinator {
         self.lease.check(image)?;
         let index = StateTopic::TRANSACTIONS.partition_of(image, transactional_id).ok();
         index.and_then(|index| self.shard_at(index)).ok_or(ErrorCode::NotCoordinator)
-    }
-
-    /// Waits for the pacer if this broker coordinates the id and its transaction has not begun.
-    pub async fn pace(&self, transactional_id: &str, request_bytes: usize) {
-        let shard = self.shard_of(&self.metadata.image(), transactional_id);
-        let state =
-            shard.and_then(|shard| shard.inspect(|machine| Ok(machine.describe(transactional_id)?.state)));
-        if state.is_ok_and(|state| state != State::Ongoing) {
-            self.pacer.admit(request_bytes).await;
-        }
     }
 
     /// The shards of all partitions that this broker leads.

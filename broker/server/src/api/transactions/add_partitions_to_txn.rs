@@ -41,7 +41,6 @@ async fn for_producer(context: &Context, request: &AddPartitionsToTxnRequest) ->
     if let Err(error) = context.authorize(Operation::Write, Resource::transactional_id(id)) {
         return vec![error; partitions.len()];
     }
-    context.pace_transaction(id).await;
     let image = context.image();
     let codes: Vec<_> = partitions.iter().map(|partition| check(context, &image, partition).err()).collect();
     if codes.iter().any(Option::is_some) {

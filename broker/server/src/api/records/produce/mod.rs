@@ -41,12 +41,6 @@ pub async fn handle(context: &Context, mut request: ProduceRequest) -> Response 
             context.reply(&refuse_all(&request, error, context.version))
         };
     }
-    // In the older protocol, AddPartitionsToTxn has already begun the transaction.
-    if let Some(id) = &request.transactional_id
-        && transaction::version(context).bumps_epoch()
-    {
-        context.pace_transaction(id).await;
-    }
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut appends = Appends::new(context, &request);
     for records in request.topics {
