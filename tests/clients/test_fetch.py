@@ -7,7 +7,7 @@ import pytest
 
 from harness import batches
 from harness.waiting import eventually
-from harness.wire import alter_config, error_name, fetch, list_offset, produce, topic_id
+from harness.wire import alter_config, create_topic, error_name, fetch, list_offset, produce, topic_id
 
 EARLIEST, LATEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED = -2, -1, -3, -4, -5
 
@@ -285,3 +285,28 @@ def test_segments_roll_by_time(broker, wire, make_topic):
 def test_old_fetch_versions_carry_the_same_records(wire, topic, version):
     fill(wire, topic, 2)
     assert len(batches.parse(fetch(wire, topic, 0, version=version)["Records"])) == 2
+
+
+def test_a_session_reports_every_change_of_a_partition_that_it_does_not_name(wire, name):
+    assert create_topic(wire, name, 20)["ErrorCode"] == 0
+    eventually(lambda: all(list_offset(wire, name, LATEST, index)["ErrorCode"] == 0 for index in range(20)))
+    session = {"SessionId": 0, "SessionEpoch": 0}
+
+    def poll(offsets):
+        rows = [{"Partition": index, "FetchOffset": at, "PartitionMaxBytes": 1 << 20} for index, at in offsets.items()]
+        topics = [{"Topic": name, "Partitions": rows}] if rows else []
+        answer = wire.call("Fetch", {**session, "MaxWaitMs": 0, "MaxBytes": 1 << 20, "Topics": topics}, 12)
+        assert code(answer) == "NONE"
+        session.update(SessionId=answer["SessionId"], SessionEpoch=session["SessionEpoch"] + 1)
+        found = [row for item in answer["Responses"] for row in item["Partitions"]]
+        return {row["PartitionIndex"]: (row["LogStartOffset"], row["HighWatermark"], bool(row["Records"])) for row in found}
+
+    assert len(poll(dict.fromkeys(range(20), 0))) == 20
+    for end in (1, 2):
+        assert poll({}) == {}
+        assert code(produce(wire, name, batches.batch([b"x"]), 13)) == "NONE"
+        assert poll({}) == poll({}) == {13: (0, end, True)}
+        assert poll({13: end}) == {}
+    assert code(delete_records(wire, name, 1, 13)) == "NONE"
+    assert poll({}) == {13: (1, 2, False)}
+    assert poll({13: 1}) == {13: (1, 2, True)}

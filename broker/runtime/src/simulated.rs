@@ -1,6 +1,6 @@
 //! The interface that a simulation implements in place of the operating system.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fmt::Debug;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
@@ -40,7 +40,32 @@ pub trait Socket: Debug + Send + Sync {
     fn set_user_timeout(&self, timeout: Duration);
 }
 
+/// The kind of thread on which the current code would run in a real broker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ThreadRole {
+    /// Polls all sockets and timers, and cannot be replaced.
+    Polling,
+    /// Runs the tasks of connections.
+    Serving,
+    /// Delays nothing but its own work.
+    Blocking,
+}
+
+impl ThreadRole {
+    pub fn current() -> Self {
+        THREAD.get()
+    }
+
+    pub fn during<R>(self, work: impl FnOnce() -> R) -> R {
+        let outer = THREAD.replace(self);
+        let result = work();
+        THREAD.set(outer);
+        result
+    }
+}
+
 thread_local! {
+    pub(crate) static THREAD: Cell<ThreadRole> = const { Cell::new(ThreadRole::Blocking) };
     static PLATFORM: RefCell<Option<Rc<dyn Platform>>> = const { RefCell::new(None) };
 }
 

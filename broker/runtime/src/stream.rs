@@ -129,8 +129,9 @@ impl TcpStream {
             Self::Os(stream) => {
                 let flags = libc::MSG_NOSIGNAL | if has_more { tcp_options::MSG_MORE } else { 0 };
                 let bytes = slices.iter().map(|slice| slice.len()).sum();
-                transfer(stream, Interest::WRITABLE, bytes, |socket| {
-                    socket.send_vectored_with_flags(slices, flags)
+                transfer(stream, Interest::WRITABLE, bytes, |socket| match slices {
+                    [only] => socket.send_with_flags(only, flags),
+                    _ => socket.send_vectored_with_flags(slices, flags),
                 })
             }
             Self::Simulated(socket) => socket.try_write(slices),

@@ -16,6 +16,7 @@ mod broker;
 mod cleaner;
 pub mod config;
 mod coordinator;
+mod disk;
 mod fetcher;
 mod groups;
 mod membership;

@@ -62,6 +62,8 @@ pub const BUGS: &[(&str, Profile, u64)] = &[
     ("continue-stale-log", Disasters, 5),
     ("trust-restored-volume", Disasters, 1),
     ("stop-without-sync", Disasters, 1),
+    ("read-on-serving-thread", Overload, 0),
+    ("write-on-serving-thread", Power, 0),
     ("panic-in-task", Overload, 0),
     ("panic-in-blocking-job", Overload, 0),
     ("exit-unasked", Overload, 0),

@@ -10,6 +10,7 @@ mod network;
 mod process;
 mod records;
 mod scenario;
+mod stalls;
 mod system;
 mod workload;
 mod world;

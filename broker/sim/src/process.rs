@@ -6,7 +6,7 @@
 use crate::network::{self, HostId, SharedNetwork};
 use crate::scenario::LOG_DIRS;
 use crate::system::now_ms;
-use ottla_runtime::simulated::{self, BoxFuture, Listener, Platform, Socket};
+use ottla_runtime::simulated::{self, BoxFuture, Listener, Platform, Socket, ThreadRole};
 use ottla_storage::sim_disk::SimDisk;
 use rand::random_range;
 use std::cell::RefCell;
@@ -51,6 +51,10 @@ impl Volume {
         self.slow_until_ms.fetch_max(now_ms() + duration_ms, Relaxed);
     }
 
+    pub fn is_slow(&self) -> bool {
+        now_ms() < self.slow_until_ms.load(Relaxed)
+    }
+
     /// A job runs atomically, so its operations that would follow the end of a fault must not count as slow.
     fn latency_ms(&self, operations: u64) -> u64 {
         let slow_us = self.slow_until_ms.load(Relaxed).saturating_sub(now_ms()) * 1_000;
@@ -64,7 +68,7 @@ impl Volume {
     /// Runs `work` and returns how long it would have blocked its thread.
     fn timed<R>(&self, work: impl FnOnce() -> R) -> (R, Duration) {
         let before = self.disk.operations();
-        let result = work();
+        let result = ThreadRole::Blocking.during(work);
         (result, Duration::from_millis(self.latency_ms(self.disk.operations() - before)))
     }
 }
@@ -131,19 +135,19 @@ impl<T: Send + 'static> Process<T> {
         let runtime = Builder::new_current_thread().enable_time().event_interval(10_000).build();
         let runtime = runtime.expect("a runtime without I/O needs no system resources");
         let kernel = Rc::new(Kernel { host, network, volume, jobs: RefCell::default() });
-        Self { main: runtime.spawn(main), runtime, kernel }
+        Self { main: runtime.spawn(ottla_runtime::pooled(main)), runtime, kernel }
     }
 
     /// Runs everything that is due in this millisecond. Returns the result of `main` when the process exits.
     pub fn step(&mut self) -> Option<T> {
         simulated::enter(self.kernel.clone());
         // Tokio resumes a yielding task after it has run all other runnable tasks and fired its timers.
-        self.runtime.block_on(yield_now());
+        ThreadRole::Polling.during(|| self.runtime.block_on(yield_now()));
         let due: Vec<_> =
             self.kernel.jobs.borrow_mut().extract_if(.., |job| job.start_ms <= now_ms()).collect();
         for job in due {
             // A task that was just granted a lock must release it first, because a job cannot wait.
-            self.runtime.block_on(yield_now());
+            ThreadRole::Polling.during(|| self.runtime.block_on(yield_now()));
             let _context = self.runtime.enter();
             let _ = job.duration.send(self.kernel.volume.timed(job.work).1);
         }

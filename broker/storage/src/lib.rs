@@ -6,6 +6,7 @@
 //! All calls block, so the caller chooses the thread. The crate never reads a clock: `now` is passed in as
 //! milliseconds since the Unix epoch. File formats are Kafka's and can be read with `kafka-dump-log`.
 
+pub mod cache_only;
 mod checkpoint;
 pub mod compaction;
 mod config;

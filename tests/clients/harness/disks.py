@@ -1,6 +1,7 @@
 """Small dedicated file systems that tests can fill. They need root."""
 
 import contextlib
+import os
 import shutil
 import resource
 import subprocess
@@ -31,6 +32,42 @@ def small_disk(mebibytes):
         yield Path(folder)
     finally:
         evidence.after_test(unmount)
+
+
+def block_disk(mebibytes):
+    """An ext4 file system on a loop device until the test ends. Unlike a tmpfs, it can be frozen and evicted."""
+    folder = Path(tempfile.mkdtemp(prefix="ottla-block-"))
+    image, mount = folder / "image", folder / "mount"
+    mount.mkdir()
+
+    def unmount():
+        subprocess.run(["umount", "-l", mount], check=False)
+        shutil.rmtree(folder, ignore_errors=True)
+
+    evidence.after_test(unmount)
+    for command in (["mkfs.ext4", "-q", "-b", "4096", image, f"{mebibytes}m"], ["mount", "-o", "loop", image, mount]):
+        if not shutil.which(command[0]) or subprocess.run(command, check=False, capture_output=True).returncode != 0:
+            pytest.skip("a loop device cannot be mounted here")
+    return mount
+
+
+@contextlib.contextmanager
+def frozen(mount):
+    """Every write to a `block_disk` hangs."""
+    assert mount.is_mount()
+    subprocess.run(["fsfreeze", "--freeze", mount], check=True)
+    try:
+        yield
+    finally:
+        subprocess.run(["fsfreeze", "--unfreeze", mount], check=True)
+
+
+def evict(folder):
+    """Drops the files of a folder from the page cache."""
+    for path in folder.iterdir():
+        with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
+            os.fsync(file.fileno())
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def fill(folder):

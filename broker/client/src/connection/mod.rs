@@ -79,9 +79,13 @@ impl Connection {
         let (reading, writing) = transport.halves;
         let in_flight = Arc::new(InFlight::new(address));
         let (outgoing, queue) = mpsc::channel(REQUESTS_IN_FLIGHT);
-        let reader = tokio::spawn(reader::read(reading, in_flight.clone(), options.max_response_bytes));
+        let reader = tokio::spawn(ottla_runtime::pooled(reader::read(
+            reading,
+            in_flight.clone(),
+            options.max_response_bytes,
+        )));
         let (requests, write_timeout) = (in_flight.clone(), options.write_timeout);
-        tokio::spawn(async move {
+        ottla_runtime::spawn(async move {
             let written = write(writing, queue, &requests, write_timeout).await;
             // Either the last handle was dropped or the connection is dead, so no response is awaited.
             reader.abort();

@@ -31,7 +31,12 @@ pub(super) async fn establish(
         })?;
     }
     let Some(tls) = &options.tls else {
-        return Ok(Transport { halves: stream.into_split(), peer_certificate: None });
+        // With the buffer, a small response takes one system call instead of three.
+        let (reading, writing) = stream.into_split();
+        return Ok(Transport {
+            halves: (Box::new(BufReader::new(reading)), writing),
+            peer_certificate: None,
+        });
     };
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
     let name = ServerName::try_from(host.to_owned())

@@ -10,6 +10,9 @@ use crate::metadata::{BrokerImage, NodeId};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition};
 use std::collections::BTreeSet;
 
+/// Brokers that are killed together are still fenced together within this time.
+const EXITED_TIMEOUT_MS: u64 = 50;
+
 /// Renews a broker's session and requests state changes (KIP-631).
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct BrokerHeartbeat {
@@ -221,6 +224,16 @@ impl Controller {
     pub(super) fn suspect(&mut self, now_ms: u64, id: BrokerId, epoch: BrokerEpoch) {
         if let Some(session) = self.sessions.get_mut(id).filter(|session| session.epoch == epoch) {
             session.suspect_since_ms.get_or_insert(now_ms);
+        }
+    }
+
+    /// Ends a broker's session almost at once, because its port is closed. A heartbeat restores the session.
+    pub fn presume_exited(&mut self, now_ms: u64, id: BrokerId) {
+        let since_ms =
+            now_ms.saturating_sub(self.config.suspect_timeout_ms.saturating_sub(EXITED_TIMEOUT_MS));
+        if let Some(session) = self.sessions.get_mut(id) {
+            session.suspect_since_ms =
+                Some(session.suspect_since_ms.map_or(since_ms, |known| known.min(since_ms)));
         }
     }
 

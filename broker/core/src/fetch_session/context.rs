@@ -58,6 +58,24 @@ impl Context {
         self.partitions.get(key)
     }
 
+    /// A partition's place in the read order, until [`Self::must_respond`] changes that order.
+    #[must_use]
+    pub fn rank(&self, key: &PartitionKey) -> Option<usize> {
+        self.partitions.rank(key)
+    }
+
+    /// The item of [`Self::partitions`] at `rank`.
+    #[must_use]
+    pub fn at_rank(&self, rank: usize) -> (usize, &PartitionKey, &FetchPartition) {
+        self.partitions.at_rank(rank)
+    }
+
+    /// State of the caller that lasts as long as the session. `create` is called at its first use.
+    pub fn attachment<T: Send + Sync + 'static>(&mut self, create: impl FnOnce() -> T) -> &mut T {
+        let attachment = self.partitions.attachment.get_or_insert_with(|| Box::new(create()));
+        attachment.downcast_mut().expect("a session has one type of attachment")
+    }
+
     /// Returns whether the response must include this partition, and records its state as sent. Call this
     /// once per partition, when the response is final.
     pub fn must_respond(&mut self, index: usize, response: &PartitionResponse) -> bool {

@@ -1,6 +1,7 @@
 //! The partitions of one session. The read order rotates so that no partition starves.
 
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicId};
+use std::any::Any;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -68,6 +69,7 @@ pub(super) struct Partitions {
     /// The index at which the next request starts reading.
     first: usize,
     progress: ResponseProgress,
+    pub(super) attachment: Option<Box<dyn Any + Send + Sync>>,
 }
 
 /// The progress of the response that is being built.
@@ -106,6 +108,15 @@ impl Partitions {
     pub(super) fn get(&self, key: &PartitionKey) -> Option<(usize, &FetchPartition)> {
         let index = *self.by_key.get(key)?;
         Some((index, &self.entries[index].params))
+    }
+
+    pub(super) fn rank(&self, key: &PartitionKey) -> Option<usize> {
+        self.by_key.get(key).map(|index| (index + self.len() - self.first) % self.len())
+    }
+
+    pub(super) fn at_rank(&self, rank: usize) -> (usize, &PartitionKey, &FetchPartition) {
+        let index = (self.first + rank) % self.len();
+        (index, &self.entries[index].key, &self.entries[index].params)
     }
 
     pub(super) fn begin_response(&mut self) {

@@ -266,6 +266,10 @@ impl node::Transport for PeerTransport {
         }
     }
 
+    fn has_exited(&self, peer: BrokerId) -> bool {
+        self.peers.as_ref().is_some_and(|peers| peers.has_exited(peer))
+    }
+
     fn is_down(&self, peer: BrokerId) -> bool {
         self.peers.as_ref().is_some_and(|peers| peers.is_down(peer))
     }

@@ -28,6 +28,7 @@ use crate::rpc::Peers;
 use crate::transactions::{Dependencies, MarkerWriter, TransactionCoordinator};
 use ottla_core::diagnostics::ClusterEvents;
 use ottla_core::fetch_session::{self, Cache};
+use ottla_runtime::pooled;
 use ottla_storage::LogDirs;
 use ottla_types::broker_key;
 use parking_lot::Mutex;
@@ -93,6 +94,8 @@ impl Base {
             let name = "ottla_records_set_aside_total";
             out.family(name, "counter", "Committed records that a follower had to move to a stray log.");
             out.sample(name, &[], scraped.records_set_aside.load(Relaxed));
+            scraped.dirs.write_metrics(out);
+            scraped.fetched.write_metrics(out);
         });
         let limits = fetch_session::CacheLimits {
             slots: config.settings.get(broker_key!("max.incremental.fetch.session.cache.slots")),
@@ -182,32 +185,33 @@ impl Base {
             replicas: replicas.clone(),
             dirs: dirs.clone(),
             suspects: Mutex::default(),
+            rounds: Default::default(),
         });
         maintenance.schedule(&mut tasks);
-        tasks.spawn(maintenance.clone().flush_on_demand(inbox.flush));
+        tasks.spawn(pooled(maintenance.clone().flush_on_demand(inbox.flush)));
 
         let reporter = Arc::new(ReplicaReporter {
             clock,
             metadata: metadata.clone(),
             registration: registration.clone(),
         });
-        tasks.spawn(reporter.clone().send_isr_changes(inbox.proposals));
-        tasks.spawn(reporter.send_assignments(inbox.locations, inbox.unconfirmed_locations));
+        tasks.spawn(pooled(reporter.clone().send_isr_changes(inbox.proposals)));
+        tasks.spawn(pooled(reporter.send_assignments(inbox.locations, inbox.unconfirmed_locations)));
 
         let cleaner = Cleaner::new(config.clone(), clock, metadata.clone(), replicas.clone(), dirs.clone());
         let scraped = cleaner.clone();
         self.metrics.add_source(move |out| scraped.write_metrics(out));
-        tasks.spawn(cleaner.clone().run());
+        tasks.spawn(pooled(cleaner.clone().run()));
 
         let scrubber = Scrubber::new(config, clock, replicas.clone(), dirs.clone());
-        tasks.spawn(scrubber.clone().run());
+        tasks.spawn(pooled(scrubber.clone().run()));
         self.metrics.add_source(move |out| scrubber.write_metrics(out));
 
-        tasks.spawn(services.groups.clone().follow_metadata());
-        tasks.spawn(services.groups.clone().run_timers());
-        tasks.spawn(services.transactions.clone().run());
-        tasks.spawn(services.diagnostics.clone().run());
-        tasks.spawn(services.quorum_monitor.clone().run());
+        tasks.spawn(pooled(services.groups.clone().follow_metadata()));
+        tasks.spawn(pooled(services.groups.clone().run_timers()));
+        tasks.spawn(pooled(services.transactions.clone().run()));
+        tasks.spawn(pooled(services.diagnostics.clone().run()));
+        tasks.spawn(pooled(services.quorum_monitor.clone().run()));
         Background { cleaner, maintenance, tasks }
     }
 }

@@ -20,6 +20,7 @@ use crate::bootstrap::discovery::{self, BootstrapMode, FoundingState};
 use crate::bootstrap::error::StartError;
 use crate::bootstrap::{quorum, rack};
 use crate::config::{BrokerConfig, NodeRole, Origin};
+use crate::disk::{DirActivities, WatchedDisk};
 use crate::fetcher::ReplicaFetcherManager;
 use crate::membership::identity::Identity;
 use crate::membership::lifecycle::Lifecycle;
@@ -38,6 +39,8 @@ use crate::tls::Tls;
 use components::{Background, Base};
 use ottla_core::fail_point;
 use ottla_core::metadata::NodeId;
+use ottla_runtime::Pool;
+use ottla_runtime::pooled;
 use ottla_storage::{DirsError, DirsOptions, Disk, LogDirs, find_metadata_dir};
 use std::io::Write;
 use std::path::PathBuf;
@@ -52,20 +55,13 @@ pub fn run(mut config: BrokerConfig) -> Result<(), StartError> {
     let levels = logging::init_with_audit(config.log_format, &config.log_level, &config.audit)?;
     match crate::network::raise_descriptor_limit() {
         Ok(limit) => {
+            config.max_idle_files = crate::network::idle_files_within(limit);
             config.net.max_connections =
                 config.net.max_connections.min(crate::network::connections_within(limit))
         }
         Err(error) => tracing::warn!(%error, "cannot raise the open file limit; check ulimit -n"),
     }
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    if let Some(threads) = config.worker_threads {
-        runtime.worker_threads(threads);
-    }
-    let runtime = runtime.enable_all().thread_name("ottla-worker").build()?;
-    let stopped = runtime.block_on(serve(config, levels));
-    // A name lookup or a sync that hangs must not keep the process alive.
-    runtime.shutdown_background();
-    stopped
+    Pool::run(config.worker_threads, serve(config, levels))?
 }
 
 async fn serve(config: BrokerConfig, levels: Levels) -> Result<(), StartError> {
@@ -103,9 +99,13 @@ impl Broker {
     /// Starts a broker on the current runtime and returns once it serves clients.
     pub async fn start(config: BrokerConfig, levels: Levels, host: Host) -> Result<Self, StartError> {
         config.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
+        ottla_runtime::hand_off();
         ottla_storage::refuse_kafka_dirs(&*host.disk, &config.data_dirs())?;
         let partition_dirs = config.log_dirs.clone();
         let config = with_metadata_dir_first(config, &*host.disk);
+        let activities = DirActivities::new(&config.log_dirs);
+        let host =
+            Host { disk: Arc::new(WatchedDisk { inner: host.disk, dirs: activities.clone() }), ..host };
         let config = rack::resolve(config, &*host.disk).await;
         let clock = host.clock;
         let tls = Tls::load(&config, clock)?;
@@ -119,7 +119,7 @@ impl Broker {
         }));
         let (peers, disconnects) = Peers::new(&config, &tls);
         let registration = Arc::new(Registration::new(config.node_id));
-        let replicas = Arc::new(Replicas::default());
+        let replicas = Arc::new(Replicas::new(activities));
         let founding = Arc::new(FoundingState::default());
         let authorization = Authorization::new(&config, &metrics);
         let inter_broker = InterBrokerApi::new(
@@ -141,8 +141,8 @@ impl Broker {
         let state = HttpState { metrics: metrics.clone(), health: gate.clone(), levels: levels.clone() };
         let http = http.map(|http| HttpServer::start(http, state)).transpose()?;
 
-        tasks.spawn(tls.watch());
-        tasks.spawn(config.quorum.clone().report_unresolved());
+        tasks.spawn(pooled(tls.watch()));
+        tasks.spawn(pooled(config.quorum.clone().report_unresolved()));
         let mode = discovery::discover(&config, &host.disk, &peers, &founding).await?;
         let dirs = Arc::new(open_dirs(&config, partition_dirs, &host, &mode)?);
         rack::cache(&config, &*host.disk);
@@ -167,12 +167,12 @@ impl Broker {
         inter_broker.attach(metadata.clone());
         authenticator.attach(metadata.clone());
         founding.finish();
-        tasks.spawn(metadata.clone().report_disconnects(disconnects));
-        tasks.spawn(discovery::probe_seeds(config.quorum.clone(), peers.clone(), metadata.clone()));
+        tasks.spawn(pooled(metadata.clone().report_disconnects(disconnects)));
+        tasks.spawn(pooled(discovery::probe_seeds(config.quorum.clone(), peers.clone(), metadata.clone())));
         if config.role() == NodeRole::Broker {
             let (peers, metadata, registration) = (peers.clone(), metadata.clone(), registration.clone());
             let node = NodeId::new(config.node_id, identity.metadata_directory);
-            tasks.spawn(Poller { node, peers, metadata, registration }.run());
+            tasks.spawn(pooled(Poller { node, peers, metadata, registration }.run()));
         }
 
         let base = Base { config, clock, metrics, peers, registration, replicas, dirs, metadata };
@@ -226,7 +226,9 @@ impl Broker {
         services.diagnostics.flush();
         tracing::info!("stopping");
         for replica in services.replicas.partitions() {
-            replica.lock().fail_waiters(replica.id, ottla_types::ErrorCode::NotLeaderOrFollower);
+            if let Some(mut state) = replica.lock_unless_hung() {
+                state.fail_waiters(replica.id, ottla_types::ErrorCode::NotLeaderOrFollower);
+            }
         }
         server.shutdown(services.config.shutdown_timeout.min(Duration::from_millis(500))).await;
         fetchers.stop();
@@ -300,5 +302,8 @@ fn open_dirs(
         BootstrapMode::Rejoin(id) | BootstrapMode::Join(id) | BootstrapMode::Found(id) => Some(id.clone()),
     };
     let options = DirsOptions { dirs, node_id: config.node_id, cluster_id, boot_id: host.boot_id.clone() };
-    LogDirs::open_with_metadata_dir(host.disk.clone(), &options, config.metadata_log_dir.as_deref())
+    let dirs =
+        LogDirs::open_with_metadata_dir(host.disk.clone(), &options, config.metadata_log_dir.as_deref())?;
+    dirs.enable_caches((config.memory.limit_bytes / 64).min(64 << 20) as usize, config.max_idle_files);
+    Ok(dirs)
 }

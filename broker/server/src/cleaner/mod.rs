@@ -140,7 +140,7 @@ impl Cleaner {
             drop(image);
             self.throttle.set(settings.bytes_per_second);
             while self.reserve_worker(settings.threads) {
-                tokio::spawn(self.clone().work(settings));
+                ottla_runtime::spawn(self.clone().work(settings));
             }
             tokio::time::sleep(settings.backoff).await;
         }

@@ -28,6 +28,9 @@ impl Cleaner {
             }
             for partition in topic.partitions() {
                 hosted.insert(partition.id);
+                if partition.is_hung() {
+                    continue;
+                }
                 let Some(candidate) = self.examine(partition, &state) else { continue };
                 scan.max_dirty_ratio = scan.max_dirty_ratio.max(candidate.cleanable.dirty_ratio());
                 scan.max_overdue_ms = scan.max_overdue_ms.max(candidate.cleanable.overdue_ms);

@@ -83,6 +83,8 @@ pub struct BrokerConfig {
     pub log_level: String,
     /// The size of the runtime's thread pool; `None` means one thread per CPU.
     pub worker_threads: Option<usize>,
+    /// The segment files that may stay open between appends, once the descriptor limit is known.
+    pub max_idle_files: usize,
     /// The maximum time that shutdown waits for in-flight requests.
     pub shutdown_timeout: Duration,
     /// Brokers that are all stopping do not wait for restart permits (`ottla.shutdown.together`).
@@ -164,6 +166,7 @@ impl BrokerConfig {
             audit: AuditConfig::parse(&settings),
             log_format: LogFormat::parse(settings.text("ottla.log.format")),
             log_level: settings.text("ottla.log.level").to_owned(),
+            max_idle_files: 0,
             worker_threads: (worker_threads > 0).then_some(worker_threads),
             shutdown_timeout: settings.get(broker_key!("ottla.shutdown.timeout.ms")),
             // Kubernetes replaces pods that are deleted together, so the permits turn that into a rolling restart.

@@ -46,7 +46,7 @@ impl Lease {
         }
         self.expires_at.lock().get_or_insert(until);
         let (lease, metadata) = (self.clone(), metadata.clone());
-        tokio::spawn(timeout_at(until, async move {
+        ottla_runtime::spawn(timeout_at(until, async move {
             metadata.wait_until(|image| image.offset() >= offset).await;
             let _confirming = lease.confirming.lock().await;
             // A controller that resumes after a pause acknowledges heartbeats until it learns of its successor.

@@ -30,7 +30,8 @@ pub(super) struct PendingSyncs {
 }
 
 impl ReplicaFetcher {
-    /// Runs all pending effects except syncs, which are collected in `syncs` and performed together.
+    /// Runs the pending effects, with a `response` only those of its partition. Syncs are collected in `syncs`,
+    /// to be performed together.
     pub(super) async fn run_effects(
         &self,
         connection: Option<&Connection>,
@@ -40,10 +41,15 @@ impl ReplicaFetcher {
         loop {
             let (id, leader_epoch, effect, fetch_offset) = {
                 let mut fetcher = self.fetcher.lock();
-                let Some((id, leader_epoch, effect)) = fetcher.next_effect() else { return };
+                let next = match response {
+                    Some(response) => fetcher.next_effect_of(&response.replica.id),
+                    None => fetcher.next_effect(),
+                };
+                let Some((id, leader_epoch, effect)) = next else { return };
                 (id, leader_epoch, effect, fetcher.follower(&id).map(Follower::log_end_offset))
             };
-            let Some(replica) = self.context.replicas.get(id) else { continue };
+            let replica = response.map(|response| response.replica.clone());
+            let Some(replica) = replica.or_else(|| self.context.replicas.get(id)) else { continue };
             let target = EffectTarget { replica, leader_epoch };
             match effect {
                 FollowerEffect::Append => {
@@ -71,6 +77,7 @@ impl ReplicaFetcher {
                     self.with_log(&target, |log, _| {
                         warn_on_error(&target, log.delete_records_before(offset))
                     });
+                    target.replica.lock().data.wake_all();
                     syncs.log_starts.push((target, offset));
                 }
             }

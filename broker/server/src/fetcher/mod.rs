@@ -4,6 +4,7 @@
 //! replica, then fetcher. Never lock a replica while holding a fetcher's lock.
 
 mod effects;
+mod lanes;
 pub mod replica_fetcher;
 mod requests;
 mod truncation;

@@ -1,8 +1,9 @@
 //! The fetch loop for one leader broker.
 
 use super::effects::PendingSyncs;
+use super::lanes::Lanes;
 use super::{FetcherContext, requests};
-use crate::replicas::Role;
+use crate::replicas::{Partition, Replicas, Role};
 use crate::rpc::outage::Outage;
 use bytes::Bytes;
 use kafka_protocol::messages::FetchResponse;
@@ -13,6 +14,7 @@ use ottla_core::replication::{
     EpochEnd, FetchResult, Fetcher, FetcherConfig, FollowerLog, InitialFetchState,
 };
 use ottla_protocol::fetch_response::{PartitionData, Replicated};
+use ottla_runtime::pooled;
 use ottla_storage::Log;
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
 use parking_lot::Mutex;
@@ -37,13 +39,15 @@ pub struct ReplicaFetcher {
     /// Set while a fetch may be parked at the leader.
     fetch_in_flight: AtomicBool,
     outage: Outage,
+    pub(super) lanes: Lanes,
     stopped: AtomicBool,
     pub(super) context: Arc<FetcherContext>,
 }
 
 /// One partition of a fetch response.
+#[derive(Debug)]
 pub(super) struct FetchedPartition {
-    id: TopicIdPartition,
+    pub(super) replica: Arc<Partition>,
     pub(super) fetched: FetchResult,
     pub(super) records: Bytes,
     replicated: Option<Replicated>,
@@ -63,15 +67,21 @@ impl ReplicaFetcher {
             wake: Notify::new(),
             fetch_in_flight: AtomicBool::new(false),
             outage: Outage::default(),
+            lanes: Lanes::default(),
             stopped: AtomicBool::new(false),
             context,
         });
-        runtime.spawn(this.clone().run());
+        runtime.spawn(pooled(this.clone().run()));
         this
     }
 
     pub fn follow(&self, partition: TopicIdPartition, follow: InitialFetchState) {
         self.fetcher.lock().follow(partition, follow);
+        self.fetch_again();
+    }
+
+    /// Sends a new fetch without delay, because a partition has joined the session.
+    pub(super) fn fetch_again(&self) {
         self.wake.notify_one();
         if self.fetch_in_flight.swap(false, Ordering::AcqRel) {
             // The parked fetch omits this partition, so have the leader complete it now.
@@ -118,7 +128,7 @@ impl ReplicaFetcher {
                 (request, fetcher.poll_timeout())
             };
             match request {
-                Some(request) => self.exchange(&mut connection, &request, &mut syncs).await,
+                Some(request) => self.exchange(&mut connection, &request).await,
                 None => self.idle(next, throttle_delay).await,
             }
         }
@@ -135,10 +145,9 @@ impl ReplicaFetcher {
     }
 
     async fn exchange(
-        &self,
+        self: &Arc<Self>,
         connection: &mut Option<Connection>,
         request: &SessionRequest<TopicIdPartition>,
-        syncs: &mut PendingSyncs,
     ) {
         let response = self.send_fetch(connection, request).await;
         self.fetch_in_flight.store(false, Ordering::Release);
@@ -155,15 +164,23 @@ impl ReplicaFetcher {
         if !self.fetcher.lock().handle_response(now_ms, error, response.session_id) {
             return;
         }
-        for partition in fetched_partitions(response) {
-            self.fetcher.lock().handle_partition(
-                self.context.clock.now_ms(),
-                &partition.id,
-                &partition.fetched,
-            );
-            self.update_replicated_offset(&partition);
-            self.run_effects(connection.as_ref(), Some(&partition), syncs).await;
+        let partitions = fetched_partitions(&self.context.replicas, response);
+        if self.context.replicas.dirs.all().len() > 1 {
+            self.apply_by_directory(connection.as_ref(), partitions).await;
+        } else {
+            self.apply(connection.as_ref(), &partitions).await;
         }
+    }
+
+    /// Passes a response to the followers, and completes the resulting writes and syncs.
+    pub(super) async fn apply(&self, connection: Option<&Connection>, partitions: &[FetchedPartition]) {
+        let (mut syncs, now_ms) = (PendingSyncs::default(), self.context.clock.now_ms());
+        for partition in partitions {
+            self.fetcher.lock().handle_partition(now_ms, &partition.replica.id, &partition.fetched);
+            self.update_replicated_offset(partition);
+            self.run_effects(connection, Some(partition), &mut syncs).await;
+        }
+        self.sync(syncs).await;
     }
 
     async fn send_fetch(
@@ -193,12 +210,8 @@ impl ReplicaFetcher {
     }
 
     fn update_replicated_offset(&self, partition: &FetchedPartition) {
-        let (Some(replicated), Some(replica)) =
-            (partition.replicated, self.context.replicas.get(partition.id))
-        else {
-            return;
-        };
-        let mut state = replica.lock();
+        let Some(replicated) = partition.replicated else { return };
+        let mut state = partition.replica.lock();
         if matches!(state.role, Role::Follower { leader, .. } if leader == self.leader) {
             state.handle_replicated(replicated);
         }
@@ -217,14 +230,21 @@ pub fn follower_log(log: &Log) -> FollowerLog {
     }
 }
 
-fn fetched_partitions(response: FetchResponse) -> impl Iterator<Item = FetchedPartition> {
-    response.responses.into_iter().flat_map(|topic| {
-        let topic_id = TopicId(topic.topic_id);
-        topic.partitions.into_iter().map(move |data| fetched_partition(topic_id, data))
-    })
+fn fetched_partitions(replicas: &Replicas, response: FetchResponse) -> Vec<FetchedPartition> {
+    let mut partitions = Vec::new();
+    for fetched in response.responses {
+        let Some(topic) = replicas.topic_by_id(TopicId(fetched.topic_id)) else { continue };
+        partitions.reserve(fetched.partitions.len());
+        for data in fetched.partitions {
+            partitions.extend(
+                topic.partition(data.partition_index).map(|replica| fetched_partition(replica, data)),
+            );
+        }
+    }
+    partitions
 }
 
-fn fetched_partition(topic_id: TopicId, data: fetch_response::PartitionData) -> FetchedPartition {
+fn fetched_partition(replica: Arc<Partition>, data: fetch_response::PartitionData) -> FetchedPartition {
     let diverges = data.diverging_epoch.epoch >= 0;
     let diverging = diverges.then_some(EpochEnd {
         epoch: LeaderEpoch(data.diverging_epoch.epoch),
@@ -242,10 +262,5 @@ fn fetched_partition(topic_id: TopicId, data: fetch_response::PartitionData) -> 
     };
     let replicated =
         data.unknown_tagged_fields.get(&Replicated::TAG).and_then(|field| Replicated::decode(field));
-    FetchedPartition {
-        id: TopicIdPartition { topic_id, partition: data.partition_index },
-        fetched,
-        records,
-        replicated,
-    }
+    FetchedPartition { replica, fetched, records, replicated }
 }

@@ -60,6 +60,7 @@ impl ReplicaFetcher {
 
     pub(super) async fn truncate(&self, target: &EffectTarget, truncation: Truncation) {
         let reset = self.set_aside_and_truncate(target, truncation).await;
+        target.replica.lock().data.wake_all();
         self.complete(target, reset, Fetcher::handle_log_reset);
     }
 

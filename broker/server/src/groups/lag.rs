@@ -11,6 +11,7 @@ use crate::replicas::Replicas;
 use crate::rpc::Peers;
 use crate::rpc::progress::{MAX_PROBES, Probe, Progress};
 use ottla_core::metadata::Image;
+use ottla_runtime::pooled;
 use ottla_types::{BrokerId, Offset, TimestampMs, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -64,10 +65,10 @@ impl LagMeter {
         let mut in_flight = tokio::task::JoinSet::new();
         for (leader, probes) in requests {
             let peers = self.peers.clone();
-            in_flight.spawn(async move {
+            in_flight.spawn(pooled(async move {
                 let response = peers.progress(leader, &probes, REQUEST_TIMEOUT).await.unwrap_or_default();
                 probes.into_iter().zip(response).collect::<Vec<_>>()
-            });
+            }));
         }
         let mut found: Vec<(Probe, Option<Progress>)> = probe_local(&self.replicas, local).await;
         while let Some(response) = in_flight.join_next().await {
@@ -93,7 +94,8 @@ pub async fn probe_local(replicas: &Arc<Replicas>, probes: Vec<Probe>) -> Vec<(P
     }
     let replicas = replicas.clone();
     let probed = ottla_runtime::spawn_blocking(move || {
-        let of_probe = |probe: Probe| (probe, progress(&replicas, &probe));
+        let of_probe =
+            |probe: Probe| (probe, ottla_storage::cache_only::retry(|| progress(&replicas, &probe)));
         probes.into_iter().map(of_probe).collect()
     });
     probed.await.unwrap_or_default()
@@ -101,7 +103,7 @@ pub async fn probe_local(replicas: &Arc<Replicas>, probes: Vec<Probe>) -> Vec<(P
 
 fn progress(replicas: &Replicas, probe: &Probe) -> Option<Progress> {
     let replica = replicas.topic_by_id(probe.topic_id)?.partition(probe.partition)?;
-    let state = replica.lock();
+    let state = replica.lock_unless_hung()?;
     let high_watermark = state.leader().ok()?.latest_offset().ok()?;
     let mut time_ms = None;
     if probe.offset < high_watermark {

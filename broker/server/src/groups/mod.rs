@@ -190,7 +190,7 @@ impl GroupCoordinator {
         let machine = ottla_core::group::Shard::new(self.settings.load_full()).with_quota(self.quota.clone());
         let shard = Arc::new(Shard::new(replica, epoch, machine, self.context.clone()));
         self.shards.write().insert(index, shard.clone());
-        tokio::spawn(load(shard, self.loads.clone()));
+        ottla_runtime::spawn(load(shard, self.loads.clone()));
     }
 
     /// Fires the shards' timers until the task is aborted.

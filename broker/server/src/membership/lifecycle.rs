@@ -10,14 +10,14 @@ use super::identity::Identity;
 use crate::config::{BrokerConfig, NodeRole};
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
-use crate::network::LogLimit;
+use crate::network::{LogLimit, RepeatLimit};
 use crate::replicas::Outbox;
 use crate::replicas::Replicas;
 use ottla_core::controller::{ApiError, BrokerHeartbeat, RegisterBroker, ReplicaLogInfo, Reply, Request};
 use ottla_core::metadata::record::Endpoint;
 use ottla_core::metadata::{Image, feature};
 use ottla_storage::LogDirs;
-use ottla_types::{BrokerEpoch, ErrorCode, TopicIdPartition, broker_key, is_internal_topic};
+use ottla_types::{BrokerEpoch, DirectoryId, ErrorCode, TopicIdPartition, broker_key, is_internal_topic};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -101,7 +101,7 @@ impl Lifecycle {
                 "min.insync.replicas of this broker takes effect when every registered broker has the same value"
             );
         }
-        tokio::spawn(self.clone().send_heartbeats());
+        ottla_runtime::spawn(self.clone().send_heartbeats());
         Ok(())
     }
 
@@ -220,7 +220,7 @@ impl Lifecycle {
     /// Sends one heartbeat, and registers again if the controller no longer knows this broker epoch.
     async fn heartbeat(&self, request: BrokerHeartbeat) {
         let sent = Instant::now();
-        self.update_disk_full(&request);
+        self.update_disk_full();
         let response =
             self.metadata.submit_with_offset(Request::BrokerHeartbeat(request), HEARTBEAT_TIMEOUT).await;
         if let Ok((Reply::BrokerHeartbeat(Ok(_)), offset)) = response {
@@ -249,12 +249,13 @@ impl Lifecycle {
     }
 
     /// Gives up the quorum leadership when the disk of the metadata log has filled up.
-    fn update_disk_full(&self, request: &BrokerHeartbeat) {
-        let is_full = !request.full_directories.is_empty();
+    fn update_disk_full(&self) {
+        let full = self.dirs.full_dirs();
+        let is_full = !full.is_empty();
         let was_full = self.registration.is_full.swap(is_full, Ordering::AcqRel);
         if is_full && !was_full {
             tracing::warn!("a log directory is full: moving its leaderships to other in-sync replicas");
-            if request.full_directories.contains(&self.identity.metadata_directory) {
+            if full.contains(&self.identity.metadata_directory) {
                 self.metadata.resign();
             }
         }
@@ -272,21 +273,41 @@ impl Lifecycle {
 
     fn leaderless_log(&self, id: TopicIdPartition) -> Option<(TopicIdPartition, ReplicaLogInfo)> {
         let replica = self.replicas.get(id)?;
-        let state = replica.lock();
+        let state = replica.lock_promptly()?;
         let log = state.log().ok().filter(|log| log.offline_reason().is_none())?;
         Some((id, ReplicaLogInfo::new(state.leader_epoch(), log.epochs(), log.log_end_offset())))
     }
 
+    /// The directories in which a write has been waiting for a whole session. Like full ones, they should not lead.
+    fn hung_directories(&self) -> Vec<DirectoryId> {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        let mut hung = Vec::new();
+        for (id, path) in self.dirs.partition_dirs() {
+            let stall = self.replicas.dirs.of(path).stall();
+            if stall >= self.config.broker_session_timeout {
+                hung.push(id);
+                if LIMIT.pass(path).is_some() {
+                    let (dir, seconds) = (path.display(), stall.as_secs());
+                    tracing::warn!(%dir, seconds, "a log directory hangs: moving its leaderships to other in-sync replicas");
+                }
+            }
+        }
+        hung
+    }
+
     pub(super) fn heartbeat_request(&self) -> BrokerHeartbeat {
         let image = self.metadata.image();
+        let hung = self.hung_directories();
         BrokerHeartbeat {
             broker_id: self.config.node_id,
             broker_epoch: self.registration.epoch(),
             metadata_offset: image.offset(),
-            want_fence: false,
+            want_fence: !hung.is_empty()
+                && hung.len() == self.dirs.partition_dirs().count()
+                && !self.metadata.is_standalone(),
             want_shutdown: self.is_leaving.load(Ordering::Acquire),
             offline_directories: self.dirs.offline_dirs().into_iter().map(|(id, ..)| id).collect(),
-            full_directories: self.dirs.full_dirs(),
+            full_directories: [self.dirs.full_dirs(), hung].concat(),
             cordoned: None,
             static_min_insync_replicas: self.config.static_min_insync_replicas,
             leaderless_logs: ReplicaLogInfo::wanted_from(&image, self.config.node_id)

@@ -22,6 +22,7 @@ use super::budget::Charge;
 use super::disconnect::{Disconnect, linger};
 use super::frame_pool::FramePool;
 use super::observer::{CloseReason, Observer};
+use super::pressure::{Pressure, Totals};
 use super::reader::{Advance, FrameReader, Growth};
 use super::registry::{MemoryUsage, Registration, Registry, Signal};
 use super::request::{BoxFuture, ConnectionInfo, Handler, Request, Response};
@@ -53,6 +54,7 @@ pub(crate) struct Shared {
     pub(crate) pipeline: Arc<Semaphore>,
     /// Bounds the connections that wait to be closed for exceeding a quota.
     pub(crate) throttled: Arc<Semaphore>,
+    pub(crate) pressure: Arc<Totals>,
     pub(crate) pool: Arc<FramePool>,
     pub(crate) registry: Arc<Registry>,
 }
@@ -69,6 +71,7 @@ pub(crate) struct Connection {
     info: Arc<ConnectionInfo>,
     registration: Registration,
     reader: FrameReader,
+    pressure: Pressure,
     charging: Option<(Growth, BoxFuture<Option<Charge>>)>,
     /// The memory of the responses in `slots`.
     ready_bytes: usize,
@@ -112,6 +115,7 @@ impl Connection {
         }
         let reader = FrameReader::new(shared.config.max_request_bytes, Arc::clone(&shared.pool));
         Self {
+            pressure: Pressure::new(Arc::clone(&shared.pressure)),
             shared,
             stream: Transport::new(stream),
             info,
@@ -148,7 +152,7 @@ impl Connection {
         if let Some(final_bytes) = end.final_bytes() {
             // Closing with unread input sends a reset, which could discard the last responses. The future is
             // boxed so that idle connections do not carry its buffer and timer.
-            drop((self.reader, self.charging));
+            drop((self.reader, self.charging, self.pressure));
             Box::pin(linger(socket, final_bytes)).await;
         }
     }
@@ -167,6 +171,10 @@ impl Connection {
         for slot in &mut self.slots {
             slot.poll(cx);
             self.ready_bytes += slot.response_bytes();
+        }
+        self.pressure.set_unacknowledged(self.slots.iter().map(Slot::unacknowledged_bytes).sum());
+        if !self.info.awaits_disk() {
+            self.pressure.release();
         }
         match self.poll_work(cx) {
             Ok(()) => {
@@ -246,13 +254,18 @@ impl Connection {
         slots + self.writer.len() < self.shared.config.max_in_flight
             && self.ready_bytes + self.writer.memory_bytes() <= UNSENT_BYTES
             && self.info.retained_bytes() <= self.shared.config.backlog_bytes / BACKLOG_SHARES
+            && (self.reader.holds_buffer()
+                || self.pressure.allows_request(self.shared.config.request_memory_bytes / 2))
             && !self.info.is_paused()
             && self.info.session_allows_request(self.slots.is_empty())
     }
 
     /// Grows the current frame's buffer as soon as the budget allows.
     fn poll_grow(&mut self, length: usize, cx: &mut Context<'_>) -> Poll<()> {
-        let Some(growth) = self.reader.plan_growth(length, &self.stream) else { return Poll::Ready(()) };
+        let Some(growth) = self.reader.plan_growth(length, &self.stream, self.pressure.is_disk_behind())
+        else {
+            return Poll::Ready(());
+        };
         let share = self.registration.share(self.info.is_broker());
         if growth.charge == 0 {
             self.reader.grow(growth, None);
@@ -290,7 +303,7 @@ impl Connection {
     fn dispatch(
         &mut self,
         frame: Bytes,
-        _charged_until_handled: Vec<Charge>,
+        charges: Vec<Charge>,
         started: Instant,
         cx: &mut Context<'_>,
     ) -> Result<Instant, Disconnect> {
@@ -318,9 +331,14 @@ impl Connection {
         };
         let request = Request { header, body, connection: Arc::clone(&self.info) };
         let future = Arc::clone(&self.shared.handler).handle(request);
-        fail_point!("produce-keeps-budget", let future = Box::pin(async { (_charged_until_handled, future.await).1 }));
+        let mut charges = Some(charges);
+        fail_point!("produce-keeps-budget", let future = { let kept = charges.take(); Box::pin(async { (kept, future.await).1 }) });
         let mut slot = Slot::start(future, timing, cx);
         self.ready_bytes += slot.response_bytes();
+        self.pressure.add_unacknowledged(slot.unacknowledged_bytes());
+        if let Some(charges) = charges.take_if(|_| self.info.awaits_disk()) {
+            self.pressure.hold(charges, request_bytes as usize);
+        }
         if !self.slots.is_empty() {
             self.pipelined += usize::from(slot.try_pipeline(&self.shared.pipeline));
         }
@@ -396,7 +414,7 @@ impl Connection {
         }
         self.registration.report_usage(MemoryUsage {
             backlog_bytes: buffered_bytes
-                + self.info.retained_bytes()
+                + self.info.retained_bytes().saturating_sub(self.pressure.charged_bytes())
                 + self.ready_bytes
                 + self.writer.memory_bytes(),
             awaits_sender,

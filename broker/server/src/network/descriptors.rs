@@ -2,10 +2,20 @@
 
 use std::io;
 
-/// The connections that a process with `descriptors` may accept. A quarter, and at most 4,096, is kept for
-/// logs and for connections to other brokers, so that idle clients cannot make reads and writes fail.
+/// The descriptors that are kept for logs and for connections to other brokers, so that idle clients cannot make
+/// reads and writes fail: a quarter up to 4,096, and a quarter of those beyond 65,536.
+fn reserved(descriptors: u64) -> u64 {
+    (descriptors / 4).min(4096) + descriptors.saturating_sub(65_536) / 4
+}
+
+/// The connections that a process with `descriptors` may accept.
 pub fn connections_within(descriptors: u64) -> usize {
-    usize::try_from(descriptors - (descriptors / 4).min(4096)).unwrap_or(usize::MAX)
+    usize::try_from(descriptors - reserved(descriptors)).unwrap_or(usize::MAX)
+}
+
+/// The segment files that may stay open between appends. The rest of the reserve is for files that are in use.
+pub fn idle_files_within(descriptors: u64) -> usize {
+    usize::try_from(reserved(descriptors).saturating_sub(1024)).unwrap_or(usize::MAX)
 }
 
 /// Raises the soft limit as far as possible and returns it. Every connection and log segment needs a

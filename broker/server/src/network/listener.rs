@@ -142,7 +142,16 @@ impl Server {
         let pool = Arc::new(FramePool::default());
         let pipeline = Arc::new(Semaphore::new(config.request_memory_bytes / 2 / PIPELINED_BYTES));
         let throttled = Arc::new(Semaphore::new(THROTTLED_CONNECTIONS));
-        let shared = Arc::new(Shared { config, handler, observer, pipeline, throttled, pool, registry });
+        let shared = Arc::new(Shared {
+            config,
+            handler,
+            observer,
+            pipeline,
+            throttled,
+            pool,
+            registry,
+            pressure: Arc::default(),
+        });
         let mut acceptors = Vec::new();
         for listener in listeners {
             acceptors.push(tokio::spawn(accept_loop(Arc::clone(&shared), listener.socket, listener.name)));
@@ -292,7 +301,7 @@ fn admit(
         reserve.admit(&info, &registration.entry);
     }
     let connection = Connection::new(Arc::clone(shared), stream, info, registration);
-    tokio::spawn(connection.run());
+    ottla_runtime::spawn(connection.run());
 }
 
 fn set_options(socket: &Socket, peer: SocketAddr, config: &NetConfig) -> io::Result<()> {

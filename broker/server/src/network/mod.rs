@@ -19,6 +19,7 @@ mod frame_pool;
 mod listener;
 mod log_limit;
 mod observer;
+mod pressure;
 mod reader;
 mod registry;
 mod request;
@@ -33,7 +34,7 @@ mod writer;
 #[cfg(test)]
 mod tests;
 
-pub use descriptors::{connections_within, raise_descriptor_limit};
+pub use descriptors::{connections_within, idle_files_within, raise_descriptor_limit};
 pub use listener::{BindError, BoundListener, Server};
 pub(crate) use log_limit::{LogLimit, RepeatLimit};
 pub use observer::{CloseReason, NoObserver, Observer, RequestDone};

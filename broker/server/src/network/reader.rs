@@ -7,7 +7,7 @@
 //!
 //! Invariants:
 //! - A buffer grows with the bytes received, not with the announced length.
-//! - A frame that has fully arrived never waits for the budget.
+//! - A frame that has fully arrived waits for the budget only while other requests wait for a disk.
 //! - No memory is held between frames.
 
 use std::cell::Cell;
@@ -159,14 +159,19 @@ impl FrameReader {
     }
 
     /// Sizes the buffer by what was read and what the kernel has queued; `None` while the chunk is enough.
-    pub(crate) fn plan_growth(&self, length: usize, stream: &Transport) -> Option<Growth> {
+    pub(crate) fn plan_growth(
+        &self,
+        length: usize,
+        stream: &Transport,
+        is_disk_behind: bool,
+    ) -> Option<Growth> {
         let held = self.large.as_ref().map_or(0, |large| large.buffer.bytes.len());
         let queued = stream.queued_bytes();
         let arrived = held + self.chunk.len().saturating_sub(4) + queued;
         let capacity = capacity_for(length.min(arrived.saturating_mul(GROWTH)));
         let mut permits = self.large.iter().flat_map(|large| &large.permits);
         // A complete frame is read and handled in one step, so each thread has at most one of them.
-        let seems_complete = arrived >= length && length <= LARGEST_CLASS_BYTES;
+        let seems_complete = arrived >= length && length <= LARGEST_CLASS_BYTES && !is_disk_behind;
         let is_free = seems_complete || permits.any(|permit| matches!(permit, Charge::Overdraft { .. }));
         (arrived >= FIRST_BYTES).then(|| Growth {
             length,

@@ -61,6 +61,7 @@ pub struct ConnectionInfo {
     pub(super) sasl: OnceLock<Box<SaslState>>,
     is_broker: AtomicBool,
     is_paused: AtomicBool,
+    awaits_disk: AtomicBool,
     /// The connection exceeds `max.connections` and has not yet proved to be a broker's.
     is_provisional: AtomicBool,
     retained_bytes: AtomicUsize,
@@ -81,6 +82,7 @@ impl ConnectionInfo {
             sasl: OnceLock::new(),
             is_broker: AtomicBool::new(false),
             is_paused: AtomicBool::new(false),
+            awaits_disk: AtomicBool::new(false),
             is_provisional: AtomicBool::new(false),
             retained_bytes: AtomicUsize::new(0),
         }
@@ -113,6 +115,23 @@ impl ConnectionInfo {
         let output = turn.await;
         self.is_paused.store(false, Relaxed);
         output
+    }
+
+    /// Like [`Self::in_order`], but the request keeps its part of the request budget, which slows the senders down.
+    pub async fn await_disk<T>(&self, turn: impl Future<Output = T>) -> T {
+        self.awaits_disk.store(true, Relaxed);
+        let output = self.in_order(turn).await;
+        self.awaits_disk.store(false, Relaxed);
+        output
+    }
+
+    /// Dispatches no further request. The caller must respond with [`Response::Close`].
+    pub fn stop_reading(&self) {
+        self.is_paused.store(true, Relaxed);
+    }
+
+    pub(super) fn awaits_disk(&self) -> bool {
+        self.awaits_disk.load(Relaxed)
     }
 
     pub(super) fn is_provisional(&self) -> bool {

@@ -83,6 +83,12 @@ impl Slot {
         }
     }
 
+    /// The size of a Produce request that waits for its acknowledgement.
+    pub(crate) fn unacknowledged_bytes(&self) -> usize {
+        let waits = !self.is_ready() && self.timing.api_key == ApiKey::Produce.code();
+        if waits { self.timing.request_bytes as usize } else { 0 }
+    }
+
     pub(crate) fn is_pipelined(&self) -> bool {
         self.pipelined.is_some()
     }

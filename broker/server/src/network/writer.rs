@@ -24,7 +24,7 @@ use super::tls::{self, Session};
 use super::transport::Transport;
 
 /// The maximum number of buffers in one vectored write.
-const MAX_SLICES: usize = 64;
+const MAX_SLICES: usize = 128;
 /// The maximum length of one `sendfile` call.
 const SENDFILE_BYTES: u64 = 512 * 1024;
 /// The task yields after writing this many bytes in one poll.
@@ -251,6 +251,10 @@ fn send_file(stream: &TcpStream, slice: &mut LogSlice) -> Result<FileStep, Write
     let Some(fd) = slice.file.raw_fd() else { return copy_file(slice) };
     let wanted = slice.bytes.min(SENDFILE_BYTES);
     let Some(length) = NonZeroUsize::new(wanted as usize) else { return Ok(FileStep::Sent(0)) };
+    // The pages may have been evicted since the fetch found them.
+    if slice.file.read_cached_at(&mut [0], slice.position).is_err() {
+        ottla_runtime::hand_off();
+    }
     match stream.try_sendfile(fd, slice.position as usize, length) {
         // The segment was truncated after the read. The frame's length is already sent, so the connection
         // cannot be used any further.

@@ -43,7 +43,7 @@ impl Health for BrokerHealth {
         // A replica that a move adds does not count, or a drain would make every other broker unready.
         let is_behind = |id: &TopicIdPartition| {
             image.partition(*id).is_some_and(|it| !it.isr.contains(&me) && !it.adding.contains(&me))
-                || self.replicas.get(*id).is_some_and(|replica| replica.lock().log.is_err())
+                || self.replicas.get(*id).is_some_and(|replica| replica.is_offline())
         };
         match image.partitions_of(me).find(is_behind) {
             None => Ok(()),
@@ -60,7 +60,7 @@ impl Health for BrokerHealth {
 impl PartitionSource for BrokerHealth {
     fn visit(&self, show: &mut dyn FnMut(&PartitionSample<'_>)) {
         for replica in self.replicas.partitions() {
-            let state = replica.lock();
+            let Some(state) = replica.lock_unless_hung() else { continue };
             let leader = match &state.role {
                 // Another broker has probably taken over, and the partition must not be counted twice.
                 Role::Leader(leader)

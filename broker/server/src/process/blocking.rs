@@ -1,15 +1,10 @@
 //! Runs CPU-heavy work without delaying the other connections of a worker thread.
 
-use tokio::runtime::{Handle, RuntimeFlavor};
-
 /// Calls `work` on this thread. If it `is_heavy`, the thread's other tasks move to another thread first, which costs
 /// some tens of microseconds. Unlike `spawn_blocking`, this keeps the order of a connection's requests.
 pub fn run_if<R>(is_heavy: bool, work: impl FnOnce() -> R) -> R {
-    if is_heavy
-        && Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread)
-    {
-        tokio::task::block_in_place(work)
-    } else {
-        work()
+    if is_heavy {
+        ottla_runtime::hand_off();
     }
+    work()
 }

@@ -1,11 +1,11 @@
 //! Multi-partition reads that wait for `min_bytes`, the counterpart of Kafka's `DelayedFetch`.
 
 use super::move_quota::SharedBudget;
-use super::partition::Partition;
+use super::partition::{Partition, ReplicaState};
 use super::quota::Quota;
 use super::read::{ReadRequest, ReadResult};
 use super::ready::ReadyPartitions;
-use super::waiters::DataSignal;
+use super::residency::ReadBudget;
 use crate::process::clock::Clock;
 use ottla_types::{BrokerId, ErrorCode, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +15,11 @@ use tokio::time::Instant;
 
 /// How long a high watermark update waits for records to share a response with.
 const HIGH_WATERMARK_LINGER: Duration = Duration::from_millis(10);
+/// The pauses before a locked replica is read again double between these two.
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(1);
+const MAX_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// A consumer's fetch that has nothing else to return waits this long beyond its deadline for the disk.
+const DISK_GRACE: Duration = Duration::from_secs(5);
 
 /// One partition to read in a fetch.
 #[derive(Debug)]
@@ -47,29 +52,100 @@ pub struct FetchLimits {
     pub deadline: Instant,
 }
 
-/// Reads `targets` in order for a consumer, waiting until `min_bytes` are available or the deadline passes.
-pub async fn fetch(targets: &[FetchTarget], limits: FetchLimits, clock: Clock) -> Vec<ReadResult> {
-    let results = read_all(targets, limits, clock);
-    if can_complete(results.iter(), limits) || targets.is_empty() && Instant::now() >= limits.deadline {
-        return results;
-    }
-    // Register before reading again, so that an append in between is not missed.
-    let signal = DataSignal::default();
-    for target in targets {
-        if let Ok(replica) = &target.replica {
-            replica.register(&signal);
+/// The latest read of each partition of one fetch, in the order of `K`.
+#[derive(Debug)]
+pub struct Reads<K> {
+    pub results: BTreeMap<K, ReadResult>,
+    /// The partitions that a slow write kept from being read. The caller takes them out to try again.
+    pub locked: Vec<K>,
+    /// The response must have a result for each partition.
+    is_full: bool,
+    limits: FetchLimits,
+    budget: ReadBudget,
+    bytes: u64,
+    is_urgent: bool,
+    retry_delay: Duration,
+}
+
+impl<K: Ord + Copy> Reads<K> {
+    pub fn new(limits: FetchLimits, is_full: bool) -> Self {
+        let (results, locked, budget) = Default::default();
+        Self {
+            results,
+            locked,
+            is_full,
+            limits,
+            budget,
+            bytes: 0,
+            is_urgent: false,
+            retry_delay: Duration::ZERO,
         }
     }
-    loop {
-        let results = read_all(targets, limits, clock);
-        if can_complete(results.iter(), limits) {
-            return results;
+
+    /// Reads a partition within the remaining bytes, in place of its earlier result.
+    pub fn read(
+        &mut self,
+        key: K,
+        target: &FetchTarget,
+        now_ms: u64,
+        subscribe: impl FnOnce(&mut ReplicaState),
+    ) -> Option<&ReadResult> {
+        if let Some(earlier) = self.results.remove(&key) {
+            self.bytes -= earlier.bytes();
+            self.budget.release(&earlier);
         }
-        drop(results);
-        tokio::select! {
-            () = signal.notified() => {}
-            () = tokio::time::sleep_until(limits.deadline) => return read_all(targets, limits, clock),
+        let request = ReadRequest {
+            max_bytes: target.request.max_bytes.min(self.bytes_left()),
+            min_one_batch: target.request.min_one_batch && self.bytes == 0,
+            ..target.request
+        };
+        let result = match &target.replica {
+            Err(error) => ReadResult::failed(*error),
+            Ok(replica) => match replica.read(&request, &mut self.budget, now_ms, subscribe) {
+                Some(result) => ReadResult { preferred: target.preferred, ..result },
+                None if self.is_full && replica.is_hung() => ReadResult::failed(ErrorCode::KafkaStorageError),
+                None => {
+                    self.retry_delay = if replica.is_hung() { MAX_RETRY_DELAY } else { self.retry_delay };
+                    self.locked.push(key);
+                    return None;
+                }
+            },
+        };
+        self.bytes += result.bytes();
+        self.is_urgent |= result.is_urgent();
+        Some(self.results.entry(key).or_insert(result))
+    }
+
+    fn bytes_left(&self) -> u64 {
+        self.limits.max_bytes.saturating_sub(self.bytes)
+    }
+
+    /// The records that the results hold in memory.
+    pub fn copied_bytes(&self) -> usize {
+        self.budget.copied_bytes as usize
+    }
+
+    fn is_satisfied(&self) -> bool {
+        self.is_urgent || self.bytes >= self.limits.min_bytes
+    }
+
+    /// The time at which a consumer's fetch reads again unless it is woken, or `None` if it is complete.
+    pub fn next_read(&mut self, now: Instant) -> Option<Instant> {
+        if self.is_full && !self.locked.is_empty() {
+            return Some(self.retry_before(now + MAX_RETRY_DELAY));
         }
+        // Some clients take an empty response for the end of the log.
+        let awaits_disk = self.bytes == 0 && self.budget.cold > 0 && !self.is_urgent;
+        let deadline = self.limits.deadline + if awaits_disk { DISK_GRACE } else { Duration::ZERO };
+        (now < deadline && (awaits_disk || !self.is_satisfied())).then(|| self.retry_before(deadline))
+    }
+
+    fn retry_before(&mut self, deadline: Instant) -> Instant {
+        if self.locked.is_empty() {
+            return deadline;
+        }
+        self.retry_delay = (self.retry_delay * 2).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY);
+        deadline.min(Instant::now() + self.retry_delay)
     }
 }
 
@@ -93,66 +169,57 @@ impl<T: Fn(TopicIdPartition) -> Option<FetchTarget>> FollowerSession<'_, T> {
         clock: Clock,
     ) -> BTreeMap<TopicIdPartition, ReadResult> {
         let mut deadline = limits.deadline;
-        let mut results = BTreeMap::new();
-        let mut partitions = self.ready.take_records(self.generation, requested);
-        loop {
-            let is_urgent = self.read(&partitions, limits, clock, &mut results);
-            let is_superseded = self.ready.generation() != self.generation;
-            if is_urgent || is_superseded || can_complete(results.values(), limits) {
-                break;
-            }
-            let is_over = tokio::select! {
+        let mut reads = Reads::new(limits, false);
+        self.read(&self.ready.take_records(self.generation, requested), clock, &mut reads);
+        let mut is_over = false;
+        while !is_over
+            && !reads.is_satisfied()
+            && self.ready.generation() == self.generation
+            && Instant::now() < deadline
+        {
+            is_over = tokio::select! {
+                biased;
                 () = self.ready.wait() => self.ready.take_interrupt(),
-                () = tokio::time::sleep_until(deadline) => true,
+                () = tokio::time::sleep_until(reads.retry_before(deadline)) => false,
             };
             if self.ready.has_urgent_high_watermarks() {
                 deadline = deadline.min(Instant::now() + HIGH_WATERMARK_LINGER);
             }
-            partitions = self.ready.take_records(self.generation, BTreeSet::new());
-            if is_over {
-                self.read(&partitions, limits, clock, &mut results);
-                break;
+            reads.locked.clear();
+            self.read(&self.ready.take_records(self.generation, BTreeSet::new()), clock, &mut reads);
+        }
+        let now_ms = clock.now_ms();
+        for id in self.ready.take_high_watermarks(self.generation) {
+            if !reads.results.contains_key(&id)
+                && let Some(target) = (self.target)(id)
+            {
+                let target = FetchTarget { request: target.request.without_records(), ..target };
+                if target.throttle.is_exceeded || reads.read(id, &target, now_ms, |_| ()).is_none() {
+                    self.ready.requeue(&[id], None);
+                }
             }
         }
-        let high_watermarks: Vec<_> = self.ready.take_high_watermarks(self.generation).into_iter().collect();
-        let rest: Vec<_> = high_watermarks.into_iter().filter(|id| !results.contains_key(id)).collect();
-        self.read(&rest, FetchLimits { max_bytes: 0, ..limits }, clock, &mut results);
-        results
+        reads.results
     }
 
-    /// Reads `partitions` into `results`. Returns whether one of them requires an immediate response.
-    fn read(
-        &self,
-        partitions: &[TopicIdPartition],
-        limits: FetchLimits,
-        clock: Clock,
-        results: &mut BTreeMap<TopicIdPartition, ReadResult>,
-    ) -> bool {
+    /// Reads `partitions`, and leaves those ready whose records could not be returned.
+    fn read(&self, partitions: &[TopicIdPartition], clock: Clock, reads: &mut Reads<TopicIdPartition>) {
         let now_ms = clock.now_ms();
-        let taken: u64 = results.values().map(ReadResult::bytes).sum();
-        let mut left = limits.max_bytes.saturating_sub(taken);
-        let mut is_urgent = false;
         let mut first_skipped = None;
         let mut deferred = Vec::new();
         for (index, &id) in partitions.iter().enumerate() {
-            if left == 0 && limits.max_bytes > 0 {
+            if reads.bytes > 0 && reads.bytes_left() == 0 {
                 deferred.extend(&partitions[index..]);
                 first_skipped.get_or_insert(id);
                 break;
             }
             let Some(target) = (self.target)(id) else { continue };
-            if target.throttle.is_exceeded {
+            let subscribe = |state: &mut ReplicaState| state.followers.add(self.ready);
+            let result =
+                if target.throttle.is_exceeded { None } else { reads.read(id, &target, now_ms, subscribe) };
+            let Some(result) = result.filter(|result| !result.is_cold) else {
                 deferred.push(id);
                 continue;
-            }
-            let result = match &target.replica {
-                Err(error) => ReadResult::failed(*error),
-                Ok(replica) => {
-                    let min_one_batch = left == limits.max_bytes && left > 0;
-                    let max_bytes = target.request.max_bytes.min(left);
-                    replica.subscribe(self.ready);
-                    replica.read(&ReadRequest { max_bytes, min_one_batch, ..target.request }, now_ms)
-                }
             };
             if target.throttle.is_counted {
                 self.quota.record(now_ms, result.bytes());
@@ -160,58 +227,13 @@ impl<T: Fn(TopicIdPartition) -> Option<FetchTarget>> FollowerSession<'_, T> {
             if let Some(budget) = &target.throttle.move_budget {
                 budget.lock().record(result.bytes());
             }
-            is_urgent |= result.is_urgent();
-            left = left.saturating_sub(result.bytes());
             if result.batch_exceeds_limit {
                 deferred.push(id);
                 first_skipped.get_or_insert(id);
             }
-            results.insert(id, result);
         }
         if !deferred.is_empty() {
             self.ready.requeue(&deferred, first_skipped);
         }
-        is_urgent
     }
-}
-
-fn can_complete<'a>(results: impl Iterator<Item = &'a ReadResult>, limits: FetchLimits) -> bool {
-    if Instant::now() >= limits.deadline {
-        return true;
-    }
-    let (mut bytes, mut is_urgent) = (0, false);
-    for result in results {
-        bytes += result.bytes();
-        is_urgent |= result.is_urgent();
-    }
-    bytes >= limits.min_bytes || is_urgent
-}
-
-fn read_all(targets: &[FetchTarget], limits: FetchLimits, clock: Clock) -> Vec<ReadResult> {
-    let now_ms = clock.now_ms();
-    let mut left = limits.max_bytes;
-    let mut found_any = false;
-    let mut results = Vec::with_capacity(targets.len());
-    for target in targets {
-        let result = match &target.replica {
-            Err(error) => ReadResult::failed(*error),
-            Ok(replica) if !target.preferred.is_none() => {
-                // Return offsets only; the consumer fetches the records from the preferred replica.
-                let request = ReadRequest { max_bytes: 0, min_one_batch: false, ..target.request };
-                ReadResult { preferred: target.preferred, ..replica.read(&request, now_ms) }
-            }
-            Ok(replica) => {
-                let request = ReadRequest {
-                    max_bytes: target.request.max_bytes.min(left),
-                    min_one_batch: !found_any,
-                    ..target.request
-                };
-                replica.read(&request, now_ms)
-            }
-        };
-        found_any |= result.bytes() > 0;
-        left = left.saturating_sub(result.bytes());
-        results.push(result);
-    }
-    results
 }

@@ -25,7 +25,8 @@ pub fn checkpoint_due(mut replicas: Vec<Arc<Partition>>, now: Timestamps) {
     // The distance counts in both directions, because the wall clock may be set back.
     let is_old = |since| now.wall_ms.abs_diff(since) >= CHECKPOINT_AGE_MS;
     replicas.retain(|replica| {
-        replica.lock().log().is_ok_and(|log| {
+        let Some(state) = replica.lock_unless_hung() else { return false };
+        state.log().is_ok_and(|log| {
             log.unflushed_since().is_some_and(is_old) || log.dirty_bytes() >= CHECKPOINT_BYTES
         })
     });

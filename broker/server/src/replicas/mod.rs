@@ -6,6 +6,7 @@ pub mod append;
 pub mod apply;
 pub mod fetch;
 pub mod flush;
+mod locking;
 pub mod maintenance;
 pub mod move_dirs;
 mod move_quota;
@@ -15,6 +16,7 @@ pub mod read;
 pub mod ready;
 pub mod refetches;
 pub mod reporter;
+pub mod residency;
 pub mod scrub;
 pub mod tasks;
 #[cfg(test)]
@@ -26,6 +28,7 @@ pub mod waiters;
 pub use append::{AppendInfo, AppendOptions, ProduceFailed};
 pub use partition::{IsrProposal, Outbox, Partition, ReplicaLocation, Role, Wait, lock_log};
 
+use crate::disk::DirActivities;
 use crate::metadata::Metadata;
 use crate::observability::metrics::TopicMetrics;
 use crate::replicas::topic_settings::TopicSettings;
@@ -34,7 +37,12 @@ use ottla_types::{BrokerId, ErrorCode, TopicId, TopicIdPartition};
 use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+/// Periodic jobs visit about this many idle replicas in an average round,
+const IDLE_VISITS_PER_ROUND: usize = 128;
+/// but each of them at least once in this many rounds.
+const MAX_IDLE_ROUNDS: usize = 20;
 
 /// A topic with at least one replica on this broker.
 #[derive(Debug)]
@@ -81,9 +89,15 @@ pub struct Replicas {
     registry: RwLock<Registry>,
     ready: Mutex<BTreeMap<BrokerId, Arc<ready::ReadyPartitions>>>,
     pub quotas: quota::Quotas,
+    pub dirs: DirActivities,
+    pub fetched: residency::FetchedBytes,
 }
 
 impl Replicas {
+    pub fn new(dirs: DirActivities) -> Self {
+        Self { dirs, ..Self::default() }
+    }
+
     /// Tracks the partitions that have changed since the last fetch of `follower`.
     pub fn ready_partitions(&self, follower: BrokerId) -> Arc<ready::ReadyPartitions> {
         self.ready.lock().entry(follower).or_default().clone()
@@ -127,6 +141,24 @@ impl Replicas {
     /// All local replicas, sorted by topic name and partition index.
     pub fn partitions(&self) -> Vec<Arc<Partition>> {
         self.topics().iter().flat_map(|topic| topic.partitions()).collect()
+    }
+
+    /// The number of rounds in which a periodic job should visit the idle replicas once.
+    pub fn idle_rounds(&self) -> usize {
+        let count: usize =
+            self.registry.read().by_id.values().map(|topic| topic.partitions.read().len()).sum();
+        (count / IDLE_VISITS_PER_ROUND).clamp(1, MAX_IDLE_ROUNDS)
+    }
+
+    /// The replicas that have changed since their last tick or had something pending then, in no particular order.
+    pub fn active_partitions(&self) -> Vec<Arc<Partition>> {
+        let mut active = Vec::new();
+        for topic in self.registry.read().by_id.values() {
+            active.extend(
+                topic.partitions.read().values().filter(|replica| replica.needs_tick.load(Relaxed)).cloned(),
+            );
+        }
+        active
     }
 
     /// Registers a topic, or returns the existing one with the same id.

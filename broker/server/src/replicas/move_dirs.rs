@@ -32,7 +32,7 @@ impl DirMover {
             return Ok(());
         }
         let (mover, name) = (self.clone(), name.clone());
-        tokio::spawn(async move {
+        ottla_runtime::spawn(async move {
             if let Err(error) = mover.run(&name).await {
                 tracing::error!(%name, %error, "cannot move the replica to another log directory");
                 mover.dirs.cancel_move(&name);
@@ -103,7 +103,7 @@ impl Partition {
             return Ok(false);
         };
         probe!(Moved { id: self.id, log: &log });
-        state.log = Ok(log);
+        self.replace_log(&mut state, Ok(log), &mover.replicas.dirs);
         // Producers waiting for a sync of the old log must retry.
         state.flushed.fail_all(ErrorCode::KafkaStorageError);
         drop(state);

@@ -34,7 +34,10 @@ impl MoveQuota {
     /// Adds the limit of the follower's move, if it has one, to `throttle`.
     pub fn restrict(&self, throttle: &mut Throttle, replica: &Partition, follower: BrokerId, clock: Clock) {
         let Some(budget) = self.0.load().get(&(replica.id, follower)).cloned() else { return };
-        let state = replica.lock();
+        let Some(state) = replica.lock_promptly() else {
+            throttle.is_exceeded = true;
+            return;
+        };
         if state.leader().is_ok_and(|leader| !leader.waits_for(clock.now_ms(), follower))
             && let Ok(log_bytes) = state.log().map(|log| log.size_bytes())
         {

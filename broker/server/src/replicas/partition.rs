@@ -7,9 +7,12 @@
 //! - A [`Leader`] exists only while the metadata names this broker as leader.
 //! - Every offset waiter completes when its offset is reached or the role ends, whichever is first.
 
-use super::ready::{ReadyPartitions, Subscribers};
+use super::ready::Subscribers;
 use super::refetches::Refetches;
-use super::waiters::{DataSignal, DataWaiters, OffsetWaiters};
+use super::residency::Loads;
+use super::waiters::{DataWaiters, OffsetWaiters};
+use crate::disk::{DirActivities, DirActivity};
+use arc_swap::ArcSwap;
 use ottla_core::controller::LeaderAndIsr;
 use ottla_core::metadata::LOST_DIRECTORY;
 use ottla_core::replication::{Ack, AckState, AlterPartition, Effect, Leader};
@@ -18,6 +21,7 @@ use ottla_storage::{Log, LogHandle, OpenTransaction};
 use ottla_types::{BrokerId, DirectoryId, ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use tokio::sync::{mpsc, oneshot, watch};
 
 #[derive(Debug)]
@@ -55,6 +59,9 @@ pub struct ReplicaState {
     /// Followers to notify of new records and high watermarks.
     pub followers: Subscribers,
     pub refetches: Refetches,
+    pub loads: Loads,
+    /// The entries of the producer state at the last tick.
+    pub producer_entries: usize,
     /// The oldest open transaction, if its coordinator should have ended it long ago (KIP-664).
     pub late_transaction: Option<OpenTransaction>,
 }
@@ -111,7 +118,11 @@ impl std::fmt::Display for Partition {
 pub struct Partition {
     pub id: TopicIdPartition,
     pub topic: Arc<str>,
-    state: Mutex<ReplicaState>,
+    pub(super) state: Mutex<ReplicaState>,
+    /// The directory of the log, which must be known without the lock.
+    pub dir: ArcSwap<DirActivity>,
+    /// Set under the lock by every change, and cleared by a tick that finds nothing pending.
+    pub(super) needs_tick: AtomicBool,
     pub(super) outbox: Outbox,
 }
 
@@ -122,7 +133,9 @@ impl Partition {
         topic: Arc<str>,
         log: Result<LogHandle, String>,
         outbox: Outbox,
+        dirs: &DirActivities,
     ) -> Arc<Self> {
+        let dir = ArcSwap::new(dir_of(&log, dirs));
         let role =
             Role::Follower { leader: BrokerId::NONE, leader_epoch: LeaderEpoch::NONE, high_watermark: 0 };
         let state = ReplicaState {
@@ -134,17 +147,24 @@ impl Partition {
             coordinated: OffsetWaiters::default(),
             flushed: OffsetWaiters::default(),
             low_watermark: OffsetWaiters::default(),
-            data: DataWaiters::default(),
+            data: DataWaiters::new(id, topic.clone()),
             followers: Subscribers::default(),
             refetches: Refetches::default(),
+            loads: Loads::default(),
+            producer_entries: 0,
             late_transaction: None,
         };
-        Arc::new(Self { id, topic, state: Mutex::new(state), outbox })
+        Arc::new(Self { id, topic, state: Mutex::new(state), dir, needs_tick: AtomicBool::new(true), outbox })
     }
 
-    /// Locks the replica; the module documentation gives the lock order.
-    pub fn lock(&self) -> MutexGuard<'_, ReplicaState> {
-        self.state.lock()
+    pub fn replace_log(
+        &self,
+        state: &mut ReplicaState,
+        log: Result<LogHandle, String>,
+        dirs: &DirActivities,
+    ) {
+        self.dir.store(dir_of(&log, dirs));
+        state.log = log;
     }
 
     /// Applies the leader state machine's effects. Call after every event, before releasing the lock.
@@ -229,17 +249,7 @@ impl Partition {
 
     /// Whether this replica leads and the ISR has another member, which the controller could have elected.
     pub fn has_other_isr_members(&self) -> bool {
-        self.lock().leader().is_ok_and(|leader| leader.isr().len() > 1)
-    }
-
-    /// Subscribes a follower to this partition's new records and high watermarks.
-    pub fn subscribe(&self, follower: &Arc<ReadyPartitions>) {
-        self.lock().followers.add(follower);
-    }
-
-    /// Wakes `signal` whenever consumers have new data to read.
-    pub fn register(&self, signal: &DataSignal) {
-        self.lock().data.register(signal);
+        self.lock_unless_hung().is_some_and(|state| state.leader().is_ok_and(|leader| leader.isr().len() > 1))
     }
 }
 
@@ -297,9 +307,13 @@ impl ReplicaState {
     }
 }
 
+fn dir_of(log: &Result<LogHandle, String>, dirs: &DirActivities) -> Arc<DirActivity> {
+    lock_log(log).map_or(&dirs.elsewhere, |log| dirs.of(log.dir())).clone()
+}
+
 /// Like [`ReplicaState::log`], but borrows only the log, so that the role can be mutated meanwhile.
 pub fn lock_log(log: &Result<LogHandle, String>) -> Result<MutexGuard<'_, Log>, ErrorCode> {
-    log.as_ref().map(|log| log.lock()).map_err(|_| ErrorCode::KafkaStorageError)
+    log.as_ref().map(|log| super::locking::lock(log)).map_err(|_| ErrorCode::KafkaStorageError)
 }
 
 /// The condition that must hold before an append is acknowledged.

@@ -1,14 +1,15 @@
 //! Locates the records and offsets that a fetch returns for one partition.
 
 use super::partition::{Partition, ReplicaState, Role, lock_log};
+use super::residency::Source;
+use bytes::Bytes;
 use ottla_core::fail_point;
 use ottla_core::replication::{
     EpochEnd, FollowerFetch, FollowerProgress, Leader, check_leader_epoch, diverging,
 };
 use ottla_protocol::fetch_response::Replicated;
-use ottla_storage::{AbortedTransaction, Log, LogSlice, ReadError};
+use ottla_storage::{AbortedTransaction, Log, LogSlice, ReadError, cache_only};
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset};
-use std::sync::Arc;
 
 /// The kind of fetcher, which determines the last visible offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,6 +44,12 @@ pub struct ReadRequest {
     pub any_replica: bool,
 }
 
+impl ReadRequest {
+    pub fn without_records(&self) -> Self {
+        Self { max_bytes: 0, min_one_batch: false, ..*self }
+    }
+}
+
 /// The result of reading one partition. After an error, unknown offsets are -1.
 #[derive(Debug)]
 pub struct ReadResult {
@@ -52,6 +59,11 @@ pub struct ReadResult {
     pub log_start_offset: Offset,
     /// The file range to send, or `None` if there are no records.
     pub slice: Option<LogSlice>,
+    /// A copy of `slice`, which is sent in its place.
+    pub records: Option<Bytes>,
+    pub source: Source,
+    /// Records are available, but must be read from the disk first.
+    pub is_cold: bool,
     /// The aborted transactions in `slice` by first offset, for a `read_committed` consumer to skip.
     pub aborted: Vec<AbortedTransaction>,
     /// Records are available, but the first batch exceeds `max_bytes`.
@@ -74,6 +86,9 @@ impl ReadResult {
             last_stable_offset: -1,
             log_start_offset: -1,
             slice: None,
+            records: None,
+            source: Source::PageCache,
+            is_cold: false,
             aborted: Vec::new(),
             batch_exceeds_limit: false,
             diverging: None,
@@ -87,6 +102,10 @@ impl ReadResult {
         self.slice.as_ref().map_or(0, |slice| slice.bytes)
     }
 
+    pub fn copied_bytes(&self) -> u64 {
+        self.records.as_ref().map_or(0, |records| records.len() as u64)
+    }
+
     /// Whether the fetch must complete now, regardless of `min_bytes`.
     pub fn is_urgent(&self) -> bool {
         self.error != ErrorCode::None || self.diverging.is_some() || !self.preferred.is_none()
@@ -97,7 +116,7 @@ impl Partition {
     /// Selects the most caught-up in-sync follower in `candidates` that has `offset`, like Kafka's
     /// `RackAwareReplicaSelector`. Returns `None` unless this replica leads.
     pub fn preferred_read_replica(&self, candidates: &[BrokerId], offset: Offset) -> Option<BrokerId> {
-        let state = self.lock();
+        let state = self.lock_promptly()?;
         let leader = state.leader().ok()?;
         let is_eligible = |follower: &&FollowerProgress| {
             candidates.contains(&follower.broker)
@@ -109,21 +128,6 @@ impl Partition {
         found
             .max_by_key(|follower| (follower.log_end_offset, follower.last_caught_up_ms))
             .map(|best| best.broker)
-    }
-
-    /// Locates the requested records. A follower's read also updates its replication progress.
-    pub fn read(self: &Arc<Self>, request: &ReadRequest, now_ms: u64) -> ReadResult {
-        let mut guard = self.lock();
-        let read_result = guard.read(request, now_ms).unwrap_or_else(|error| match error {
-            Failure::Code(code) => ReadResult::failed(code),
-            Failure::OutOfRange { start, high_watermark } => ReadResult {
-                log_start_offset: start,
-                high_watermark,
-                ..ReadResult::failed(ErrorCode::OffsetOutOfRange)
-            },
-        });
-        self.run_effects(&mut guard);
-        read_result
     }
 }
 
@@ -139,7 +143,31 @@ impl From<ErrorCode> for Failure {
 }
 
 impl ReplicaState {
-    fn read(&mut self, request: &ReadRequest, now_ms: u64) -> Result<ReadResult, Failure> {
+    pub(super) fn read(&mut self, request: &ReadRequest, now_ms: u64) -> ReadResult {
+        self.try_read(request, now_ms).unwrap_or_else(|error| match error {
+            Failure::Code(code) => ReadResult::failed(code),
+            Failure::OutOfRange { start, high_watermark } => ReadResult {
+                log_start_offset: start,
+                high_watermark,
+                ..ReadResult::failed(ErrorCode::OffsetOutOfRange)
+            },
+        })
+    }
+
+    /// The records that [`Self::read`] would return, without its checks and its effect on replication.
+    pub(super) fn locate(&self, request: &ReadRequest) -> Option<LogSlice> {
+        read_visible(&mut *self.log().ok()?, request, self.high_watermark()).ok()?.slice
+    }
+
+    pub(super) fn check_refetch(&mut self, request: &ReadRequest, result: &ReadResult, now_ms: u64) {
+        if let (Reader::Follower { broker, .. }, Some(slice)) = (request.reader, &result.slice)
+            && self.refetches.record(broker, request.fetch_offset, now_ms)
+        {
+            slice.suspect(None);
+        }
+    }
+
+    fn try_read(&mut self, request: &ReadRequest, now_ms: u64) -> Result<ReadResult, Failure> {
         check_leader_epoch(self.leader_epoch(), request.current_leader_epoch)
             .map_err(|error| error.code())?;
         let log = &mut *lock_log(&self.log)?;
@@ -166,11 +194,6 @@ impl ReplicaState {
             probe!(FollowerFetched { fetch_epoch: request.current_leader_epoch, leader });
         }
         let found = read_visible(log, request, leader.high_watermark())?;
-        if let (Reader::Follower { broker, .. }, Some(slice)) = (request.reader, &found.slice)
-            && self.refetches.record(broker, request.fetch_offset, now_ms)
-        {
-            slice.suspect(None);
-        }
         let purged_offset = Some(log.purged_offset()).filter(|purged| request.fetch_offset < *purged);
         Ok(ReadResult { replicated: Some(replicated(leader)), purged_offset, ..found })
     }
@@ -196,6 +219,9 @@ fn read_visible(log: &mut Log, request: &ReadRequest, high_watermark: Offset) ->
         return Ok(read_result(log, high_watermark, None, None));
     }
     match read_slice(log, request, end) {
+        _ if cache_only::has_missed() => {
+            Ok(ReadResult { is_cold: true, ..read_result(log, high_watermark, None, None) })
+        }
         Ok((slice, _)) if slice.is_empty() => {
             let batch_exceeds_limit = !request.min_one_batch;
             Ok(ReadResult { batch_exceeds_limit, ..read_result(log, high_watermark, None, None) })
@@ -248,16 +274,11 @@ fn read_result(
     diverging: Option<EpochEnd>,
 ) -> ReadResult {
     ReadResult {
-        error: ErrorCode::None,
         high_watermark,
         last_stable_offset: log.last_stable_offset(high_watermark),
         log_start_offset: log.log_start_offset(),
         slice,
-        aborted: Vec::new(),
-        batch_exceeds_limit: false,
         diverging,
-        replicated: None,
-        purged_offset: None,
-        preferred: BrokerId::NONE,
+        ..ReadResult::failed(ErrorCode::None)
     }
 }

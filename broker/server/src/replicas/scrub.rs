@@ -117,7 +117,7 @@ impl Scrubber {
         );
         let damaged = self.dirs.damaged_logs();
         write("ottla_damaged_logs_total", "counter", "Logs that were found damaged or missing.", damaged);
-        let offline = self.replicas.partitions().iter().filter(|replica| replica.lock().log.is_err()).count();
+        let offline = self.replicas.partitions().iter().filter(|replica| replica.is_offline()).count();
         write("ottla_offline_replicas", "gauge", "Local replicas without a usable log.", offline as u64);
     }
 }

@@ -3,10 +3,15 @@
 use super::partition::{Partition, ReplicaLocation, ReplicaState, Role, lock_log};
 use ottla_core::fail_point;
 use ottla_core::group::Timestamps;
+use ottla_core::replication::Leader;
 use ottla_storage::LogHandle;
 use ottla_types::{ErrorCode, Offset};
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// A replica whose `flush.ms` ends within this time is not idle. Idle ones are visited more often than that.
+const FLUSH_HORIZON_MS: i64 = 60_000;
 
 /// Offsets of a log with which a reader had a problem, and which the caller should verify.
 pub type Suspect = (LogHandle, Range<Offset>);
@@ -31,6 +36,7 @@ impl Partition {
             }
         }
         let start = log.log_start_offset();
+        state.data.wake_all();
         drop(log);
         if let Role::Leader(leader) = &mut state.role {
             leader.handle_log_start_change(start);
@@ -41,8 +47,13 @@ impl Partition {
     /// Shrinks the ISR or retries a proposal, takes a corrupt log offline, enforces `flush.ms` and looks for a
     /// late transaction. The checks share one lock acquisition, because there may be thousands of replicas and
     /// usually nothing is due.
-    pub fn tick(self: &Arc<Self>, now: Timestamps, max_transaction_timeout_ms: i64) -> Option<Suspect> {
-        let mut guard = self.lock();
+    pub fn tick(
+        self: &Arc<Self>,
+        now: Timestamps,
+        max_transaction_timeout_ms: i64,
+        new_producers: &mut usize,
+    ) -> Option<Suspect> {
+        let mut guard = self.lock_unless_hung()?;
         let state = &mut *guard;
         if let Role::Leader(leader) = &mut state.role
             && leader.poll_timeout().is_some_and(|at| now.now_ms >= at)
@@ -52,6 +63,11 @@ impl Partition {
         }
         self.check_transactions(state, now, max_transaction_timeout_ms);
         let mut log = lock_log(&state.log).ok()?;
+        let entries = log.producer_entries();
+        *new_producers += entries.saturating_sub(std::mem::replace(&mut state.producer_entries, entries));
+        let is_pending =
+            log.is_flush_due(now.wall_ms + FLUSH_HORIZON_MS) || state.leader().is_ok_and(is_replicating);
+        self.needs_tick.store(is_pending, Relaxed);
         let suspect = log.take_suspect_offsets();
         let (damage, flush_due) = (log.damage().map(str::to_owned), log.is_flush_due(now.wall_ms));
         drop(log);
@@ -71,4 +87,9 @@ impl Partition {
         state.fail_waiters(self.id, ErrorCode::KafkaStorageError);
         self.outbox.report_location(self.id, ReplicaLocation::LOST);
     }
+}
+
+fn is_replicating(leader: &Leader) -> bool {
+    leader.poll_timeout().is_some()
+        || leader.followers().iter().any(|follower| follower.log_end_offset != Some(leader.log_end_offset()))
 }

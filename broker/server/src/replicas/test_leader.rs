@@ -40,8 +40,13 @@ impl TestLeader {
         disk.create_dir_all(dir).unwrap();
         let (log, _) = Log::open(Arc::new(disk), dir, Arc::default(), Recovery::default(), 0).unwrap();
         let id = TopicIdPartition { topic_id: TopicId::ZERO, partition: 0 };
-        let replica =
-            Partition::new(id, "t".into(), Ok(Arc::new(Mutex::new(log))), maintenance::channels().0);
+        let replica = Partition::new(
+            id,
+            "t".into(),
+            Ok(Arc::new(Mutex::new(log))),
+            maintenance::channels().0,
+            &Default::default(),
+        );
         let state = PartitionImage {
             leader: BrokerId(1),
             leader_epoch: LEADER_EPOCH,
@@ -97,6 +102,6 @@ impl TestLeader {
             log_start_offset: 0,
             any_replica: false,
         };
-        self.replica.read(&request, NOW.now_ms)
+        self.replica.read(&request, &mut super::residency::ReadBudget::default(), NOW.now_ms, |_| ()).unwrap()
     }
 }

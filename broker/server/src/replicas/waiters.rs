@@ -1,15 +1,14 @@
 //! Requests parked on one partition, the counterpart of Kafka's purgatory.
 //!
-//! An offset waiter completes exactly once, in offset order. A dropped data waiter is removed at the next
-//! registration or wake-up. The network layer bounds both lists by limiting the requests in flight.
+//! An offset waiter completes exactly once, in offset order. A data waiter is woken once for each
+//! registration. The network layer bounds both lists by limiting the requests in flight.
 
-use ottla_types::{ErrorCode, Offset};
-use std::collections::BTreeMap;
+use ottla_core::fetch_session::PartitionKey;
+use ottla_types::{ErrorCode, Offset, TopicIdPartition};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use tokio::sync::{Notify, oneshot};
-
-/// Wakes one waiting fetch request; shared by all partitions that it reads.
-pub type DataSignal = Arc<Notify>;
 
 /// Requests waiting for a watermark, such as the high watermark or the flushed offset, to advance.
 #[derive(Debug, Default)]
@@ -45,28 +44,46 @@ impl OffsetWaiters {
     }
 }
 
-/// Fetches that wait for more data.
+/// The partitions that a consumer must read again. It lasts as long as the consumer's fetch session.
 #[derive(Debug, Default)]
+pub struct ChangedPartitions {
+    pub uses_topic_ids: bool,
+    pub keys: Mutex<BTreeSet<PartitionKey>>,
+    pub wake: Notify,
+}
+
+/// The consumers that have read a partition since it last changed.
+#[derive(Debug)]
 pub struct DataWaiters {
-    waiting: Vec<Weak<Notify>>,
+    id: TopicIdPartition,
+    topic: Arc<str>,
+    waiting: Vec<Weak<ChangedPartitions>>,
 }
 
 impl DataWaiters {
-    /// Adds a waiting fetch; it stays until its signal is dropped.
-    pub fn register(&mut self, signal: &DataSignal) {
-        self.waiting.retain(|other| other.strong_count() > 0);
-        self.waiting.push(Arc::downgrade(signal));
+    pub fn new(id: TopicIdPartition, topic: Arc<str>) -> Self {
+        Self { id, topic, waiting: Vec::new() }
     }
 
-    /// Makes every waiting fetch read again, to pick up new records or an error.
+    pub fn register(&mut self, consumer: &Arc<ChangedPartitions>) {
+        if self.waiting.iter().any(|known| known.as_ptr() == Arc::as_ptr(consumer)) {
+            return;
+        }
+        if self.waiting.len() == self.waiting.capacity() {
+            self.waiting.retain(|other| other.strong_count() > 0);
+        }
+        self.waiting.push(Arc::downgrade(consumer));
+    }
+
+    /// Makes every consumer read again, to pick up new records or an error.
     pub fn wake_all(&mut self) {
-        self.waiting.retain(|waiter| match waiter.upgrade() {
-            Some(signal) => {
-                signal.notify_one();
-                true
-            }
-            None => false,
-        });
+        for consumer in self.waiting.drain(..).filter_map(|consumer| consumer.upgrade()) {
+            consumer.keys.lock().insert(match consumer.uses_topic_ids {
+                true => PartitionKey::by_id(self.id.topic_id, self.id.partition),
+                false => PartitionKey::by_name(self.topic.clone(), self.id.partition),
+            });
+            consumer.wake.notify_one();
+        }
     }
 }
 
@@ -88,11 +105,15 @@ mod tests {
 
     #[tokio::test]
     async fn a_registered_fetch_is_woken_by_new_data() {
-        let mut waiters = DataWaiters::default();
-        let signal = DataSignal::default();
+        let mut waiters = DataWaiters::new(
+            TopicIdPartition { topic_id: ottla_types::TopicId::ZERO, partition: 3 },
+            "t".into(),
+        );
+        let signal = Arc::<ChangedPartitions>::default();
         waiters.register(&signal);
         waiters.wake_all();
-        signal.notified().await;
+        signal.wake.notified().await;
+        assert_eq!(*signal.keys.lock(), [PartitionKey::by_name("t", 3)].into());
         drop(signal);
         waiters.wake_all();
         assert!(waiters.waiting.is_empty());

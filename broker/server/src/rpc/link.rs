@@ -3,7 +3,7 @@
 //! Invariants:
 //! - Sending never blocks. Messages are dropped if the queue is full or the peer is unreachable.
 //! - Every request completes once, with a response or with [`NoResponse`].
-//! - The loss of each established connection is reported once.
+//! - The loss of each established connection is reported once, and once more if the peer has exited.
 
 use super::connector::{Connector, SILENCE_TIMEOUT};
 use super::outage::Outage;
@@ -13,6 +13,7 @@ use backon::{BackoffBuilder, ExponentialBuilder};
 use bytes::Bytes;
 use ottla_client::{ClientOptions, Connection, ResponseSender};
 use ottla_protocol::ApiKey;
+use ottla_runtime::pooled;
 use ottla_types::BrokerId;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,6 +28,8 @@ const MAX_RESPONSE_BYTES: usize = 64 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A peer that does not read a message within this time is considered hung.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Refusals count as an exit for this long after a break. Later, the peer may be back at another address.
+const EXIT_EVIDENCE: Duration = Duration::from_secs(1);
 const RECONNECT_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(Duration::from_millis(10))
     .with_max_delay(Duration::from_millis(500))
@@ -51,7 +54,13 @@ struct Message {
 pub struct Link {
     queue: mpsc::Sender<Message>,
     queue_bytes: Arc<Semaphore>,
-    is_down: Arc<AtomicBool>,
+    status: Arc<Status>,
+}
+
+#[derive(Debug, Default)]
+struct Status {
+    is_down: AtomicBool,
+    has_exited: AtomicBool,
 }
 
 pub struct LinkOptions {
@@ -66,14 +75,19 @@ impl Link {
     /// Starts connecting in the background. Messages sent meanwhile are queued.
     pub fn start(options: LinkOptions, runtime: &tokio::runtime::Handle) -> Self {
         let (queue, receiver) = mpsc::channel(QUEUE_CAPACITY);
-        let is_down = Arc::new(AtomicBool::new(false));
-        runtime.spawn(run(options, receiver, is_down.clone()));
-        Self { queue, queue_bytes: Arc::new(Semaphore::new(QUEUE_BYTES)), is_down }
+        let status = Arc::<Status>::default();
+        runtime.spawn(pooled(run(options, receiver, status.clone())));
+        Self { queue, queue_bytes: Arc::new(Semaphore::new(QUEUE_BYTES)), status }
     }
 
     /// True from a failure until the next successful connect; false during the first attempt.
     pub fn is_down(&self) -> bool {
-        self.is_down.load(Ordering::Relaxed)
+        self.status.is_down.load(Ordering::Relaxed)
+    }
+
+    /// True if the peer was connected, and nothing listens at its address any more.
+    pub fn has_exited(&self) -> bool {
+        self.status.has_exited.load(Ordering::Relaxed)
     }
 
     /// Sends a one-way message on a best-effort basis.
@@ -101,7 +115,7 @@ impl Link {
     }
 }
 
-async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, is_down: Arc<AtomicBool>) {
+async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, status: Arc<Status>) {
     let options = ClientOptions {
         client_id: String::new(),
         connect_timeout: CONNECT_TIMEOUT,
@@ -112,12 +126,19 @@ async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, is_down: Arc
     };
     let outage = Outage::default();
     let mut backoff = RECONNECT_BACKOFF.build();
+    let mut lost_at: Option<tokio::time::Instant> = None;
     loop {
         let attempt = link.connector.connect(link.peer, &link.handshake, &options).await;
         if let Some(address) = link.connector.book.address(link.peer) {
             outage.record(link.peer, &address, &attempt);
         }
-        is_down.store(attempt.is_err(), Ordering::Relaxed);
+        status.is_down.store(attempt.is_err(), Ordering::Relaxed);
+        let is_refused =
+            attempt.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused);
+        let has_exited = is_refused && lost_at.is_some_and(|at| at.elapsed() < EXIT_EVIDENCE);
+        if !status.has_exited.swap(has_exited, Ordering::Relaxed) && has_exited {
+            let _ = link.disconnects.send(link.peer);
+        }
         if let Ok(connection) = attempt {
             backoff = RECONNECT_BACKOFF.build();
             tokio::select! {
@@ -125,7 +146,8 @@ async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, is_down: Arc
                 () = connection.closed() => {}
                 () = forward(&mut queue, &connection, &link.handshake) => return,
             }
-            is_down.store(true, Ordering::Relaxed);
+            lost_at = Some(tokio::time::Instant::now());
+            status.is_down.store(true, Ordering::Relaxed);
             let _ = link.disconnects.send(link.peer);
         }
         // Queued requests fail now, so that their callers can try another broker. Raft messages would be stale.

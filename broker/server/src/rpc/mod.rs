@@ -219,6 +219,11 @@ impl Peers {
         self.mailboxes.is_lost(peer) || (is_broken && !self.mailboxes.is_polling(peer))
     }
 
+    /// See [`Link::has_exited`].
+    pub fn has_exited(&self, peer: BrokerId) -> bool {
+        self.control.links.lock().get(&(Lane::Quorum, peer)).is_some_and(Link::has_exited)
+    }
+
     /// Makes `peer` complete this broker's pending fetch, so that the next one can add partitions.
     pub fn wake_fetch(&self, peer: BrokerId) {
         self.link(&self.data, Lane::Own, peer).send(ApiKey::PeerWakeFetch, wire::encode_wake_fetch(self.me));

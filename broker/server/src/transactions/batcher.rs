@@ -70,7 +70,7 @@ impl<E: Exchange> Batcher<E> {
         // Items that are already waiting have a task that will take this one along.
         if queue.waiting.is_empty() && queue.senders < MAX_IN_FLIGHT {
             queue.senders += 1;
-            tokio::spawn(self.clone().drain(to));
+            ottla_runtime::spawn(self.clone().drain(to));
         }
         queue.waiting.push_back(item);
     }

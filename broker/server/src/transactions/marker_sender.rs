@@ -130,7 +130,7 @@ impl Delivery {
             );
         }
         marker.partitions = failures.into_iter().map(|(partition, _)| partition).collect();
-        tokio::spawn(async move {
+        ottla_runtime::spawn(async move {
             tokio::time::sleep(self.backoff).await;
             self.backoff = MAX_BACKOFF.min(self.backoff * 2);
             self.sender.clone().attempt(self, marker);

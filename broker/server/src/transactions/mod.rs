@@ -29,7 +29,8 @@ use batcher::{Batcher, PeerClient};
 use marker_sender::MarkerSender;
 use metrics::TransactionMetrics;
 use ottla_core::metadata::{Image, feature};
-use ottla_core::transaction::{self as machine, Config, MemoryQuota, State};
+use ottla_core::transaction::{self as machine, Config, MemoryQuota};
+use ottla_runtime::pooled;
 use ottla_types::{ErrorCode, TransactionVersion, broker_key};
 use parking_lot::RwLock;
 use shard::ShardContext;
@@ -158,7 +159,7 @@ impl TransactionCoordinator {
                             .with_unclean_epoch(unclean_epoch)
                     };
                     let shard = Arc::new(Shard::new(replica, since_epoch, machine, self.context.clone()));
-                    tasks.spawn(shard.clone().run());
+                    tasks.spawn(pooled(shard.clone().run()));
                     shard
                 })
                 .clone();

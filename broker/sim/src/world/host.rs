@@ -105,7 +105,7 @@ impl Host {
         self.clock.enter();
         let process = self.process.get_or_insert_with(|| {
             self.had_disk_fault = now_ms() < self.disk_fault_until_ms;
-            let disk = Arc::new(self.volume.disk.clone());
+            let disk = Arc::new(crate::stalls::CheckedDisk::new(self.volume.clone()));
             let host = ottla_server::process::Host {
                 disk,
                 boot_id: self.boot_id.to_string(),

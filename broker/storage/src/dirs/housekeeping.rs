@@ -9,6 +9,10 @@ use crate::names;
 use ottla_types::{DirectoryId, Offset, TimestampMs, TopicPartition};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// A log that was written within this time is likely to be written again.
+const KEEP_OPEN_MS: i64 = 60_000;
 
 /// A log directory as reported by `DescribeLogDirs`.
 #[derive(Debug, Clone)]
@@ -31,10 +35,20 @@ pub struct LogDirDescription {
 }
 
 impl LogDirs {
+    /// Divides among the directories the memory for copies of recent appends, and the descriptors that stay open
+    /// between appends. Call this once; both start at zero.
+    pub fn enable_caches(&self, recent_bytes: usize, open_files: usize) {
+        let dirs: Vec<_> = self.dirs.iter().filter(|dir| dir.takes_partitions).collect();
+        for dir in &dirs {
+            dir.log_dir.recent_budget.store(recent_bytes / dirs.len(), Relaxed);
+            dir.log_dir.max_kept_open.store(open_files / dirs.len(), Relaxed);
+        }
+    }
+
     /// Writes the recovery point and log start offset checkpoints if they have changed.
     pub fn checkpoint(&self) {
         for (index, dir) in self.dirs.iter().enumerate() {
-            if dir.log_dir.offline_reason().is_some() {
+            if dir.log_dir.offline_reason().is_some() || dir.log_dir.is_hung() {
                 continue;
             }
             let saved = dir
@@ -73,15 +87,23 @@ impl LogDirs {
     /// Releases the resources of idle logs, removes deleted files and partitions, and rechecks full volumes.
     /// Call this every few seconds.
     pub fn maintain(&self, now: TimestampMs) {
-        self.remove_deleted(now);
-        self.journal.lock().catch_up(&*self.disk);
+        if !self.dirs.iter().any(|dir| dir.log_dir.is_hung()) {
+            self.remove_deleted(now);
+            self.journal.lock().catch_up(&*self.disk);
+        }
         let logs: Vec<HostedLog> = self.hosted.read().values().cloned().collect();
-        for (index, dir) in self.dirs.iter().enumerate() {
+        for (index, dir) in self.dirs.iter().enumerate().filter(|(_, dir)| !dir.log_dir.is_hung()) {
+            let mut may_keep_open = dir.log_dir.max_kept_open.load(Relaxed);
             let lacks_descriptors = dir.log_dir.take_lack_of_descriptors();
             let mut unflushed_bytes = 0;
             for hosted in logs.iter().filter(|hosted| hosted.dir == index) {
                 let mut log = hosted.log.lock();
-                let _ = log.release_idle();
+                if may_keep_open > 0 && log.is_written_since(now - KEEP_OPEN_MS) {
+                    may_keep_open -= 1;
+                    log.release_idle_except_active();
+                } else {
+                    let _ = log.release_idle();
+                }
                 if lacks_descriptors {
                     log.release_files();
                 }
@@ -152,15 +174,17 @@ impl LogDirs {
 
     /// Checkpoints each high watermark in the directory of its log.
     pub fn save_high_watermarks(&self, high_watermarks: &BTreeMap<TopicPartition, Offset>) {
-        let mut by_dir = vec![BTreeMap::new(); self.dirs.len()];
+        let (mut by_dir, mut known) = (vec![Vec::new(); self.dirs.len()], high_watermarks.iter().peekable());
         for (partition, hosted) in self.hosted.read().iter() {
-            if let Some(offset) = high_watermarks.get(partition) {
-                by_dir[hosted.dir].insert(partition.clone(), *offset);
+            while known.next_if(|(other, _)| *other < partition).is_some() {}
+            if let Some((_, offset)) = known.next_if(|(other, _)| *other == partition) {
+                by_dir[hosted.dir].push((partition.clone(), *offset));
             }
         }
         for (dir, offsets) in self.dirs.iter().zip(by_dir) {
             if dir.log_dir.offline_reason().is_none()
-                && let Err(error) = dir.save_high_watermarks(offsets)
+                && !dir.log_dir.is_hung()
+                && let Err(error) = dir.save_high_watermarks(offsets.into_iter().collect())
             {
                 dir.log_dir.handle_error(&error);
             }
@@ -171,8 +195,8 @@ impl LogDirs {
     pub fn describe(&self) -> Vec<LogDirDescription> {
         let mut views: Vec<LogDirDescription> = self.dirs.iter().map(Dir::view).collect();
         for (partition, hosted) in self.logs() {
-            let bytes = hosted.log.lock().size_bytes();
-            views[hosted.dir].logs.push((partition, bytes));
+            let bytes = self.lock_unless_hung(&hosted).map(|log| log.size_bytes());
+            views[hosted.dir].logs.extend(bytes.map(|bytes| (partition, bytes)));
         }
         for (index, view) in views.iter_mut().enumerate() {
             view.future = self.futures_in(index);
@@ -212,7 +236,9 @@ impl Dir {
     }
 
     fn view(&self) -> LogDirDescription {
-        let space = self.log_dir.disk().space_bytes(self.log_dir.path()).ok();
+        let space = Some(&self.log_dir)
+            .filter(|dir| !dir.is_hung())
+            .and_then(|dir| dir.disk().space_bytes(dir.path()).ok());
         let bytes = |bytes: Option<u64>| bytes.and_then(|bytes| i64::try_from(bytes).ok()).unwrap_or(-1);
         LogDirDescription {
             path: self.log_dir.path().to_owned(),

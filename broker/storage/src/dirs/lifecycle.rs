@@ -92,7 +92,9 @@ impl LogDirs {
             dir.log_dir.offline_reason().is_none()
                 && directory.map_or(dir.takes_partitions, |wanted| wanted == dir.id)
         };
-        let chosen = (0..self.dirs.len()).filter(usable).min_by_key(|&index| counts[index]);
+        let chosen = (0..self.dirs.len())
+            .filter(usable)
+            .min_by_key(|&index| (self.dirs[index].log_dir.is_hung(), counts[index]));
         let dir = chosen.ok_or_else(|| CreateError::NoDirectory { partition: partition.clone() })?;
         let (root, name) = (self.dirs[dir].log_dir.path(), partition.to_string());
         if let Some(other) = other_spelling(&*self.disk, root, &name).during("list", root)? {

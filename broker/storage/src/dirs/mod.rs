@@ -39,7 +39,7 @@ use crate::log_dir::LogDir;
 use crate::names;
 use future::FutureLog;
 use ottla_types::{BrokerEpoch, DirectoryId, Offset, TimestampMs, TopicId, TopicPartition};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use replica_journal::ReplicaJournal;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -110,7 +110,7 @@ impl LogDirs {
     /// Like [`Self::directory_ids`], without a directory that is reserved for the metadata log.
     #[must_use]
     pub fn partition_directory_ids(&self) -> Vec<DirectoryId> {
-        self.online().filter(|dir| dir.takes_partitions).map(|dir| dir.id).collect()
+        self.partition_dirs().map(|(id, _)| id).collect()
     }
 
     /// The id (zero if unknown), path and error of each offline directory.
@@ -180,8 +180,28 @@ impl LogDirs {
         all
     }
 
+    /// The logs in the directories that do not hang.
     fn handles(&self) -> Vec<LogHandle> {
-        self.hosted.read().values().map(|hosted| Arc::clone(&hosted.log)).collect()
+        let is_hung: Vec<_> = self.dirs.iter().map(|dir| dir.log_dir.is_hung()).collect();
+        self.hosted
+            .read()
+            .values()
+            .filter(|hosted| !is_hung[hosted.dir])
+            .map(|hosted| Arc::clone(&hosted.log))
+            .collect()
+    }
+
+    fn lock_unless_hung<'a>(&self, hosted: &'a HostedLog) -> Option<MutexGuard<'a, Log>> {
+        let mut guard = hosted.log.try_lock();
+        while guard.is_none() && !self.dirs[hosted.dir].log_dir.is_hung() {
+            guard = hosted.log.try_lock_for(std::time::Duration::from_millis(100));
+        }
+        guard
+    }
+
+    /// The id and path of each online directory that takes partitions.
+    pub fn partition_dirs(&self) -> impl Iterator<Item = (DirectoryId, &std::path::Path)> {
+        self.online().filter(|dir| dir.takes_partitions).map(|dir| (dir.id, dir.log_dir.path()))
     }
 
     /// The reason why the partition's log failed to load.

@@ -36,6 +36,14 @@ impl Disk for FsDisk {
         Ok(Arc::new(FsFile::new(OpenOptions::new().read(true).write(true).open(path)?)))
     }
 
+    fn open_cached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        match system::open_cached(path) {
+            Ok(file) => Ok(Arc::new(FsFile::new(file))),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(error),
+            Err(_) => self.open(path),
+        }
+    }
+
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
         Ok(Arc::new(FsFile::new(file)))
@@ -167,6 +175,15 @@ impl FsFile {
 impl DiskFile for FsFile {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.file.read_at(buffer, position)
+    }
+
+    fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        match system::read_cached_at(&self.file, buffer, position) {
+            Ok(read @ 1..) => Ok(read),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(error),
+            // Not every file system supports the call, and Linux 5.9 and 5.10 may return 0 before the end.
+            _ => self.read_at(buffer, position),
+        }
     }
 
     fn write_all_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()> {

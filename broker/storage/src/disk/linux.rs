@@ -36,6 +36,16 @@ pub(super) fn mount_number(device: u64) -> Option<u64> {
     ["ext4", "xfs"].into_iter().find_map(entry).map(|entry| entry.ino())
 }
 
+pub(super) fn open_cached(path: &Path) -> io::Result<File> {
+    use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
+    Ok(openat2(CWD, path, OFlags::RDWR | OFlags::CLOEXEC, Mode::empty(), ResolveFlags::CACHED)?.into())
+}
+
+pub(super) fn read_cached_at(file: &File, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+    let flags = rustix::io::ReadWriteFlags::NOWAIT;
+    Ok(rustix::io::preadv2(file, &mut [io::IoSliceMut::new(buffer)], position, flags)?)
+}
+
 pub(super) fn skip_access_times(file: &File) {
     // Even with `relatime`, the first read after each append would update the inode. Only the file's owner
     // may set this flag, and a refusal costs nothing but that update.

@@ -77,6 +77,16 @@ pub trait Disk: Send + Sync + Debug {
         Ok(String::new())
     }
 
+    /// Like [`Self::open`], but fails with `WouldBlock` instead of reading a directory from the device.
+    fn open_cached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.open(path)
+    }
+
+    /// True while a write below `path` has been waiting for seconds. Periodic work then skips that directory.
+    fn is_hung(&self, _path: &Path) -> bool {
+        false
+    }
+
     /// Gives a file a second name on the same file system, if that supports it.
     fn hard_link(&self, _from: &Path, _to: &Path) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
@@ -95,6 +105,11 @@ pub trait Disk: Send + Sync + Debug {
 pub trait DiskFile: Send + Sync + Debug {
     /// Reads up to `buffer.len()` bytes; 0 at the end of the file.
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
+    /// Like [`Self::read_at`], but fails with `WouldBlock` instead of waiting for the device, where the file
+    /// system can tell.
+    fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.read_at(buffer, position)
+    }
     /// Writes all slices contiguously. On error any prefix may have been written.
     fn write_all_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()>;
     /// Makes all earlier writes durable.

@@ -17,6 +17,16 @@ pub(super) fn mount_number(_device: u64) -> Option<u64> {
     None
 }
 
+#[cfg(not(target_os = "linux"))]
+pub(super) fn open_cached(_path: &Path) -> io::Result<File> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn read_cached_at(_file: &File, _buffer: &mut [u8], _position: u64) -> io::Result<usize> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 pub(super) fn skip_access_times(_file: &File) {}
 
 /// Only a sync reports the writeback errors of a file.

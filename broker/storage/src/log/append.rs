@@ -149,6 +149,13 @@ impl Log {
             return Err(AppendError::TooLarge { bytes, segment_bytes: self.config.segment_bytes });
         }
         self.write(Write { slices: &slices, bytes, batches: &headers, claim }, now)?;
+        let active = self.segments.active();
+        self.positions.recent.push(
+            &self.log_dir.recent_budget,
+            active.base_offset,
+            active.size_bytes - bytes,
+            &slices,
+        );
         self.track_appended(batches, &headers, now);
         Ok(AppendInfo { base_offset, last_offset: next_offset - 1, log_append_time, duplicate: false })
     }

@@ -264,6 +264,9 @@ impl Log {
     }
 
     fn handle_disk_error(&mut self, error: &DiskError) {
+        if crate::cache_only::forbid().is_err() {
+            return;
+        }
         if self.log_dir.is_confined_to(&self.dir, error) {
             self.mark_damaged(&error.path, error);
         } else {
@@ -305,8 +308,21 @@ impl Log {
         Ok(())
     }
 
+    /// Like [`Self::release_idle`] for a log that expects further appends, and so keeps its active segment open.
+    pub(crate) fn release_idle_except_active(&mut self) {
+        self.active_mut().1.mark_used();
+        self.positions.recent.release_idle();
+        self.segments.iter_mut().for_each(Segment::release_idle);
+    }
+
+    /// True if the active segment is open and was written at or after `since`.
+    pub(crate) fn is_written_since(&self, since: ottla_types::TimestampMs) -> bool {
+        self.segments.active().is_open() && self.segments.active().modified_ms >= since
+    }
+
     /// Writes buffered index entries, then releases handles and buffers unused since the previous call.
     pub fn release_idle(&mut self) -> Result<(), LogError> {
+        self.positions.recent.release_idle();
         if self.offline_reason().is_some() {
             return Ok(());
         }

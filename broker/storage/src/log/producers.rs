@@ -60,6 +60,13 @@ impl Log {
         }
     }
 
+    /// The number of entries that [`crate::LogDirs::limit_producers`] bounds.
+    #[must_use]
+    pub fn producer_entries(&self) -> usize {
+        let ProducerCounts { known, in_transaction, pending } = self.producer_counts();
+        known + in_transaction + pending
+    }
+
     pub(crate) fn producer_counts(&self) -> ProducerCounts {
         ProducerCounts {
             known: self.producers.len(),

@@ -37,7 +37,9 @@ impl LogSlice {
 
     /// Asks the log to verify these batches, because they could not be read or were not accepted.
     pub fn suspect(&self, error: Option<&io::Error>) {
-        if let Some(suspicion) = &self.suspicion {
+        if let Some(suspicion) = &self.suspicion
+            && !crate::cache_only::has_missed()
+        {
             suspicion.raise(self.start..self.next_offset, error);
         }
     }
@@ -112,6 +114,13 @@ impl Log {
             slice = following;
         }
         Ok(slice)
+    }
+
+    /// The bytes of a slice that was just located, if this log has appended them as leader a moment ago.
+    #[must_use]
+    pub fn recent_bytes(&self, slice: &LogSlice) -> Option<&[u8]> {
+        let active = Some(self.segments.active()).filter(|active| active.is_file(&slice.file))?;
+        self.positions.recent.get(active.base_offset, slice.position, slice.bytes)
     }
 
     fn has_only_empty_batches(&mut self, slice: &LogSlice) -> Result<bool, ReadError> {

@@ -19,7 +19,7 @@ use reserve::RESERVE_BYTES;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// How much of a full volume's reserve a write may use.
@@ -51,6 +51,10 @@ pub struct LogDir {
     log_starts: OffsetCheckpoint,
     cleaned: OffsetCheckpoint,
     pub(crate) journal: FlushJournal,
+    /// The bytes that its logs may still use for copies of recent appends.
+    pub(crate) recent_budget: Arc<AtomicUsize>,
+    /// The number of logs that keep their active segment open between infrequent appends.
+    pub(crate) max_kept_open: AtomicUsize,
 }
 
 /// The contents of a log directory's checkpoint files at startup.
@@ -87,6 +91,8 @@ impl LogDir {
             log_starts: OffsetCheckpoint::new(file(names::LOG_START_CHECKPOINT), log_starts),
             cleaned: OffsetCheckpoint::new(file(names::CLEANER_CHECKPOINT), cleaned),
             journal: FlushJournal::default(),
+            recent_budget: Arc::default(),
+            max_kept_open: AtomicUsize::new(0),
             offline: OnceLock::new(),
             full: AtomicBool::new(false),
             refuses_transactions: AtomicBool::new(false),
@@ -112,6 +118,11 @@ impl LogDir {
     #[must_use]
     pub fn offline_reason(&self) -> Option<&str> {
         self.offline.get().map(String::as_str)
+    }
+
+    /// See [`Disk::is_hung`].
+    pub(crate) fn is_hung(&self) -> bool {
+        self.disk.is_hung(&self.path)
     }
 
     /// True while appends are rejected for lack of space.

@@ -266,6 +266,7 @@ impl Segment {
         dir: SegmentDir<'_>,
         interval_bytes: u32,
     ) -> Result<(), ReadError> {
+        crate::cache_only::forbid().during("index", dir.path)?;
         tracing::info!(dir = %dir.path.display(), base_offset = self.base_offset, "rebuilding the segment's indexes");
         self.reset_indexes(dir)?;
         let path = dir.file(self.base_offset, names::LOG);

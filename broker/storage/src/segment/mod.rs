@@ -147,6 +147,14 @@ impl Segment {
         self.file.is_some()
     }
 
+    pub(crate) fn is_file(&self, file: &Arc<dyn DiskFile>) -> bool {
+        self.file.as_ref().is_some_and(|own| Arc::ptr_eq(own, file))
+    }
+
+    pub(crate) fn mark_used(&mut self) {
+        self.used = true;
+    }
+
     /// Appends `slices`, rolling back a partial write on failure.
     pub(crate) fn write(
         &mut self,

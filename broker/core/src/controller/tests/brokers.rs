@@ -307,3 +307,16 @@ fn the_committed_image_is_adopted_only_once_it_has_caught_up() {
     controller.committed(&committed);
     assert_eq!(controller.image().offset(), 51);
 }
+
+#[test]
+fn a_broker_whose_port_is_closed_is_fenced_within_50_ms_unless_it_heartbeats() {
+    let mut controller = cluster(2);
+    controller.presume_exited(1_000, BrokerId(1));
+    controller.presume_exited(1_030, BrokerId(1));
+    assert_eq!(controller.poll_timeout(), Some(1_050));
+    controller.handle(1_040, Request::BrokerHeartbeat(heartbeat(&controller, 1)));
+    assert!(controller.tick(1_050).records.is_empty());
+    controller.presume_exited(2_000, BrokerId(1));
+    controller.tick(2_050);
+    assert!(controller.image().broker(BrokerId(1)).unwrap().fenced);
+}

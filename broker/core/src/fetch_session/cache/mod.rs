@@ -29,6 +29,9 @@ pub enum OpenResult {
     Refused(ErrorCode),
 }
 
+/// A busy session updates the eviction indexes only this many times within `eviction_ms`.
+const TOUCHES_PER_EVICTION: u64 = 1_000;
+
 /// Orders sessions by (privileged, size, id). The lowest key is evicted first.
 type EvictionKey = (bool, usize, i32);
 
@@ -117,7 +120,11 @@ impl Cache {
             return OpenResult::Context(Context::new(Kind::Sessionless, Partitions::new(opened)));
         }
         slot.epoch = next_epoch(slot.epoch);
-        self.touch(now_ms, header.id, cached.len());
+        if cached.len() != slot.size
+            || now_ms.saturating_sub(slot.last_used_ms) >= self.limits.eviction_ms / TOUCHES_PER_EVICTION
+        {
+            self.touch(now_ms, header.id, cached.len());
+        }
         OpenResult::Context(Context::new(Kind::Incremental { id: header.id }, cached))
     }
 

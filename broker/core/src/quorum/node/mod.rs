@@ -56,8 +56,9 @@ pub struct Quorum {
     snapshots_sent: BTreeMap<u64, u32>,
 }
 
-/// The longest delay between losing the connection to the leader and campaigning.
-const SUSPECTED_TICKS: u64 = 4;
+/// Voters that have lost the connection to their leader campaign this far apart. Their ticks are not aligned, so
+/// one tick would not separate them.
+const STAGGER_TICKS: usize = 2;
 
 /// A write in progress, and the effects that are deferred until it is durable.
 struct PendingWrite {
@@ -278,7 +279,9 @@ impl Quorum {
         self.after_event();
         // Stagger the followers to avoid a split vote.
         let timeout = self.election_timeout();
-        let wait = 1 + (mix(timeout as u64 ^ self.node.0) % SUSPECTED_TICKS) as usize;
+        let ahead =
+            self.membership().voters.iter().filter(|voter| **voter != node && **voter < self.node).count();
+        let wait = 1 + ahead * STAGGER_TICKS;
         self.raft.raft.election_elapsed = timeout.saturating_sub(wait);
     }
 

@@ -33,6 +33,8 @@ pub struct Fetcher {
     session: ClientSession<TopicIdPartition>,
     throttled: BTreeSet<TopicIdPartition>,
     over_quota: bool,
+    /// The partitions whose last response another task is still applying.
+    suspended: BTreeSet<TopicIdPartition>,
     /// The partitions that are backing off, ordered by deadline.
     delays: BTreeSet<(u64, TopicIdPartition)>,
     request_in_flight: bool,
@@ -51,6 +53,7 @@ impl Fetcher {
             session: ClientSession::new(),
             throttled: BTreeSet::new(),
             over_quota: false,
+            suspended: BTreeSet::new(),
             delays: BTreeSet::new(),
             request_in_flight: false,
             connect_not_before_ms: 0,
@@ -112,7 +115,9 @@ impl Fetcher {
             return None;
         }
         let delayed = self.delays.first().map(|&(until, _)| until);
-        let ready = (!self.session.is_empty() || !self.effects.is_empty()).then_some(0);
+        let ready = (!self.session.is_empty()
+            || self.effects.iter().any(|(of, _)| !self.suspended.contains(of)))
+        .then_some(0);
         delayed.into_iter().chain(ready).min().map(|at| at.max(self.connect_not_before_ms))
     }
 
@@ -248,6 +253,21 @@ impl Fetcher {
         }
     }
 
+    /// A suspended partition is not fetched, and only [`Self::next_effect_of`] returns its effects.
+    pub fn set_suspended(&mut self, partition: TopicIdPartition, is_suspended: bool) {
+        if is_suspended {
+            self.suspended.insert(partition)
+        } else {
+            self.suspended.remove(&partition)
+        };
+        self.update(partition);
+    }
+
+    #[must_use]
+    pub fn is_suspended(&self, partition: &TopicIdPartition) -> bool {
+        self.suspended.contains(partition)
+    }
+
     fn end_delays(&mut self, now_ms: u64) {
         while let Some(&(until, partition)) = self.delays.first() {
             if until > now_ms {
@@ -291,7 +311,9 @@ impl Fetcher {
     fn fetch_position(&self, partition: &TopicIdPartition) -> Option<FetchPartition> {
         let follower = self.followers.get(partition)?;
         let is_throttled = self.over_quota && follower.lag() != Some(0) && self.throttled.contains(partition);
-        follower.fetch_position(self.config.partition_max_bytes).filter(|_| !is_throttled)
+        follower
+            .fetch_position(self.config.partition_max_bytes)
+            .filter(|_| !is_throttled && !self.suspended.contains(partition))
     }
 
     /// Asserts in debug builds the invariants for a partition that an event touched or a request includes.
@@ -317,7 +339,19 @@ impl Fetcher {
 
     /// Returns the next effect, with its partition and leader epoch.
     pub fn next_effect(&mut self) -> Option<(TopicIdPartition, LeaderEpoch, FollowerEffect)> {
-        let (partition, effect) = self.effects.pop_front()?;
+        self.take_effect(self.effects.iter().position(|(of, _)| !self.suspended.contains(of))?)
+    }
+
+    /// Like [`Self::next_effect`], for one partition.
+    pub fn next_effect_of(
+        &mut self,
+        partition: &TopicIdPartition,
+    ) -> Option<(TopicIdPartition, LeaderEpoch, FollowerEffect)> {
+        self.take_effect(self.effects.iter().position(|(of, _)| of == partition)?)
+    }
+
+    fn take_effect(&mut self, index: usize) -> Option<(TopicIdPartition, LeaderEpoch, FollowerEffect)> {
+        let (partition, effect) = self.effects.remove(index)?;
         Some((partition, self.followers.get(&partition)?.leader_epoch(), effect))
     }
 

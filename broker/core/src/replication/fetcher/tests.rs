@@ -350,3 +350,18 @@ fn a_log_that_ends_below_the_leaders_purged_offset_is_copied_again_once() {
     fetcher.handle_log_reset(&partition(0), FollowerLog { purged_offset: 11, ..log(0) });
     assert_eq!(exchange(&mut fetcher, 1, &purged(11)), [FollowerEffect::Append]);
 }
+
+#[test]
+fn a_suspended_partition_keeps_its_effects_and_stays_out_of_the_session() {
+    let mut fetcher = fetcher(2);
+    assert!(fetcher.request(0).is_some() && fetcher.handle_response(0, ErrorCode::None, 5));
+    fetcher.set_suspended(partition(0), true);
+    fetcher.handle_partition(0, &partition(0), &fetched(100));
+    assert_eq!(effects(&mut fetcher), []);
+    assert_eq!(fetcher.next_effect_of(&partition(0)), Some((partition(0), EPOCH, FollowerEffect::Append)));
+    fetcher.handle_appended(&partition(0), &fetched(100), 25, EPOCH);
+    assert_eq!(dropped(&fetcher.request(1).unwrap()), [0]);
+    assert!(fetcher.handle_response(1, ErrorCode::None, 5));
+    fetcher.set_suspended(partition(0), false);
+    assert_eq!(named(&fetcher.request(2).unwrap()), [(0, 25)]);
+}

@@ -83,7 +83,7 @@ fn delete(
     offset: Offset,
 ) -> Result<(Offset, Pending), ErrorCode> {
     let replica = context.replica(topic, partition)?;
-    let mut guard = replica.lock();
+    let mut guard = replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?;
     let state = &mut *guard;
     let Role::Leader(leader) = &mut state.role else { return Err(ErrorCode::NotLeaderOrFollower) };
     let mut log = lock_log(&state.log)?;
@@ -115,6 +115,7 @@ fn delete(
     let log = state.log.clone().map_err(|_| ErrorCode::KafkaStorageError)?;
     let followers = (low_watermark < target).then(|| state.low_watermark.wait_for(target));
     // The followers would otherwise learn the new offset only with the next record or full scan.
+    state.data.wake_all();
     state.followers.records_available(replica.id);
     Ok((low_watermark.max(target), Pending { log, followers }))
 }

@@ -29,7 +29,7 @@ pub fn handle(context: &Context, request: &DescribeProducersRequest) -> Describe
 
 fn producers(context: &Context, topic: &str, index: i32) -> Result<Vec<ProducerState>, ErrorCode> {
     let replica = context.replica(topic, index)?;
-    let state = replica.lock();
+    let state = replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?;
     let log = state.log()?;
     let known = log.producers();
     let described = known.into_iter().map(|producer| {

@@ -8,6 +8,7 @@ use kafka_protocol::messages::list_offsets_response::{
 };
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use ottla_core::replication::check_leader_epoch;
+use ottla_storage::cache_only;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use std::collections::BTreeSet;
@@ -105,11 +106,13 @@ fn find(
     let replica = context.replica(topic, requested.partition_index)?;
     let is_consumer = request.replica_id.0 < 0;
     let committed_only = request.isolation_level == READ_COMMITTED;
-    look_up(&replica, requested, is_consumer, committed_only).map_err(|error| match error {
-        ErrorCode::OffsetNotAvailable if context.version < OFFSET_NOT_AVAILABLE_FROM => {
-            ErrorCode::LeaderNotAvailable
+    cache_only::retry(|| look_up(&replica, requested, is_consumer, committed_only)).map_err(|error| {
+        match error {
+            ErrorCode::OffsetNotAvailable if context.version < OFFSET_NOT_AVAILABLE_FROM => {
+                ErrorCode::LeaderNotAvailable
+            }
+            error => error,
         }
-        error => error,
     })
 }
 
@@ -119,7 +122,7 @@ fn look_up(
     is_consumer: bool,
     committed_only: bool,
 ) -> Result<ListedOffset, ErrorCode> {
-    let state = replica.lock();
+    let state = replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?;
     check_leader_epoch(state.leader_epoch(), LeaderEpoch(requested.current_leader_epoch))
         .map_err(|error| error.code())?;
     let leader_epoch = state.leader()?.leader_epoch();
@@ -135,7 +138,9 @@ fn look_up(
     let at =
         |offset: Offset, epoch: LeaderEpoch| ListedOffset { timestamp: UNKNOWN, offset, leader_epoch: epoch };
     let storage_error = |error: ottla_storage::ReadError| {
-        tracing::error!(%error, %replica, "looking up a timestamp failed");
+        if !cache_only::has_missed() {
+            tracing::error!(%error, %replica, "looking up a timestamp failed");
+        }
         error.code()
     };
     let found = match requested.timestamp {

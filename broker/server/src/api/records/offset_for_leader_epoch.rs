@@ -37,7 +37,7 @@ fn end_of(
     requested: &OffsetForLeaderPartition,
 ) -> Result<(LeaderEpoch, Offset), ErrorCode> {
     let replica = context.replica(topic, requested.partition)?;
-    let state = replica.lock();
+    let state = replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?;
     check_leader_epoch(state.leader_epoch(), LeaderEpoch(requested.current_leader_epoch))
         .map_err(|error| error.code())?;
     let current = state.leader()?.leader_epoch();

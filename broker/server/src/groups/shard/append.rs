@@ -102,7 +102,7 @@ impl Shard {
             Wait::Failed(error) => self.step(state, |machine, call| machine.stored(call, append, Err(error))),
             pending => {
                 let shard = self.clone();
-                tokio::spawn(async move {
+                ottla_runtime::spawn(async move {
                     let stored = shard.replica.until_complete(pending).await.map_err(append_error);
                     shard
                         .step(&mut *shard.lock().await, |machine, call| machine.stored(call, append, stored));

@@ -60,6 +60,8 @@ pub trait Transport: Send {
     fn describe_log(&mut self, log: LogSummary);
     /// True if the connection to `peer` has failed and is not restored yet.
     fn is_down(&self, peer: BrokerId) -> bool;
+    /// True if its host also refuses new connections, which a slow process does not cause.
+    fn has_exited(&self, peer: BrokerId) -> bool;
 }
 
 /// The state and the channels that the loop owns.
@@ -236,6 +238,9 @@ impl Running {
         if self.node.quorum.can_propose()
             && let Some(controller) = &mut self.controller
         {
+            if self.node.transport.has_exited(peer) {
+                controller.presume_exited(self.node.clock.now_ms(), peer);
+            }
             let request = Request::SuspectBroker { broker: peer, epoch };
             let outcome = controller.handle(self.node.clock.now_ms(), request);
             _ = self.propose(&outcome.records);

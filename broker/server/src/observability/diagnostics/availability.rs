@@ -42,7 +42,7 @@ pub fn unstable_partitions(
     let image = broker.metadata.image();
     let unstable = image.partitions_of(broker.id()).filter_map(|id| {
         let replica = broker.replicas.get(id)?;
-        let state = replica.lock();
+        let state = replica.lock_unless_hung()?;
         state.leader().ok()?;
         let idle_ms = state.log().ok()?.oldest_transaction(now)?.idle_ms;
         is_readable(&replica.topic).then(|| (Reverse(idle_ms), (replica.topic.to_string(), id.partition)))
@@ -68,7 +68,7 @@ fn check(broker: &Services, id: TopicIdPartition, has_lease: bool) -> Result<(),
 }
 
 fn check_replica(replica: &Partition) -> Result<(), &'static str> {
-    let state = replica.lock();
+    let state = replica.lock_unless_hung().filter(|_| !replica.is_hung()).ok_or("the log directory hangs")?;
     let log = state.log().ok().filter(|log| log.offline_reason().is_none()).ok_or("the log is offline")?;
     let leader = state.leader().map_err(|_| "the replica has not become the leader")?;
     if log.epochs().last().is_some_and(|(epoch, _)| *epoch > leader.leader_epoch()) {

@@ -80,7 +80,7 @@ impl Diagnostics {
     }
 
     async fn sample(self: &Arc<Self>) {
-        loop {
+        for round in 0.. {
             let due_ms = self.clock.now_ms() + INTERVAL_MS;
             tokio::time::sleep(Duration::from_millis(INTERVAL_MS)).await;
             self.flush();
@@ -88,7 +88,7 @@ impl Diagnostics {
                 let (this, now_ms) = (self.clone(), self.clock.now_ms());
                 self.detect_stall(now_ms, now_ms.saturating_sub(due_ms));
                 // The lock of a replica may be held during a write.
-                let _ = ottla_runtime::spawn_blocking(move || this.sample_followers(now_ms)).await;
+                let _ = ottla_runtime::spawn_blocking(move || this.sample_followers(now_ms, round)).await;
             }
         }
     }
@@ -108,11 +108,20 @@ impl Diagnostics {
         }
     }
 
-    fn sample_followers(&self, now_ms: u64) {
+    fn sample_followers(&self, now_ms: u64, round: usize) {
         static LIMIT: RepeatLimit = RepeatLimit::new();
         let mut sample = BTreeMap::new();
-        for replica in self.replicas.partitions() {
-            if let Ok(leader) = replica.lock().leader() {
+        let replicas = if round.is_multiple_of(self.replicas.idle_rounds()) {
+            self.replicas.partitions()
+        } else {
+            // Followers do not lag in idle partitions.
+            sample.extend(self.followers.lock().current().into_keys().map(|id| (id, Lag::default())));
+            self.replicas.active_partitions()
+        };
+        for replica in replicas {
+            if let Some(state) = replica.lock_unless_hung()
+                && let Ok(leader) = state.leader()
+            {
                 Lag::sample(leader, now_ms, &mut sample);
             }
         }
@@ -156,7 +165,7 @@ impl Diagnostics {
 
     fn late_transactions(&self) -> Vec<LateTransaction> {
         let late = self.replicas.partitions().into_iter().filter_map(|replica| {
-            let state = replica.lock();
+            let state = replica.lock_unless_hung()?;
             let transaction = state.late_transaction.filter(|_| state.leader().is_ok())?;
             Some(LateTransaction {
                 topic: replica.topic.to_string(),

@@ -36,8 +36,9 @@ impl HttpServer {
         let address = listener.address();
         let socket = listener.into_socket()?;
         let scrapes = Arc::new(routes::Scrapes::default());
-        let handler =
-            move |request, peer| routes::respond(state.clone(), Arc::clone(&scrapes), peer, request);
+        let handler = move |request, peer| {
+            ottla_runtime::pooled(routes::respond(state.clone(), Arc::clone(&scrapes), peer, request))
+        };
         Ok(Self { address, task: tokio::spawn(http::serve(socket, handler)) })
     }
 

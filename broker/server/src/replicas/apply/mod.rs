@@ -24,6 +24,7 @@ use ottla_storage::LogDirs;
 use ottla_types::{
     BrokerEpoch, BrokerId, ErrorCode, Offset, TopicId, TopicIdPartition, TopicPartition, Uuid, broker_key,
 };
+use parking_lot::MutexGuard;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -48,6 +49,8 @@ pub struct ReplicaApplier {
     retries: BTreeSet<TopicIdPartition>,
     /// Newly assigned replicas whose logs have not been created yet.
     to_create: BTreeSet<TopicIdPartition>,
+    /// Replicas that missed a change because a write to a hung directory held their lock.
+    outdated: BTreeSet<TopicIdPartition>,
 }
 
 /// The broker components that a [`ReplicaApplier`] updates.
@@ -84,6 +87,7 @@ impl ReplicaApplier {
             is_caught_up: false,
             retries: BTreeSet::new(),
             to_create: BTreeSet::new(),
+            outdated: BTreeSet::new(),
         };
         // Static quotas apply until the metadata overrides them.
         applier.apply_quotas(&Image::default());
@@ -122,10 +126,19 @@ impl Apply for ReplicaApplier {
     }
 
     fn has_retries(&self) -> bool {
-        !self.retries.is_empty()
+        !self.retries.is_empty() || !self.outdated.is_empty()
     }
 
     fn retry(&mut self, image: &Image) {
+        for id in std::mem::take(&mut self.outdated) {
+            self.apply_partition(image, id);
+            if let (Some(topic), Some(replica)) =
+                (self.replicas.topic_by_id(id.topic_id), self.replicas.get(id))
+            {
+                self.apply_settings(&topic, vec![replica.clone()]);
+                self.apply_brokers(image, vec![replica]);
+            }
+        }
         for id in self.retries.clone() {
             self.apply_partition(image, id);
         }
@@ -157,10 +170,10 @@ impl ReplicaApplier {
             }
         }
         for topic in reconfigured {
-            self.apply_settings(&topic);
+            self.apply_settings(&topic, topic.partitions());
         }
         if !delta.brokers.is_empty() {
-            self.apply_brokers(image);
+            self.apply_brokers(image, self.replicas.partitions());
             self.retry_offline_replicas(image);
         }
     }
@@ -223,6 +236,13 @@ impl ReplicaApplier {
         self.assume_role(image, &hosted, &replica, partition);
     }
 
+    fn lock_or_postpone<'a>(&mut self, replica: &'a Partition) -> Option<MutexGuard<'a, ReplicaState>> {
+        let state = replica.lock_unless_hung();
+        replica.mark_changed();
+        self.outdated.extend(state.is_none().then_some(replica.id));
+        state
+    }
+
     fn host_topic(&self, image: &Image, topic: &TopicImage) -> Arc<Topic> {
         if let Some(hosted) = self.replicas.topic_by_id(topic.id) {
             return hosted;
@@ -240,7 +260,7 @@ impl ReplicaApplier {
         partition: &PartitionImage,
     ) {
         let now_ms = self.clock.now_ms();
-        let mut guard = replica.lock();
+        let Some(mut guard) = self.lock_or_postpone(replica) else { return };
         probe!(ReplicaLog { id: replica.id, log: guard.log.as_ref().ok() });
         if let Role::Leader(leader) = &mut guard.role {
             let config = topic.settings.load().replication;
@@ -359,12 +379,12 @@ impl ReplicaApplier {
         quotas.between_dirs.set(now_ms, rate(broker_key!("replica.alter.log.dirs.io.max.bytes.per.second")));
     }
 
-    fn apply_settings(&self, topic: &Topic) {
+    fn apply_settings(&mut self, topic: &Topic, replicas: Vec<Arc<Partition>>) {
         let settings = topic.settings.load_full();
         let flush_first = settings.replication.count_flushed_only;
         let now_ms = self.clock.now_ms();
-        for replica in topic.partitions() {
-            let mut state = replica.lock();
+        for replica in replicas {
+            let Some(mut state) = self.lock_or_postpone(&replica) else { continue };
             fail_point!(
                 "follower-ignores-config-change",
                 if state.leader().is_err() {
@@ -388,10 +408,10 @@ impl ReplicaApplier {
         }
     }
 
-    fn apply_brokers(&self, image: &Image) {
+    fn apply_brokers(&mut self, image: &Image, replicas: Vec<Arc<Partition>>) {
         let now_ms = self.clock.now_ms();
-        for replica in self.replicas.partitions() {
-            let mut state = replica.lock();
+        for replica in replicas {
+            let Some(mut state) = self.lock_or_postpone(&replica) else { continue };
             if let Role::Leader(leader) = &mut state.role {
                 leader.handle_brokers_change(now_ms, image);
                 replica.run_effects(&mut state);

@@ -39,7 +39,7 @@ impl ReplicaApplier {
                 "a replica has no log and is offline"
             );
         }
-        Partition::new(id, topic.name.clone(), log, self.outbox.clone())
+        Partition::new(id, topic.name.clone(), log, self.outbox.clone(), &self.replicas.dirs)
     }
 
     /// Retries an offline replica after a transient error, or once its log can safely be recreated.
@@ -50,13 +50,13 @@ impl ReplicaApplier {
         replica: &Partition,
         partition: &PartitionImage,
     ) {
-        if replica.lock().log.is_err()
+        if replica.is_offline()
             && (self.retries.contains(&replica.id) || self.can_recreate_empty(image, partition))
         {
             // The leader epoch may be unchanged, and the fetcher would continue at the end of the old log.
             self.fetchers.unfollow(&replica.id);
             let log = self.acquire_log(image, topic, replica.id, partition);
-            replica.lock().log = log;
+            replica.replace_log(&mut replica.lock(), log, &self.replicas.dirs);
         }
     }
 
@@ -91,7 +91,7 @@ impl ReplicaApplier {
     /// Re-evaluates offline replicas after a broker registration changed.
     pub(super) fn retry_offline_replicas(&mut self, image: &Image) {
         for replica in self.replicas.partitions() {
-            if replica.lock().log.is_err() {
+            if replica.is_offline() {
                 self.apply_partition(image, replica.id);
             }
         }

@@ -5,6 +5,7 @@ mod deleted_files;
 mod epochs;
 mod offsets;
 mod positions;
+mod recent;
 mod segments;
 mod snapshots;
 mod state;

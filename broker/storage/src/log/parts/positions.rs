@@ -1,5 +1,6 @@
 //! A cache of file positions for the offsets that are likely to be fetched next.
 
+use super::recent::RecentBytes;
 use super::segments::Segments;
 use ottla_types::Offset;
 
@@ -22,6 +23,8 @@ pub(crate) struct PositionCache {
     reads: [Boundary; CAPACITY],
     next_append: u8,
     next_read: u8,
+    /// Kept here because it becomes stale together with the positions.
+    pub recent: RecentBytes,
 }
 
 impl PositionCache {

@@ -1,65 +1,142 @@
 //! Authorizes and serves fetches from consumers.
 //!
-//! Every fetch checks its whole session, so that a revoked permission takes effect although the request does
-//! not repeat the partition.
+//! A fetch reads the partitions that it names, that have changed, or that the previous fetch left unfinished.
+//! After a change of the metadata it reads its whole session, so that a revoked permission takes effect although
+//! the request does not repeat the partition.
 
-use super::{SessionEntry, limits, read_request};
+use super::{SessionEntry, TOPIC_IDS_FROM, limits, read_request};
 use crate::api::Context;
-use crate::replicas::fetch::{FetchTarget, Throttle, fetch};
+use crate::replicas::fetch::{FetchTarget, Reads, Throttle};
 use crate::replicas::read::{ReadResult, Reader};
+use crate::replicas::waiters::ChangedPartitions;
 use kafka_protocol::messages::FetchRequest;
-use ottla_core::fetch_session::{Context as SessionContext, TopicRef};
+use ottla_core::fetch_session::{Context as SessionContext, Kind, PartitionKey, TopicRef};
 use ottla_core::metadata::Image;
 use ottla_types::acl::Operation;
 use ottla_types::{BrokerId, ErrorCode};
+use std::sync::Arc;
+use tokio::time::Instant;
 
 const ANY_REPLICA_FROM: i16 = 11;
+/// A whole session is also read this often, to notice a better replica for an idle partition.
+const FULL_SCAN_INTERVAL_MS: u64 = 30_000;
 
-/// Reads the whole session; the two lists are parallel.
+/// What a session remembers between its fetches.
+struct Progress {
+    changed: Arc<ChangedPartitions>,
+    scanned: Option<Scan>,
+}
+
+/// The circumstances in which a whole session was read. If one differs, so may the result of any partition.
+#[derive(PartialEq, Eq, Clone, Copy)]
+struct Scan {
+    metadata_offset: u64,
+    connection: u64,
+    reader: Reader,
+    period: u64,
+}
+
+struct ConsumerFetch<'a> {
+    context: &'a Context,
+    session: &'a SessionContext,
+    reader: Reader,
+    rack: &'a str,
+    changed: Arc<ChangedPartitions>,
+    /// Keyed by the rank in the session.
+    reads: Reads<usize>,
+}
+
+/// Reads until `min_bytes` are available or the deadline passes; the two lists are parallel.
 pub(super) async fn read(
     context: &Context,
     request: &FetchRequest,
-    session: &SessionContext,
+    session: &mut SessionContext,
+    requested: &[PartitionKey],
     reader: Reader,
 ) -> (Vec<SessionEntry>, Vec<ReadResult>) {
-    let image = context.image();
-    let checked_offset = image.offset();
-    let (keys, targets) = targets(context, &image, session, reader, &request.rack_id);
-    // A waiting fetch would keep old metadata in memory.
-    drop(image);
-    let mut results =
-        fetch(&targets, limits(context, request, targets.is_empty()), context.broker.clock).await;
-    recheck(context, checked_offset, &keys, &mut results);
+    let progress = session.attachment(|| {
+        let uses_topic_ids = context.version >= TOPIC_IDS_FROM;
+        Progress {
+            changed: Arc::new(ChangedPartitions { uses_topic_ids, ..Default::default() }),
+            scanned: None,
+        }
+    });
+    let (metadata_offset, mut now_ms) = (context.image().offset(), context.broker.clock.now_ms());
+    let scan = Scan {
+        metadata_offset,
+        connection: context.connection.id,
+        reader,
+        period: now_ms / FULL_SCAN_INTERVAL_MS,
+    };
+    let changed = progress.changed.clone();
+    let ranks = match progress.scanned.replace(scan) == Some(scan) {
+        true => requested.iter().filter_map(|key| session.rank(key)).collect(),
+        false => (0..session.len()).collect(),
+    };
+    let is_full = !matches!(session.kind(), Kind::Incremental { .. });
+    let reads = Reads::new(limits(context, request, session.is_empty()), is_full);
+    let mut fetch = ConsumerFetch { context, session, reader, rack: &request.rack_id, changed, reads };
+    fetch.read(ranks, now_ms);
+    let request_bytes = context.retained.bytes();
+    while let Some(until) = fetch.reads.next_read(Instant::now()) {
+        if let copied @ 1.. = fetch.reads.copied_bytes() {
+            context.retained.set(request_bytes + copied);
+        }
+        let _ = tokio::time::timeout_at(until, fetch.changed.wake.notified()).await;
+        now_ms = context.broker.clock.now_ms();
+        let locked = std::mem::take(&mut fetch.reads.locked);
+        fetch.read(locked, now_ms);
+    }
+    let (keys, mut results) = fetch.finish();
+    recheck(context, metadata_offset, &keys, &mut results);
     (keys, results)
 }
 
-/// Resolves a consumer's session to reads; the two lists are parallel.
-fn targets(
-    context: &Context,
-    image: &Image,
-    session: &SessionContext,
-    reader: Reader,
-    rack: &str,
-) -> (Vec<SessionEntry>, Vec<FetchTarget>) {
-    let mut access = ReadAccess::new(context, image);
-    let any_replica = context.version >= ANY_REPLICA_FROM;
-    let rack_replicas = if any_replica { rack_replicas(context, image, rack) } else { Vec::new() };
-    let mut keys = Vec::with_capacity(session.len());
-    let mut targets = Vec::with_capacity(session.len());
-    for (index, key, position) in session.partitions() {
-        keys.push((index, key.clone()));
-        let replica = access.check(&key.topic).and_then(|()| context.replica_of(image, key));
-        let preferred = match &replica {
-            Ok(replica) if !rack_replicas.is_empty() => {
-                replica.preferred_read_replica(&rack_replicas, position.fetch_offset)
-            }
-            _ => None,
-        };
-        let request = read_request(reader, position, any_replica);
-        let preferred = preferred.unwrap_or(BrokerId::NONE);
-        targets.push(FetchTarget { replica, request, preferred, throttle: Throttle::default() });
+impl ConsumerFetch<'_> {
+    /// Reads the partitions at `ranks` and those that have changed.
+    fn read(&mut self, mut ranks: Vec<usize>, now_ms: u64) {
+        let Self { context, session, .. } = *self;
+        let changed = std::mem::take(&mut *self.changed.keys.lock());
+        ranks.extend(changed.iter().filter_map(|key| session.rank(key)));
+        ranks.sort_unstable();
+        ranks.dedup();
+        let image = context.image();
+        let mut access = ReadAccess::new(context, &image);
+        let any_replica = context.version >= ANY_REPLICA_FROM;
+        let rack_replicas = if any_replica { rack_replicas(context, &image, self.rack) } else { Vec::new() };
+        for rank in ranks {
+            let (_, key, position) = session.at_rank(rank);
+            let replica = access.check(&key.topic).and_then(|()| context.replica_of(&image, key));
+            let preferred = match &replica {
+                Ok(replica) if !rack_replicas.is_empty() => {
+                    replica.preferred_read_replica(&rack_replicas, position.fetch_offset)
+                }
+                _ => None,
+            };
+            let request = read_request(self.reader, position, any_replica);
+            let target = FetchTarget {
+                replica,
+                request: if preferred.is_some() { request.without_records() } else { request },
+                preferred: preferred.unwrap_or(BrokerId::NONE),
+                throttle: Throttle::default(),
+            };
+            self.reads.read(rank, &target, now_ms, |state| state.data.register(&self.changed));
+        }
     }
-    (keys, targets)
+
+    /// Leaves to the next fetch every partition that would have something to say to the same request.
+    fn finish(self) -> (Vec<SessionEntry>, Vec<ReadResult>) {
+        let mut unfinished = self.changed.keys.lock();
+        unfinished.extend(self.reads.locked.iter().map(|rank| self.session.at_rank(*rank).1.clone()));
+        let entries = self.reads.results.into_iter().map(|(rank, result)| {
+            let (index, key, position) = self.session.at_rank(rank);
+            if result.is_urgent() || position.fetch_offset < result.high_watermark {
+                unfinished.insert(key.clone());
+            }
+            ((index, key.clone()), result)
+        });
+        entries.unzip()
+    }
 }
 
 /// The active brokers in the consumer's rack, or none if this broker should serve it (KIP-392).

@@ -124,7 +124,9 @@ fn configured_throttle(context: &Context, replica: &Partition, follower: BrokerI
     }
     let is_over = context.broker.replicas.quotas.leader.wait(context.broker.clock.now_ms()).is_some();
     let is_in_sync = || {
-        replica.lock().leader().is_ok_and(|leader| leader.waits_for(context.broker.clock.now_ms(), follower))
+        replica.lock_promptly().is_none_or(|state| {
+            state.leader().is_ok_and(|leader| leader.waits_for(context.broker.clock.now_ms(), follower))
+        })
     };
     Throttle { is_counted: true, move_budget: None, is_exceeded: is_over && !is_in_sync() }
 }

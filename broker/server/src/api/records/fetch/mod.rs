@@ -1,4 +1,4 @@
-//! Fetch (key 1): resolves the fetch session (KIP-227), reads, and responds with file ranges for `sendfile`.
+//! Fetch (key 1): resolves the fetch session (KIP-227), reads, and responds with records or their file ranges.
 
 mod consumer;
 mod follower;
@@ -20,10 +20,8 @@ use ottla_protocol::fetch_response::{
     AbortedTransaction, EpochEnd, FetchResponse, LeaderAndEpoch, NodeEndpoint, PartitionData, Records,
     TopicData, encode,
 };
-use ottla_storage::LogSlice;
 use ottla_types::limits::TOPIC_NAME_CHARS;
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -48,12 +46,10 @@ pub async fn handle(context: &Context, request: FetchRequest) -> Response {
         SESSIONS_FROM.. => SessionHeader { id: request.session_id, epoch: request.session_epoch },
         _ => SessionHeader::LEGACY,
     };
-    let mut requested = BTreeSet::new();
+    let requested: Vec<_>;
     let opened = {
         let (requested_partitions, forgotten) = requested_partitions(&request, context.version);
-        if matches!(reader, Reader::Follower { .. }) {
-            requested.extend(requested_partitions.iter().filter_map(|(key, _)| id_of(key)));
-        }
+        requested = requested_partitions.iter().map(|(key, _)| key.clone()).collect();
         let kind = FetchClient {
             uses_topic_ids: context.version >= TOPIC_IDS_FROM,
             is_follower: matches!(reader, Reader::Follower { .. }),
@@ -61,7 +57,7 @@ pub async fn handle(context: &Context, request: FetchRequest) -> Response {
         let now = context.broker.clock.now_ms();
         context.broker.fetch_sessions.lock().open(now, header, kind, requested_partitions, &forgotten)
     };
-    let session = match opened {
+    let mut session = match opened {
         OpenResult::Refused(error) => {
             let refusal = FetchResponse { error_code: error.code(), ..FetchResponse::default() };
             return send(context, refusal, Vec::new());
@@ -70,11 +66,12 @@ pub async fn handle(context: &Context, request: FetchRequest) -> Response {
     };
     let (keys, results) = match reader {
         Reader::Follower { broker, epoch } => {
+            let requested = requested.iter().filter_map(id_of).collect();
             let follower = follower::FollowerRequest { broker, epoch, is_full: header.is_full(), requested };
             follower::read(context, &request, session.get(), follower).await
         }
         Reader::Consumer | Reader::CommittedConsumer => {
-            consumer::read(context, &request, session.get(), reader).await
+            consumer::read(context, &request, session.get(), &requested, reader).await
         }
     };
     if !context.charge_fetch(|| results.iter().map(ReadResult::bytes).sum()) {
@@ -93,8 +90,8 @@ struct OpenSession<'a> {
 }
 
 impl OpenSession<'_> {
-    fn get(&self) -> &SessionContext {
-        match &self.session {
+    fn get(&mut self) -> &mut SessionContext {
+        match &mut self.session {
             Some(session) => session,
             None => unreachable!("the session is taken only at the end"),
         }
@@ -160,7 +157,7 @@ fn read_request(reader: Reader, position: &FetchPartition, any_replica: bool) ->
         reader,
         fetch_offset: position.fetch_offset,
         max_bytes: u64::try_from(position.max_bytes).unwrap_or(0),
-        min_one_batch: false,
+        min_one_batch: true,
         current_leader_epoch: position.current_leader_epoch,
         last_fetched_epoch: position.last_fetched_epoch,
         log_start_offset: position.log_start_offset,
@@ -187,7 +184,7 @@ fn build_response(
     reader: Reader,
     keys: &[SessionEntry],
     results: Vec<ReadResult>,
-) -> (FetchResponse, Vec<LogSlice>) {
+) -> (FetchResponse, Vec<Part>) {
     let image = context.image();
     let mut response = FetchResponse::default();
     let mut slices = Vec::new();
@@ -209,7 +206,7 @@ fn build_response(
         leaders.extend(leader.map(|leader| BrokerId(leader.leader_id)));
         let data = partition_data(key.partition, reader, leader, &result);
         count(context, reader, &key.topic, &result);
-        slices.extend(result.slice);
+        slices.extend(result.records.map(Part::Bytes).or(result.slice.map(Part::File)));
         topic_of(&mut response.topics, &key.topic).partitions.push(data);
     }
     if context.version >= NODE_ENDPOINTS_FROM {
@@ -222,6 +219,7 @@ fn build_response(
 /// Counts one partition of a response. Idle partitions of a session are not in it, and cost nothing here.
 fn count(context: &Context, reader: Reader, topic: &TopicRef, result: &ReadResult) {
     let replicas = &context.broker.replicas;
+    replicas.fetched.count(result);
     let topic = match topic {
         TopicRef::Id(id) => replicas.topic_by_id(*id),
         TopicRef::Name(name) => replicas.topic(name),
@@ -327,7 +325,7 @@ fn endpoints(context: &Context, image: &Image, mut leaders: Vec<BrokerId>) -> Ve
 }
 
 /// Encodes the response and fills its record holes with `slices`, in order.
-fn send(context: &Context, mut response: FetchResponse, slices: Vec<LogSlice>) -> Response {
+fn send(context: &Context, mut response: FetchResponse, slices: Vec<Part>) -> Response {
     response.throttle_time_ms = context.throttle_time_ms();
     context.count_error(response.error_code);
     let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
@@ -342,7 +340,7 @@ fn send(context: &Context, mut response: FetchResponse, slices: Vec<LogSlice>) -
     let mut slices = slices.into_iter();
     let parts = parts.into_iter().filter_map(|part| match part {
         fetch_response::Part::Bytes(bytes) => Some(Part::Bytes(bytes)),
-        fetch_response::Part::Hole { .. } => slices.next().map(Part::File),
+        fetch_response::Part::Hole { .. } => slices.next(),
     });
     Response::Parts(parts.collect())
 }

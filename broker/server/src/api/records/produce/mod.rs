@@ -1,11 +1,12 @@
 //! Produce (key 0): validates and appends batches, then waits as `acks` requires.
 //!
-//! Appends happen in request order before the first suspension. The exception is a batch that opens a
-//! transaction, which waits for its turn and for the coordinator while its connection is paused.
+//! Appends happen in request order. The connection is paused while a request waits for its turn at a slow log
+//! directory, and while a batch that opens a transaction waits for the coordinator.
 
 use self::append::Appends;
 use crate::api::Context;
 use crate::api::admission::ELEMENT_BYTES;
+use crate::disk::DirActivity;
 use crate::network::Response;
 use crate::replicas::ProduceFailed;
 use kafka_protocol::messages::produce_response::{
@@ -17,8 +18,9 @@ use ottla_protocol::produce_request::{ProduceRequest, TopicRecords};
 use ottla_records::validate::ProduceError;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicId, TopicIdPartition};
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 mod append;
 mod transaction;
@@ -27,6 +29,8 @@ mod validation;
 const TOPIC_IDS_FROM: i16 = 13;
 const LEADER_HINTS_FROM: i16 = 10;
 const RECORD_ERRORS_FROM: i16 = 8;
+/// The least time that a request waits for its turn at a slow directory, whatever its own timeout.
+const MIN_TURN_WAIT: Duration = Duration::from_secs(10);
 
 pub async fn handle(context: &Context, mut request: ProduceRequest) -> Response {
     let acks = request.acks;
@@ -42,6 +46,24 @@ pub async fn handle(context: &Context, mut request: ProduceRequest) -> Response 
         };
     }
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+    let slow_dir = slowest_dir(context, &request);
+    let turn = match &slow_dir {
+        None => None,
+        Some(dir) => match context
+            .connection
+            .await_disk(timeout_at(Instant::now() + timeout.max(MIN_TURN_WAIT), dir.appends.acquire()))
+            .await
+        {
+            Ok(turn) => Some(turn),
+            // The log cannot record a refusal, so the batches behind this one must not be appended either.
+            Err(_) => {
+                let reason =
+                    format_args!("the log directory {} does not complete its writes", dir.path.display());
+                context.connection.stop_reading();
+                return context.refuse_by_closing(ErrorCode::KafkaStorageError, reason);
+            }
+        },
+    };
     let mut appends = Appends::new(context, &request);
     for records in request.topics {
         match authorize(context, &records) {
@@ -49,6 +71,7 @@ pub async fn handle(context: &Context, mut request: ProduceRequest) -> Response 
             Err(error) => appends.refuse_topic(&records, error),
         }
     }
+    drop(turn);
     // The id is a slice of the request, and must not keep its records in memory during replication.
     if let Some(id) = request.transactional_id.take() {
         transaction::verify(context, &id, &mut appends).await;
@@ -76,6 +99,18 @@ pub async fn handle(context: &Context, mut request: ProduceRequest) -> Response 
         add_leader_hints(context, &mut response);
     }
     context.reply(&response)
+}
+
+/// The directory in which the request's appends are most likely to occupy a thread for long.
+fn slowest_dir(context: &Context, request: &ProduceRequest) -> Option<Arc<DirActivity>> {
+    let replicas = &context.broker.replicas;
+    replicas.dirs.all().iter().find(|dir| dir.is_slow())?;
+    let targets = request.topics.iter().flat_map(|records| {
+        let topic = replicas.topic_by_id(TopicId(records.topic_id)).or_else(|| replicas.topic(&records.name));
+        records.partitions.iter().filter_map(move |partition| topic.as_ref()?.partition(partition.index))
+    });
+    let led = targets.filter(|replica| replica.lock_promptly().is_none_or(|state| state.leader().is_ok()));
+    led.map(|replica| replica.dir.load_full()).filter(|dir| dir.is_slow()).max_by_key(|dir| dir.stall())
 }
 
 fn check_request(context: &Context, request: &ProduceRequest) -> Result<(), ErrorCode> {

@@ -1,0 +1,87 @@
+use super::Pool;
+use crate::{hand_off, is_serving, pooled, spawn};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Barrier};
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+
+fn run<R: Send + 'static>(threads: usize, main: impl Future<Output = R> + Send + 'static) -> R {
+    let (sender, result) = std::sync::mpsc::channel();
+    std::thread::spawn(move || sender.send(Pool::run(Some(threads), main).unwrap()));
+    result.recv_timeout(Duration::from_secs(60)).expect("the pool is stuck")
+}
+
+#[test]
+fn blocked_tasks_stop_neither_other_tasks_nor_timers() {
+    for is_announced in [true, false] {
+        let still_serving = run(1, async move {
+            let barrier = Arc::new(Barrier::new(9));
+            let wait = |_| {
+                let barrier = barrier.clone();
+                pooled(async move {
+                    assert!(is_serving());
+                    if is_announced {
+                        hand_off();
+                    }
+                    barrier.wait();
+                    is_serving()
+                })
+            };
+            let tasks: Vec<_> = (0..8).map(wait).collect();
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            barrier.wait();
+            let mut count = 0;
+            for task in tasks {
+                count += usize::from(task.await);
+            }
+            count
+        });
+        assert_eq!(still_serving, 0);
+    }
+}
+
+#[test]
+fn a_task_that_always_yields_does_not_starve_timers() {
+    let is_done = Arc::new(AtomicBool::new(false));
+    let flag = is_done.clone();
+    run(1, async move {
+        let seen = flag.clone();
+        spawn(async move {
+            while !seen.load(Relaxed) {
+                tokio::task::yield_now().await;
+            }
+        });
+        tokio::time::sleep(Duration::from_millis(5)).await;
+        flag.store(true, Relaxed);
+    });
+    assert!(is_done.load(Relaxed));
+}
+
+#[test]
+fn no_wake_up_from_another_thread_is_lost() {
+    for threads in [1, 4] {
+        let (sender, mut receiver) = mpsc::channel(1);
+        std::thread::spawn(move || (0..5_000_u64).try_for_each(|number| sender.blocking_send(number)));
+        let sum = run(threads, async move {
+            let mut sum = 0;
+            while let Some(number) = receiver.recv().await {
+                if number % 3 == 0 {
+                    hand_off();
+                }
+                sum += pooled(async move { number }).await;
+            }
+            sum
+        });
+        assert_eq!(sum, 12_497_500);
+    }
+}
+
+#[test]
+fn dropping_a_pooled_future_cancels_its_task() {
+    let is_cancelled = run(1, async {
+        let (mut sender, receiver) = oneshot::channel::<()>();
+        drop(pooled(async move { sender.closed().await }));
+        receiver.await.is_err()
+    });
+    assert!(is_cancelled);
+}

@@ -1,0 +1,163 @@
+//! A [`Disk`] that hands its thread off before every call that is known to wait for the device.
+//!
+//! Reads and opens try the kernel's caches first. Within [`cache_only::attempt`] they go no further.
+
+use super::activity::Operation::{Metadata, Read, Sync, Write};
+use super::{DirActivities, DirActivity};
+use ottla_core::fail_point;
+use ottla_storage::{DirEntry, Disk, DiskFile, DiskLock, cache_only, read_full_at};
+use std::io::{self, ErrorKind::WouldBlock, IoSlice};
+use std::ops::Range;
+use std::os::fd::RawFd;
+use std::path::Path;
+use std::sync::Arc;
+
+#[derive(Debug, Clone)]
+pub struct WatchedDisk {
+    pub inner: Arc<dyn Disk>,
+    pub dirs: DirActivities,
+}
+
+#[derive(Debug, Clone)]
+struct WatchedFile {
+    inner: Arc<dyn DiskFile>,
+    dir: Arc<DirActivity>,
+}
+
+impl Disk for WatchedDisk {
+    fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        let dir = self.dirs.of(path).clone();
+        let inner = match dir.cached(Metadata, || self.inner.open_cached(path)) {
+            Err(error) if error.kind() == WouldBlock && cache_only::is_attempting() => {
+                let (disk, path) = (self.clone(), path.to_owned());
+                Err(cache_only::miss(move || {
+                    disk.open(&path).is_ok() && disk.inner.open_cached(&path).is_ok()
+                }))
+            }
+            Err(error) if error.kind() == WouldBlock => dir.waiting(Metadata, || self.inner.open(path)),
+            opened => opened,
+        }?;
+        Ok(Arc::new(WatchedFile { inner, dir }))
+    }
+
+    fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        let dir = self.dirs.of(path).clone();
+        // A creation may read from the device, yet one that takes seconds shows that the directory hangs.
+        ottla_runtime::hand_off();
+        Ok(Arc::new(WatchedFile { inner: dir.cached(Metadata, || self.inner.create(path))?, dir }))
+    }
+
+    fn is_hung(&self, path: &Path) -> bool {
+        self.dirs.of(path).is_hung()
+    }
+
+    fn rename(&self, path: &Path, to: &Path) -> io::Result<()> {
+        self.dirs.of(path).waiting(Metadata, || self.inner.rename(path, to))
+    }
+
+    fn hard_link(&self, path: &Path, to: &Path) -> io::Result<()> {
+        self.dirs.of(path).waiting(Metadata, || self.inner.hard_link(path, to))
+    }
+
+    fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.dirs.of(path).waiting(Metadata, || self.inner.remove_file(path))
+    }
+
+    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.dirs.of(path).waiting(Metadata, || self.inner.remove_dir_all(path))
+    }
+
+    fn create_dir(&self, path: &Path) -> io::Result<()> {
+        self.dirs.of(path).waiting(Metadata, || self.inner.create_dir(path))
+    }
+
+    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.dirs.of(path).waiting(Metadata, || self.inner.create_dir_all(path))
+    }
+
+    fn list(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
+        self.dirs.of(path).waiting(Metadata, || self.inner.list(path))
+    }
+
+    fn exists(&self, path: &Path) -> bool {
+        self.dirs.of(path).waiting(Metadata, || self.inner.exists(path))
+    }
+
+    fn is_link(&self, path: &Path) -> bool {
+        self.dirs.of(path).waiting(Metadata, || self.inner.is_link(path))
+    }
+
+    fn identity(&self, path: &Path) -> io::Result<String> {
+        self.dirs.of(path).waiting(Metadata, || self.inner.identity(path))
+    }
+
+    fn space_bytes(&self, path: &Path) -> io::Result<(u64, u64)> {
+        self.dirs.of(path).waiting(Metadata, || self.inner.space_bytes(path))
+    }
+
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>> {
+        self.dirs.of(path).waiting(Metadata, || self.inner.lock(path))
+    }
+
+    fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        self.dirs.of(path).waiting(Sync, || self.inner.sync_dir(path))
+    }
+
+    fn sync_volume(&self, path: &Path) -> io::Result<bool> {
+        self.dirs.of(path).waiting(Sync, || self.inner.sync_volume(path))
+    }
+}
+
+impl DiskFile for WatchedFile {
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        fail_point!("read-on-serving-thread", return self.inner.read_at(buffer, position));
+        let is_attempting = cache_only::is_attempting();
+        if is_attempting || ottla_runtime::is_serving() {
+            match self.read_cached_at(buffer, position) {
+                Err(error) if error.kind() == WouldBlock => {}
+                read => return read,
+            }
+        }
+        if is_attempting {
+            let (file, bytes) = (self.clone(), buffer.len());
+            return Err(cache_only::miss(move || read_full_at(&file, &mut vec![0; bytes], position).is_ok()));
+        }
+        self.dir.waiting(Read, || self.inner.read_at(buffer, position))
+    }
+
+    fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.dir.cached(Read, || self.inner.read_cached_at(buffer, position))
+    }
+
+    fn write_all_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()> {
+        self.dir.cached(Write, || self.inner.write_all_at(slices, position))
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.dir.waiting(Sync, || self.inner.sync_data())
+    }
+
+    fn check_writeback(&self) -> io::Result<()> {
+        self.dir.waiting(Sync, || self.inner.check_writeback())
+    }
+
+    fn evict(&self, range: Range<u64>) {
+        self.dir.waiting(Metadata, || self.inner.evict(range))
+    }
+
+    fn set_len(&self, len_bytes: u64) -> io::Result<()> {
+        self.dir.waiting(Write, || self.inner.set_len(len_bytes))
+    }
+
+    fn allocate(&self, len_bytes: u64) -> io::Result<()> {
+        self.dir.waiting(Write, || self.inner.allocate(len_bytes))
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        self.dir.cached(Metadata, || self.inner.len())
+    }
+
+    fn raw_fd(&self) -> Option<RawFd> {
+        self.inner.raw_fd()
+    }
+}

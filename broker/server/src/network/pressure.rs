@@ -1,0 +1,78 @@
+//! Slows producers down when the disk or the followers fall behind.
+//!
+//! Records that wait for followers occupy the page cache. Too many are evicted before they are fetched, and reading
+//! them back lowers the throughput just when it is needed.
+
+use super::budget::Charge;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+/// A connection with fewer unacknowledged bytes is always read, so that none depends on another's partitions.
+const GUARANTEED_BYTES: usize = 256 << 10;
+
+/// The waiting Produce requests of all connections.
+#[derive(Debug, Default)]
+pub(crate) struct Totals {
+    unacknowledged_bytes: AtomicUsize,
+    awaiting_disk: AtomicUsize,
+}
+
+/// One connection's part of the [`Totals`].
+pub(crate) struct Pressure {
+    totals: Arc<Totals>,
+    unacknowledged_bytes: usize,
+    /// The budget and the size of the request that waits for a disk.
+    held: Option<(Vec<Charge>, usize)>,
+}
+
+impl Pressure {
+    pub(crate) fn new(totals: Arc<Totals>) -> Self {
+        Self { totals, unacknowledged_bytes: 0, held: None }
+    }
+
+    pub(crate) fn set_unacknowledged(&mut self, bytes: usize) {
+        if bytes != self.unacknowledged_bytes {
+            self.totals
+                .unacknowledged_bytes
+                .fetch_add(bytes.wrapping_sub(self.unacknowledged_bytes), Relaxed);
+            self.unacknowledged_bytes = bytes;
+        }
+    }
+
+    pub(crate) fn add_unacknowledged(&mut self, bytes: usize) {
+        self.set_unacknowledged(self.unacknowledged_bytes + bytes);
+    }
+
+    pub(crate) fn allows_request(&self, limit_bytes: usize) -> bool {
+        self.unacknowledged_bytes < GUARANTEED_BYTES
+            || self.totals.unacknowledged_bytes.load(Relaxed) < limit_bytes
+    }
+
+    pub(crate) fn hold(&mut self, charges: Vec<Charge>, request_bytes: usize) {
+        if self.held.replace((charges, request_bytes)).is_none() {
+            self.totals.awaiting_disk.fetch_add(1, Relaxed);
+        }
+    }
+
+    pub(crate) fn release(&mut self) {
+        if self.held.take().is_some() {
+            self.totals.awaiting_disk.fetch_sub(1, Relaxed);
+        }
+    }
+
+    /// The waiting bytes that the request budget covers, and that therefore are no backlog.
+    pub(crate) fn charged_bytes(&self) -> usize {
+        self.held.as_ref().filter(|(charges, _)| !charges.is_empty()).map_or(0, |(_, bytes)| *bytes)
+    }
+
+    pub(crate) fn is_disk_behind(&self) -> bool {
+        self.totals.awaiting_disk.load(Relaxed) > 0
+    }
+}
+
+impl Drop for Pressure {
+    fn drop(&mut self) {
+        self.set_unacknowledged(0);
+        self.release();
+    }
+}

@@ -1,0 +1,122 @@
+"""Records that have left the page cache, and log directories that hang."""
+
+import contextlib
+import re
+import urllib.request
+
+import pytest
+
+from harness import batches
+from harness.brokers import flavour
+from harness.cluster import Cluster
+from harness.disks import block_disk, evict, frozen
+from harness.waiting import eventually
+from harness.wire import create_topic, error_name, fetch, list_offset, produce
+
+pytestmark = [pytest.mark.ottla_only("Kafka's threads wait for disks"), pytest.mark.root, pytest.mark.timeout(180)]
+
+ONE_THREAD = {"ottla.worker.threads": 1}
+
+
+def metric(broker, prefix):
+    with urllib.request.urlopen(f"{broker.http}/metrics", timeout=15) as response:
+        lines = re.findall(rf"^{re.escape(prefix)}.* (\S+)$", response.read().decode(), re.MULTILINE)
+    assert lines, prefix
+    return sum(map(float, lines))
+
+
+def write(broker, topic, partition=0, acks=-1):
+    with broker.wire() as wire:
+        return error_name(produce(wire, topic, batches.batch([b"value"]), partition, acks)["ErrorCode"])
+
+
+def begin_write(wire, topic, partition=0):
+    data = [{"Name": topic, "PartitionData": [{"Index": partition, "Records": batches.batch([b"late"])}]}]
+    return wire.send("Produce", {"Acks": 1, "TimeoutMs": 60_000, "TopicData": data}, 9)
+
+
+def create_on(cluster, topic, *replicas):
+    assignments = [{"PartitionIndex": index, "BrokerIds": ids} for index, ids in enumerate(replicas)]
+    cluster.create(topic, -1, -1, Assignments=assignments)
+
+
+@pytest.mark.parametrize("size", [100, 40_000])
+def test_evicted_records_are_returned_even_to_a_fetch_that_does_not_wait(start_broker, size):
+    broker = start_broker(ONE_THREAD, data_dirs=[block_disk(128) / "data"])
+    with broker.wire() as wire:
+        assert create_topic(wire, "t")["ErrorCode"] == 0
+        for number in range(200):
+            assert produce(wire, "t", batches.batch([bytes([number]) * size]))["ErrorCode"] == 0
+    broker.stop()
+    broker.restart()
+    stored = broker.segments("t")[0].read_bytes()
+    each = len(stored) // 200
+    with broker.wire() as wire:
+        for offset in range(0, 190, 9):
+            evict(broker.partition_dir("t"))
+            answer = fetch(wire, "t", offset, max_wait_ms=0, min_bytes=0, partition_max_bytes=10 * each + 1)
+            assert answer["Records"] == stored[offset * each : (offset + 10) * each]
+        evict(broker.partition_dir("t"))
+        assert list_offset(wire, "t", 1)["Offset"] == 0
+    assert metric(broker, "ottla_fetched_bytes_total{") == 22 * 10 * each
+    assert metric(broker, 'ottla_fetched_bytes_total{source="disk"') > 0
+    assert "rebuilding" not in broker.output(1_000)
+
+
+def test_a_recent_small_batch_is_served_from_memory(start_broker):
+    broker = start_broker()
+    with broker.wire() as wire:
+        assert create_topic(wire, "t")["ErrorCode"] == 0
+        assert produce(wire, "t", batches.batch([b"value"]))["ErrorCode"] == 0
+        records = fetch(wire, "t", 0)["Records"]
+    assert records == broker.segments("t")[0].read_bytes()
+    assert metric(broker, 'ottla_fetched_bytes_total{source="memory"') == len(records)
+
+
+def test_a_hung_directory_delays_only_its_own_partitions_and_loses_their_leadership(tmp_path):
+    mount = block_disk(128)
+
+    def make(settings, node_id):
+        return flavour()(settings, node_id=node_id, data_dirs=[tmp_path / "data", mount / "data"] if node_id == 1 else None)
+
+    with Cluster(3, ONE_THREAD, make) as cluster, contextlib.ExitStack() as stack:
+        first, second = cluster.brokers[1], cluster.brokers[2]
+        create_on(cluster, "t", [1, 2, 3], [1, 2, 3], [2, 1, 3], [2, 1, 3])
+        hung_led, hung_followed = (index for index in range(4) if (mount / "data" / f"t-{index}").exists())
+        led, followed = sorted({0, 1, 2, 3} - {hung_led, hung_followed})
+        assert hung_led < 2 <= hung_followed
+        for index in range(4):
+            assert write(first if index < 2 else second, "t", index) == "NONE"
+        before = cluster.partitions("t")
+        with frozen(mount):
+            # More producers than the broker has threads to spare.
+            for _ in range(300):
+                begin_write(stack.enter_context(first.wire()), "t", hung_led)
+            assert write(second, "t", hung_followed, acks=1) == "NONE"
+            for _ in range(20):
+                assert (write(first, "t", led), write(second, "t", followed)) == ("NONE", "NONE")
+            eventually(lambda: cluster.partitions("t", 1)[hung_led]["LeaderId"] == 2, 30)
+            assert metric(first, f'ottla_log_dir_stall_seconds{{dir="{mount}') >= 6
+            assert (write(first, "t", led), write(second, "t", followed)) == ("NONE", "NONE")
+            after = cluster.partitions("t", 2)
+            assert (after[led], after[followed]) == (before[led], before[followed])
+        eventually(lambda: write(second, "t", hung_led) == "NONE", 30)
+        eventually(lambda: cluster.is_whole("t"), 30)
+        for index in (hung_led, hung_followed):
+            eventually(lambda at=index: first.segments("t", at)[0].read_bytes() == second.segments("t", at)[0].read_bytes())
+        assert metric(first, f'ottla_log_dir_wait_seconds_total{{dir="{mount}') >= 6
+
+
+def test_a_broker_whose_only_directory_hangs_is_fenced_until_it_recovers():
+    mount = block_disk(128)
+
+    def make(settings, node_id):
+        return flavour()(settings, node_id=node_id, data_dirs=[mount / "data"] if node_id == 1 else None)
+
+    with Cluster(3, make=make) as cluster, cluster.brokers[1].wire() as wire:
+        create_on(cluster, "t", [1, 2, 3])
+        with frozen(mount):
+            begin_write(wire, "t")
+            cluster.wait_unlisted(1)
+            eventually(lambda: write(cluster.brokers[2], "t") == "NONE")
+        eventually(lambda: cluster.is_whole("t"), 40)
