@@ -1,5 +1,6 @@
 """Brokers that cannot vote outlive the disks of their controllers."""
 
+import json
 import shutil
 
 import pytest
@@ -50,6 +51,30 @@ def test_a_lost_controller_is_recovered_from_the_brokers(tmp_path, do_brokers_ru
         eventually(lambda: cluster.is_whole("t"), 60)
         assert others[1].cli("consume", "t", "--from-beginning", "-n", "1") == "hello\n"
         assert "123456789" in others[1].cli("config", "get", "topic/t")
+
+
+def test_an_export_that_cannot_be_saved_leaves_the_broker_marked_as_forked(tmp_path):
+    controller, broker = nodes = kraft([CONTROLLER, BROKER])
+    for node in nodes:
+        node.environment["CLUSTER_ID"] = brokers.CLUSTER_ID
+
+    def is_forked():
+        return json.loads(complete([broker.binary(), "recover", broker.config_path, "-o", "json"]).stdout)["forked"]
+
+    with running(nodes):
+        broker.round_trip()
+        broker.kill()
+        wipe(controller)
+        start_all([controller])
+        with pytest.raises(brokers.StartFailed, match="All controllers are lost"):
+            start_all([broker])
+        assert is_forked()
+
+        failed = recover(broker, "--export-metadata", tmp_path / "missing" / "saved")
+        assert failed.returncode == 1 and "cannot write" in failed.stderr and "No such file" in failed.stderr
+        assert is_forked()
+        assert recover(broker, "--export-metadata", tmp_path / "saved").returncode == 0
+        assert (tmp_path / "saved").stat().st_size > 0 and not is_forked()
 
 
 def test_the_status_names_a_controller_with_a_full_disk():

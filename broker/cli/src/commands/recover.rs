@@ -6,7 +6,7 @@ use crate::input::read_bytes;
 use crate::output::{self, note};
 use clap::Args;
 use ottla_server::process::Host;
-use ottla_server::recovery::{self, Mode, Options, Outcome, Report};
+use ottla_server::recovery::{self, Mode, Options, Outcome, Report, SaveExport};
 use ottla_types::{TopicPartition, limits};
 use serde_json::json;
 use std::path::PathBuf;
@@ -91,11 +91,11 @@ fn recover(args: RecoverArgs) -> anyhow::Result<Report> {
         token: args.once,
         execute: args.execute,
     };
-    let report = recovery::run(&args.broker.offline_config()?, &Host::local(), &options)?;
-    if let (Some(path), Some(backup)) = (&args.export_metadata, &report.backup) {
-        super::cluster::backup::save(path, backup)?;
-    }
-    Ok(report)
+    let save: SaveExport<'_> = &|backup| {
+        let path = args.export_metadata.as_ref().expect("only --export-metadata selects an export");
+        Ok(super::cluster::backup::save(path, backup)?)
+    };
+    Ok(recovery::run(&args.broker.offline_config()?, &Host::local(), &options, save)?)
 }
 
 fn print(report: &Report) -> std::io::Result<()> {

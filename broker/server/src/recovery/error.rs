@@ -23,6 +23,8 @@ pub enum RecoverError {
     NoMetadata,
     #[error("this broker has no usable metadata log; export that of another broker")]
     NothingToExport,
+    #[error(transparent)]
+    SaveExport(Box<dyn std::error::Error + Send + Sync>),
     #[error(
         "this broker has no controller listener, so it cannot become a voter; recover a controller instead. If all \
          controllers are lost, use --export-metadata here (see docs/recovery.md)"

@@ -2,7 +2,7 @@
 
 use super::notes::Notes;
 use super::survey::Survey;
-use super::{Outcome, RecoverError, Report};
+use super::{Outcome, RecoverError, Report, SaveExport};
 use ottla_core::recovery::encode_backup;
 use ottla_storage::Disk;
 
@@ -10,6 +10,7 @@ pub(super) fn run(
     disk: &dyn Disk,
     survey: &Survey,
     execute: bool,
+    save: SaveExport<'_>,
     mut report: Report,
 ) -> Result<Report, RecoverError> {
     if !survey.has_metadata() {
@@ -27,6 +28,8 @@ pub(super) fn run(
         return Ok(report);
     }
     survey.release_reserves(disk);
+    // The note keeps this broker from giving up its metadata log, so it stays until the copy is durable.
+    save(&encode_backup(&survey.metadata.image)).map_err(RecoverError::SaveExport)?;
     Notes::update(disk, &survey.root, |notes| notes.is_forked = false)?;
-    Ok(Report { outcome: Outcome::Executed, backup: Some(encode_backup(&survey.metadata.image)), ..report })
+    Ok(Report { outcome: Outcome::Executed, ..report })
 }

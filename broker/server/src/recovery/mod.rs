@@ -94,13 +94,18 @@ pub struct Report {
     pub stray_logs: Vec<String>,
     pub steps: Vec<String>,
     pub warnings: Vec<String>,
-    /// The result of an executed [`Mode::Export`], which the caller saves.
-    #[serde(skip)]
-    pub backup: Option<Vec<u8>>,
 }
 
+/// Stores the backup of an executed [`Mode::Export`] durably.
+pub type SaveExport<'a> = &'a dyn Fn(&[u8]) -> Result<(), Box<dyn std::error::Error + Send + Sync>>;
+
 /// Plans a recovery, and executes it if the options ask for that.
-pub fn run(config: &BrokerConfig, host: &Host, options: &Options) -> Result<Report, RecoverError> {
+pub fn run(
+    config: &BrokerConfig,
+    host: &Host,
+    options: &Options,
+    save: SaveExport<'_>,
+) -> Result<Report, RecoverError> {
     let (disk, now) = (&host.disk, host.clock.wall_ms());
     let survey = Survey::take(config, &**disk)?;
     let mut report = survey.report(options.mode);
@@ -125,7 +130,7 @@ pub fn run(config: &BrokerConfig, host: &Host, options: &Options) -> Result<Repo
         Mode::NewQuorum => Some(plan::new_quorum(&survey, options.backup.as_ref(), now, &mut report)?),
         Mode::Rejoin => Some(plan::rejoin(&survey, &mut report)?),
         Mode::Repair => None,
-        Mode::Export => return export::run(&**disk, &survey, options.execute, report),
+        Mode::Export => return export::run(&**disk, &survey, options.execute, save, report),
     };
     if !options.execute {
         return Ok(report);
