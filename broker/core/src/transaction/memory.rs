@@ -16,12 +16,14 @@ const ALLOCATION_BYTES: usize = 16;
 pub struct MemoryQuota {
     limit_bytes: usize,
     used_bytes: AtomicUsize,
+    /// The part of `used_bytes` that the ids take without the partitions of their transactions.
+    id_bytes: AtomicUsize,
 }
 
 impl MemoryQuota {
     #[must_use]
     pub const fn new(limit_bytes: usize) -> Self {
-        Self { limit_bytes, used_bytes: AtomicUsize::new(0) }
+        Self { limit_bytes, used_bytes: AtomicUsize::new(0), id_bytes: AtomicUsize::new(0) }
     }
 
     #[must_use]
@@ -35,11 +37,23 @@ impl MemoryQuota {
     }
 
     /// Whether `id` may change from `current` to `next`. New ids leave an eighth of the limit free, so that
-    /// existing producers can still begin transactions.
+    /// existing producers can still begin transactions. They have that eighth even if loaded ids exceed the limit.
     pub(super) fn admits(&self, id: &str, current: Option<&Transaction>, next: &Transaction) -> bool {
         let growth = footprint(id, Some(next)).saturating_sub(footprint(id, current));
-        let reserve = if current.is_none() { self.limit_bytes / 8 } else { 0 };
-        growth == 0 || self.used_bytes() + growth <= self.limit_bytes - reserve
+        let reserve = self.limit_bytes / 8;
+        let limit = match current {
+            None => self.limit_bytes - reserve,
+            Some(_) => self.limit_bytes.max(self.id_bytes.load(Relaxed) + reserve),
+        };
+        growth == 0 || self.used_bytes() + growth <= limit
+    }
+
+    pub(super) fn add_id(&self, id: &str) {
+        self.id_bytes.fetch_add(ENTRY_BYTES + id.len(), Relaxed);
+    }
+
+    pub(super) fn remove_id(&self, id: &str) {
+        self.id_bytes.fetch_sub(ENTRY_BYTES + id.len(), Relaxed);
     }
 
     pub(super) fn replace(&self, old_bytes: usize, new_bytes: usize) {

@@ -130,6 +130,11 @@ impl Store {
         }
         let old_bytes = footprint(id, old.as_ref().map(|old| &old.transaction));
         self.quota.replace(old_bytes, new_bytes);
+        match (&old, added) {
+            (None, Some(_)) => self.quota.add_id(id),
+            (Some(_), None) => self.quota.remove_id(id),
+            _ => {}
+        }
         self.bytes = self.bytes + new_bytes - old_bytes;
         old
     }
@@ -196,5 +201,6 @@ impl Store {
 impl Drop for Store {
     fn drop(&mut self) {
         self.quota.replace(self.bytes, 0);
+        self.entries.keys().for_each(|id| self.quota.remove_id(id));
     }
 }

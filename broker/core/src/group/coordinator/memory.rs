@@ -4,6 +4,9 @@
 //! the reservations shortly afterwards. New groups are refused first. A request that adds nothing is never
 //! refused, and neither is a load, so that working groups keep working.
 //!
+//! A load can overfill a pool, after a failover or with a lower memory limit. Rebalances and restarted consumers
+//! need room then too, so the limit of existing groups follows what was loaded.
+//!
 //! Pending offsets have a pool of their own, whose size is always exact. Every transactional commit adds to it
 //! for a short time, so it must have room even if the pool of committed offsets is full.
 
@@ -31,6 +34,8 @@ enum Pool {
 const POOLS: usize = 3;
 /// The limit of pending offsets is this fraction of the limit of committed ones.
 const PENDING_DIVISOR: usize = 4;
+/// Loads raise a limit by this factor at most, because each one may include the growth since the previous one.
+const MAX_LOADED_FACTOR: usize = 4;
 
 /// The percentage of a limit that each kind of growth may fill.
 #[derive(Debug, Clone, Copy)]
@@ -45,6 +50,8 @@ enum Claimant {
 pub struct MemoryQuota {
     limits: [usize; POOLS],
     used: [AtomicUsize; POOLS],
+    /// The sum of the sizes that the present shards had when they were loaded.
+    loaded: [AtomicUsize; POOLS],
     refusals: AtomicUsize,
 }
 
@@ -53,7 +60,17 @@ impl MemoryQuota {
     #[must_use]
     pub fn new(member_bytes: usize, offset_bytes: usize) -> Self {
         let limits = [member_bytes, offset_bytes, offset_bytes / PENDING_DIVISOR];
-        Self { limits, used: Default::default(), refusals: AtomicUsize::new(0) }
+        Self { limits, used: Default::default(), loaded: Default::default(), refusals: AtomicUsize::new(0) }
+    }
+
+    /// The size up to which `claimant` may fill `pool`.
+    fn limit(&self, pool: Pool, claimant: Claimant) -> usize {
+        let (mut limit, loaded) = (self.limits[pool as usize], self.loaded[pool as usize].load(Relaxed));
+        let is_overfilled = loaded > limit / 100 * Claimant::KnownGroup as usize;
+        if is_overfilled && !matches!(claimant, Claimant::NewGroup) {
+            limit = (loaded + loaded / 4).min(limit.saturating_mul(MAX_LOADED_FACTOR));
+        }
+        limit / 100 * claimant as usize
     }
 
     /// The number of requests that were refused since the last call.
@@ -73,6 +90,7 @@ impl Default for MemoryQuota {
 pub(super) struct Account {
     quota: Arc<MemoryQuota>,
     charged: [usize; POOLS],
+    loaded: [usize; POOLS],
     /// The shard has changed since it was last measured.
     pub(super) is_estimate: bool,
 }
@@ -89,8 +107,15 @@ impl Account {
     }
 
     fn fits(&self, pool: Pool, claimant: Claimant, bytes: usize) -> bool {
-        self.quota.used[pool as usize].load(Relaxed) + bytes
-            <= self.quota.limits[pool as usize] / 100 * claimant as usize
+        self.quota.used[pool as usize].load(Relaxed) + bytes <= self.quota.limit(pool, claimant)
+    }
+
+    /// Records the present size of the shard as the one with which it was loaded.
+    pub(super) fn mark_loaded(&mut self) {
+        let before = std::mem::replace(&mut self.loaded, self.charged);
+        for (pool, total) in self.quota.loaded.iter().enumerate() {
+            total.fetch_add(self.loaded[pool].wrapping_sub(before[pool]), Relaxed);
+        }
     }
 
     pub(super) fn set_pending(&mut self, bytes: usize) {
@@ -130,6 +155,7 @@ impl Drop for Account {
         self.set(Pool::Members, 0);
         self.set(Pool::Offsets, 0);
         self.set(Pool::PendingOffsets, 0);
+        self.mark_loaded();
     }
 }
 
@@ -146,7 +172,7 @@ impl Shard {
     /// Attaches an empty shard to the quota of its broker.
     #[must_use]
     pub fn with_quota(mut self, quota: Arc<MemoryQuota>) -> Self {
-        self.memory = Account { quota, charged: [0; POOLS], is_estimate: true };
+        self.memory = Account { quota, charged: [0; POOLS], loaded: [0; POOLS], is_estimate: true };
         self
     }
 
@@ -304,5 +330,24 @@ impl Shard {
             self.member_bytes(request.group_id, request.member_id),
             after,
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_overfilling_load_raises_the_limit_of_existing_groups_while_its_shard_lives() {
+        let quota = Arc::new(MemoryQuota::new(1_000, 1_000));
+        let claimants = [Claimant::NewGroup, Claimant::KnownGroup, Claimant::KnownMember];
+        for (loaded, limits) in
+            [(9_000, [700, 3_600, 4_000]), (2_000, [700, 2_250, 2_500]), (900, [700, 900, 1_000])]
+        {
+            let mut shard = Shard::default().with_quota(quota.clone());
+            shard.memory.set(Pool::Members, loaded);
+            shard.memory.mark_loaded();
+            assert_eq!(claimants.map(|claimant| quota.limit(Pool::Members, claimant)), limits);
+        }
     }
 }

@@ -159,6 +159,7 @@ impl Shard {
         self.active = true;
         self.memory.is_estimate = true;
         self.measure_memory();
+        self.memory.mark_loaded();
         // Topics may have been deleted while no coordinator was active. Remove their offsets right away.
         let interval_ms = if self.offsets.has_deleted_topics(request_ctx.topics) {
             0

@@ -194,6 +194,25 @@ fn an_unused_id_expires_and_can_be_initialized_again() {
 }
 
 #[test]
+fn ids_that_were_loaded_beyond_the_memory_limit_have_bounded_room_for_transactions() {
+    let mut driver = Driver::new();
+    let producer = driver.call(NEW, INIT).unwrap();
+    (0..50).for_each(|index| _ = driver.send_as(&format!("other-{index}"), NEW, INIT));
+    driver.settle();
+    driver.quota = crate::transaction::MemoryQuota::new(4_096).into();
+    for _ in 0..2 {
+        driver.fail_over(driver.log.len());
+        driver.replicate();
+    }
+    driver.call(producer, add(&[0, 1], V2)).unwrap();
+    assert_eq!(
+        driver.call(producer, add(&Vec::from_iter(0..100), V2)),
+        Err(ErrorCode::CoordinatorNotAvailable)
+    );
+    assert_eq!(driver.call(producer, commit(V2)), Ok(next(producer)));
+}
+
+#[test]
 fn new_ids_are_refused_at_the_memory_limit_while_existing_ones_work() {
     let mut driver = Driver::with_memory(4_096);
     let producer = driver.call(NEW, INIT).unwrap();
