@@ -235,7 +235,7 @@ def ten_thousand(system, options):
 
 
 def overload(system, options):
-    """Half, twice and five times the request budget in flight at each broker, under memory limits."""
+    """Half, twice and five times an eighth of the memory limit in flight at each broker."""
     out = {}
     for megabytes in (128, 512):
         with Cluster(3, SETTINGS, functools.partial(Limited, megabytes=megabytes)) as cluster:

@@ -31,6 +31,6 @@ def test_unfinished_requests_hold_up_no_producer(cluster):
     with contextlib.ExitStack() as stack:
         for broker in cluster.brokers.values():
             for arrived in [0] * 40 + [40_000] * 4:
-                stack.enter_context(broker.wire()).send_raw(struct.pack(">i", 10 << 20) + bytes(arrived))
+                stack.enter_context(broker.wire()).send_raw(struct.pack(">i", 7 << 20) + bytes(arrived))
         assert write(cluster) == 1
         assert {error for error, _ in flood(cluster, "t", 1, 1)} == {0}

@@ -93,13 +93,13 @@ def test_a_full_group_refuses_new_members(start_broker):
         pending = [(wire, wire.send("JoinGroup", {**body, "MemberId": id_}, 9)) for wire, id_ in zip((one, two), ids)]
         # Requests on different connections have no order, so the third member could take the place of the second.
         eventually(lambda: {row["MemberId"] for row in three.call("DescribeGroups", {"Groups": ["g"]}, 5)["Groups"][0]["Members"]} == set(ids))
-        assert code(join_new(three, "g")) == "error 81"
+        assert code(join_new(three, "g")) == "GROUP_MAX_SIZE_REACHED"
         for wire, number in pending:
             assert code(wire.receive(number)) == "NONE"
         enter(one, "next", "t", str(uuid.uuid4()))
         fields = {"SubscribedTopicNames": ["t"], "TopicPartitions": [], "RebalanceTimeoutMs": 10_000}
         refused = beat(two, "next", str(uuid.uuid4()), 0, **fields)
-        assert code(refused) == "error 81"
+        assert code(refused) == "GROUP_MAX_SIZE_REACHED"
 
 
 def test_a_new_classic_group_waits_for_more_members_before_its_first_rebalance(start_broker):

@@ -41,16 +41,18 @@ def names(count):
 
 
 LONG = "x" * 30_000
+# A request with a few more elements is refused before it is decoded.
+ELEMENTS = 16_000
 LARGE = {
     "FindCoordinator": (4, lambda: {"CoordinatorKeys": [""] * 900_000}),
-    "DescribeGroups": (5, lambda: {"Groups": names(30_000)}),
-    "DescribeConfigs": (4, lambda: {"Resources": [{"ResourceType": 32, "ResourceName": name} for name in names(30_000)], "IncludeSynonyms": True}),
-    "DescribeLogDirs": (4, lambda: {"Topics": [{"Topic": LONG, "Partitions": list(range(30_000))}]}),
-    "OffsetCommit": (8, lambda: {"GroupId": LONG, "Topics": [{"Name": "t", "Partitions": [{"PartitionIndex": 0}] * 30_000}]}),
-    "AddPartitionsToTxn": (3, lambda: {"V3AndBelowTransactionalId": "a", "V3AndBelowTopics": [{"Name": LONG, "Partitions": list(range(30_000))}]}),
-    "WriteTxnMarkers": (1, lambda: {"Markers": [{"ProducerId": 1, "Topics": [{"Name": LONG, "PartitionIndexes": list(range(30_000))}]}]}),
-    "Fetch": (12, lambda: {"SessionEpoch": 0, "Topics": [{"Topic": "t", "Partitions": [{"Partition": n} for n in range(30_000)]}]}),
-    "Produce": (9, lambda: {"Acks": 1, "TopicData": [{"Name": "t", "PartitionData": [{"Index": 0}] * 30_000}]}),
+    "DescribeGroups": (5, lambda: {"Groups": names(ELEMENTS)}),
+    "DescribeConfigs": (4, lambda: {"Resources": [{"ResourceType": 32, "ResourceName": name} for name in names(ELEMENTS)], "IncludeSynonyms": True}),
+    "DescribeLogDirs": (4, lambda: {"Topics": [{"Topic": LONG, "Partitions": list(range(ELEMENTS))}]}),
+    "OffsetCommit": (8, lambda: {"GroupId": LONG, "Topics": [{"Name": "t", "Partitions": [{"PartitionIndex": 0}] * ELEMENTS}]}),
+    "AddPartitionsToTxn": (3, lambda: {"V3AndBelowTransactionalId": "a", "V3AndBelowTopics": [{"Name": LONG, "Partitions": list(range(ELEMENTS))}]}),
+    "WriteTxnMarkers": (1, lambda: {"Markers": [{"ProducerId": 1, "Topics": [{"Name": LONG, "PartitionIndexes": list(range(ELEMENTS))}]}]}),
+    "Fetch": (12, lambda: {"SessionEpoch": 0, "Topics": [{"Topic": "t", "Partitions": [{"Partition": n} for n in range(ELEMENTS)]}]}),
+    "Produce": (9, lambda: {"Acks": 1, "TopicData": [{"Name": "t", "PartitionData": [{"Index": 0}] * ELEMENTS}]}),
 }
 
 

@@ -90,7 +90,7 @@ impl Controller {
         let mut results = Vec::with_capacity(resources.len());
         let used: usize =
             draft.image.configs().iter().map(|(resource, settings)| memory_bytes(resource, settings)).sum();
-        let mut budget = self.config.max_replicas.saturating_mul(RESOURCE_BYTES).saturating_sub(used);
+        let mut budget = self.config.max_setting_bytes.saturating_sub(used);
         for ((resource, changes), is_repeated) in resources.into_iter().zip(repeated) {
             let result = if is_repeated {
                 Err(ApiError::new(ErrorCode::InvalidRequest, "Each resource must appear at most once."))

@@ -24,6 +24,8 @@ pub struct ControllerConfig {
     /// The most replicas per broker plus topics that fit into a broker's memory, assuming that all brokers
     /// have as much.
     pub max_replicas: usize,
+    /// The memory that all dynamic settings together may take in each broker.
+    pub max_setting_bytes: usize,
     /// The memory that all ACLs together may take in each broker.
     pub max_acl_bytes: usize,
     /// The interval of automatic preferred leader election; `None` unless `auto.leader.rebalance.enable` is
@@ -52,6 +54,7 @@ impl ControllerConfig {
             default_replication_factor: 1,
             configured_brokers: 1,
             max_replicas: usize::MAX,
+            max_setting_bytes: usize::MAX,
             max_acl_bytes: usize::MAX,
             balance_interval_ms: Some(300_000),
             file: StaticSettings::new(),

@@ -4,6 +4,7 @@
 //! network threads.
 
 use super::Context;
+pub(super) use crate::config::ELEMENT_BYTES;
 use crate::config::MemoryBudget;
 use crate::network::Response;
 use crate::process::blocking;
@@ -17,8 +18,6 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// Estimated memory per array element, covering decoding, handling and the response.
-pub(super) const ELEMENT_BYTES: usize = 512;
 /// Requests with fewer elements never wait for admission.
 const SMALL_ELEMENTS: usize = 256;
 /// Requests with this many elements would block a network thread for milliseconds.
@@ -32,6 +31,7 @@ const DECOMPRESSION_WAITERS: usize = 32;
 #[derive(Debug)]
 pub struct Admission {
     max_elements: usize,
+    max_broker_elements: usize,
     elements: Semaphore,
     heavy: Semaphore,
     decompression_waiters: Semaphore,
@@ -43,6 +43,7 @@ impl Admission {
     pub fn new(memory: &MemoryBudget) -> Self {
         Self {
             max_elements: memory.elements(),
+            max_broker_elements: memory.broker_elements(),
             elements: Semaphore::new(memory.elements()),
             heavy: Semaphore::new(1),
             decompression_waiters: Semaphore::new(DECOMPRESSION_WAITERS),
@@ -56,8 +57,8 @@ impl Admission {
         if body.len() < SMALL_ELEMENTS {
             return Ok(body.len() / 32);
         }
-        count_elements(context.key, context.version, body, self.max_elements)
-            .map_err(|error| error.to_string())
+        let max = if context.connection.is_broker() { self.max_broker_elements } else { self.max_elements };
+        count_elements(context.key, context.version, body, max).map_err(|error| error.to_string())
     }
 
     /// Waits until a request of this size is admitted, then runs its `handler`.

@@ -37,7 +37,7 @@ impl CleanerSettings {
         let threads = if enabled { wanted.min(MAX_THREADS) } else { 0 };
         let share = |bytes: u64| bytes / threads.max(1) as u64;
         let key_bytes =
-            count(broker_key!("log.cleaner.dedupe.buffer.size")).min(config.memory.limit_bytes / 4);
+            count(broker_key!("log.cleaner.dedupe.buffer.size")).min(config.memory.cleaner_bytes() as u64);
         Self {
             threads,
             key_bytes: share(key_bytes).max(MIN_KEY_BYTES) as usize,

@@ -1,88 +1,10 @@
-//! Detects the memory limit and divides it among the broker's buffers and caches.
+//! Detects the memory limit of the process.
 
 use crate::process::machine::physical_memory_bytes;
-use ottla_types::limits;
 use std::fs;
 use std::path::Path;
 
 const MIB: u64 = 1024 * 1024;
-
-/// Upper bounds derived from the memory limit (see `docs/limits.md`).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct MemoryBudget {
-    /// The memory limit of the whole process.
-    pub limit_bytes: u64,
-    /// The budget for in-flight request frames.
-    pub request_bytes: u64,
-}
-
-impl MemoryBudget {
-    /// Gives requests an eighth of the limit, between 8 and 256 MiB. Fetched records are served from the page
-    /// cache and are not counted.
-    pub fn of_limit(limit_bytes: u64) -> Self {
-        Self { limit_bytes, request_bytes: (limit_bytes / 8).clamp(8 * MIB, 256 * MIB) }
-    }
-
-    fn part(&self, divisor: u64) -> usize {
-        usize::try_from(self.limit_bytes / divisor).unwrap_or(usize::MAX)
-    }
-
-    /// The largest request frame, unless `socket.request.max.bytes` is set.
-    pub fn frame_bytes(&self) -> usize {
-        self.part(8)
-    }
-
-    /// The budget for delayed requests and unsent responses across all connections.
-    pub fn backlog_bytes(&self) -> usize {
-        self.part(5)
-    }
-
-    /// The part of [`Self::backlog_bytes`] for requests that wait to begin a transaction.
-    pub fn paced_bytes(&self) -> usize {
-        self.backlog_bytes() / 4
-    }
-
-    /// The maximum number of array elements in a request, and of partitions in all fetch sessions. Each costs
-    /// up to 512 bytes.
-    pub fn elements(&self) -> usize {
-        self.part(4096).min(limits::REQUEST_ELEMENTS)
-    }
-
-    /// The maximum size of a batch after decompression.
-    pub fn decompressed_bytes(&self) -> usize {
-        self.part(8).min(limits::DECOMPRESSED_BATCH_BYTES)
-    }
-
-    /// The budget for the members of the groups that this broker coordinates.
-    pub fn group_member_bytes(&self) -> usize {
-        self.part(4)
-    }
-
-    /// The budget for the committed offsets of the groups that this broker coordinates.
-    pub fn group_offset_bytes(&self) -> usize {
-        self.part(6)
-    }
-
-    /// The budget for the transactional ids that this broker coordinates.
-    pub fn transaction_bytes(&self) -> usize {
-        self.part(6)
-    }
-
-    /// The maximum sum of a broker's replicas and the cluster's topics.
-    pub fn replicas(&self) -> usize {
-        self.part(12 << 10)
-    }
-
-    /// The budget for the cluster's ACLs, of which every broker has a copy.
-    pub fn acl_bytes(&self) -> usize {
-        self.part(12)
-    }
-
-    /// The maximum number of producer state entries across all partitions.
-    pub fn producers(&self) -> usize {
-        self.part(1536)
-    }
-}
 
 /// The smaller of the cgroup limit (v1 or v2) and the physical memory.
 pub fn memory_limit_bytes() -> u64 {
@@ -159,12 +81,5 @@ mod tests {
             ("sys/fs/cgroup/memory/memory.limit_in_bytes", "500\n"),
         ]);
         assert_eq!(memory_limit_under(root.path()), 500);
-    }
-
-    #[test]
-    fn requests_get_an_eighth_within_bounds() {
-        assert_eq!(MemoryBudget::of_limit(16 * MIB).request_bytes, 8 * MIB);
-        assert_eq!(MemoryBudget::of_limit(512 * MIB).request_bytes, 64 * MIB);
-        assert_eq!(MemoryBudget::of_limit(1 << 40).request_bytes, 256 * MIB);
     }
 }

@@ -30,6 +30,7 @@ mod sasl;
 #[cfg(test)]
 mod sasl_tests;
 mod settings;
+mod shares;
 #[cfg(test)]
 mod tests;
 mod text_file;
@@ -43,12 +44,14 @@ pub use error::{ConfigError, ConfigErrors, ConfigProblem, Origin};
 pub use jaas_file::JaasFile;
 pub use listener::{Endpoint, parse_endpoint};
 pub use listener_settings::ListenerSettings;
-pub use memory::{MemoryBudget, memory_limit_bytes};
+pub use memory::memory_limit_bytes;
 pub use oauth::{JwksEndpoint, OAuthConfig};
 pub use properties::parse_properties;
 pub use providers::Providers;
 pub use sasl::{SaslConfig, SaslListenerConfig};
 pub use settings::{RawSettings, Sources};
+pub(crate) use shares::ELEMENT_BYTES;
+pub use shares::MemoryBudget;
 pub use text_file::read_text;
 pub use tls::{InterBrokerTlsMode, ListenerTlsConfig, TlsConfig};
 pub use topology::{ControllerListener, NodeRole};

@@ -45,6 +45,7 @@ pub fn of(config: &BrokerConfig) -> ControllerConfig {
             config.quorum.founders(config.quorum.servers.len(), 0)
         },
         max_replicas: config.memory.replicas(),
+        max_setting_bytes: config.memory.setting_bytes(),
         max_acl_bytes: config.memory.acl_bytes(),
         ..ControllerConfig::new(rand::random())
     }

@@ -11,14 +11,15 @@ use parking_lot::Mutex;
 const SMALLEST_CLASS_BYTES: usize = 64 * 1024;
 /// Largest buffer that is kept for reuse.
 pub(crate) const LARGEST_CLASS_BYTES: usize = 2 * 1024 * 1024;
-/// Bytes kept for reuse over all classes.
+/// The most bytes that any pool keeps for reuse over all classes.
 const MAX_POOLED_BYTES: usize = 16 * 1024 * 1024;
 
 /// Free lists of frame buffers, one per size class.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct FramePool {
     free: Mutex<Free>,
     used: AtomicBool,
+    max_bytes: usize,
 }
 
 #[derive(Debug, Default)]
@@ -34,7 +35,22 @@ pub(crate) struct FrameBuffer {
     pool: Option<Arc<FramePool>>,
 }
 
+impl Default for FramePool {
+    fn default() -> Self {
+        Self::new(MAX_POOLED_BYTES)
+    }
+}
+
 impl FramePool {
+    /// A pool that keeps up to `max_bytes`, and never more than [`MAX_POOLED_BYTES`].
+    pub(crate) fn new(max_bytes: usize) -> Self {
+        Self {
+            free: Mutex::default(),
+            used: AtomicBool::new(false),
+            max_bytes: max_bytes.min(MAX_POOLED_BYTES),
+        }
+    }
+
     /// An empty buffer of at least `bytes` capacity; from the pool up to [`LARGEST_CLASS_BYTES`].
     pub(crate) fn take(self: &Arc<Self>, bytes: usize) -> FrameBuffer {
         let Some(class) = class_of(bytes) else {
@@ -67,7 +83,7 @@ impl FramePool {
         }
         buffer.clear();
         let mut free = self.free.lock();
-        if free.bytes + class_bytes(class) <= MAX_POOLED_BYTES {
+        if free.bytes + class_bytes(class) <= self.max_bytes {
             free.bytes += class_bytes(class);
             free.classes[class].push(buffer);
         }
