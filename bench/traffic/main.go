@@ -1,0 +1,98 @@
+// Traffic generates loads that resemble production with franz-go, and reports them as lines of JSON.
+package main
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"flag"
+	"log"
+	"os"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+var (
+	mode        = flag.String("mode", "steady", "steady: produce at a rate and consume; fill: write -records; backfill: reread")
+	bootstrap   = flag.String("bootstrap", "", "comma-separated addresses of brokers (required)")
+	authority   = flag.String("ca", "", "PEM file of a certificate authority; enables TLS")
+	topic       = flag.String("topic", "live", "topic, which steady creates with three replicas if it is missing")
+	partitions  = flag.Int("partitions", 6, "partitions; beyond 5,000 they continue in TOPIC-1, TOPIC-2 and so on")
+	producers   = flag.Int("producers", 1, "producers, each with its own connections")
+	consumers   = flag.Int("consumers", 1, "consumers that each read everything; backfill has one per partition")
+	rate        = flag.Float64("rate", 500, "records a second over all producers")
+	recordBytes = flag.Int("record-bytes", 1000, "size of a value, at least 8")
+	lingerMs    = flag.Int("linger-ms", 0, "linger of the producers")
+	records     = flag.Int("records", 100_000, "records that fill writes")
+	warmup      = flag.Float64("warmup-seconds", 1, "load before the measurement")
+	seconds     = flag.Float64("seconds", 10, "measured time")
+	timeout     = flag.Duration("timeout", 2*time.Minute, "longest wait for the set-up, and for outstanding records")
+	eager       = flag.Bool("eager-retries", false, "retry and refresh metadata after 10 ms, to measure a failover")
+	pids        = flag.String("pids", "", "comma-separated ids of the processes whose CPU is reported as cores")
+)
+
+func main() {
+	log.SetFlags(0)
+	flag.Parse()
+	run := map[string]func(){"steady": steady, "fill": fill, "backfill": backfill}[*mode]
+	switch {
+	case run == nil || *bootstrap == "" || flag.NArg() > 0:
+		flag.Usage()
+		os.Exit(2)
+	case min(*partitions, *producers, *consumers) < 1 || *recordBytes < 8:
+		log.Fatal("-partitions, -producers and -consumers must be at least 1, and -record-bytes at least 8")
+	case *rate <= 0 || *warmup < 0 || *seconds*(*rate) < 1:
+		log.Fatal("-rate and -seconds must give at least one record, and -warmup-seconds must not be negative")
+	}
+	// The client shares the machine with the brokers, so it spends memory to save CPU.
+	debug.SetGCPercent(800)
+	run()
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}
+
+func report(fields map[string]any) {
+	check(json.NewEncoder(os.Stdout).Encode(fields))
+}
+
+func duration(seconds float64) time.Duration {
+	return time.Duration(seconds * float64(time.Second))
+}
+
+func newClient(extra ...kgo.Opt) *kgo.Client {
+	options := []kgo.Opt{
+		kgo.SeedBrokers(strings.Split(*bootstrap, ",")...),
+		kgo.RequiredAcks(kgo.AllISRAcks()),
+		kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.ProducerLinger(time.Duration(*lingerMs) * time.Millisecond),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.UnknownTopicRetries(-1),
+		kgo.FetchMaxWait(500 * time.Millisecond),
+		kgo.MetadataMinAge(250 * time.Millisecond),
+		kgo.DisableClientMetrics(),
+	}
+	if *eager {
+		const backoff = 10 * time.Millisecond
+		options = append(options, kgo.MetadataMinAge(backoff), kgo.RetryBackoffFn(func(int) time.Duration { return backoff }))
+	}
+	if *authority != "" {
+		roots := x509.NewCertPool()
+		if !roots.AppendCertsFromPEM(must(os.ReadFile(*authority))) {
+			log.Fatalf("%s has no certificate", *authority)
+		}
+		options = append(options, kgo.DialTLSConfig(&tls.Config{RootCAs: roots}))
+	}
+	return must(kgo.NewClient(append(options, extra...)...))
+}
