@@ -13,8 +13,8 @@ from pathlib import Path
 
 from harness import schema
 
-from . import (acl_scenarios, clusters, group_scenarios, move_scenarios, report, scenarios, tls_scenarios,
-               transaction_scenarios, transaction_throughput)
+from . import (acl_scenarios, clusters, group_scenarios, move_scenarios, report, scenarios, steady_scenarios,
+               tls_scenarios, transaction_scenarios, transaction_throughput)
 
 SCENARIOS = {
     **scenarios.SCENARIOS,
@@ -25,16 +25,22 @@ SCENARIOS = {
     **acl_scenarios.SCENARIOS,
 }
 CLUSTER_SCENARIOS = {**clusters.SCENARIOS, **transaction_scenarios.CLUSTER_SCENARIOS}
-ALL = {**SCENARIOS, **CLUSTER_SCENARIOS, **move_scenarios.SCENARIOS}
-OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE | set(move_scenarios.SCENARIOS)
+ALL = {**SCENARIOS, **CLUSTER_SCENARIOS, **move_scenarios.SCENARIOS, **steady_scenarios.SCENARIOS}
+FLOORS = {**scenarios.FLOORS, **steady_scenarios.FLOORS}
+OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE | steady_scenarios.OURS_ALONE | set(move_scenarios.SCENARIOS)
 
 
 def arguments():
     parser = argparse.ArgumentParser(prog="bench/run", description=__doc__)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--only", nargs="+", choices=sorted(ALL), help="only these scenarios")
+    parser.add_argument("--only", nargs="+", choices=sorted([*ALL, *steady_scenarios.LOADS]), help="only these scenarios")
     parser.add_argument("--cluster", action="store_true", help="the scenarios of three brokers instead of those of one")
-    parser.add_argument("--systems", nargs="+", default=["kafka", "ottla"], choices=["kafka", "ottla"])
+    parser.add_argument("--systems", nargs="+", choices=["kafka", "baseline", "ottla"], help="all that are available by default")
+    parser.add_argument("--baseline", type=Path, metavar="PATH", help="another binary of Ottla to compare with")
+    parser.add_argument("--seconds", type=float, default=10.0, help="measured in each production load")
+    parser.add_argument("--warmup-seconds", type=float, default=1.0, help="of each production load")
+    parser.add_argument("--rate-scale", type=float, default=1.0, help="multiplies the rates of the production loads")
+    parser.add_argument("--no-unavoidable", action="store_true", help="skip the lower bounds")
     parser.add_argument("--gigabytes", type=float, default=4.0, help="produced and consumed with 1,000 B")
     parser.add_argument("--cluster-gigabytes", type=float, default=2.0, help="produced to three replicas")
     parser.add_argument("--fill-gigabytes", type=float, default=0.8, help="on each of three brokers before a fourth is filled")
@@ -55,13 +61,21 @@ def arguments():
     options = parser.parse_args()
     if options.transaction_turns < 2:
         parser.error("--transaction-turns must be at least 2, for a standard error")
+    if options.seconds <= 0 or options.rate_scale <= 0:
+        parser.error("--seconds and --rate-scale must be positive")
+    options.systems = options.systems or ["kafka", *(["baseline"] if options.baseline else []), "ottla"]
+    if "baseline" in options.systems:
+        if not (options.baseline and options.baseline.is_file()):
+            parser.error("--baseline must name a binary of Ottla")
+        os.environ["OTTLA_BENCH_BASELINE"] = str(options.baseline.resolve())
     return options
 
 
 def plan(options):
     """Lists (round, scenario, system) in measurement order. The systems alternate, and so does the first one."""
+    only = dict.fromkeys("steady" if name in steady_scenarios.LOADS else name for name in options.only or [])
     for number in range(options.rounds):
-        for name in options.only or (CLUSTER_SCENARIOS if options.cluster else SCENARIOS):
+        for name in only or (CLUSTER_SCENARIOS if options.cluster else SCENARIOS):
             systems = options.systems if number % 2 == 0 else options.systems[::-1]
             for system in systems:
                 if system == "kafka" and number > 0 and name in scenarios.ONCE:
@@ -87,11 +101,12 @@ def main():
             failures += 1
             print(f"round {number + 1} {name} {system}: FAILED\n{traceback.format_exc()}", file=sys.stderr, flush=True)
             continue
+        failures += numbers.pop("failed_loads", 0)
         rounds.setdefault(system, []).append(numbers)
         text = " ".join(f"{key}={value:.4g}" for key, value in numbers.items())
         print(f"round {number + 1} {name} {system} ({time.monotonic() - begin:.0f} s): {text}", file=sys.stderr, flush=True)
-        if name in scenarios.FLOORS and system == options.systems[-1]:
-            floor = scenarios.FLOORS[name](options)
+        if name in FLOORS and system == options.systems[-1] and not options.no_unavoidable:
+            floor = FLOORS[name](options)
             rounds.setdefault("unavoidable", []).append(floor)
             print(f"round {number + 1} {name} unavoidable: {floor}", file=sys.stderr, flush=True)
     commit = subprocess.run(["git", "rev-parse", "--short", "HEAD"], capture_output=True, text=True, check=False).stdout.strip()

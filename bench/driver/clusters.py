@@ -237,8 +237,12 @@ def ten_thousand(system, options):
 def overload(system, options):
     """Half, twice and five times an eighth of the memory limit in flight at each broker."""
     out = {}
+
+    class Kind(Limited):
+        binary = staticmethod((systems.BenchBaseline if system == "baseline" else systems.BenchOttla).binary)
+
     for megabytes in (128, 512):
-        with Cluster(3, SETTINGS, functools.partial(Limited, megabytes=megabytes)) as cluster:
+        with Cluster(3, SETTINGS, functools.partial(Kind, megabytes=megabytes)) as cluster:
             cluster.create("t", 3)
             flood(cluster, "t", 6, 100)
             rates, results = [], []

@@ -1,18 +1,16 @@
-"""Reads a process's CPU time, memory and thread count from /proc."""
+"""Reads a process's CPU time, memory and thread count."""
 
 import os
 import time
 from pathlib import Path
 
-_TICK = os.sysconf("SC_CLK_TCK")
 MEGABYTE = 1e6
 
 
 def cpu_seconds(pid):
-    """User and system CPU seconds of a process with all its threads."""
-    text = Path(f"/proc/{pid}/stat").read_text()
-    fields = text[text.rindex(")") + 2 :].split()
-    return (int(fields[11]) + int(fields[12])) / _TICK
+    """User and system CPU seconds of a process with all its threads, including those that have exited."""
+    # This is the clock that clock_getcpuclockid(3) returns.
+    return time.clock_gettime(~pid << 3 | 2)
 
 
 def memory(pid):

@@ -4,7 +4,7 @@ import statistics
 import time
 
 from . import proc
-from .targets import CLUSTER, SINGLE
+from .targets import CLUSTER, PRODUCTION, SINGLE
 
 
 def _values(rounds, system, key):
@@ -27,7 +27,7 @@ def _number(value):
 
 def _spread(rounds, key):
     parts = []
-    for system in ("kafka", "ottla", "unavoidable"):
+    for system in ("kafka", "baseline", "ottla", "unavoidable"):
         values = _values(rounds, system, key)
         if values:
             parts.append(f"{system} {' '.join(_number(value) for value in values)}")
@@ -43,24 +43,23 @@ def markdown(rounds, command, commit):
         proc.machine() + ".",
         "",
         "Medians over the rounds, systems alternating in one sitting, a fresh broker for each scenario. Client and broker",
-        "share the machine. CPU is the broker's alone, from `/proc/PID/stat`; memory is resident.",
+        "share the machine. CPU is the broker's alone, from its CPU clock; memory is resident.",
         "",
-        "| what | Ottla | Kafka 4.3.1 | unavoidable | Ottla / Kafka | target | reached |",
-        "|---|--:|--:|--:|--:|---|---|",
+        "| what | Ottla | baseline | Kafka 4.3.1 | unavoidable | Ottla / baseline | Ottla / Kafka | Ottla / unavoidable | target | reached |",
+        "|---|--:|--:|--:|--:|--:|--:|--:|---|---|",
     ]
     missed = judged = 0
-    for target in SINGLE + CLUSTER:
-        ours, kafka, floor = (median(rounds, system, target.key) for system in ("ottla", "kafka", "unavoidable"))
-        if ours is None and kafka is None:
+    for target in SINGLE + CLUSTER + PRODUCTION:
+        ours, baseline, kafka, floor = (median(rounds, system, target.key) for system in ("ottla", "baseline", "kafka", "unavoidable"))
+        if ours is None and kafka is None and baseline is None:
             continue
-        verdict = target.missed(ours, kafka, floor)
+        verdict = target.missed(ours, kafka, floor, baseline)
         judged, missed = judged + (verdict is not None), missed + (verdict is True)
-        ratio = _number(ours / kafka) if ours is not None and kafka else "-"
+        ratios = [ours / other if ours is not None and other else None for other in (baseline, kafka, floor)]
+        cells = " | ".join(map(_number, [ours, baseline, kafka, floor, *ratios]))
         word = {None: "-", True: "**no**", False: "yes"}[verdict]
         unit = f" ({target.unit})" if target.unit else ""
-        lines.append(
-            f"| {target.title}{unit} | {_number(ours)} | {_number(kafka)} | {_number(floor)} | {ratio} | {target.text()} | {word} |"
-        )
+        lines.append(f"| {target.title}{unit} | {cells} | {target.text()} | {word} |")
     lines += ["", f"{judged - missed} of {judged} targets reached.", "", "## Rounds", "", "| what | values |", "|---|---|"]
     keys = list(dict.fromkeys(key for rows in rounds.values() for row in rows for key in row))
     lines += [f"| {key} | {_spread(rounds, key)} |" for key in keys]

@@ -101,6 +101,14 @@ class BenchOttla(Emptied, brokers.Ottla):
     """Ottla with its default settings."""
 
 
+class BenchBaseline(BenchOttla):
+    """The build of Ottla that `--baseline` names."""
+
+    @staticmethod
+    def binary() -> str:
+        return os.environ["OTTLA_BENCH_BASELINE"]
+
+
 class BenchKafka(Emptied, brokers.Kafka):
     """Kafka with a heap and collector as its own start script has them."""
 
@@ -111,7 +119,7 @@ class BenchKafka(Emptied, brokers.Kafka):
         return ["java", *options, "-cp", f"{os.environ['OTTLA_KAFKA_LIBS']}/*", *arguments]
 
 
-KINDS = {"kafka": BenchKafka, "ottla": BenchOttla}
+KINDS = {"kafka": BenchKafka, "ottla": BenchOttla, "baseline": BenchBaseline}
 
 
 def start_and_time(broker):

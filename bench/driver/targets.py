@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Target:
-    """A measurement and its limits: absolute, or as a ratio to Kafka or to the baseline program.
+    """A measurement and its limits: absolute, or as a ratio to Kafka, to the lower bound or to the baseline build.
 
     `better` is the desirable direction. A ratio is Ottla's value divided by the other system's."""
 
@@ -17,6 +17,7 @@ class Target:
     limit: float | None = None
     to_kafka: float | None = None
     to_unavoidable: float | None = None
+    to_baseline: float | None = None
 
     def text(self):
         """The target in words."""
@@ -28,9 +29,11 @@ class Target:
             parts.append(f"{sign} {self.to_kafka:.3g} x Kafka")
         if self.to_unavoidable is not None:
             parts.append(f"{sign} {self.to_unavoidable:g} x unavoidable")
+        if self.to_baseline is not None:
+            parts.append(f"{sign} {self.to_baseline:g} x baseline")
         return ", ".join(parts) or "-"
 
-    def missed(self, ours, kafka, floor):
+    def missed(self, ours, kafka, floor, baseline):
         """Whether a limit is missed; None when nothing could be judged."""
         if ours is None:
             return None
@@ -39,6 +42,8 @@ class Target:
             checks.append((ours / kafka, self.to_kafka))
         if floor and self.to_unavoidable is not None:
             checks.append((ours / floor, self.to_unavoidable))
+        if baseline and self.to_baseline is not None:
+            checks.append((ours / baseline, self.to_baseline))
         judged = [(value, limit) for value, limit in checks if limit is not None]
         if not judged:
             return None
@@ -189,4 +194,41 @@ CLUSTER = [
             ("faults", "errors and elections", "", "lower", 0),
         )
     ),
+]
+
+
+def production_target(scenario: str, key: str, title: str, unit: str = "", better: str = "lower", **limits: float) -> Target:
+    return Target(scenario, f"{scenario.replace('-', '_')}_{key}", f"{scenario}: {title}", unit, better, **limits)
+
+
+def latency_targets(scenario: str, **p99_limits: float) -> list[Target]:
+    return [
+        production_target(scenario, "ack_p50_ms", "ack p50", "ms"),
+        production_target(scenario, "ack_p99_ms", "ack p99", "ms", **p99_limits),
+        production_target(scenario, "e2e_p99_ms", "end-to-end p99", "ms", **p99_limits),
+    ]
+
+
+def steady_targets(scenario: str) -> list[Target]:
+    return [
+        production_target(scenario, "cores", "CPU", "cores", to_baseline=0.6, to_unavoidable=1.5, to_kafka=0.2),
+        *latency_targets(scenario, to_baseline=1),
+        production_target(scenario, "sustained", "acknowledged rate to offered", better="higher"),
+    ]
+
+
+def sparse_targets(scenario: str, limit: float) -> list[Target]:
+    return [
+        production_target(scenario, "6_cores", "CPU with 6 partitions", "cores"),
+        production_target(scenario, "cores", "CPU", "cores"),
+        production_target(scenario, "cpu_ratio", "CPU to that with 6 partitions", limit=limit),
+        production_target(scenario, "client_cores", "the client's CPU", "cores"),
+        *latency_targets(scenario),
+    ]
+
+
+PRODUCTION = [
+    *(target for name in ("stream", "services", "fan-out", "live") for target in steady_targets(name)),
+    *sparse_targets("sparse", 1.25),
+    *sparse_targets("sparse-30000", 1.5),
 ]
