@@ -5,6 +5,7 @@ import json
 import os
 import resource
 import shlex
+import signal
 import subprocess
 import sys
 import time
@@ -13,8 +14,8 @@ from pathlib import Path
 
 from harness import schema
 
-from . import (acl_scenarios, clusters, group_scenarios, move_scenarios, report, scenarios, steady_scenarios,
-               tls_scenarios, transaction_scenarios, transaction_throughput)
+from . import (acl_scenarios, clusters, disk_scenarios, failover_scenarios, group_scenarios, move_scenarios, report,
+               scenarios, steady_scenarios, tls_scenarios, transaction_scenarios, transaction_throughput)
 
 SCENARIOS = {
     **scenarios.SCENARIOS,
@@ -25,7 +26,8 @@ SCENARIOS = {
     **acl_scenarios.SCENARIOS,
 }
 CLUSTER_SCENARIOS = {**clusters.SCENARIOS, **transaction_scenarios.CLUSTER_SCENARIOS}
-ALL = {**SCENARIOS, **CLUSTER_SCENARIOS, **move_scenarios.SCENARIOS, **steady_scenarios.SCENARIOS}
+PRODUCTION_SCENARIOS = {**steady_scenarios.SCENARIOS, **disk_scenarios.SCENARIOS, **failover_scenarios.SCENARIOS}
+ALL = {**SCENARIOS, **CLUSTER_SCENARIOS, **move_scenarios.SCENARIOS, **PRODUCTION_SCENARIOS}
 FLOORS = {**scenarios.FLOORS, **steady_scenarios.FLOORS}
 OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE | steady_scenarios.OURS_ALONE | set(move_scenarios.SCENARIOS)
 
@@ -40,6 +42,7 @@ def arguments():
     parser.add_argument("--seconds", type=float, default=10.0, help="measured in each production load")
     parser.add_argument("--warmup-seconds", type=float, default=1.0, help="of each production load")
     parser.add_argument("--rate-scale", type=float, default=1.0, help="multiplies the rates of the production loads")
+    parser.add_argument("--quota-cores", type=float, default=0.1, help="of each broker in the scenario throttled")
     parser.add_argument("--no-unavoidable", action="store_true", help="skip the lower bounds")
     parser.add_argument("--gigabytes", type=float, default=4.0, help="produced and consumed with 1,000 B")
     parser.add_argument("--cluster-gigabytes", type=float, default=2.0, help="produced to three replicas")
@@ -88,6 +91,8 @@ def plan(options):
 def main():
     """Measures and reports; the exit code is about measuring, not about targets."""
     options = arguments()
+    # Mounts and control groups are removed only if the stack unwinds.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 1 << 20) if hard > 0 else 1 << 20, hard))
     # The first request would otherwise load the schemas during a measurement.

@@ -63,7 +63,7 @@ def transaction_targets(scenario, prefix, setup):
         for key, title, unit, limits in (
             ("commits_per_s", f"commits, of {10 * producers:,} offered", "/s", {"better": "higher"}),
             ("cpu_s", "CPU", "s", {}),
-            ("commits_per_cpu_s", "commits per CPU second", "", {"better": "higher", "to_kafka": 3}),
+            ("commits_per_cpu_s", "commits per CPU second", "", {"better": "higher", "to_kafka": 3, "to_baseline": 1}),
             ("commit_p50_us", "commit p50", "us", {}),
             ("commit_p99_us", "commit p99", "us", {"to_kafka": HALF}),
             ("transaction_p50_us", "whole transaction p50", "us", {}),
@@ -75,13 +75,13 @@ def transaction_targets(scenario, prefix, setup):
 
 SINGLE = [
     Target("start", "start_ms", "start to first answered Metadata", "ms", limit=50),
-    Target("start", "idle_mb", "memory idle", "MB", limit=12),
+    Target("start", "idle_mb", "memory idle", "MB", limit=12, to_baseline=1),
     Target("start", "idle_pss_mb", "memory idle, proportional", "MB"),
     Target("start", "idle_cpu_pct", "CPU idle", "%"),
     Target("throughput", "after_load_mb", "memory after the load", "MB", limit=40),
-    Target("throughput", "produce_cpu_s_per_gb", "produce 1,000 B: CPU s per GB", "s", "lower", 1.5, THIRD, 1.6),
+    Target("throughput", "produce_cpu_s_per_gb", "produce 1,000 B: CPU s per GB", "s", "lower", 1.5, THIRD, 1.6, to_baseline=1),
     Target("throughput", "produce_mb_per_s", "produce 1,000 B: throughput", "MB/s", "higher", to_kafka=2.5),
-    Target("throughput", "consume_cpu_s_per_gb", "consume: CPU s per GB", "s", "lower", 0.5, THIRD, 1.4),
+    Target("throughput", "consume_cpu_s_per_gb", "consume: CPU s per GB", "s", "lower", 0.5, THIRD, 1.4, to_baseline=1),
     Target("throughput", "consume_mb_per_s", "consume: throughput", "MB/s", "higher"),
     Target("small", "small_cpu_s_per_million", "produce 100 B: CPU s per million", "s", to_kafka=HALF),
     Target("small", "small_messages_per_s", "produce 100 B: messages/s", "/s", "higher", to_kafka=2),
@@ -131,9 +131,9 @@ SINGLE = [
     Target("acls", "acl_metadata_ms", "10,000 ACLs: Metadata of 5,000 topics", "ms", limit=10),
     Target("acls", "acl_metadata_super_user_ms", "the same for a super user", "ms"),
     Target("acls", "acl_init_producer_id_ms", "10,000 ACLs: InitProducerId without IdempotentWrite", "ms", limit=0.5),
-    Target("tls", "tls_produce_cpu_s_per_gb", "TLS, produce 1,000 B: CPU s per GB", "s", to_kafka=THIRD),
+    Target("tls", "tls_produce_cpu_s_per_gb", "TLS, produce 1,000 B: CPU s per GB", "s", to_kafka=THIRD, to_baseline=1),
     Target("tls", "tls_produce_mb_per_s", "TLS, produce 1,000 B: throughput", "MB/s", "higher"),
-    Target("tls", "tls_consume_cpu_s_per_gb", "TLS, consume: CPU s per GB", "s", to_kafka=THIRD),
+    Target("tls", "tls_consume_cpu_s_per_gb", "TLS, consume: CPU s per GB", "s", to_kafka=THIRD, to_baseline=1),
     Target("tls", "tls_consume_mb_per_s", "TLS, consume: throughput", "MB/s", "higher"),
     Target("tls", "tls_connections_per_s", "TLS: new connections of one client", "/s", "higher"),
     Target("tls", "tls_connection_cpu_ms", "TLS: CPU for a new connection", "ms"),
@@ -142,9 +142,9 @@ SINGLE = [
 ]
 CLUSTER = [
     Target("cluster-start", "cluster_from_nothing_s", "three brokers: nothing to the first acknowledged record", "s", limit=1.5),
-    Target("cluster-start", "cluster_idle_mb", "memory of three idle", "MB", limit=36),
+    Target("cluster-start", "cluster_idle_mb", "memory of three idle", "MB", limit=36, to_baseline=1),
     Target("cluster-start", "cluster_idle_cpu_pct", "CPU of three idle", "%"),
-    Target("cluster-throughput", "cluster_cpu_s_per_gb", "acks=all, RF 3, 1,000 B: CPU s per GB, all brokers", "s", "lower", 5, EIGHTH),
+    Target("cluster-throughput", "cluster_cpu_s_per_gb", "acks=all, RF 3, 1,000 B: CPU s per GB, all brokers", "s", "lower", 5, EIGHTH, to_baseline=1),
     Target("cluster-throughput", "cluster_mb_per_s", "acks=all, RF 3, 1,000 B: throughput", "MB/s", "higher", to_kafka=4),
     Target("cluster-throughput", "cluster_after_mb", "memory of three after the load", "MB", limit=120),
     Target("cluster-latency", "cluster_latency_p50_us", "acks=all at 1,000/s: p50", "us"),
@@ -227,8 +227,36 @@ def sparse_targets(scenario: str, limit: float) -> list[Target]:
     ]
 
 
+def stability_targets(scenario: str) -> list[Target]:
+    return [
+        production_target(scenario, "elections", "leader elections", limit=0),
+        production_target(scenario, "controller_elections", "controller elections", limit=0),
+        production_target(scenario, "fenced", "fenced brokers", limit=0),
+        production_target(scenario, "isr_shrinks", "ISR shrinks", limit=0),
+        production_target(scenario, "unanswered", "Metadata requests unanswered for 2 s"),
+    ]
+
+
+def disk_targets(scenario: str) -> list[Target]:
+    return [
+        production_target(scenario, "cores", "CPU", "cores"),
+        *latency_targets(scenario),
+        production_target(scenario, "ack_p50_ratio", "ack p50 to that of live alone", limit=2),
+        production_target(scenario, "ack_p99_ratio", "ack p99 to that of live alone", limit=3),
+        production_target(scenario, "e2e_p99_ratio", "end-to-end p99 to that of live alone"),
+        production_target(scenario, "share", "share of the volumes' rate consumed", better="higher", limit=0.9),
+        production_target(scenario, "disk_share", "share of the volumes' rate read", better="higher"),
+        *stability_targets(scenario),
+    ]
+
+
 PRODUCTION = [
     *(target for name in ("stream", "services", "fan-out", "live") for target in steady_targets(name)),
     *sparse_targets("sparse", 1.25),
     *sparse_targets("sparse-30000", 1.5),
+    *(target for name in ("backfill", "backfill-tls", "live-copy", "live-compaction", "live-hang") for target in disk_targets(name)),
+    production_target("kill-leader", "gap_s", "longest pause", "s", limit=0.3),
+    production_target("kill-controller", "gap_s", "longest pause", "s", limit=0.3),
+    production_target("throttled", "share", "share of the periods throttled"),
+    *stability_targets("throttled"),
 ]

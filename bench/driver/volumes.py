@@ -6,6 +6,7 @@ import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import BinaryIO
 
 V1, V2 = Path("/sys/fs/cgroup/blkio"), Path("/sys/fs/cgroup")
 
@@ -14,11 +15,16 @@ V1, V2 = Path("/sys/fs/cgroup/blkio"), Path("/sys/fs/cgroup")
 class Volume:
     path: Path
     group: Path
+    image: BinaryIO
+
+    @property
+    def device(self) -> str:
+        number = self.path.stat().st_dev
+        return f"{os.major(number)}:{os.minor(number)}"
 
     def limit(self, pid: int, bytes_per_second: int) -> None:
         """Limits a process in each direction. Version 1 of control groups exempts background writeback."""
-        number = self.path.stat().st_dev
-        device = f"{os.major(number)}:{os.minor(number)}"
+        device = self.device
         if self.group.parent == V1:
             for direction in ("read", "write"):
                 (self.group / f"blkio.throttle.{direction}_bps_device").write_text(f"{device} {bytes_per_second}")
@@ -26,9 +32,38 @@ class Volume:
             (self.group / "io.max").write_text(f"{device} rbps={bytes_per_second} wbps={bytes_per_second}")
         (self.group / "cgroup.procs").write_text(str(pid))
 
-    def evict_logs(self) -> None:
+    def limit_reads(self, pid: int, bytes_per_second: int, reads_per_second: int) -> None:
+        if self.group.parent == V1:
+            (self.group / "blkio.throttle.read_bps_device").write_text(f"{self.device} {bytes_per_second}")
+            (self.group / "blkio.throttle.read_iops_device").write_text(f"{self.device} {reads_per_second}")
+        else:
+            (self.group / "io.max").write_text(f"{self.device} rbps={bytes_per_second} riops={reads_per_second}")
+        (self.group / "cgroup.procs").write_text(str(pid))
+
+    def reads(self) -> tuple[int, int]:
+        """The device's reads so far, counted before merging, and their bytes."""
+        completed, merged, sectors = map(int, Path(f"/sys/dev/block/{self.device}/stat").read_text().split()[:3])
+        return completed + merged, 512 * sectors
+
+    @contextlib.contextmanager
+    def frozen(self) -> Iterator[None]:
+        """Blocks all writes. A child thaws the volume when its input closes, even if this process is killed."""
+        if not self.path.is_mount():
+            raise RuntimeError(f"{self.path} is not mounted, and freezing it would stop the file system around it")
+        script = 'trap "" PIPE TERM; fsfreeze --freeze "$0" || exit; echo; read -r _; fsfreeze --unfreeze "$0"'
+        command = ["sh", "-c", script, str(self.path)]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True) as child:
+            if not (child.stdout and child.stdout.readline()):
+                raise RuntimeError(f"{self.path} could not be frozen")
+            yield
+
+    def sync_image(self) -> None:
+        """Writes back the loop device's file, which would otherwise happen during a measurement."""
+        os.fsync(self.image.fileno())
+
+    def evict_logs(self, pattern: str = "*.log") -> None:
         """Drops the segments from the page cache, so that reading them takes the volume's bandwidth."""
-        for segment in self.path.rglob("*.log"):
+        for segment in self.path.rglob(pattern):
             with segment.open("rb") as file:
                 os.fsync(file.fileno())
                 os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
@@ -46,10 +81,10 @@ def volume(path: Path, size_bytes: int) -> Iterator[Volume]:
         group.mkdir()
         stack.callback(group.rmdir)
         path.mkdir()
-        with image.open("wb") as file:
-            file.truncate(size_bytes)
+        file = stack.enter_context(image.open("wb"))
+        file.truncate(size_bytes)
         subprocess.run(["mkfs.ext4", "-q", "-F", image], check=True)
         subprocess.run(["mount", "-o", "loop,noatime", image, path], check=True)
         stack.callback(lambda: subprocess.run(["umount", "--lazy", path], check=True))
         image.unlink()
-        yield Volume(path, group)
+        yield Volume(path, group, file)
