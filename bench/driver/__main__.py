@@ -43,6 +43,7 @@ def arguments():
     parser.add_argument("--warmup-seconds", type=float, default=1.0, help="of each production load")
     parser.add_argument("--rate-scale", type=float, default=1.0, help="multiplies the rates of the production loads")
     parser.add_argument("--quota-cores", type=float, default=0.1, help="of each broker in the scenario throttled")
+    parser.add_argument("--scratch-volume", action="store_true", help="steady loads on a loop device, for a quick clean-up")
     parser.add_argument("--no-unavoidable", action="store_true", help="skip the lower bounds")
     parser.add_argument("--gigabytes", type=float, default=4.0, help="produced and consumed with 1,000 B")
     parser.add_argument("--cluster-gigabytes", type=float, default=2.0, help="produced to three replicas")

@@ -29,9 +29,9 @@ def running(system, settings=None):
         yield cluster
 
 
-def new(system, settings=None):
+def new(system, settings=None, folder=None):
     """Three brokers that are not started yet."""
-    kind, folder = systems.KINDS[system], systems.new_folder(system)
+    kind, folder = systems.KINDS[system], folder or systems.new_folder(system)
 
     def make(shared, node_id):
         return kind({**shared, "log.retention.check.interval.ms": 300_000}, folder=f"{folder}/{node_id}", node_id=node_id)

@@ -1,16 +1,23 @@
 """Steady production loads: small batches, many clients and idle partitions."""
 
 import argparse
+import contextlib
+import sys
+import time
 import traceback
+from collections.abc import Iterator
+from pathlib import Path
 
 from harness.cluster import Cluster
 
-from . import clusters, traffic
+from . import clusters, systems, traffic
 from .traffic import SHAPES, Numbers, Shape, prefixed
+from .volumes import volume
 
 # These loads share a cluster. Sparse is last, because its partitions would burden the others.
 LOADS = [*SHAPES, "sparse"]
 SPARSE_RATE = 1000
+SCRATCH_BYTES = 32 << 30
 
 
 def selected(options: argparse.Namespace) -> list[str]:
@@ -33,12 +40,24 @@ def measured_flags(cluster: Cluster, options: argparse.Namespace) -> dict[str, o
     }
 
 
+@contextlib.contextmanager
+def _folder(system: str, options: argparse.Namespace) -> Iterator[Path]:
+    folder = Path(systems.new_folder(system))
+    if options.scratch_volume:
+        with volume(folder / "scratch", SCRATCH_BYTES, journal=False) as scratch:
+            yield scratch.path
+    else:
+        yield folder
+
+
 def _measure(cluster: Cluster, name: str, shape: Shape, options: argparse.Namespace) -> Numbers:
     shape = shape.scaled(options.rate_scale)
     timeout = f"{120 + shape.partitions // 100}s"
+    begin = time.monotonic()
     numbers = traffic.measure(shape, topic=name, timeout=timeout, **measured_flags(cluster, options))
     numbers["sustained"] = numbers.pop("acks_per_s") / shape.rate
     del numbers["gap_s"]
+    print(f"    {name} ({time.monotonic() - begin:.0f} s): {numbers['cores']:.3f} cores", file=sys.stderr, flush=True)
     return numbers
 
 
@@ -51,7 +70,7 @@ def _sparse(cluster: Cluster, partitions: int, options: argparse.Namespace) -> N
 def steady(system: str, options: argparse.Namespace) -> Numbers:
     """Runs the selected loads in turn. One that fails is counted in `failed_loads`, and the others are kept."""
     out: Numbers = {"failed_loads": 0}
-    with clusters.running(system) as cluster:
+    with _folder(system, options) as folder, clusters.new(system, folder=folder) as cluster:
         warm_up(system, options, bootstrap=cluster.bootstrap)
         for name in selected(options):
             try:
@@ -65,16 +84,17 @@ def steady(system: str, options: argparse.Namespace) -> Numbers:
 
 
 def sparse_30000(system: str, options: argparse.Namespace) -> Numbers:
-    with clusters.running(system) as cluster:
+    with _folder(system, options) as folder, clusters.new(system, folder=folder) as cluster:
         warm_up(system, options, bootstrap=cluster.bootstrap)
         return prefixed("sparse-30000", _sparse(cluster, 30_000, options))
 
 
 def lower_bounds(options: argparse.Namespace) -> Numbers:
     out: Numbers = {}
-    for name in selected(options):
-        if shape := SHAPES.get(name):
-            out |= prefixed(name, traffic.lower_bound(shape.scaled(options.rate_scale), options.seconds))
+    with _folder("unavoidable", options) as folder:
+        for name in selected(options):
+            if shape := SHAPES.get(name):
+                out |= prefixed(name, traffic.lower_bound(shape.scaled(options.rate_scale), options.seconds, folder))
     return out
 
 

@@ -2,10 +2,10 @@
 
 import contextlib
 import dataclasses
-import os
 import subprocess
 import tempfile
 from collections.abc import Iterator
+from pathlib import Path
 
 from . import proc, systems
 
@@ -62,9 +62,9 @@ def measure(
         return dict(systems.next_report(client))
 
 
-def lower_bound(shape: Shape, seconds: float) -> Numbers:
+def lower_bound(shape: Shape, seconds: float, parent: Path) -> Numbers:
     """The cost of a load to three processes that do only the unavoidable work."""
-    with tempfile.TemporaryDirectory(dir=os.environ["OTTLA_BENCH_DATA"]) as folder, contextlib.ExitStack() as stack:
+    with tempfile.TemporaryDirectory(dir=parent) as folder, contextlib.ExitStack() as stack:
         program = "OTTLA_BENCH_UNAVOIDABLE"
         replicas = {}
         for number in range(3):

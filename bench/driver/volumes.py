@@ -73,7 +73,7 @@ class Volume:
 
 
 @contextlib.contextmanager
-def volume(path: Path, size_bytes: int) -> Iterator[Volume]:
+def volume(path: Path, size_bytes: int, journal: bool = True) -> Iterator[Volume]:
     """Mounts an empty volume at `path`. The limited process must have ended before the context does."""
     image = path.with_suffix(".img")
     group = (V1 if V1.exists() else V2) / f"ottla-bench-{os.getpid()}-{path.name}"
@@ -83,7 +83,7 @@ def volume(path: Path, size_bytes: int) -> Iterator[Volume]:
         path.mkdir()
         file = stack.enter_context(image.open("wb"))
         file.truncate(size_bytes)
-        subprocess.run(["mkfs.ext4", "-q", "-F", image], check=True)
+        subprocess.run(["mkfs.ext4", "-q", "-F", "-O", "has_journal" if journal else "^has_journal", image], check=True)
         subprocess.run(["mount", "-o", "loop,noatime", image, path], check=True)
         stack.callback(lambda: subprocess.run(["umount", "--lazy", path], check=True))
         image.unlink()
