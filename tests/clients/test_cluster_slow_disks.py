@@ -37,7 +37,7 @@ def begin_write(wire, topic, partition=0):
 
 def create_on(cluster, topic, *replicas):
     assignments = [{"PartitionIndex": index, "BrokerIds": ids} for index, ids in enumerate(replicas)]
-    cluster.create(topic, -1, -1, Assignments=assignments)
+    cluster.create(topic, -1, -1, assignments=assignments)
 
 
 @pytest.mark.parametrize("size", [100, 40_000])

@@ -99,7 +99,7 @@ impl Base {
         });
         let limits = fetch_session::CacheLimits {
             slots: config.settings.get(broker_key!("max.incremental.fetch.session.cache.slots")),
-            partitions: config.memory.elements(),
+            partitions: config.memory.session_partitions(),
             eviction_ms: SESSION_EVICTION_MS,
         };
         Arc::new(Services {

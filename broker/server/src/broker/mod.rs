@@ -304,6 +304,6 @@ fn open_dirs(
     let options = DirsOptions { dirs, node_id: config.node_id, cluster_id, boot_id: host.boot_id.clone() };
     let dirs =
         LogDirs::open_with_metadata_dir(host.disk.clone(), &options, config.metadata_log_dir.as_deref())?;
-    dirs.enable_caches((config.memory.limit_bytes / 64).min(64 << 20) as usize, config.max_idle_files);
+    dirs.enable_caches(config.memory.recent_batch_bytes(), config.max_idle_files);
     Ok(dirs)
 }

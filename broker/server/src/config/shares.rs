@@ -109,11 +109,6 @@ impl MemoryBudget {
         Share::Backlog.of(self.limit_bytes)
     }
 
-    /// The part of [`Self::backlog_bytes`] for requests that wait to begin a transaction.
-    pub fn paced_bytes(&self) -> usize {
-        self.backlog_bytes() / 4
-    }
-
     /// The maximum number of array elements in a client's request, and in all large requests being handled.
     pub fn elements(&self) -> usize {
         (Share::Elements.of(self.limit_bytes) / ELEMENT_BYTES).min(limits::REQUEST_ELEMENTS)

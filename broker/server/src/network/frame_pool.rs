@@ -35,12 +35,6 @@ pub(crate) struct FrameBuffer {
     pool: Option<Arc<FramePool>>,
 }
 
-impl Default for FramePool {
-    fn default() -> Self {
-        Self::new(MAX_POOLED_BYTES)
-    }
-}
-
 impl FramePool {
     /// A pool that keeps up to `max_bytes`, and never more than [`MAX_POOLED_BYTES`].
     pub(crate) fn new(max_bytes: usize) -> Self {
@@ -127,7 +121,7 @@ mod tests {
 
     #[test]
     fn a_dropped_buffer_is_reused_and_trimmed_when_unused() {
-        let pool = Arc::new(FramePool::default());
+        let pool = Arc::new(FramePool::new(MAX_POOLED_BYTES));
         let buffer = pool.take(100_000);
         let address = buffer.bytes.as_ptr();
         assert_eq!(buffer.bytes.capacity(), 128 * 1024);
@@ -141,7 +135,7 @@ mod tests {
 
     #[test]
     fn the_pool_keeps_no_more_than_its_bound() {
-        let pool = Arc::new(FramePool::default());
+        let pool = Arc::new(FramePool::new(MAX_POOLED_BYTES));
         let buffers: Vec<_> = (0..20).map(|_| pool.take(LARGEST_CLASS_BYTES)).collect();
         drop(buffers);
         assert_eq!(pool.free.lock().bytes, MAX_POOLED_BYTES);

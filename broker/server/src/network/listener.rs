@@ -139,7 +139,7 @@ impl Server {
         observer: Arc<dyn Observer>,
     ) -> io::Result<Self> {
         let registry = Arc::new(Registry::new(&config));
-        let pool = Arc::new(FramePool::default());
+        let pool = Arc::new(FramePool::new(config.request_memory_bytes / 2));
         let pipeline = Arc::new(Semaphore::new(config.request_memory_bytes / 2 / PIPELINED_BYTES));
         let throttled = Arc::new(Semaphore::new(THROTTLED_CONNECTIONS));
         let shared = Arc::new(Shared {

@@ -89,7 +89,7 @@ impl Peers {
         };
         let peers = Self {
             process: Mutex::new(process),
-            assembly_bytes: config.memory.limit_bytes / 2,
+            assembly_bytes: config.memory.snapshot_bytes(),
             me: config.node_id,
             own_address: address(&control).or_else(|| address(&data)),
             cluster_id: OnceLock::new(),
