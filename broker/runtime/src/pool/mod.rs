@@ -64,6 +64,7 @@ struct State {
     /// Ends the poll of a thread that found the queue empty.
     poller: Option<Waker>,
     polled_at: Instant,
+    is_poll_due: bool,
     slept_at: Instant,
     busy_until: Instant,
     /// The watchdog sleeps while this is false, and clears it if no task is running.
@@ -105,6 +106,7 @@ impl Pool {
                 has_poller: false,
                 poller: None,
                 polled_at: now,
+                is_poll_due: false,
                 slept_at: now,
                 busy_until: now,
                 has_run: false,
@@ -194,7 +196,9 @@ impl Pool {
                 }
                 return state.workers.retain(|other| !Arc::ptr_eq(other, me));
             }
-            if !state.has_poller && (state.queue.is_empty() || now > state.polled_at + POLL_INTERVAL) {
+            if !state.has_poller
+                && (state.queue.is_empty() || state.is_poll_due || now > state.polled_at + POLL_INTERVAL)
+            {
                 now = self.poll(&mut state, now);
             }
             if let Some(runnable) = state.queue.pop_front() {
@@ -221,7 +225,10 @@ impl Pool {
             self.watchdog.notify_one();
         }
         *me.running_since.lock() = Some(now);
-        MutexGuard::unlocked(state, || runnable.run());
+        if MutexGuard::unlocked(state, || runnable.run()) {
+            // The task has yielded, and what has arrived meanwhile should not wait for all its turns.
+            state.is_poll_due = true;
+        }
         *me.running_since.lock() = None;
         if me.is_blocked.load(Relaxed) {
             me.is_blocked.store(false, Relaxed);
@@ -238,7 +245,7 @@ impl Pool {
             state.poller = state.queue.is_empty().then(|| cx.waker().clone());
             if state.poller.is_some() { Poll::Pending } else { Poll::Ready(()) }
         });
-        state.has_poller = true;
+        (state.has_poller, state.is_poll_due) = (true, false);
         IS_POLLING.set(true);
         state.polled_at = MutexGuard::unlocked(state, || {
             if may_sleep {

@@ -62,6 +62,7 @@ use bytes::Bytes;
 use ottla_protocol::{ApiKey, RequestBody, api, decode_request};
 use ottla_types::ErrorCode;
 use std::net::IpAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 
 impl network::Handler for Services {
@@ -81,7 +82,7 @@ async fn dispatch(broker: Arc<Services>, request: Request) -> Response {
         return api_versions::handle(context, &request);
     }
     if key == ApiKey::ClusterAdmin {
-        return cluster_admin::handle(&context, &request.body).await;
+        return boxed(|| cluster_admin::handle(&context, &request.body)).await;
     }
     if !api::supported(key, context.version) {
         return context.refuse_by_closing(ErrorCode::UnsupportedVersion, unsupported(key, context.version));
@@ -102,6 +103,14 @@ async fn dispatch(broker: Arc<Services>, request: Request) -> Response {
     admission.run(&context, body.len(), elements, std::pin::pin!(decode_and_handle(&context, body))).await
 }
 
+/// Keeps a large handler out of the future and the stack frame that every Produce and Fetch pays for.
+#[inline(never)]
+fn boxed<'a, F: Future<Output = Response> + Send + 'a>(
+    handler: impl FnOnce() -> F,
+) -> Pin<Box<dyn Future<Output = Response> + Send + 'a>> {
+    Box::pin(handler())
+}
+
 fn unsupported(key: ApiKey, version: i16) -> String {
     let Some(api) = api::served().find(|api| api.key == key) else {
         return "this broker does not implement the API".to_owned();
@@ -120,7 +129,11 @@ async fn decode_and_handle(context: &Context, body: Bytes) -> Response {
             duplicates::remove(&mut body);
             match requirements::refusal(context, &body) {
                 Some(refusal) => refusal,
-                None => handle_body(context, body).await,
+                None => match body {
+                    RequestBody::Produce(request) => produce::handle(context, request).await,
+                    RequestBody::Fetch(request) => fetch::handle(context, request).await,
+                    body => boxed(|| handle_body(context, body)).await,
+                },
             }
         }
         Err(error) => context.refuse_by_closing(ErrorCode::InvalidRequest, error),
@@ -130,8 +143,6 @@ async fn decode_and_handle(context: &Context, body: Bytes) -> Response {
 #[expect(clippy::too_many_lines, reason = "the dispatch has one arm for each API")]
 async fn handle_body(context: &Context, body: RequestBody) -> Response {
     match body {
-        RequestBody::Produce(request) => produce::handle(context, request).await,
-        RequestBody::Fetch(request) => fetch::handle(context, request).await,
         RequestBody::ListOffsets(request) => context.reply(&list_offsets::handle(context, &request)),
         RequestBody::Metadata(request) => context.reply(&metadata::handle(context, request).await),
         RequestBody::FindCoordinator(request) => {

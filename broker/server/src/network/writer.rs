@@ -28,7 +28,7 @@ const MAX_SLICES: usize = 128;
 /// The maximum length of one `sendfile` call.
 const SENDFILE_BYTES: u64 = 512 * 1024;
 /// The task yields after writing this many bytes in one poll.
-const YIELD_AFTER_BYTES: u64 = 4 * 1024 * 1024;
+const YIELD_AFTER_BYTES: u64 = 256 * 1024;
 /// The read size where `sendfile` cannot be used.
 const COPY_BYTES: u64 = 64 * 1024;
 

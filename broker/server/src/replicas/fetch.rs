@@ -41,6 +41,8 @@ pub struct Throttle {
     pub move_budget: Option<SharedBudget>,
     /// One of the two is used up, so the partition is skipped.
     pub is_exceeded: bool,
+    /// The follower is a new replica that is not in sync, so no producer waits for these records.
+    pub is_copy: bool,
 }
 
 /// Size and time limits of a whole fetch.
@@ -55,7 +57,7 @@ pub struct FetchLimits {
 /// The latest read of each partition of one fetch, in the order of `K`.
 #[derive(Debug)]
 pub struct Reads<K> {
-    pub results: BTreeMap<K, ReadResult>,
+    pub results: BTreeMap<K, Box<ReadResult>>,
     /// The partitions that a slow write kept from being read. The caller takes them out to try again.
     pub locked: Vec<K>,
     /// The response must have a result for each partition.
@@ -113,7 +115,7 @@ impl<K: Ord + Copy> Reads<K> {
         };
         self.bytes += result.bytes();
         self.is_urgent |= result.is_urgent();
-        Some(self.results.entry(key).or_insert(result))
+        Some(self.results.entry(key).or_insert(Box::new(result)))
     }
 
     fn bytes_left(&self) -> u64 {
@@ -167,7 +169,7 @@ impl<T: Fn(TopicIdPartition) -> Option<FetchTarget>> FollowerSession<'_, T> {
         requested: BTreeSet<TopicIdPartition>,
         limits: FetchLimits,
         clock: Clock,
-    ) -> BTreeMap<TopicIdPartition, ReadResult> {
+    ) -> BTreeMap<TopicIdPartition, Box<ReadResult>> {
         let mut deadline = limits.deadline;
         let mut reads = Reads::new(limits, false);
         self.read(&self.ready.take_records(self.generation, requested), clock, &mut reads);
@@ -207,6 +209,7 @@ impl<T: Fn(TopicIdPartition) -> Option<FetchTarget>> FollowerSession<'_, T> {
         let now_ms = clock.now_ms();
         let mut first_skipped = None;
         let mut deferred = Vec::new();
+        let (mut copy_bytes, mut live_bytes) = (0, 0);
         for (index, &id) in partitions.iter().enumerate() {
             if reads.bytes > 0 && reads.bytes_left() == 0 {
                 deferred.extend(&partitions[index..]);
@@ -214,6 +217,11 @@ impl<T: Fn(TopicIdPartition) -> Option<FetchTarget>> FollowerSession<'_, T> {
                 break;
             }
             let Some(target) = (self.target)(id) else { continue };
+            if target.throttle.is_copy && copy_bytes >= self.ready.max_copy_bytes(now_ms) {
+                deferred.push(id);
+                first_skipped.get_or_insert(id);
+                continue;
+            }
             let subscribe = |state: &mut ReplicaState| state.followers.add(self.ready);
             let result =
                 if target.throttle.is_exceeded { None } else { reads.read(id, &target, now_ms, subscribe) };
@@ -221,6 +229,7 @@ impl<T: Fn(TopicIdPartition) -> Option<FetchTarget>> FollowerSession<'_, T> {
                 deferred.push(id);
                 continue;
             };
+            *(if target.throttle.is_copy { &mut copy_bytes } else { &mut live_bytes }) += result.bytes();
             if target.throttle.is_counted {
                 self.quota.record(now_ms, result.bytes());
             }
@@ -231,6 +240,9 @@ impl<T: Fn(TopicIdPartition) -> Option<FetchTarget>> FollowerSession<'_, T> {
                 deferred.push(id);
                 first_skipped.get_or_insert(id);
             }
+        }
+        if live_bytes > 0 {
+            self.ready.record_live(now_ms, live_bytes);
         }
         if !deferred.is_empty() {
             self.ready.requeue(&deferred, first_skipped);

@@ -16,6 +16,9 @@ use std::sync::{Arc, Weak};
 use tokio::sync::Notify;
 
 const FULL_SCAN_INTERVAL_MS: u64 = 5_000;
+/// For this long after live records, more are expected, which would wait behind a large response.
+const LIVE_PERIOD_MS: u64 = 100;
+const MIN_COPY_BYTES: u64 = 512 << 10;
 
 /// The partitions with updates for one follower.
 #[derive(Debug, Default)]
@@ -33,6 +36,8 @@ struct ReadySets {
     /// The partition to read first, the only position in which a batch may exceed the size limits.
     first: Option<TopicIdPartition>,
     next_full_scan_ms: u64,
+    /// The time and size of the last read for replicas other than new ones.
+    live: Option<(u64, u64)>,
     /// Whether a new high watermark alone completes a fetch. Set when consumers read from followers.
     eager_high_watermarks: bool,
 }
@@ -85,6 +90,16 @@ impl ReadyPartitions {
     pub fn has_urgent_high_watermarks(&self) -> bool {
         let sets = self.sets.lock();
         sets.eager_high_watermarks && !sets.high_watermarks.is_empty()
+    }
+
+    pub fn record_live(&self, now_ms: u64, bytes: u64) {
+        self.sets.lock().live = Some((now_ms, bytes));
+    }
+
+    /// The bytes for new replicas at which a response takes no further one. They get as much as the live records.
+    pub fn max_copy_bytes(&self, now_ms: u64) -> u64 {
+        let live = self.sets.lock().live.filter(|(at_ms, _)| now_ms < at_ms + LIVE_PERIOD_MS);
+        live.map_or(u64::MAX, |(_, bytes)| bytes.max(MIN_COPY_BYTES))
     }
 
     /// Returns whether a full scan is due and, if so, schedules the next one.

@@ -108,7 +108,9 @@ impl Cache {
         }
         let room = self.limits.partitions - self.partitions;
         let mut cached = slot.partitions.take().unwrap_or_default();
-        if partitions.iter().filter(|(key, _)| !cached.contains(key)).count() > room {
+        if partitions.len() > room
+            && partitions.iter().filter(|(key, _)| !cached.contains(key)).count() > room
+        {
             // The client retries with a full request, which is served without a session if the cache is still
             // full.
             self.remove(header.id);

@@ -133,7 +133,7 @@ impl ConsumerFetch<'_> {
             if result.is_urgent() || position.fetch_offset < result.high_watermark {
                 unfinished.insert(key.clone());
             }
-            ((index, key.clone()), result)
+            ((index, key.clone()), *result)
         });
         entries.unzip()
     }

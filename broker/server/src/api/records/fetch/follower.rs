@@ -90,6 +90,9 @@ pub(super) async fn read(
         let (_, position) = session.get(&key)?;
         let replica = context.replica_of(&image, &key);
         let throttle = replica.as_ref().map(|replica| throttle(context, replica, broker)).unwrap_or_default();
+        let is_copy =
+            image.partition(id).is_some_and(|it| it.adding.contains(&broker) && !it.isr.contains(&broker));
+        let throttle = Throttle { is_copy, ..throttle };
         let request = read_request(Reader::Follower { broker, epoch }, position, false);
         Some(FetchTarget { replica, request, preferred: BrokerId::NONE, throttle })
     };
@@ -102,7 +105,7 @@ pub(super) async fn read(
         let key = PartitionKey::by_id(id.topic_id, id.partition);
         if let Some((index, _)) = session.get(&key) {
             keys.push((index, key));
-            found.push(result);
+            found.push(*result);
         }
     }
     (keys, found)
@@ -128,5 +131,5 @@ fn configured_throttle(context: &Context, replica: &Partition, follower: BrokerI
             state.leader().is_ok_and(|leader| leader.waits_for(context.broker.clock.now_ms(), follower))
         })
     };
-    Throttle { is_counted: true, move_budget: None, is_exceeded: is_over && !is_in_sync() }
+    Throttle { is_counted: true, is_exceeded: is_over && !is_in_sync(), ..Throttle::default() }
 }
