@@ -3,16 +3,19 @@
 import contextlib
 import gzip
 import struct
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 
 import pytest
+from test_groups_wire import commit, committed, heartbeat, is_ready, leave, stable, sync
 
 from harness import acls, batches
+from harness.brokers import Broker
 from harness.memory import MB, Limited, frame
 from harness.transactions import COMMIT, Client
 from harness.waiting import eventually
-from harness.wire import alter_config, create_topic, describe_config, error_name, fetch, produce
-from test_groups_wire import code, commit, committed, heartbeat, is_ready, leave, stable, sync
+from harness.wire import Wire, alter_config, create_topic, describe_config, error_name, fetch, produce
 
 pytestmark = pytest.mark.ottla_only("limits that follow the memory limit")
 
@@ -32,24 +35,29 @@ PADDING = "x" * 30_000
 OFFSETS = [{"Name": "t", "Partitions": [{"PartitionIndex": n, "CommittedMetadata": "m" * 2_000} for n in range(50)]}]
 
 
-def add_replicas(wire, number):
+def code(answer: dict[str, Any]) -> str:
+    return str(error_name(answer["ErrorCode"]))
+
+
+def add_replicas(wire: Wire, number: int) -> str:
     return code(create_topic(wire, f"wide{number}", PARTITIONS))
 
 
-def add_settings(wire, number):
+def add_settings(wire: Wire, number: int) -> str:
     return code(alter_config(wire, GROUP_RESOURCE, f"{number}{PADDING}", {SESSION_KEY: 50_000}))
 
 
-def add_acls(wire, number):
-    return error_name(acls.create(wire, [acls.Acl(acls.READ, acls.TOPIC, f"{number}-{n}") for n in range(100)])[-1])
+def add_acls(wire: Wire, number: int) -> str:
+    errors = acls.create(wire, [acls.Acl(acls.READ, acls.TOPIC, f"{number}-{n}") for n in range(100)])
+    return str(error_name(errors[-1]))
 
 
-def add_offsets(wire, number):
+def add_offsets(wire: Wire, number: int) -> str:
     answer = wire.call("OffsetCommit", {"GroupId": f"offsets{number}", "Topics": OFFSETS}, 8)
     return code(answer["Topics"][0]["Partitions"][0])
 
 
-def add_member(wire, number):
+def add_member(wire: Wire, number: int) -> str:
     group = f"members{number}"
     body = {"GroupId": group, "SessionTimeoutMs": SESSION_MS, "RebalanceTimeoutMs": SESSION_MS}
     protocols = [{"Name": "range", "Metadata": bytes(100_000)}]
@@ -57,7 +65,7 @@ def add_member(wire, number):
     return code(joined if joined["ErrorCode"] else sync(wire, group, joined))
 
 
-def add_transactional_id(wire, number):
+def add_transactional_id(wire: Wire, number: int) -> str:
     body = {"TransactionalId": f"{number}{PADDING}", "TransactionTimeoutMs": 60_000}
     return code(wire.call("InitProducerId", body, 4))
 
@@ -72,7 +80,7 @@ REFUSALS = {
 }
 
 
-def add_producer(wire, number):
+def add_producer(wire: Wire, number: int) -> set[int]:
     """Sends the producer's first batch to every partition of `t`, and returns the offsets."""
     records = batches.batch([b"x"], producer=(1_000_000 + number, 0, 0))
     topic = {"Name": "t", "PartitionData": [{"Index": n, "Records": records} for n in range(PARTITIONS)]}
@@ -80,7 +88,7 @@ def add_producer(wire, number):
     return {row["BaseOffset"] for row in answer["Responses"][0]["PartitionResponses"]}
 
 
-def exhaust(wire, add, refusal):
+def exhaust(wire: Wire, add: Callable[[Wire, int], str], refusal: str) -> int:
     """Adds until the broker refuses, and returns how many additions it accepted."""
     for number in range(1_000):
         if (error := add(wire, number)) != "NONE":
@@ -89,7 +97,7 @@ def exhaust(wire, add, refusal):
     raise AssertionError(f"{add.__name__} is never refused")
 
 
-def start_application(broker):
+def start_application(broker: Broker) -> None:
     """Creates the topics, the group and the transactional id that `assert_serves` uses."""
     with broker.wire(timeout=60) as wire, Client(broker.bootstrap) as client:
         assert [code(create_topic(wire, "t", PARTITIONS)), code(create_topic(wire, "out"))] == ["NONE"] * 2
@@ -98,7 +106,7 @@ def start_application(broker):
         client.producer("working")
 
 
-def assert_serves(broker, offset):
+def assert_serves(broker: Broker, offset: int) -> None:
     """The application's consumer joins and commits, and its producer completes a transaction."""
     with broker.wire(timeout=60) as wire, Client(broker.bootstrap) as client:
         eventually(lambda: is_ready(wire, "g"), 60)
@@ -112,16 +120,16 @@ def assert_serves(broker, offset):
         eventually(lambda: client.read("out")[-1:] == [str(offset)] and client.committed("g", "t") == offset, 60)
 
 
-def wide_fetch(topics, **fields):
+def wide_fetch(topics: int, **fields: int) -> dict[str, object]:
     partitions = [{"Partition": n} for n in range(PARTITIONS)]
     return {"Topics": [{"Topic": f"wide{n}", "Partitions": partitions} for n in range(topics)], **fields}
 
 
-def exhaust_state(broker):
+def exhaust_state(broker: Broker) -> None:
     with broker.wire(timeout=60) as wire, Client(broker.bootstrap) as client:
         pending = client.producer("pending")
 
-        def add_pending_offsets(wire, number):
+        def add_pending_offsets(wire: Wire, number: int) -> str:
             body = {**pending.identity, "GroupId": f"offsets{number}", "Topics": OFFSETS}
             return code(wire.call("TxnOffsetCommit", body, 5)["Topics"][0]["Partitions"][0])
 
@@ -133,7 +141,7 @@ def exhaust_state(broker):
         assert any(wire.call("Fetch", wide_fetch(20, SessionEpoch=0), 12)["SessionId"] == 0 for _ in range(20))
 
 
-def exhaust_buffers(broker):
+def exhaust_buffers(broker: Broker) -> None:
     """Fills the backlog, and then sends the largest requests of every kind while the cleaner fills its map."""
     bomb = batches.batch([b"x"], codec=1, body=gzip.compress(bytes(10 * MB)) * 4)
     bombs = frame("Produce", {"Acks": 1, "TopicData": [{"Name": "t", "PartitionData": [{"Records": bomb}]}]}, 9)
@@ -144,9 +152,9 @@ def exhaust_buffers(broker):
 
     with contextlib.ExitStack() as stack:
 
-        def send(number, data):
+        def send(number: int, data: bytes) -> Wire:
             # One address gets only half of the budget of requests.
-            wire = stack.enter_context(broker.wire(timeout=60, source=f"127.0.0.{1 + number % 2}"))
+            wire: Wire = stack.enter_context(broker.wire(timeout=60, source=f"127.0.0.{1 + number % 2}"))
             with contextlib.suppress(ConnectionError):
                 wire.send_raw(data)
                 if data in (bombs, elements):
@@ -164,7 +172,7 @@ def exhaust_buffers(broker):
         eventually(lambda: next(iter(batches.parse(fetch(wire, "keys", 0)["Records"]))).last_offset >= 25_000, 60)
 
 
-def test_a_broker_of_128_mb_survives_all_shares_being_exhausted_together():
+def test_a_broker_of_128_mb_survives_all_shares_being_exhausted_together() -> None:
     with Limited(SETTINGS) as broker:
         start_application(broker)
         with broker.wire() as wire:
@@ -179,7 +187,7 @@ def test_a_broker_of_128_mb_survives_all_shares_being_exhausted_together():
         assert broker.peak_bytes() < broker.limit - 16 * MB
 
 
-def test_state_beyond_the_shares_is_loaded_whole_and_stays_usable(start_broker):
+def test_state_beyond_the_shares_is_loaded_whole_and_stays_usable(start_broker: Callable[..., Broker]) -> None:
     broker = start_broker({**SETTINGS, "ottla.memory.bytes": 32 * MB})
     start_application(broker)
     with broker.wire(timeout=60) as wire:
