@@ -44,7 +44,7 @@ enum Share {
     Settings,
     Acls,
     /// This share and the following ones are reserved.
-    ShareGroups,
+    Queues,
     Mirrors,
     Console,
 }
@@ -70,7 +70,7 @@ const SHARES: &[(Share, u64)] = &[
     (Share::Replicas, 20),
     (Share::Settings, 2),
     (Share::Acls, 3),
-    (Share::ShareGroups, 3),
+    (Share::Queues, 3),
     (Share::Mirrors, 2),
     (Share::Console, 1),
 ];
@@ -210,9 +210,7 @@ mod tests {
             Share::Replicas => budget.replicas() * REPLICA_BYTES,
             Share::Settings => budget.setting_bytes(),
             Share::Acls => budget.acl_bytes(),
-            Share::Process | Share::ShareGroups | Share::Mirrors | Share::Console => {
-                share.of(budget.limit_bytes)
-            }
+            Share::Process | Share::Queues | Share::Mirrors | Share::Console => share.of(budget.limit_bytes),
         }
     }
 

@@ -99,7 +99,7 @@ impl DirActivity {
         calls.started.push(started);
         drop(calls);
         fail_point!("write-on-serving-thread", let is_slow = false);
-        if is_slow && !matches!(operation, Operation::Read) {
+        if is_slow {
             ottla_runtime::hand_off();
         }
         let was_serving = ottla_runtime::is_serving();
