@@ -1,7 +1,7 @@
 use super::*;
 use crate::replicas::read::Reader;
 use crate::replicas::test_leader::{NOW, PRODUCER, TestLeader, marker};
-use crate::replicas::waiters::DataSignal;
+use crate::replicas::waiters::ChangedPartitions;
 use ottla_records::control::Marker;
 
 const MAX_TIMEOUT_MS: i64 = 900_000;
@@ -14,10 +14,10 @@ async fn read_committed_waits_for_the_replicated_marker_and_lists_the_abort() {
     assert_eq!(leader.replica.append_markers(&[marker(1, Marker::Abort)], NOW), [Ok(1)]);
     let blocked = leader.read(Reader::CommittedConsumer, 0);
     assert_eq!((blocked.high_watermark, blocked.last_stable_offset, blocked.bytes()), (1, 0, 0));
-    let signal = DataSignal::default();
-    leader.replica.register(&signal);
+    let signal = Arc::<ChangedPartitions>::default();
+    leader.replica.lock().data.register(&signal);
     leader.replicate();
-    signal.notified().await;
+    signal.wake.notified().await;
     let read = leader.read(Reader::CommittedConsumer, 0);
     assert_eq!((read.last_stable_offset, read.slice.unwrap().next_offset), (2, 2));
     assert_eq!(
@@ -41,7 +41,7 @@ fn a_transaction_is_late_by_the_brokers_clock_until_it_ends() {
     leader.open_transaction(PRODUCER);
     let late_after = |idle_ms| {
         let now = Timestamps { wall_ms: 1_000_000_000 + idle_ms, ..NOW };
-        leader.replica.tick(now, MAX_TIMEOUT_MS);
+        leader.replica.tick(now, MAX_TIMEOUT_MS, &mut 0);
         leader.replica.lock().late_transaction
     };
     let limit_ms = MAX_TIMEOUT_MS + LATE_TRANSACTION_BUFFER_MS;
