@@ -90,14 +90,18 @@ def test_a_hung_directory_delays_only_its_own_partitions_and_loses_their_leaders
         before = cluster.partitions("t")
         with frozen(mount):
             # More producers than the broker has threads to spare.
-            for _ in range(300):
-                begin_write(stack.enter_context(first.wire()), "t", hung_led)
+            producers = [stack.enter_context(first.wire()) for _ in range(300)]
+            for wire in producers:
+                begin_write(wire, "t", hung_led)
             assert write(second, "t", hung_followed, acks=1) == "NONE"
             for _ in range(20):
                 assert (write(first, "t", led), write(second, "t", followed)) == ("NONE", "NONE")
             eventually(lambda: cluster.partitions("t", 1)[hung_led]["LeaderId"] == 2, 30)
             assert metric(first, f'ottla_log_dir_stall_seconds{{dir="{mount}') >= 6
             assert (write(first, "t", led), write(second, "t", followed)) == ("NONE", "NONE")
+            assert all(wire.is_closed_within(20) for wire in producers)
+            create_on(cluster, "new", *[[1, 2, 3]] * 4)
+            assert [write(first, "new", index) for index in range(4)] == ["NONE"] * 4
             after = cluster.partitions("t", 2)
             assert (after[led], after[followed]) == (before[led], before[followed])
         eventually(lambda: write(second, "t", hung_led) == "NONE", 30)
@@ -119,4 +123,19 @@ def test_a_broker_whose_only_directory_hangs_is_fenced_until_it_recovers():
             begin_write(wire, "t")
             cluster.wait_unlisted(1)
             eventually(lambda: write(cluster.brokers[2], "t") == "NONE")
+        eventually(lambda: cluster.is_whole("t"), 40)
+
+
+def test_a_broker_that_hangs_in_creating_a_replica_is_fenced_and_serves_no_old_metadata(tmp_path):
+    mount = block_disk(128)
+
+    def make(settings, node_id):
+        return flavour()(settings, node_id=node_id, data_dirs=[tmp_path / "data", mount / "data"] if node_id == 1 else None)
+
+    with Cluster(3, make=make) as cluster, cluster.brokers[1].wire() as hung, cluster.brokers[2].wire() as wire:
+        with frozen(mount):
+            wire.send("CreateTopics", Topics=[{"Name": "t", "NumPartitions": 4, "ReplicationFactor": 3}], timeoutMs=60_000)
+            cluster.wait_unlisted(1)
+            hung.send("Metadata", {"Topics": []}, 12)
+            assert hung.is_closed_within(10)
         eventually(lambda: cluster.is_whole("t"), 40)

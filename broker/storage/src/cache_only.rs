@@ -9,13 +9,18 @@ use std::io;
 /// A lookup that misses this often waits under its locks instead, because its pages do not stay cached.
 const MAX_ATTEMPTS: usize = 64;
 
-/// Waits for what an attempt lacked, and returns whether another attempt can get further.
-pub type Load = Box<dyn FnOnce() -> bool>;
+/// The reason why an attempt is incomplete.
+pub enum Miss {
+    /// The function waits for the missing data, and returns whether another attempt can get further.
+    Uncached(Box<dyn FnOnce() -> bool>),
+    /// The lookup has met an error or a damaged index, and must run outside of an attempt.
+    Forbidden,
+}
 
 enum Scope {
     Outside,
     Attempting,
-    Missed(Load),
+    Missed(Miss),
 }
 
 thread_local! {
@@ -23,11 +28,11 @@ thread_local! {
 }
 
 /// Runs `lookup`, whose result is incomplete if it is accompanied by its first miss.
-pub fn attempt<R>(lookup: impl FnOnce() -> R) -> (R, Option<Load>) {
+pub fn attempt<R>(lookup: impl FnOnce() -> R) -> (R, Option<Miss>) {
     let outer = SCOPE.replace(Scope::Attempting);
     let result = lookup();
     match SCOPE.replace(outer) {
-        Scope::Missed(load) => (result, Some(load)),
+        Scope::Missed(miss) => (result, Some(miss)),
         Scope::Outside | Scope::Attempting => (result, None),
     }
 }
@@ -36,7 +41,8 @@ pub fn attempt<R>(lookup: impl FnOnce() -> R) -> (R, Option<Load>) {
 pub fn retry<R>(mut lookup: impl FnMut() -> R) -> R {
     for _ in 0..MAX_ATTEMPTS {
         let (result, missed) = attempt(&mut lookup);
-        let Some(load) = missed else { return result };
+        let Some(miss) = missed else { return result };
+        let Miss::Uncached(load) = miss else { break };
         if !load() {
             break;
         }
@@ -55,9 +61,13 @@ pub fn has_missed() -> bool {
 
 /// Fails the current attempt, and returns the error with which to end it.
 pub fn miss(load: impl FnOnce() -> bool + 'static) -> io::Error {
+    fail(Miss::Uncached(Box::new(load)))
+}
+
+fn fail(miss: Miss) -> io::Error {
     SCOPE.with_borrow_mut(|scope| {
         if matches!(scope, Scope::Attempting) {
-            *scope = Scope::Missed(Box::new(load));
+            *scope = Scope::Missed(miss);
         }
     });
     io::ErrorKind::WouldBlock.into()
@@ -65,5 +75,5 @@ pub fn miss(load: impl FnOnce() -> bool + 'static) -> io::Error {
 
 /// Fails the current attempt, if there is one, ahead of work that must not be interrupted.
 pub(crate) fn forbid() -> io::Result<()> {
-    if is_attempting() { Err(miss(|| false)) } else { Ok(()) }
+    if is_attempting() { Err(fail(Miss::Forbidden)) } else { Ok(()) }
 }

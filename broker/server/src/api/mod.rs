@@ -64,6 +64,7 @@ use ottla_types::ErrorCode;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Acquire;
 
 impl network::Handler for Services {
     fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response> {
@@ -144,6 +145,8 @@ async fn decode_and_handle(context: &Context, body: Bytes) -> Response {
 async fn handle_body(context: &Context, body: RequestBody) -> Response {
     match body {
         RequestBody::ListOffsets(request) => context.reply(&list_offsets::handle(context, &request)),
+        RequestBody::Metadata(_) if context.broker.registration.is_hung.load(Acquire) => context
+            .refuse_by_closing(ErrorCode::KafkaStorageError, "a log directory hangs; ask another broker"),
         RequestBody::Metadata(request) => context.reply(&metadata::handle(context, request).await),
         RequestBody::FindCoordinator(request) => {
             context.reply(&find_coordinator::handle(context, &request).await)

@@ -91,6 +91,12 @@ impl DirActivity {
         result
     }
 
+    /// Makes a call that may wait for the device, but shows that the directory hangs if it takes seconds.
+    pub(super) fn brief<R>(&self, operation: Operation, call: impl FnOnce() -> R) -> R {
+        ottla_runtime::hand_off();
+        self.cached(operation, call)
+    }
+
     /// Makes a call that the page cache normally serves. Once such a call has cost the pool a thread, the following
     /// ones hand off in advance.
     pub(super) fn cached<R>(&self, operation: Operation, call: impl FnOnce() -> R) -> R {

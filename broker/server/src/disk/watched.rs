@@ -42,9 +42,7 @@ impl Disk for WatchedDisk {
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let dir = self.dirs.of(path).clone();
-        // A creation may read from the device, yet one that takes seconds shows that the directory hangs.
-        ottla_runtime::hand_off();
-        Ok(Arc::new(WatchedFile { inner: dir.cached(Metadata, || self.inner.create(path))?, dir }))
+        Ok(Arc::new(WatchedFile { inner: dir.brief(Metadata, || self.inner.create(path))?, dir }))
     }
 
     fn is_hung(&self, path: &Path) -> bool {
@@ -52,7 +50,7 @@ impl Disk for WatchedDisk {
     }
 
     fn rename(&self, path: &Path, to: &Path) -> io::Result<()> {
-        self.dirs.of(path).waiting(Metadata, || self.inner.rename(path, to))
+        self.dirs.of(path).brief(Metadata, || self.inner.rename(path, to))
     }
 
     fn hard_link(&self, path: &Path, to: &Path) -> io::Result<()> {
@@ -68,7 +66,7 @@ impl Disk for WatchedDisk {
     }
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
-        self.dirs.of(path).waiting(Metadata, || self.inner.create_dir(path))
+        self.dirs.of(path).brief(Metadata, || self.inner.create_dir(path))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {

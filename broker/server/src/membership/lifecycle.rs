@@ -295,16 +295,30 @@ impl Lifecycle {
         hung
     }
 
+    /// True if no directory is left, or if a hung one keeps this broker from following the metadata.
+    fn is_hung(&self, hung: &[DirectoryId]) -> bool {
+        let session = self.config.broker_session_timeout;
+        let is_publisher_stuck =
+            self.metadata.applying_since.lock().is_some_and(|since| since.elapsed() >= session);
+        let is_log_stuck = self
+            .dirs
+            .metadata_dir()
+            .is_some_and(|(dir, _)| self.replicas.dirs.of(dir.path()).stall() >= session);
+        let are_replicas_stuck =
+            !hung.is_empty() && (is_publisher_stuck || hung.len() == self.dirs.partition_dirs().count());
+        (is_log_stuck || are_replicas_stuck) && !self.metadata.is_standalone()
+    }
+
     pub(super) fn heartbeat_request(&self) -> BrokerHeartbeat {
         let image = self.metadata.image();
         let hung = self.hung_directories();
+        let is_hung = self.is_hung(&hung);
+        self.registration.is_hung.store(is_hung, Ordering::Release);
         BrokerHeartbeat {
             broker_id: self.config.node_id,
             broker_epoch: self.registration.epoch(),
             metadata_offset: image.offset(),
-            want_fence: !hung.is_empty()
-                && hung.len() == self.dirs.partition_dirs().count()
-                && !self.metadata.is_standalone(),
+            want_fence: is_hung,
             want_shutdown: self.is_leaving.load(Ordering::Acquire),
             offline_directories: self.dirs.offline_dirs().into_iter().map(|(id, ..)| id).collect(),
             full_directories: [self.dirs.full_dirs(), hung].concat(),

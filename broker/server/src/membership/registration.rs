@@ -17,6 +17,8 @@ pub struct Registration {
     pub lease: Arc<Lease>,
     /// The last heartbeat reported a full log directory.
     pub(super) is_full: AtomicBool,
+    /// A hung disk keeps this broker from serving, so its metadata may be old.
+    pub is_hung: AtomicBool,
     pub(super) heartbeat: Notify,
 }
 
@@ -28,6 +30,7 @@ impl Registration {
             isolation: Isolation::default(),
             lease: Lease::new(broker_id),
             is_full: AtomicBool::new(false),
+            is_hung: AtomicBool::new(false),
             heartbeat: Notify::new(),
         }
     }

@@ -47,6 +47,8 @@ pub struct Metadata {
     me: BrokerId,
     pub topic_defaults: TopicDefaults,
     peers: Option<Arc<Peers>>,
+    /// The start of the step that the publisher is applying to the replicas.
+    pub applying_since: Mutex<Option<tokio::time::Instant>>,
     /// Present from the start of the node until the logs are reported.
     loaded_logs: Mutex<Option<log_report::LoadedLogs>>,
 }
@@ -69,6 +71,7 @@ impl Metadata {
             topic_defaults: TopicDefaults::of(config),
             peers,
             loaded_logs: Mutex::default(),
+            applying_since: Mutex::default(),
         })
     }
 

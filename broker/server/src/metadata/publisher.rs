@@ -111,12 +111,14 @@ pub async fn run(
             delta.merge(next.delta);
             replies.extend(next.replies);
         }
+        *metadata.applying_since.lock() = Some(Instant::now());
         apply.apply(&image, &delta);
         if apply.has_retries() && retried.elapsed() >= RETRY_INTERVAL {
             apply.retry(&image);
             retried = Instant::now();
         }
         is_creating = apply.create_next(&image);
+        *metadata.applying_since.lock() = None;
         // Even an unchanged image is published after a retry, so that group coordinators find new leader replicas.
         if !is_creating || is_failover(&metadata.image(), &image, &delta) {
             metadata.publish(image.clone());

@@ -26,6 +26,7 @@ mod request;
 mod reserve;
 mod sasl;
 mod slot;
+mod stuck;
 mod throttle;
 mod tls;
 mod transport;
@@ -42,6 +43,7 @@ pub(crate) use reader::OWN_BUFFER_BYTES;
 pub use registry::Connections;
 pub use request::{BoxFuture, ConnectionInfo, Handler, Part, Request, Response, Retained};
 pub use sasl::SaslLimits;
+pub(crate) use stuck::STUCK_WRITE;
 pub use throttle::{Acceptance, Throttle};
 pub use tls::{HandshakeLimits, TlsListener};
 

@@ -49,6 +49,7 @@ pub(crate) enum Signal {
 #[derive(Debug)]
 pub(crate) struct Entry {
     pub(crate) info: OnceLock<Weak<ConnectionInfo>>,
+    pub(crate) appending: super::stuck::Appending,
     signal: AtomicU8,
     reason: AtomicU8,
     waker: Mutex<Option<Waker>>,
@@ -207,6 +208,7 @@ impl Registry {
             .lock()
             .by_id
             .values()
+            .inspect(|entry| entry.appending.disconnect_if_stuck(now))
             .filter(|entry| entry.deadline_ms.load(Relaxed) <= now)
             .cloned()
             .collect();
@@ -269,6 +271,7 @@ impl Entry {
     fn new() -> Self {
         Self {
             info: OnceLock::new(),
+            appending: Default::default(),
             signal: AtomicU8::new(NO_SIGNAL),
             reason: AtomicU8::new(CloseReason::Shutdown as u8),
             waker: Mutex::new(None),

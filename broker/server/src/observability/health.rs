@@ -37,6 +37,9 @@ impl Health for BrokerHealth {
         if !self.registration.is_active_in(&image) {
             return Err("not registered with the controller".to_owned());
         }
+        if self.registration.is_hung.load(std::sync::atomic::Ordering::Acquire) {
+            return Err("a log directory hangs".to_owned());
+        }
         if image.permits().contains_key(&me) {
             return Err("holds a permit to restart".to_owned());
         }

@@ -8,7 +8,8 @@ use super::partition::{Partition, ReplicaState};
 use super::read::{ReadRequest, ReadResult};
 use crate::observability::metrics::Exposition;
 use bytes::Bytes;
-use ottla_storage::{LogSlice, cache_only};
+use ottla_storage::LogSlice;
+use ottla_storage::cache_only::{self, Miss};
 use ottla_types::Offset;
 use std::io::ErrorKind::WouldBlock;
 use std::sync::Arc;
@@ -54,7 +55,7 @@ impl FetchedBytes {
     }
 }
 
-/// What the reads of one fetch have used.
+/// The memory and the loads that the reads of one fetch have used.
 #[derive(Debug, Default)]
 pub struct ReadBudget {
     pub copied_bytes: u64,
@@ -116,11 +117,17 @@ impl Partition {
         if wants_records && state.loads.0.contains(&Load::Running(offset)) {
             result = state.read(&request.without_records(), now_ms);
             result.is_cold = !result.is_urgent();
-        } else if wants_records && state.loads.take(Load::Finished(offset)) {
-            result = ReadResult { source: Source::Disk, ..state.read(request, now_ms) };
         } else {
-            result = cache_only::attempt(|| state.read(request, now_ms)).0;
-            find_in_memory(&state, &mut result, budget);
+            let miss;
+            (result, miss) = cache_only::attempt(|| state.read(request, now_ms));
+            if wants_records && state.loads.take(Load::Finished(offset)) {
+                if let Some(Miss::Forbidden) = miss {
+                    result = state.read(request, now_ms);
+                }
+                result.source = Source::Disk;
+            } else {
+                find_in_memory(&state, &mut result, budget);
+            }
             if result.is_cold && budget.cold < LOADS_PER_FETCH && state.loads.begin(offset) {
                 ottla_runtime::spawn(self.clone().load(*request));
             }

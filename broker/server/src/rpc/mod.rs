@@ -219,7 +219,7 @@ impl Peers {
         self.mailboxes.is_lost(peer) || (is_broken && !self.mailboxes.is_polling(peer))
     }
 
-    /// See [`Link::has_exited`].
+    /// True if the link for Raft messages broke a moment ago, and the port is closed.
     pub fn has_exited(&self, peer: BrokerId) -> bool {
         self.control.links.lock().get(&(Lane::Quorum, peer)).is_some_and(Link::has_exited)
     }

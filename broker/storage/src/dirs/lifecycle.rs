@@ -57,7 +57,7 @@ impl CreateError {
 
 impl LogDirs {
     /// Returns the partition's log, creating it if necessary in `directory` or else in the directory with the
-    /// fewest logs. A failed creation is rolled back.
+    /// fewest logs, but not in one that hangs. A failed creation is rolled back.
     pub fn create(
         &self,
         partition: &TopicPartition,
@@ -83,6 +83,8 @@ impl LogDirs {
         if self.journal.lock().contains((topic_id, partition.partition)) {
             return Err(CreateError::Lost { partition: partition.clone() });
         }
+        let directory =
+            directory.filter(|wanted| !self.online().any(|dir| dir.id == *wanted && dir.log_dir.is_hung()));
         let mut counts = vec![0usize; self.dirs.len()];
         if directory.is_none() && self.dirs.len() > 1 {
             hosted.values().for_each(|log| counts[log.dir] += 1);

@@ -120,7 +120,6 @@ impl LogDir {
         self.offline.get().map(String::as_str)
     }
 
-    /// See [`Disk::is_hung`].
     pub(crate) fn is_hung(&self) -> bool {
         self.disk.is_hung(&self.path)
     }

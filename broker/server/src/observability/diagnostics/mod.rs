@@ -151,7 +151,9 @@ impl Diagnostics {
                 .collect(),
             offline_directories: dirs
                 .into_iter()
-                .filter_map(|dir| Some((dir.path.display().to_string(), dir.offline?)))
+                .filter_map(|dir| {
+                    Some((dir.path.display().to_string(), dir.offline.or_else(|| self.hang(&dir.path))?))
+                })
                 .collect(),
             followers: followers
                 .map(|(id, lag)| FollowerReport { broker: id.0, in_sync_lag_ms: lag.in_sync_ms })
@@ -161,6 +163,13 @@ impl Diagnostics {
             late_transactions: self.late_transactions(),
             ..BrokerReport::default()
         }
+    }
+
+    fn hang(&self, dir: &std::path::Path) -> Option<String> {
+        let seconds = Some(self.replicas.dirs.of(dir)).filter(|dir| dir.is_hung())?.stall().as_secs();
+        Some(format!(
+            "a write has hung for {seconds} s; the directory resumes if it returns (see docs/storage-faults.md)"
+        ))
     }
 
     fn late_transactions(&self) -> Vec<LateTransaction> {

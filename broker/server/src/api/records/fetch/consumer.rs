@@ -21,7 +21,7 @@ const ANY_REPLICA_FROM: i16 = 11;
 /// A whole session is also read this often, to notice a better replica for an idle partition.
 const FULL_SCAN_INTERVAL_MS: u64 = 30_000;
 
-/// What a session remembers between its fetches.
+/// The state that a session keeps between its fetches.
 struct Progress {
     changed: Arc<ChangedPartitions>,
     scanned: Option<Scan>,

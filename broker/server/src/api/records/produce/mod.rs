@@ -7,7 +7,7 @@ use self::append::Appends;
 use crate::api::Context;
 use crate::api::admission::ELEMENT_BYTES;
 use crate::disk::DirActivity;
-use crate::network::Response;
+use crate::network::{Response, STUCK_WRITE};
 use crate::replicas::ProduceFailed;
 use kafka_protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
@@ -20,7 +20,8 @@ use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicId, TopicIdPartition};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
+use tokio::sync::SemaphorePermit;
+use tokio::time::Instant;
 
 mod append;
 mod transaction;
@@ -29,8 +30,7 @@ mod validation;
 const TOPIC_IDS_FROM: i16 = 13;
 const LEADER_HINTS_FROM: i16 = 10;
 const RECORD_ERRORS_FROM: i16 = 8;
-/// The least time that a request waits for its turn at a slow directory, whatever its own timeout.
-const MIN_TURN_WAIT: Duration = Duration::from_secs(10);
+const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub async fn handle(context: &Context, mut request: ProduceRequest) -> Response {
     let acks = request.acks;
@@ -49,19 +49,9 @@ pub async fn handle(context: &Context, mut request: ProduceRequest) -> Response 
     let slow_dir = slowest_dir(context, &request);
     let turn = match &slow_dir {
         None => None,
-        Some(dir) => match context
-            .connection
-            .await_disk(timeout_at(Instant::now() + timeout.max(MIN_TURN_WAIT), dir.appends.acquire()))
-            .await
-        {
-            Ok(turn) => Some(turn),
-            // The log cannot record a refusal, so the batches behind this one must not be appended either.
-            Err(_) => {
-                let reason =
-                    format_args!("the log directory {} does not complete its writes", dir.path.display());
-                context.connection.stop_reading();
-                return context.refuse_by_closing(ErrorCode::KafkaStorageError, reason);
-            }
+        Some(dir) => match context.connection.await_disk(turn_at(dir)).await {
+            None => return close(context, dir),
+            turn => turn,
         },
     };
     let mut appends = Appends::new(context, &request);
@@ -99,6 +89,32 @@ pub async fn handle(context: &Context, mut request: ProduceRequest) -> Response 
         add_leader_hints(context, &mut response);
     }
     context.reply(&response)
+}
+
+/// Waits in line for as long as the directory completes its writes.
+async fn turn_at(dir: &DirActivity) -> Option<SemaphorePermit<'_>> {
+    if dir.stall() >= STUCK_WRITE {
+        // The pause keeps a producer without another leader from reconnecting in a tight loop.
+        tokio::time::sleep(STALL_CHECK_INTERVAL).await;
+        return None;
+    }
+    let mut turn = std::pin::pin!(dir.appends.acquire());
+    loop {
+        match tokio::time::timeout(STALL_CHECK_INTERVAL, &mut turn).await {
+            Ok(turn) => return turn.ok(),
+            Err(_) if dir.stall() >= STUCK_WRITE => return None,
+            Err(_) => {}
+        }
+    }
+}
+
+/// The log cannot record a refusal, so the batches behind this request must not be appended either.
+fn close(context: &Context, dir: &DirActivity) -> Response {
+    context.connection.stop_reading();
+    context.refuse_by_closing(
+        ErrorCode::KafkaStorageError,
+        format_args!("the log directory {} hangs", dir.path.display()),
+    )
 }
 
 /// The directory in which the request's appends are most likely to occupy a thread for long.
