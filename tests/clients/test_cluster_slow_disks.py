@@ -35,6 +35,11 @@ def begin_write(wire, topic, partition=0):
     return wire.send("Produce", {"Acks": 1, "TimeoutMs": 60_000, "TopicData": data}, 9)
 
 
+def first_on(*dirs):
+    """Gives broker 1 of a cluster these log directories."""
+    return lambda settings, node_id: flavour()(settings, node_id=node_id, data_dirs=[*dirs] if node_id == 1 else None)
+
+
 def create_on(cluster, topic, *replicas):
     assignments = [{"PartitionIndex": index, "BrokerIds": ids} for index, ids in enumerate(replicas)]
     cluster.create(topic, -1, -1, assignments=assignments)
@@ -75,10 +80,7 @@ def test_a_recent_small_batch_is_served_from_memory(start_broker):
 
 def test_a_hung_directory_delays_only_its_own_partitions_and_loses_their_leadership(tmp_path):
     mount = block_disk(128)
-
-    def make(settings, node_id):
-        return flavour()(settings, node_id=node_id, data_dirs=[tmp_path / "data", mount / "data"] if node_id == 1 else None)
-
+    make = first_on(tmp_path / "data", mount / "data")
     with Cluster(3, ONE_THREAD, make) as cluster, contextlib.ExitStack() as stack:
         first, second = cluster.brokers[1], cluster.brokers[2]
         create_on(cluster, "t", [1, 2, 3], [1, 2, 3], [2, 1, 3], [2, 1, 3])
@@ -107,16 +109,13 @@ def test_a_hung_directory_delays_only_its_own_partitions_and_loses_their_leaders
         eventually(lambda: write(second, "t", hung_led) == "NONE", 30)
         eventually(lambda: cluster.is_whole("t"), 30)
         for index in (hung_led, hung_followed):
-            eventually(lambda at=index: first.segments("t", at)[0].read_bytes() == second.segments("t", at)[0].read_bytes())
+            eventually(lambda at=index: len({item.segments("t", at)[0].read_bytes() for item in (first, second)}) == 1)
         assert metric(first, f'ottla_log_dir_wait_seconds_total{{dir="{mount}') >= 6
 
 
 def test_a_broker_whose_only_directory_hangs_is_fenced_until_it_recovers():
     mount = block_disk(128)
-
-    def make(settings, node_id):
-        return flavour()(settings, node_id=node_id, data_dirs=[mount / "data"] if node_id == 1 else None)
-
+    make = first_on(mount / "data")
     with Cluster(3, make=make) as cluster, cluster.brokers[1].wire() as wire:
         create_on(cluster, "t", [1, 2, 3])
         with frozen(mount):
@@ -128,13 +127,11 @@ def test_a_broker_whose_only_directory_hangs_is_fenced_until_it_recovers():
 
 def test_a_broker_that_hangs_in_creating_a_replica_is_fenced_and_serves_no_old_metadata(tmp_path):
     mount = block_disk(128)
-
-    def make(settings, node_id):
-        return flavour()(settings, node_id=node_id, data_dirs=[tmp_path / "data", mount / "data"] if node_id == 1 else None)
-
+    make = first_on(tmp_path / "data", mount / "data")
     with Cluster(3, make=make) as cluster, cluster.brokers[1].wire() as hung, cluster.brokers[2].wire() as wire:
         with frozen(mount):
-            wire.send("CreateTopics", Topics=[{"Name": "t", "NumPartitions": 4, "ReplicationFactor": 3}], timeoutMs=60_000)
+            topic = {"Name": "t", "NumPartitions": 4, "ReplicationFactor": 3}
+            wire.send("CreateTopics", Topics=[topic], timeoutMs=60_000)
             cluster.wait_unlisted(1)
             hung.send("Metadata", {"Topics": []}, 12)
             assert hung.is_closed_within(10)
