@@ -68,7 +68,10 @@ impl Cleaner {
         let replicated_offset = self.dirs.replicated_offset(&name, replicated_offset);
         fail_point!("drop-unreplicated-tombstones", let replicated_offset = high_watermark);
         fail_point!("compact-uncommitted", let high_watermark = log.lock().log_end_offset());
-        let cleanable = log.lock().log_to_clean(high_watermark, self.clock.wall_ms()).ok()?;
+        let cleanable = ottla_storage::cache_only::retry(|| {
+            log.lock().log_to_clean(high_watermark, self.clock.wall_ms())
+        })
+        .ok()?;
         Some(Candidate { partition, log, cleanable, high_watermark, replicated_offset })
     }
 }

@@ -7,6 +7,7 @@ use super::{Partition, Replicas};
 use crate::config::BrokerConfig;
 use crate::observability::metrics::Exposition;
 use crate::process::clock::Clock;
+use ottla_storage::cache_only;
 use ottla_storage::{LogDirs, Verified};
 use ottla_types::{Offset, TimestampMs, broker_key};
 use std::sync::Arc;
@@ -125,10 +126,12 @@ impl Scrubber {
 impl Partition {
     fn verify_step(&self, offset: Offset, max_bytes: u64, now: TimestampMs) -> Option<Verified> {
         // Under the replica's lock, a deletion or a move cannot make the files appear to be missing.
-        let state = self.lock();
-        let log = state.log.clone().ok()?;
-        let plan = log.lock().verify_plan(offset, now)?;
-        drop(state);
+        let (plan, log) = cache_only::retry(|| {
+            let state = self.lock();
+            let log = state.log.clone().ok()?;
+            let plan = log.lock().verify_plan(offset, now)?;
+            Some((plan, log))
+        })?;
         plan.run(&log, max_bytes)
     }
 }

@@ -4,7 +4,7 @@ use super::partition::{Partition, ReplicaLocation, ReplicaState, Role, lock_log}
 use ottla_core::fail_point;
 use ottla_core::group::Timestamps;
 use ottla_core::replication::Leader;
-use ottla_storage::LogHandle;
+use ottla_storage::{LogHandle, cache_only};
 use ottla_types::{ErrorCode, Offset};
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ pub type Suspect = (LogHandle, Range<Offset>);
 impl Partition {
     /// Deletes segments that exceed the retention limits and advances the log start offset.
     pub fn clean(self: &Arc<Self>, now: Timestamps) {
+        let _ = cache_only::retry(|| self.lock().log().map(|mut log| log.prepare_retention(now.wall_ms)));
         let mut guard = self.lock();
         let state = &mut *guard;
         let high_watermark = state.high_watermark();

@@ -78,6 +78,13 @@ impl Log {
         Ok(self.offsets.start() != before)
     }
 
+    /// Reads the timestamps that [`Self::apply_retention`] needs, and may run in a [`crate::cache_only`] attempt.
+    pub fn prepare_retention(&mut self, now: TimestampMs) {
+        if self.config.delete && self.check_online().is_ok() {
+            let _ = self.expired_segments(now);
+        }
+    }
+
     /// Advances the log start offset for `DeleteRecords` and returns it. The next retention pass deletes the
     /// segments below it. Fails if `offset` is above the log end offset. See [`super::sync_log_start`].
     pub fn delete_records_before(&mut self, offset: Offset) -> Result<Offset, LogError> {

@@ -128,7 +128,7 @@ impl VerifyPlan {
 /// Verifies the batches that hold `offsets`. The outcome is in [`Log::offline_reason`].
 pub fn verify_range(log: &Mutex<Log>, mut offsets: Range<Offset>, now: TimestampMs) {
     while !offsets.is_empty() {
-        let plan = log.lock().verify_plan(offsets.start, now);
+        let plan = crate::cache_only::retry(|| log.lock().verify_plan(offsets.start, now));
         let Some(verified) = plan.and_then(|plan| plan.run(log, STEP_BYTES)) else { return };
         offsets.start = verified.next_offset.max(offsets.start + 1);
     }
@@ -158,9 +158,11 @@ impl Log {
             let reason = format!("the file ends here, but had {size_bytes} bytes");
             return Err(ReadError::Corrupt { path, position, reason });
         }
-        let mut start = 0;
+        let mut start = Ok(0);
         if offset > base_offset {
-            start = segment.find(dir, offset, interval_bytes)?.map_or(size_bytes, |found| found.position);
+            start = segment
+                .find(dir, offset, interval_bytes)
+                .map(|found| found.map_or(size_bytes, |found| found.position));
         }
         if is_idle {
             segment.release();
@@ -170,7 +172,7 @@ impl Log {
             path,
             file,
             offsets: base_offset..end_offset,
-            positions: start..size_bytes,
+            positions: start?..size_bytes,
             is_end_exact: is_closed && end_offset > self.bounds.last_gap,
             latest_epoch: self.epochs.latest(),
             truncations: self.truncations(),
