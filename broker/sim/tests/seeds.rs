@@ -27,7 +27,7 @@ fn round() -> usize {
 fn the_first_seeds_pass_and_reach_every_profile_and_path() {
     let count = std::env::var("OTTLA_SIM_SEEDS").unwrap_or_else(|_| round().to_string());
     // In many runs, records expire before the log reaches its size limit, or no crash meets a cleaning.
-    let further = |profile| simulate(&format!("--profile {profile} --from {} --seeds 1", 2 * round())).0;
+    let further = |profile| simulate(&format!("--profile {profile} --from {} --seeds 2", round())).0;
     let report = simulate(&format!("--seeds {count}")).0 + &further("retention") + &further("compaction");
     for expected in simulate("--list").0.lines() {
         assert!(report.contains(&format!(" {expected}")), "no seed has {expected}\n{report}");
