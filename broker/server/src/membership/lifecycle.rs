@@ -273,7 +273,7 @@ impl Lifecycle {
 
     fn leaderless_log(&self, id: TopicIdPartition) -> Option<(TopicIdPartition, ReplicaLogInfo)> {
         let replica = self.replicas.get(id)?;
-        let state = replica.lock_promptly()?;
+        let state = replica.lock_unless_hung()?;
         let log = state.log().ok().filter(|log| log.offline_reason().is_none())?;
         Some((id, ReplicaLogInfo::new(state.leader_epoch(), log.epochs(), log.log_end_offset())))
     }
