@@ -169,15 +169,8 @@ impl Connection {
         self.info.throttle.task_resumed();
         (self.ready_bytes, self.busy) = (0, Duration::ZERO);
         for slot in &mut self.slots {
-            if self.info.is_paused() && slot.unacknowledged_bytes() > 0 {
-                self.registration.entry.appending.during(
-                    self.stream.socket(),
-                    self.shared.registry.coarse_ms(),
-                    || slot.poll(cx),
-                );
-            } else {
-                slot.poll(cx);
-            }
+            let may_append = self.info.is_paused() && slot.unacknowledged_bytes() > 0;
+            self.registration.watching(may_append, self.stream.socket(), || slot.poll(cx));
             self.ready_bytes += slot.response_bytes();
         }
         self.pressure.set_unacknowledged(self.slots.iter().map(Slot::unacknowledged_bytes).sum());
@@ -341,16 +334,9 @@ impl Connection {
         let future = Arc::clone(&self.shared.handler).handle(request);
         let mut charges = Some(charges);
         fail_point!("produce-keeps-budget", let future = { let kept = charges.take(); Box::pin(async { (kept, future.await).1 }) });
-        let start = || Slot::start(future, timing, cx);
-        let mut slot = if timing.api_key == ApiKey::Produce.code() {
-            self.registration.entry.appending.during(
-                self.stream.socket(),
-                self.shared.registry.coarse_ms(),
-                start,
-            )
-        } else {
-            start()
-        };
+        let may_append = timing.api_key == ApiKey::Produce.code();
+        let mut slot =
+            self.registration.watching(may_append, self.stream.socket(), || Slot::start(future, timing, cx));
         self.ready_bytes += slot.response_bytes();
         self.pressure.add_unacknowledged(slot.unacknowledged_bytes());
         if let Some(charges) = charges.take_if(|_| self.info.awaits_disk()) {

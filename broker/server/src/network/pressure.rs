@@ -4,6 +4,7 @@
 //! them back lowers the throughput just when it is needed.
 
 use super::budget::Charge;
+use super::reader::CHUNK_BYTES;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
@@ -60,9 +61,13 @@ impl Pressure {
         }
     }
 
-    /// The waiting bytes that the request budget covers, and that therefore are no backlog.
+    /// The waiting bytes that are no backlog. A large frame is either charged to the request budget, or was read
+    /// before any request waited, which holds for one frame in each thread.
     pub(crate) fn charged_bytes(&self) -> usize {
-        self.held.as_ref().filter(|(charges, _)| !charges.is_empty()).map_or(0, |(_, bytes)| *bytes)
+        self.held
+            .as_ref()
+            .filter(|(charges, bytes)| !charges.is_empty() || *bytes > CHUNK_BYTES)
+            .map_or(0, |(_, bytes)| *bytes)
     }
 
     pub(crate) fn is_disk_behind(&self) -> bool {

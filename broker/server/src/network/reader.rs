@@ -23,7 +23,7 @@ use super::tls::HANDSHAKE_RECORD;
 use super::transport::Transport;
 
 /// Capacity of the chunk that small frames share.
-const CHUNK_BYTES: usize = 32 * 1024;
+pub(super) const CHUNK_BYTES: usize = 32 * 1024;
 /// Up to this size, a copy costs less than a new chunk, which a waiting request would also keep allocated.
 const SMALL_READ_BYTES: usize = 4 * 1024;
 /// Incomplete frames above this size move to a dedicated buffer.

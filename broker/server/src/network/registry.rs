@@ -11,6 +11,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
+use ottla_runtime::TcpStream;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -49,7 +50,7 @@ pub(crate) enum Signal {
 #[derive(Debug)]
 pub(crate) struct Entry {
     pub(crate) info: OnceLock<Weak<ConnectionInfo>>,
-    pub(crate) appending: super::stuck::Appending,
+    appending: super::stuck::Appending,
     signal: AtomicU8,
     reason: AtomicU8,
     waker: Mutex<Option<Waker>>,
@@ -123,8 +124,16 @@ impl Registration {
         if is_broker { &self.shares.as_broker } else { &self.shares.as_client }
     }
 
+    /// Polls a handler, which the sweeper watches if it `may_append`.
+    pub(crate) fn watching<R>(&self, may_append: bool, socket: &TcpStream, poll: impl FnOnce() -> R) -> R {
+        if may_append { self.entry.appending.during(socket, self.registry.coarse_ms(), poll) } else { poll() }
+    }
+
     /// Publishes the connection's memory usage, which may evict this or other connections.
     pub(crate) fn report_usage(&self, usage: MemoryUsage) {
+        if self.registry.is_stalled_sender(usage) {
+            self.entry.send(Signal::Close(CloseReason::SlowSender));
+        }
         if self.registry.record(&self.entry, usage) {
             self.registry.shed_backlog();
         }
@@ -217,21 +226,24 @@ impl Registry {
             entry.send(Signal::Close(reason));
         }
         if self.budget.is_overdrawn() || self.broker_budget.is_overdrawn() {
-            self.close_stalled_senders(now);
+            self.wake_stalled();
         }
     }
 
-    fn close_stalled_senders(&self, now_ms: u64) {
+    /// A connection that has reported no progress may itself be waiting for a disk or a CPU, so it tries to read
+    /// once more. A frame that awaits the budget may have fully arrived by now, in which case it needs none.
+    fn wake_stalled(&self) {
         for entry in self.entries.lock().by_id.values() {
             let usage = *entry.usage.lock();
-            let budget = if usage.is_broker { &self.broker_budget } else { &self.budget };
-            if usage.awaits_sender && budget.is_overdrawn() && now_ms >= usage.since_ms + STALL_MS {
-                entry.send(Signal::Close(CloseReason::SlowSender));
-            } else if usage.awaits_budget {
-                // The frame may have fully arrived by now, in which case it needs no budget.
+            if usage.awaits_budget || self.is_stalled_sender(usage) {
                 entry.wake();
             }
         }
+    }
+
+    fn is_stalled_sender(&self, usage: MemoryUsage) -> bool {
+        let budget = if usage.is_broker { &self.broker_budget } else { &self.budget };
+        usage.awaits_sender && budget.is_overdrawn() && self.coarse_ms() >= usage.since_ms + STALL_MS
     }
 
     /// Returns true if the backlog has grown beyond its limit.
