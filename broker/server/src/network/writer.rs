@@ -26,9 +26,11 @@ use super::transport::Transport;
 /// The maximum number of buffers in one vectored write.
 const MAX_SLICES: usize = 128;
 /// The maximum length of one `sendfile` call.
-const SENDFILE_BYTES: u64 = 512 * 1024;
+const SENDFILE_BYTES: u64 = 1024 * 1024;
 /// The task yields after writing this many bytes in one poll.
-const YIELD_AFTER_BYTES: u64 = 256 * 1024;
+const YIELD_AFTER_BYTES: u64 = 2 * 1024 * 1024;
+/// Encrypting this many bytes takes about as long.
+const YIELD_AFTER_ENCRYPTED_BYTES: u64 = 256 * 1024;
 /// The read size where `sendfile` cannot be used.
 const COPY_BYTES: u64 = 64 * 1024;
 
@@ -114,7 +116,8 @@ impl ResponseWriter {
         observer: &dyn Observer,
         cx: &mut Context<'_>,
     ) -> Poll<Result<(), WriteError>> {
-        let until = self.written + YIELD_AFTER_BYTES;
+        let until = self.written
+            + if transport.parts().1.is_some() { YIELD_AFTER_ENCRYPTED_BYTES } else { YIELD_AFTER_BYTES };
         loop {
             ready!(transport.poll_flush(cx)).map_err(WriteError::Socket)?;
             let (stream, session) = transport.parts();
