@@ -11,7 +11,7 @@ use bytes::Bytes;
 use ottla_storage::LogSlice;
 use ottla_storage::cache_only::{self, Miss};
 use ottla_types::Offset;
-use std::io::ErrorKind::WouldBlock;
+use std::io::{self, ErrorKind::WouldBlock};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -19,11 +19,13 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 const SMALL_SLICE_BYTES: u64 = 16 << 10;
 /// The records that one response may hold in memory.
 const RESPONSE_COPY_BYTES: u64 = 128 << 10;
-/// A slice counts as cached if a byte at every such distance is. It is also loaded in steps of this size.
-const PROBE_STEP_BYTES: usize = 256 << 10;
+/// A slice counts as cached if a byte at every such distance is.
+const PROBE_STEP_BYTES: usize = 1 << 20;
+const READ_STEP_BYTES: u64 = 256 << 10;
 /// Records that are loaded far ahead of their reader could be evicted before it asks again.
 const LOADS_PER_FETCH: usize = 16;
 const LOADS_PER_PARTITION: usize = 16;
+const PARTLY_CACHED_MS: u64 = 5_000;
 
 /// Where the records of a read were found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,29 +76,40 @@ impl ReadBudget {
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Load {
-    Running(Offset),
-    Finished(Offset),
+#[derive(Debug, Clone, Copy)]
+struct Load {
+    offset: Offset,
+    max_bytes: u64,
+    is_finished: bool,
 }
 
 /// The loads of one replica, oldest first. A finished one is kept for its reader.
 #[derive(Debug, Default)]
-pub struct Loads(Vec<Load>);
+pub struct Loads {
+    loads: Vec<Load>,
+    /// Until this time the log counts as partly cached, with gaps that probes can miss.
+    partly_cached_until_ms: u64,
+}
 
 impl Loads {
     /// Returns false if the reader must wait for a running load instead.
-    fn begin(&mut self, offset: Offset) -> bool {
-        if self.0.len() == LOADS_PER_PARTITION {
-            self.0.extract_if(.., |load| matches!(load, Load::Finished(_))).next();
+    fn begin(&mut self, request: &ReadRequest, now_ms: u64) -> bool {
+        self.partly_cached_until_ms = now_ms + PARTLY_CACHED_MS;
+        if self.loads.len() == LOADS_PER_PARTITION {
+            self.loads.extract_if(.., |load| load.is_finished).next();
         }
-        let begins = self.0.len() < LOADS_PER_PARTITION && !self.0.contains(&Load::Running(offset));
-        self.0.extend(begins.then_some(Load::Running(offset)));
+        let load = Load { offset: request.fetch_offset, max_bytes: request.max_bytes, is_finished: false };
+        let begins = self.loads.len() < LOADS_PER_PARTITION && self.running(load.offset).is_none();
+        self.loads.extend(begins.then_some(load));
         begins
     }
 
-    fn take(&mut self, load: Load) -> bool {
-        self.0.extract_if(.., |known| *known == load).count() > 0
+    fn running(&mut self, offset: Offset) -> Option<&mut Load> {
+        self.loads.iter_mut().find(|load| load.offset == offset && !load.is_finished)
+    }
+
+    fn take_finished(&mut self, offset: Offset) -> Option<Load> {
+        self.loads.extract_if(.., |load| load.offset == offset && load.is_finished).last()
     }
 }
 
@@ -114,21 +127,25 @@ impl Partition {
         subscribe(&mut state);
         let (offset, wants_records) = (request.fetch_offset, request.max_bytes > 0 || request.min_one_batch);
         let mut result;
-        if wants_records && state.loads.0.contains(&Load::Running(offset)) {
+        if wants_records && state.loads.running(offset).is_some() {
             result = state.read(&request.without_records(), now_ms);
             result.is_cold = !result.is_urgent();
         } else {
+            let loaded = if wants_records { state.loads.take_finished(offset) } else { None };
+            // The response may have more room than when the load began, but the rest is not cached.
+            let max_bytes = loaded.map_or(u64::MAX, |load| load.max_bytes).min(request.max_bytes);
+            let request = &ReadRequest { max_bytes, ..*request };
             let miss;
             (result, miss) = cache_only::attempt(|| state.read(request, now_ms));
-            if wants_records && state.loads.take(Load::Finished(offset)) {
+            if loaded.is_some() {
                 if let Some(Miss::Forbidden) = miss {
                     result = state.read(request, now_ms);
                 }
                 result.source = Source::Disk;
             } else {
-                find_in_memory(&state, &mut result, budget);
+                find_in_memory(&state, &mut result, budget, now_ms);
             }
-            if result.is_cold && budget.cold < LOADS_PER_FETCH && state.loads.begin(offset) {
+            if result.is_cold && budget.cold < LOADS_PER_FETCH && state.loads.begin(request, now_ms) {
                 ottla_runtime::spawn(self.clone().load(*request));
             }
         }
@@ -147,11 +164,12 @@ impl Partition {
         let _permit = dir.loads.acquire().await;
         let load = move || {
             if let Some(slice) = cache_only::retry(|| self.lock().locate(&request)) {
-                read_through(&slice);
+                let _ = read_through(&slice, |buffer, at| slice.file.read_at(buffer, at));
             }
             let mut state = self.lock();
-            state.loads.take(Load::Running(request.fetch_offset));
-            state.loads.0.push(Load::Finished(request.fetch_offset));
+            if let Some(load) = state.loads.running(request.fetch_offset) {
+                load.is_finished = true;
+            }
             state.data.wake_all();
             state.followers.records_available(self.id);
         };
@@ -161,7 +179,7 @@ impl Partition {
 
 /// Copies the records if they are few, and removes them from the result if they are not cached. Other errors
 /// recur when the file is sent, and are reported then.
-fn find_in_memory(state: &ReplicaState, result: &mut ReadResult, budget: &ReadBudget) {
+fn find_in_memory(state: &ReplicaState, result: &mut ReadResult, budget: &ReadBudget, now_ms: u64) {
     let (Some(slice), Ok(log)) = (&result.slice, state.log()) else { return };
     if let Some(recent) = log.recent_bytes(slice).filter(|_| budget.may_copy(slice)) {
         (result.records, result.source) = (Some(Bytes::copy_from_slice(recent)), Source::Memory);
@@ -174,20 +192,25 @@ fn find_in_memory(state: &ReplicaState, result: &mut ReadResult, budget: &ReadBu
             return;
         }
     }
-    let last = slice.position + slice.bytes - 1;
-    let mut probes = (slice.position..last).step_by(PROBE_STEP_BYTES).chain([last]);
-    if probes.any(|at| slice.file.read_cached_at(&mut [0], at).is_err_and(|error| error.kind() == WouldBlock))
-    {
+    let checked = if now_ms < state.loads.partly_cached_until_ms {
+        read_through(slice, |buffer, at| slice.file.read_cached_at(buffer, at))
+    } else {
+        let last = slice.position + slice.bytes - 1;
+        let mut probes = (slice.position..last).step_by(PROBE_STEP_BYTES).chain([last]);
+        probes.try_for_each(|at| slice.file.read_cached_at(&mut [0], at).map(drop))
+    };
+    if checked.is_err_and(|error| error.kind() == WouldBlock) {
         (result.slice, result.aborted, result.is_cold) = (None, Vec::new(), true);
     }
 }
 
-fn read_through(slice: &LogSlice) {
-    let mut buffer = vec![0; PROBE_STEP_BYTES.min(slice.bytes as usize)];
-    let mut position = slice.position;
-    while position < slice.position + slice.bytes
-        && let Ok(read @ 1..) = slice.file.read_at(&mut buffer, position)
+fn read_through(slice: &LogSlice, read: impl Fn(&mut [u8], u64) -> io::Result<usize>) -> io::Result<()> {
+    let mut buffer = vec![0; READ_STEP_BYTES.min(slice.bytes) as usize];
+    let (mut position, end) = (slice.position, slice.position + slice.bytes);
+    while position < end
+        && let bytes @ 1.. = read(&mut buffer[..READ_STEP_BYTES.min(end - position) as usize], position)?
     {
-        position += read as u64;
+        position += bytes as u64;
     }
+    Ok(())
 }
