@@ -63,7 +63,7 @@ def run(ottla: Path, *arguments: str) -> str:
 
 
 def apis(stage: str) -> Iterator[Row]:
-    source = (ROOT / "broker/protocol/src/api.rs").read_text()
+    source = "".join((ROOT / "broker/protocol/src" / name).read_text() for name in ("generated/apis.rs", "api.rs"))
     for name, key, first, last in re.findall(rf"(\w+) = (\d+), (\d+)\.\.=(\d+), flexible \w+, {stage};", source):
         yield [name, key, first if first == last else f"{first} to {last}"]
 

@@ -4,9 +4,13 @@ step_fmt() { cargo fmt --all --check; }
 
 step_prose() { install_python && "$PYTHON" tests/prose.py; }
 
+# Rewrites the generated codecs. `lint` fails if they are out of date.
+step_generate() { install_kafka && python3 broker/protocol/generate.py; }
+
 step_lint() {
   install_apt shellcheck && install_kafka && install_python tests/lint/requirements.txt || return
   command -v gofmt >/dev/null || install_apt golang-go || return
+  "$PYTHON" broker/protocol/generate.py --check || return
   "$PYTHON" tests/lint/lint.py && PYTHONDONTWRITEBYTECODE=1 "$PYTHON" -m pytest -q -p no:cacheprovider tests/lint
 }
 

@@ -1,8 +1,8 @@
 //! The table of API keys with their versions, header formats and support status.
 //!
 //! The version ranges are those that Apache Kafka 4.3.1 advertises, because clients infer features from both
-//! ends of a range. An unimplemented API is `Planned` and not advertised; changing its row to `Served` is all
-//! that advertising it requires. Produce is advertised from version 0 although versions 0-2 are rejected:
+//! ends of a range. An API is `Served`, and so advertised, if the server's table has a row for it.
+//! Produce is advertised from version 0 although versions 0-2 are rejected:
 //! librdkafka infers the usable message format and codecs from that range.
 
 /// The support status of an API.
@@ -83,104 +83,22 @@ macro_rules! apis {
     };
 }
 
-apis! {
-    Produce = 0, 0..=13, flexible 9, Served;
-    Fetch = 1, 4..=18, flexible 12, Served;
-    ListOffsets = 2, 1..=11, flexible 6, Served;
-    Metadata = 3, 0..=13, flexible 9, Served;
-    OffsetCommit = 8, 2..=10, flexible 8, Served;
-    OffsetFetch = 9, 1..=10, flexible 6, Served;
-    FindCoordinator = 10, 0..=6, flexible 3, Served;
-    JoinGroup = 11, 0..=9, flexible 6, Served;
-    Heartbeat = 12, 0..=4, flexible 4, Served;
-    LeaveGroup = 13, 0..=5, flexible 4, Served;
-    SyncGroup = 14, 0..=5, flexible 4, Served;
-    DescribeGroups = 15, 0..=6, flexible 5, Served;
-    ListGroups = 16, 0..=5, flexible 3, Served;
-    SaslHandshake = 17, 0..=1, flexible NEVER, Served;
-    ApiVersions = 18, 0..=4, flexible 3, Served;
-    CreateTopics = 19, 2..=7, flexible 5, Served;
-    DeleteTopics = 20, 1..=6, flexible 4, Served;
-    DeleteRecords = 21, 0..=2, flexible 2, Served;
-    InitProducerId = 22, 0..=5, flexible 2, Served;
-    OffsetForLeaderEpoch = 23, 2..=4, flexible 4, Served;
-    AddPartitionsToTxn = 24, 0..=5, flexible 3, Served;
-    AddOffsetsToTxn = 25, 0..=4, flexible 3, Served;
-    EndTxn = 26, 0..=5, flexible 3, Served;
-    WriteTxnMarkers = 27, 1..=2, flexible 1, Served;
-    TxnOffsetCommit = 28, 0..=5, flexible 3, Served;
-    DescribeAcls = 29, 1..=3, flexible 2, Served;
-    CreateAcls = 30, 1..=3, flexible 2, Served;
-    DeleteAcls = 31, 1..=3, flexible 2, Served;
-    DescribeConfigs = 32, 1..=4, flexible 4, Served;
-    AlterConfigs = 33, 0..=2, flexible 2, Served;
-    AlterReplicaLogDirs = 34, 1..=2, flexible 2, Served;
-    DescribeLogDirs = 35, 1..=5, flexible 2, Served;
-    SaslAuthenticate = 36, 0..=2, flexible 2, Served;
-    CreatePartitions = 37, 0..=3, flexible 2, Served;
-    CreateDelegationToken = 38, 1..=3, flexible 2, Planned;
-    RenewDelegationToken = 39, 1..=2, flexible 2, Planned;
-    ExpireDelegationToken = 40, 1..=2, flexible 2, Planned;
-    DescribeDelegationToken = 41, 1..=3, flexible 2, Planned;
-    DeleteGroups = 42, 0..=2, flexible 2, Served;
-    ElectLeaders = 43, 0..=2, flexible 2, Served;
-    IncrementalAlterConfigs = 44, 0..=1, flexible 1, Served;
-    AlterPartitionReassignments = 45, 0..=1, flexible 0, Served;
-    ListPartitionReassignments = 46, 0..=0, flexible 0, Served;
-    OffsetDelete = 47, 0..=0, flexible NEVER, Served;
-    DescribeClientQuotas = 48, 0..=1, flexible 1, Served;
-    AlterClientQuotas = 49, 0..=1, flexible 1, Served;
-    DescribeUserScramCredentials = 50, 0..=0, flexible 0, Served;
-    AlterUserScramCredentials = 51, 0..=0, flexible 0, Served;
-    Vote = 52, 0..=2, flexible 0, Internal;
-    BeginQuorumEpoch = 53, 0..=1, flexible 1, Internal;
-    EndQuorumEpoch = 54, 0..=1, flexible 1, Internal;
-    DescribeQuorum = 55, 0..=2, flexible 0, Served;
-    AlterPartition = 56, 2..=3, flexible 0, Internal;
-    UpdateFeatures = 57, 0..=2, flexible 0, Served;
-    Envelope = 58, 0..=0, flexible 0, Internal;
-    FetchSnapshot = 59, 0..=1, flexible 0, Internal;
-    DescribeCluster = 60, 0..=2, flexible 0, Served;
-    DescribeProducers = 61, 0..=0, flexible 0, Served;
-    BrokerRegistration = 62, 0..=4, flexible 0, Internal;
-    BrokerHeartbeat = 63, 0..=2, flexible 0, Internal;
-    UnregisterBroker = 64, 0..=0, flexible 0, Served;
-    DescribeTransactions = 65, 0..=0, flexible 0, Served;
-    ListTransactions = 66, 0..=2, flexible 0, Served;
-    AllocateProducerIds = 67, 0..=0, flexible 0, Internal;
-    ConsumerGroupHeartbeat = 68, 0..=1, flexible 0, Served;
-    ConsumerGroupDescribe = 69, 0..=1, flexible 0, Served;
-    ControllerRegistration = 70, 0..=0, flexible 0, Internal;
-    GetTelemetrySubscriptions = 71, 0..=0, flexible 0, Planned;
-    PushTelemetry = 72, 0..=0, flexible 0, Planned;
-    AssignReplicasToDirs = 73, 0..=0, flexible 0, Internal;
-    ListConfigResources = 74, 0..=1, flexible 0, Served;
-    DescribeTopicPartitions = 75, 0..=0, flexible 0, Served;
-    ShareGroupHeartbeat = 76, 1..=1, flexible 0, Planned;
-    ShareGroupDescribe = 77, 1..=1, flexible 0, Planned;
-    ShareFetch = 78, 1..=2, flexible 0, Planned;
-    ShareAcknowledge = 79, 1..=2, flexible 0, Planned;
-    AddRaftVoter = 80, 0..=1, flexible 0, Served;
-    RemoveRaftVoter = 81, 0..=0, flexible 0, Served;
-    UpdateRaftVoter = 82, 0..=0, flexible 0, Internal;
-    InitializeShareGroupState = 83, 0..=0, flexible 0, Planned;
-    ReadShareGroupState = 84, 0..=0, flexible 0, Planned;
-    WriteShareGroupState = 85, 0..=1, flexible 0, Planned;
-    DeleteShareGroupState = 86, 0..=0, flexible 0, Planned;
-    ReadShareGroupStateSummary = 87, 0..=1, flexible 0, Planned;
-    StreamsGroupHeartbeat = 88, 0..=0, flexible 0, Planned;
-    StreamsGroupDescribe = 89, 0..=0, flexible 0, Planned;
-    DescribeShareGroupOffsets = 90, 0..=1, flexible 0, Planned;
-    AlterShareGroupOffsets = 91, 0..=0, flexible 0, Planned;
-    DeleteShareGroupOffsets = 92, 0..=0, flexible 0, Planned;
-    PeerHandshake = 10_000, 0..=0, flexible NEVER, Internal;
-    PeerQuorum = 10_001, 0..=0, flexible NEVER, Internal;
-    PeerForward = 10_002, 0..=0, flexible NEVER, Internal;
-    PeerWakeFetch = 10_003, 0..=0, flexible NEVER, Internal;
-    PeerProgress = 10_004, 0..=0, flexible NEVER, Internal;
-    ClusterAdmin = 10_005, 0..=0, flexible NEVER, Extension;
-    PeerPoll = 10_006, 0..=0, flexible NEVER, Internal;
+macro_rules! with_private_apis {
+    ($($rows:tt)*) => {
+        apis! {
+            $($rows)*
+            PeerHandshake = 10_000, 0..=0, flexible NEVER, Internal;
+            PeerQuorum = 10_001, 0..=0, flexible NEVER, Internal;
+            PeerForward = 10_002, 0..=0, flexible NEVER, Internal;
+            PeerWakeFetch = 10_003, 0..=0, flexible NEVER, Internal;
+            PeerProgress = 10_004, 0..=0, flexible NEVER, Internal;
+            ClusterAdmin = 10_005, 0..=0, flexible NEVER, Extension;
+            PeerPoll = 10_006, 0..=0, flexible NEVER, Internal;
+        }
+    };
 }
+
+include!("generated/apis.rs");
 
 impl ApiKey {
     /// Whether this is one of the APIs that Ottla brokers use only among themselves.
@@ -240,12 +158,11 @@ impl std::fmt::Display for ApiKey {
     }
 }
 
-/// The version of the generated codec that has the same layout as `version` of `key`.
+/// The version in which a response of `key` is encoded, where `kafka-protocol` lacks one with the same layout.
 #[must_use]
 pub fn generated_version(key: ApiKey, version: i16) -> i16 {
     match key {
         ApiKey::ListOffsets => version.min(10),
-        ApiKey::DescribeLogDirs => version.min(4),
         ApiKey::AddRaftVoter => version.min(0),
         ApiKey::WriteTxnMarkers => version.min(1),
         _ => version,

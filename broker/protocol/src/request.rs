@@ -1,10 +1,8 @@
 //! Encoding and decoding of request bodies. One struct per API covers all versions.
 
 use crate::api::{ApiKey, generated_version};
-use crate::extra;
-use crate::produce_request::ProduceRequest;
-use crate::wire::WireError;
-use crate::write_txn_markers::WriteTxnMarkersRequest;
+use crate::codec::Field;
+use crate::wire::{Reader, WireError};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as m;
 use kafka_protocol::protocol::{Decodable, Encodable};
@@ -38,19 +36,16 @@ pub struct RequestEncodeError {
 }
 
 macro_rules! bodies {
-    ($($name:ident($type:ident);)*) => {
-        /// The decoded body of a client request.
+    ($($name:ident($type:ty) $(, extended from $from:literal)?;)*) => {
+        /// The decoded body of a request for a served API.
         #[derive(Debug, Clone, PartialEq)]
-        #[non_exhaustive]
         #[allow(clippy::large_enum_variant, reason = "matched and taken apart at once, never stored")]
         pub enum RequestBody {
-            Produce(ProduceRequest),
-            WriteTxnMarkers(WriteTxnMarkersRequest),
-            $($name(m::$type),)*
+            $($name($type),)*
         }
 
-        $(impl From<m::$type> for RequestBody {
-            fn from(request: m::$type) -> Self {
+        $(impl From<$type> for RequestBody {
+            fn from(request: $type) -> Self {
                 RequestBody::$name(request)
             }
         })*
@@ -59,108 +54,52 @@ macro_rules! bodies {
             #[must_use]
             pub fn key(&self) -> ApiKey {
                 match self {
-                    RequestBody::Produce(_) => ApiKey::Produce,
-                    RequestBody::WriteTxnMarkers(_) => ApiKey::WriteTxnMarkers,
                     $(RequestBody::$name(_) => ApiKey::$name,)*
                 }
             }
         }
 
-        fn decode_generated(key: ApiKey, version: i16, body: &mut Bytes) -> Option<Result<RequestBody, String>> {
-            match key {
-                $(ApiKey::$name => Some(
-                    m::$type::decode(body, version).map(RequestBody::$name).map_err(|error| error.to_string()),
-                ),)*
-                _ => None,
-            }
+        fn decode_body(key: ApiKey, version: i16, body: &mut Bytes) -> Option<anyhow::Result<RequestBody>> {
+            Some(match key {
+                $(
+                    $(ApiKey::$name if version >= $from => decode_extended(body, version).map(RequestBody::$name),)?
+                    ApiKey::$name => bodies!(@decode $name, $type, body, version).map(RequestBody::$name),
+                )*
+                _ => return None,
+            })
         }
 
-        fn encode_generated(body: &RequestBody, version: i16, out: &mut BytesMut) -> Result<(), String> {
+        fn encode_body(body: &RequestBody, version: i16, out: &mut BytesMut) -> anyhow::Result<()> {
             match body {
-                RequestBody::Produce(request) => {
-                    request.encode(out, version);
-                    Ok(())
-                }
-                RequestBody::WriteTxnMarkers(request) => {
-                    request.encode(out, version);
-                    Ok(())
-                }
-                $(RequestBody::$name(request) => request.encode(out, generated_version(body.key(), version)).map_err(|error| error.to_string()),)*
+                $(
+                    $(RequestBody::$name(request) if version >= $from => request.write_to(out, version, true),)?
+                    RequestBody::$name(request) => bodies!(@encode $name, request, out, version),
+                )*
             }
+            Ok(())
         }
-
-        /// The inclusive range of versions that the generated codec supports.
-        #[cfg(test)]
-        fn generated_versions(key: ApiKey) -> Option<(i16, i16)> {
-            use kafka_protocol::protocol::Message;
-            match key {
-                $(ApiKey::$name => Some((m::$type::VERSIONS.min, m::$type::VERSIONS.max)),)*
-                _ => None,
-            }
-        }
+    };
+    (@decode Produce, $type:ty, $($rest:tt)*) => { bodies!(@decode WriteTxnMarkers, $type, $($rest)*) };
+    (@decode WriteTxnMarkers, $type:ty, $body:ident, $version:ident) => {
+        <$type>::decode(std::mem::take($body), $version).map_err(anyhow::Error::from)
+    };
+    (@decode $name:ident, $type:ty, $body:ident, $version:ident) => {
+        <$type>::decode($body, generated_version(ApiKey::$name, $version))
+    };
+    (@encode Produce, $($rest:tt)*) => { bodies!(@encode WriteTxnMarkers, $($rest)*) };
+    (@encode WriteTxnMarkers, $request:ident, $out:ident, $version:ident) => { $request.encode($out, $version) };
+    (@encode $name:ident, $request:ident, $out:ident, $version:ident) => {
+        $request.encode($out, generated_version(ApiKey::$name, $version))?
     };
 }
 
-bodies! {
-    Fetch(FetchRequest);
-    ListOffsets(ListOffsetsRequest);
-    Metadata(MetadataRequest);
-    OffsetCommit(OffsetCommitRequest);
-    OffsetFetch(OffsetFetchRequest);
-    FindCoordinator(FindCoordinatorRequest);
-    JoinGroup(JoinGroupRequest);
-    Heartbeat(HeartbeatRequest);
-    LeaveGroup(LeaveGroupRequest);
-    SyncGroup(SyncGroupRequest);
-    DescribeGroups(DescribeGroupsRequest);
-    ListGroups(ListGroupsRequest);
-    SaslHandshake(SaslHandshakeRequest);
-    ApiVersions(ApiVersionsRequest);
-    CreateTopics(CreateTopicsRequest);
-    DeleteTopics(DeleteTopicsRequest);
-    DeleteRecords(DeleteRecordsRequest);
-    InitProducerId(InitProducerIdRequest);
-    OffsetForLeaderEpoch(OffsetForLeaderEpochRequest);
-    AddPartitionsToTxn(AddPartitionsToTxnRequest);
-    AddOffsetsToTxn(AddOffsetsToTxnRequest);
-    EndTxn(EndTxnRequest);
-    TxnOffsetCommit(TxnOffsetCommitRequest);
-    DescribeAcls(DescribeAclsRequest);
-    CreateAcls(CreateAclsRequest);
-    DeleteAcls(DeleteAclsRequest);
-    DescribeConfigs(DescribeConfigsRequest);
-    AlterConfigs(AlterConfigsRequest);
-    AlterReplicaLogDirs(AlterReplicaLogDirsRequest);
-    DescribeLogDirs(DescribeLogDirsRequest);
-    SaslAuthenticate(SaslAuthenticateRequest);
-    CreatePartitions(CreatePartitionsRequest);
-    CreateDelegationToken(CreateDelegationTokenRequest);
-    RenewDelegationToken(RenewDelegationTokenRequest);
-    ExpireDelegationToken(ExpireDelegationTokenRequest);
-    DescribeDelegationToken(DescribeDelegationTokenRequest);
-    DeleteGroups(DeleteGroupsRequest);
-    ElectLeaders(ElectLeadersRequest);
-    IncrementalAlterConfigs(IncrementalAlterConfigsRequest);
-    AlterPartitionReassignments(AlterPartitionReassignmentsRequest);
-    ListPartitionReassignments(ListPartitionReassignmentsRequest);
-    OffsetDelete(OffsetDeleteRequest);
-    DescribeClientQuotas(DescribeClientQuotasRequest);
-    AlterClientQuotas(AlterClientQuotasRequest);
-    DescribeUserScramCredentials(DescribeUserScramCredentialsRequest);
-    AlterUserScramCredentials(AlterUserScramCredentialsRequest);
-    DescribeQuorum(DescribeQuorumRequest);
-    UpdateFeatures(UpdateFeaturesRequest);
-    DescribeCluster(DescribeClusterRequest);
-    DescribeProducers(DescribeProducersRequest);
-    UnregisterBroker(UnregisterBrokerRequest);
-    DescribeTransactions(DescribeTransactionsRequest);
-    ListTransactions(ListTransactionsRequest);
-    ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest);
-    ConsumerGroupDescribe(ConsumerGroupDescribeRequest);
-    ListConfigResources(ListConfigResourcesRequest);
-    DescribeTopicPartitions(DescribeTopicPartitionsRequest);
-    AddRaftVoter(AddRaftVoterRequest);
-    RemoveRaftVoter(RemoveRaftVoterRequest);
+include!("generated/bodies.rs");
+
+fn decode_extended<T: Field>(body: &mut Bytes, version: i16) -> anyhow::Result<T> {
+    let mut reader = Reader::new(std::mem::take(body), true);
+    let request = T::read(&mut reader, version)?;
+    *body = reader.into_rest();
+    Ok(request)
 }
 
 /// Decodes a request body. Trailing bytes are ignored, as in Kafka.
@@ -180,27 +119,7 @@ pub fn decode_request(key: ApiKey, version: i16, mut body: Bytes) -> Result<Requ
     if key != ApiKey::Produce {
         body = crate::schema::check(key, version, &body).map_err(refused)?.repaired.unwrap_or(body);
     }
-    match (key, version) {
-        (ApiKey::Produce, _) => {
-            ProduceRequest::decode(body, version).map(RequestBody::Produce).map_err(refused)
-        }
-        (ApiKey::WriteTxnMarkers, _) => {
-            WriteTxnMarkersRequest::decode(body, version).map(RequestBody::WriteTxnMarkers).map_err(refused)
-        }
-        (ApiKey::OffsetCommit, 10..) => {
-            extra::decode_offset_commit(body).map(RequestBody::OffsetCommit).map_err(refused)
-        }
-        (ApiKey::OffsetFetch, 10..) => {
-            extra::decode_offset_fetch(body).map(RequestBody::OffsetFetch).map_err(refused)
-        }
-        (ApiKey::AddRaftVoter, 1..) => {
-            extra::decode_add_raft_voter(body).map(RequestBody::AddRaftVoter).map_err(refused)
-        }
-        _ => match decode_generated(key, generated_version(key, version), &mut body) {
-            Some(decoded) => decoded.map_err(malformed),
-            None => Err(unsupported),
-        },
-    }
+    decode_body(key, version, &mut body).ok_or(unsupported)?.map_err(|error| malformed(error.to_string()))
 }
 
 /// Encodes a request body, without header or length prefix.
@@ -211,11 +130,25 @@ pub fn encode_request(
 ) -> Result<(), RequestEncodeError> {
     let key = body.key();
     let fail = |reason: String| RequestEncodeError { key, version, reason };
+    if lacks_topic_id(body, version) {
+        return Err(fail("a topic has no id".to_owned()));
+    }
+    encode_body(body, version, out).map_err(|error| fail(error.to_string()))
+}
+
+/// These requests name topics by id from version 10, in which a name would be dropped.
+fn lacks_topic_id(body: &RequestBody, version: i16) -> bool {
     match (body, version) {
-        (RequestBody::OffsetCommit(request), 10..) => extra::encode_offset_commit(request, out).map_err(fail),
-        (RequestBody::OffsetFetch(request), 10..) => extra::encode_offset_fetch(request, out).map_err(fail),
-        (RequestBody::AddRaftVoter(request), 1..) => extra::encode_add_raft_voter(request, out).map_err(fail),
-        _ => encode_generated(body, version, out).map_err(fail),
+        (RequestBody::OffsetCommit(request), 10..) => {
+            request.topics.iter().any(|topic| topic.topic_id.is_nil())
+        }
+        (RequestBody::OffsetFetch(request), 10..) => request
+            .groups
+            .iter()
+            .flat_map(|group| &group.topics)
+            .flatten()
+            .any(|topic| topic.topic_id.is_nil()),
+        _ => false,
     }
 }
 
@@ -225,22 +158,25 @@ mod tests {
     use crate::api::TABLE;
     use proptest::prelude::*;
 
-    /// APIs that `extra` extends beyond the generated codec, with the highest version it covers.
-    const EXTENDED: &[(ApiKey, i16)] = &[
-        (ApiKey::ListOffsets, 11),
-        (ApiKey::OffsetCommit, 10),
-        (ApiKey::OffsetFetch, 10),
-        (ApiKey::DescribeLogDirs, 5),
-        (ApiKey::AddRaftVoter, 1),
-    ];
+    #[test]
+    fn an_add_raft_voter_request_of_version_1_has_one_more_flag_than_version_0() {
+        let request = RequestBody::from(m::AddRaftVoterRequest::default().with_voter_id(7));
+        let [old, new] = [0, 1].map(|version| {
+            let mut out = BytesMut::new();
+            encode_request(&request, version, &mut out).unwrap();
+            out.freeze()
+        });
+        assert_eq!(new, [&old[..old.len() - 1], &[1, 0]].concat());
+        assert_eq!(decode_request(ApiKey::AddRaftVoter, 1, new), Ok(request));
+    }
 
     #[test]
     fn every_version_of_every_api_can_be_read() {
-        for api in TABLE {
-            let Some((min, max)) = generated_versions(api.key) else { continue };
-            let widened = EXTENDED.iter().find(|(key, _)| *key == api.key).map_or(max, |(_, to)| *to);
-            assert!(min <= api.min, "{} from {min}, must be {}", api.name, api.min);
-            assert!(widened >= api.max, "{} to {widened}, must be {}", api.name, api.max);
+        for api in crate::api::served() {
+            for version in api.min..=api.max {
+                let error = decode_body(api.key, version, &mut Bytes::new()).unwrap().err();
+                assert!(!format!("{error:?}").contains("version not supported"), "{} {version}", api.name);
+            }
         }
     }
 
@@ -257,13 +193,12 @@ mod tests {
             mut bytes in proptest::collection::vec(0..4u8, 0..200),
         ) {
             bytes.resize(400, 0);
-            for api in TABLE {
-                let Some((min, max)) = generated_versions(api.key) else { continue };
-                for version in min.max(api.min)..=max.min(api.max) {
+            for api in TABLE.iter().filter(|api| !matches!(api.key, ApiKey::Produce | ApiKey::WriteTxnMarkers)) {
+                for version in api.min..=api.max {
                     let mut body = Bytes::from(bytes.clone());
                     let Ok(checked) = crate::schema::check(api.key, version, &body) else { continue };
                     let (left, None) = (checked.trailing_bytes, checked.repaired) else { continue };
-                    if let Some(Ok(read)) = decode_generated(api.key, version, &mut body) {
+                    if let Some(Ok(read)) = decode_body(api.key, version, &mut body) {
                         prop_assert_eq!(left, body.len(), "{:?}", read);
                     }
                 }

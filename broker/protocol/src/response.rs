@@ -6,8 +6,33 @@ use crate::header::{put_response_header, response_header_bytes};
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
-use kafka_protocol::protocol::Encodable;
+use kafka_protocol::protocol::{Encodable, StrBytes};
 use ottla_types::ErrorCode;
+
+/// Uniform access to the error codes and the throttle time of responses.
+pub trait ResponseBody: Encodable + Clone {
+    /// Visits every error code in the response, including success.
+    fn each_code(&self, visit: &mut dyn FnMut(i16));
+
+    /// Sets the field, if the response has one. Versions that predate the field omit it when they are encoded.
+    fn set_throttle_time_ms(&mut self, _throttle_time_ms: i32) {}
+}
+
+/// A response, or an entry of one, with `error_code` and `error_message` fields.
+pub trait ErrorFields {
+    fn set_error(&mut self, code: ErrorCode, message: Option<StrBytes>);
+}
+
+macro_rules! error_fields {
+    ($type:ty) => {
+        impl $crate::ErrorFields for $type {
+            fn set_error(&mut self, code: ottla_types::ErrorCode, message: Option<$crate::StrBytes>) {
+                (self.error_code, self.error_message) = (code.code(), message);
+            }
+        }
+    };
+}
+pub(crate) use error_fields;
 
 /// A response could not be encoded. This indicates a bug, such as setting a non-ignorable field that the
 /// version does not have.
@@ -31,9 +56,6 @@ pub fn encode_response<T: Encodable>(
     body: &T,
 ) -> Result<Bytes, EncodeError> {
     let fail = |reason: String| EncodeError { key, version, reason };
-    if key == ApiKey::DescribeLogDirs && version >= 5 {
-        return Err(fail("use extra::encode_describe_log_dirs".to_owned()));
-    }
     let generated = generated_version(key, version);
     let body_bytes = body.compute_size(generated).map_err(|error| fail(error.to_string()))?;
     let mut out = frame_with_header(key, version, correlation_id, body_bytes).map_err(fail)?;
@@ -53,7 +75,7 @@ pub fn encode_raw_response(key: ApiKey, correlation_id: i32, body: &[u8]) -> Res
 }
 
 /// Starts a frame for a body of exactly `body_bytes`.
-pub(crate) fn frame_with_header(
+fn frame_with_header(
     key: ApiKey,
     version: i16,
     correlation_id: i32,

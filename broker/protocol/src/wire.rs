@@ -5,6 +5,7 @@
 
 use bytes::{Buf, BufMut, Bytes};
 use kafka_protocol::protocol::StrBytes;
+use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// A violation of the wire format.
@@ -165,6 +166,16 @@ impl Reader {
     /// Like [`Reader::nullable_count`], but rejects null.
     pub fn count(&mut self, element_bytes: usize) -> Result<usize, WireError> {
         self.nullable_count(element_bytes)?.ok_or(WireError::NegativeLength)
+    }
+
+    /// Reads the tagged fields at the end of a structure.
+    pub fn tagged_fields(&mut self) -> Result<BTreeMap<i32, Bytes>, WireError> {
+        let count = if self.flexible { self.unsigned_varint()? } else { 0 };
+        let field = |_| {
+            let (tag, length) = (self.unsigned_varint()?, self.unsigned_varint()?);
+            Ok((tag.cast_signed(), self.take(length as usize)?))
+        };
+        (0..count).map(field).collect()
     }
 
     /// Skips the tagged fields at the end of a structure and returns their number.

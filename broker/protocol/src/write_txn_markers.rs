@@ -1,19 +1,15 @@
-//! A codec for WriteTxnMarkers requests, versions 1 and 2. The `kafka-protocol` crate lacks version 2, which
-//! adds the transaction version to each marker (KIP-1228). The response is the same in both versions.
+//! WriteTxnMarkers requests in Ottla's types. Version 2 adds the transaction version to each marker (KIP-1228).
 
-use crate::extra::put_string;
-use crate::wire::{Reader, WireError, put_unsigned_varint};
-use bytes::{BufMut, Bytes, BytesMut};
+use crate::codec::Field;
+use crate::newer_messages::write_txn_markers_request as wire;
+use crate::wire::{Reader, WireError};
+use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::TopicName;
 pub use kafka_protocol::messages::write_txn_markers_request::WritableTxnMarkerTopic;
 use ottla_types::{ProducerIdAndEpoch, TransactionVersion};
 
 /// The tag of Ottla's own field in the request and the response, far above those that Kafka assigns.
 pub const RECEIPTS_TAG: u16 = 10_000;
-
-const TRANSACTION_VERSION_FROM: i16 = 2;
-/// The encoded size of a marker without topics in version 1.
-const MIN_MARKER_BYTES: usize = 17;
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct WriteTxnMarkersRequest {
@@ -36,65 +32,51 @@ pub struct WritableMarker {
 impl WriteTxnMarkersRequest {
     /// Decodes a request body.
     pub fn decode(body: Bytes, version: i16) -> Result<Self, WireError> {
-        let mut reader = Reader::new(body, true);
-        let count = reader.count(MIN_MARKER_BYTES)?;
-        let markers = (0..count).map(|_| decode_marker(&mut reader, version)).collect::<Result<_, _>>()?;
-        let mut receipts = None;
-        for _ in 0..reader.unsigned_varint()? {
-            let (tag, length) = (reader.unsigned_varint()?, reader.unsigned_varint()?);
-            let field = reader.take(length as usize)?;
-            if tag == u32::from(RECEIPTS_TAG) {
-                receipts = Some(field);
-            }
-        }
-        Ok(Self { markers, receipts })
+        let mut request = wire::WriteTxnMarkersRequest::read(&mut Reader::new(body, true), version)?;
+        let receipts = request.unknown_tagged_fields.remove(&RECEIPTS_TAG.into());
+        Ok(Self { markers: request.markers.into_iter().map(from_wire).collect(), receipts })
     }
 
     /// Encodes a request body.
     pub fn encode(&self, out: &mut BytesMut, version: i16) {
-        put_unsigned_varint(out, self.markers.len() as u32 + 1);
-        for marker in &self.markers {
-            out.put_i64(marker.producer.id.0);
-            out.put_i16(marker.producer.epoch.0);
-            out.put_u8(marker.is_commit.into());
-            put_unsigned_varint(out, marker.topics.len() as u32 + 1);
-            for topic in &marker.topics {
-                put_string(out, Some(&topic.name));
-                put_unsigned_varint(out, topic.partition_indexes.len() as u32 + 1);
-                topic.partition_indexes.iter().for_each(|&index| out.put_i32(index));
-                out.put_u8(0);
-            }
-            out.put_i32(marker.coordinator_epoch);
-            if version >= TRANSACTION_VERSION_FROM {
-                out.put_i8(marker.version.level());
-            }
-            out.put_u8(0);
-        }
-        out.put_u8(self.receipts.is_some().into());
-        if let Some(receipts) = &self.receipts {
-            put_unsigned_varint(out, RECEIPTS_TAG.into());
-            put_unsigned_varint(out, receipts.len() as u32);
-            out.put_slice(receipts);
-        }
+        let request = wire::WriteTxnMarkersRequest {
+            markers: self.markers.iter().map(to_wire).collect(),
+            unknown_tagged_fields: self.receipts.iter().map(|it| (RECEIPTS_TAG.into(), it.clone())).collect(),
+        };
+        request.write_to(out, version, true);
     }
 }
 
-fn decode_marker(reader: &mut Reader, version: i16) -> Result<WritableMarker, WireError> {
-    let producer = ProducerIdAndEpoch::new(reader.i64()?, reader.i16()?);
-    let is_commit = reader.bool()?;
-    let topics = (0..reader.count(3)?).map(|_| decode_topic(reader)).collect::<Result<_, _>>()?;
-    let coordinator_epoch = reader.i32()?;
-    let level = if version >= TRANSACTION_VERSION_FROM { reader.i8()? } else { 0 };
-    reader.skip_tagged_fields()?;
-    let version = TransactionVersion::from_level(level.into());
-    Ok(WritableMarker { producer, is_commit, coordinator_epoch, version, topics })
+fn from_wire(marker: wire::WritableTxnMarker) -> WritableMarker {
+    let topics = marker.topics.into_iter().map(|topic| {
+        WritableTxnMarkerTopic::default()
+            .with_name(TopicName(topic.name))
+            .with_partition_indexes(topic.partition_indexes)
+    });
+    WritableMarker {
+        producer: ProducerIdAndEpoch::new(marker.producer_id, marker.producer_epoch),
+        is_commit: marker.transaction_result,
+        coordinator_epoch: marker.coordinator_epoch,
+        version: TransactionVersion::from_level(marker.transaction_version.into()),
+        topics: topics.collect(),
+    }
 }
 
-fn decode_topic(reader: &mut Reader) -> Result<WritableTxnMarkerTopic, WireError> {
-    let name = TopicName(reader.string()?);
-    let indexes = (0..reader.count(4)?).map(|_| reader.i32()).collect::<Result<_, _>>()?;
-    reader.skip_tagged_fields()?;
-    Ok(WritableTxnMarkerTopic::default().with_name(name).with_partition_indexes(indexes))
+fn to_wire(marker: &WritableMarker) -> wire::WritableTxnMarker {
+    let topics = marker.topics.iter().map(|topic| wire::WritableTxnMarkerTopic {
+        name: topic.name.0.clone(),
+        partition_indexes: topic.partition_indexes.clone(),
+        ..Default::default()
+    });
+    wire::WritableTxnMarker {
+        producer_id: marker.producer.id.0,
+        producer_epoch: marker.producer.epoch.0,
+        transaction_result: marker.is_commit,
+        topics: topics.collect(),
+        coordinator_epoch: marker.coordinator_epoch,
+        transaction_version: marker.version.level(),
+        ..Default::default()
+    }
 }
 
 #[cfg(test)]

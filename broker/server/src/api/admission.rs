@@ -3,14 +3,15 @@
 //! Small and inter-broker requests are admitted immediately. Large ones queue, and the largest run off the
 //! network threads.
 
-use super::Context;
+use super::row::Wait;
+use super::{Context, table};
 pub(super) use crate::config::ELEMENT_BYTES;
 use crate::config::MemoryBudget;
 use crate::network::Response;
 use crate::process::blocking;
 use crate::process::memory;
 use bytes::Bytes;
-use ottla_protocol::{ApiKey, count_elements};
+use ottla_protocol::count_elements;
 use parking_lot::Mutex;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -71,10 +72,7 @@ impl Admission {
     ) -> Response {
         let connection = &context.connection;
         let is_exempt = elements < SMALL_ELEMENTS || connection.is_broker();
-        // These requests wait for other requests, so holding permits could deadlock them.
-        let waits_long =
-            matches!(context.key, ApiKey::Produce | ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup);
-        let _permits = if is_exempt || waits_long {
+        let _permits = if is_exempt || table::wait(context.key) != Wait::Brief {
             None
         } else {
             let acquire =

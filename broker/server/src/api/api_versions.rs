@@ -2,8 +2,8 @@
 
 use super::Context;
 use crate::network::{Request, Response};
-use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::messages::api_versions_response::{FinalizedFeatureKey, SupportedFeatureKey};
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use ottla_core::metadata::feature;
 use ottla_protocol::response::negotiate_api_versions;
 use ottla_protocol::{ApiKey, RequestBody, StrBytes, api_versions_response, decode_request};
@@ -16,30 +16,31 @@ const LEVEL_ZERO_FROM: i16 = 4;
 const BODY_BYTES: usize = 1024;
 
 /// Responds in version 0 if the request's version is unsupported, so that the client can downgrade.
-pub fn handle(context: Context, request: &Request) -> Response {
-    let (version, mut error) = negotiate_api_versions(context.version);
-    if error == ErrorCode::None && version >= FEATURES_FROM {
-        if request.body.len() > BODY_BYTES {
-            return Response::Close;
-        }
-        match decode_request(ApiKey::ApiVersions, version, request.body.clone()) {
-            Ok(RequestBody::ApiVersions(body)) => {
-                let (name, number) = (&body.client_software_name, &body.client_software_version);
-                if is_software_name(name) && is_software_name(number) {
-                    let _ = request.connection.software.set((name.to_string(), number.to_string()));
-                } else {
-                    error = ErrorCode::InvalidRequest;
-                }
-            }
-            _ => return Response::Close,
-        }
+pub fn negotiate(context: Context, request: &Request) -> Response {
+    let (version, error) = negotiate_api_versions(context.version);
+    let context = Context { version, ..context };
+    if error != ErrorCode::None || version < FEATURES_FROM {
+        return context.reply(&api_versions_response(error));
     }
-    let mut response = api_versions_response(error);
-    if version >= FEATURES_FROM {
-        add_features(&context, &mut response);
+    if request.body.len() > BODY_BYTES {
+        return Response::Close;
     }
-    let answering = Context { version, ..context };
-    answering.reply(&response)
+    match decode_request(ApiKey::ApiVersions, version, request.body.clone()) {
+        Ok(RequestBody::ApiVersions(body)) => context.reply(&handle(&context, &body)),
+        _ => Response::Close,
+    }
+}
+
+pub fn handle(context: &Context, request: &ApiVersionsRequest) -> ApiVersionsResponse {
+    let (name, number) = (&request.client_software_name, &request.client_software_version);
+    let is_valid = is_software_name(name) && is_software_name(number);
+    if is_valid {
+        let _ = context.connection.software.set((name.to_string(), number.to_string()));
+    }
+    let mut response =
+        api_versions_response(if is_valid { ErrorCode::None } else { ErrorCode::InvalidRequest });
+    add_features(context, &mut response);
+    response
 }
 
 /// KIP-511 allows letters, digits, dots and dashes, with a letter or digit at both ends.

@@ -1,15 +1,13 @@
 //! Per-request state and helpers shared by all handlers.
 
-use super::errors::ErrorCodes;
-use super::quotas::{RequestQuotas, ThrottleTime};
+use super::quotas::RequestQuotas;
 use crate::api::services::Services;
 use crate::network::{ConnectionInfo, RepeatLimit, Request, Response, Retained};
 use crate::replicas::Partition;
-use kafka_protocol::protocol::Encodable;
 use ottla_core::diagnostics::quote;
 use ottla_core::fetch_session::{PartitionKey, TopicRef};
 use ottla_core::metadata::Image;
-use ottla_protocol::{ApiKey, encode_response};
+use ottla_protocol::{ApiKey, ResponseBody, encode_response};
 use ottla_types::{ErrorCode, TopicId};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -123,7 +121,7 @@ impl Context {
     }
 
     /// Encodes the response frame with its throttle time, and counts its error codes.
-    pub fn reply(&self, body: &(impl Encodable + ErrorCodes + ThrottleTime + Clone)) -> Response {
+    pub fn reply(&self, body: &impl ResponseBody) -> Response {
         let mut body = Cow::Borrowed(body);
         if let throttle_time_ms @ 1.. = self.throttle_time_ms() {
             body.to_mut().set_throttle_time_ms(throttle_time_ms);

@@ -4,6 +4,8 @@
 //! once this broker has been unfenced.
 
 use super::inter_broker::InterBrokerApi;
+use super::row::Wait;
+use super::table;
 use crate::authentication::{Authenticator, Screened};
 use crate::config::BrokerConfig;
 use crate::network::{Acceptance, BoxFuture, ConnectionInfo, Handler, RepeatLimit, Request, Response};
@@ -84,6 +86,10 @@ impl Handler for StartupGate {
                 }
             }),
         }
+    }
+
+    fn is_long_poll(&self, key: ApiKey) -> bool {
+        key == ApiKey::PeerPoll || table::wait(key) == Wait::LongPoll
     }
 
     fn accept(&self, listener: &str, address: IpAddr) -> Acceptance {

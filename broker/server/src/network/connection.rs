@@ -206,7 +206,8 @@ impl Connection {
                 if self.slots.is_empty() && (self.closing || self.info.has_failed_authentication()) {
                     return Err(Disconnect::Handler);
                 }
-                if self.draining && self.slots.iter().all(Slot::may_be_abandoned) {
+                if self.draining && self.slots.iter().all(|slot| slot.may_be_abandoned(&*self.shared.handler))
+                {
                     return Err(Disconnect::Drained);
                 }
             }

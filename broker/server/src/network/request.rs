@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use ottla_protocol::RequestHeader;
+use ottla_protocol::{ApiKey, RequestHeader};
 use ottla_records::validate::Sampler;
 use ottla_storage::LogSlice;
 use ottla_types::security::Principal;
@@ -27,6 +27,11 @@ pub trait Handler: Send + Sync + 'static {
     /// The future is polled once before the connection's next request is dispatched, so everything before its
     /// first suspension runs in arrival order. It is dropped if the peer disconnects.
     fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response>;
+
+    /// Whether the requests of this API wait by design, possibly for minutes.
+    fn is_long_poll(&self, _key: ApiKey) -> bool {
+        false
+    }
 
     /// Called once per connection, before anything is read from it.
     fn accept(&self, _listener: &str, _address: IpAddr) -> Acceptance {

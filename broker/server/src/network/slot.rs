@@ -7,14 +7,10 @@ use std::time::Instant;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::observer::RequestDone;
-use super::request::{BoxFuture, Part, Response};
+use super::request::{BoxFuture, Handler, Part, Response};
 
 /// The largest Produce request that is pipelined.
 pub(crate) const PIPELINED_BYTES: usize = 8 << 10;
-
-/// APIs whose requests wait by design, possibly for minutes.
-const LONG_POLL_APIS: [ApiKey; 5] =
-    [ApiKey::PeerPoll, ApiKey::Fetch, ApiKey::JoinGroup, ApiKey::SyncGroup, ApiKey::ShareFetch];
 
 /// A request from its arrival until its response is queued for sending.
 pub(crate) struct Slot {
@@ -98,8 +94,9 @@ impl Slot {
     }
 
     /// Whether this is a pending long poll, which shutdown need not wait for because the client retries it.
-    pub(crate) fn may_be_abandoned(&self) -> bool {
-        !self.is_ready() && LONG_POLL_APIS.map(ApiKey::code).contains(&self.timing.api_key)
+    pub(crate) fn may_be_abandoned(&self, handler: &dyn Handler) -> bool {
+        !self.is_ready()
+            && ApiKey::from_code(self.timing.api_key).is_some_and(|key| handler.is_long_poll(key))
     }
 
     /// When the handler's first poll ended.

@@ -1,20 +1,15 @@
 //! DescribeLogDirs (key 35): the replicas and free space of each log directory (KIP-113, KIP-827).
 
 use crate::api::Context;
-use crate::network::Response;
-use kafka_protocol::messages::describe_log_dirs_response::{
-    DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
+use kafka_protocol::messages::DescribeLogDirsRequest;
+use ottla_protocol::newer_messages::describe_log_dirs_response::{
+    DescribeLogDirsPartition, DescribeLogDirsResponse, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
-use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName};
-use ottla_protocol::{StrBytes, extra};
 use ottla_storage::LogDirDescription;
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
-const ERROR_CODE_FROM: i16 = 3;
-const VOLUME_SIZES_FROM: i16 = 4;
-
-pub fn handle(context: &Context, request: &DescribeLogDirsRequest) -> Response {
+pub fn handle(context: &Context, request: &DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     let wanted: Option<BTreeSet<TopicPartition>> = request.topics.as_ref().map(|topics| {
         let named = topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|&partition| TopicPartition::new(topic.topic.to_string(), partition))
@@ -22,68 +17,44 @@ pub fn handle(context: &Context, request: &DescribeLogDirsRequest) -> Response {
         named.collect()
     });
     let views = context.broker.dirs.describe();
-    let results = views.iter().map(|view| result(context, view, wanted.as_ref()));
-    send(context, DescribeLogDirsResponse::default().with_results(results.collect()))
+    let results = views.iter().map(|view| result(view, wanted.as_ref())).collect();
+    DescribeLogDirsResponse { results, ..Default::default() }
 }
 
-/// Older versions can express a failure only as an empty list.
-pub fn refuse(context: &Context, error: ErrorCode) -> Response {
-    context.count_error(error.code());
-    let code = if context.version >= ERROR_CODE_FROM { error.code() } else { 0 };
-    send(context, DescribeLogDirsResponse::default().with_error_code(code))
+/// Versions before 3 can express a failure only as an empty list.
+pub fn refuse(error: ErrorCode) -> DescribeLogDirsResponse {
+    DescribeLogDirsResponse { error_code: error.code(), ..Default::default() }
 }
 
-fn send(context: &Context, response: DescribeLogDirsResponse) -> Response {
-    let response = response.with_throttle_time_ms(context.throttle_time_ms());
-    match extra::encode_describe_log_dirs(context.version, context.correlation_id, &response, &[]) {
-        Ok(frame) => Response::bytes(frame),
-        Err(error) => {
-            tracing::error!(%error, "cannot encode the response; closing the connection");
-            Response::Close
-        }
-    }
-}
-
-fn result(
-    context: &Context,
-    view: &LogDirDescription,
-    wanted: Option<&BTreeSet<TopicPartition>>,
-) -> DescribeLogDirsResult {
+fn result(view: &LogDirDescription, wanted: Option<&BTreeSet<TopicPartition>>) -> DescribeLogDirsResult {
     let result =
-        DescribeLogDirsResult::default().with_log_dir(StrBytes::from_string(view.path.display().to_string()));
+        DescribeLogDirsResult { log_dir: view.path.display().to_string().into(), ..Default::default() };
     if view.offline.is_some() {
-        return result.with_error_code(ErrorCode::KafkaStorageError.code());
+        return DescribeLogDirsResult { error_code: ErrorCode::KafkaStorageError.code(), ..result };
     }
+    let current = view.logs.iter().map(|(partition, bytes)| (partition, *bytes, None));
+    let future = view.future.iter().map(|copy| (&copy.partition, copy.bytes, Some(copy.lag)));
     let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
-    for (partition, bytes) in &view.logs {
+    for (partition, bytes, lag) in current.chain(future) {
         if wanted.is_none_or(|wanted| wanted.contains(partition)) {
-            topics.entry(&partition.topic).or_default().push(
-                DescribeLogDirsPartition::default()
-                    .with_partition_index(partition.partition)
-                    .with_partition_size(i64::try_from(*bytes).unwrap_or(i64::MAX)),
-            );
+            topics.entry(&partition.topic).or_default().push(DescribeLogDirsPartition {
+                partition_index: partition.partition,
+                partition_size: i64::try_from(bytes).unwrap_or(i64::MAX),
+                offset_lag: lag.unwrap_or(0),
+                is_future_key: lag.is_some(),
+                ..Default::default()
+            });
         }
     }
-    for copy in &view.future {
-        if wanted.is_none_or(|wanted| wanted.contains(&copy.partition)) {
-            topics.entry(&copy.partition.topic).or_default().push(
-                DescribeLogDirsPartition::default()
-                    .with_partition_index(copy.partition.partition)
-                    .with_partition_size(i64::try_from(copy.bytes).unwrap_or(i64::MAX))
-                    .with_offset_lag(copy.lag)
-                    .with_is_future_key(true),
-            );
-        }
-    }
-    let topics = topics.into_iter().map(|(name, partitions)| {
-        DescribeLogDirsTopic::default()
-            .with_name(TopicName(StrBytes::from_string(name.to_owned())))
-            .with_partitions(partitions)
+    let topics = topics.into_iter().map(|(name, partitions)| DescribeLogDirsTopic {
+        name: name.to_owned().into(),
+        partitions,
+        ..Default::default()
     });
-    let result = result.with_topics(topics.collect());
-    if context.version >= VOLUME_SIZES_FROM {
-        result.with_total_bytes(view.total_bytes).with_usable_bytes(view.free_bytes)
-    } else {
-        result
+    DescribeLogDirsResult {
+        topics: topics.collect(),
+        total_bytes: view.total_bytes,
+        usable_bytes: view.free_bytes,
+        ..result
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::api::Context;
 use crate::api::topics::auto_create;
+use crate::network::Response;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -14,11 +15,20 @@ use ottla_types::acl::{Operation, Resource};
 use ottla_types::{BrokerId, ErrorCode, TopicId, is_internal_topic};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Acquire;
 
 /// The first version that can request a topic by id.
 const TOPIC_IDS_FROM: i16 = 12;
 
-pub async fn handle(context: &Context, mut request: MetadataRequest) -> MetadataResponse {
+pub async fn handle_unless_hung(context: &Context, request: MetadataRequest) -> Response {
+    if context.broker.registration.is_hung.load(Acquire) {
+        return context
+            .refuse_by_closing(ErrorCode::KafkaStorageError, "a log directory hangs; ask another broker");
+    }
+    context.reply(&handle(context, request).await)
+}
+
+async fn handle(context: &Context, mut request: MetadataRequest) -> MetadataResponse {
     // The id takes precedence: Kafka's Java client sends an empty name beside it.
     for topic in request.topics.iter_mut().flatten().filter(|topic| !topic.topic_id.is_nil()) {
         topic.name = None;

@@ -40,6 +40,10 @@ impl Drop for CountDrop {
 }
 
 impl Handler for ScriptedHandler {
+    fn is_long_poll(&self, key: ottla_protocol::ApiKey) -> bool {
+        key == ottla_protocol::ApiKey::Fetch
+    }
+
     fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response> {
         self.handled.fetch_add(1, SeqCst);
         let id = request.header.correlation_id;

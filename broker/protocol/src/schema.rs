@@ -4,12 +4,8 @@
 //! first without allocating: no array may declare more than the rest of the body can hold, and the total may
 //! not exceed [`limits::REQUEST_ELEMENTS`]. The schemas cover every advertised version of Apache Kafka 4.3.1.
 
-mod admin;
-mod groups;
-mod log;
-mod security;
-
 use crate::api::ApiKey;
+use crate::generated::schemas::schema;
 use crate::wire::{Reader, WireError, lossy_string, put_unsigned_varint};
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_types::limits;
@@ -33,112 +29,18 @@ pub(crate) enum Kind {
 /// A field and the versions that have it.
 #[derive(Debug)]
 pub(crate) struct Field {
-    #[allow(dead_code, reason = "names the row for the reader of the tables")]
-    name: &'static str,
     since: i16,
     until: i16,
     tag: Option<u32>,
     kind: &'static Kind,
 }
 
-const I8: Kind = Kind::Fixed(1);
-const I16: Kind = Kind::Fixed(2);
-const I32: Kind = Kind::Fixed(4);
-const I64: Kind = Kind::Fixed(8);
-const UUID: Kind = Kind::Fixed(16);
-const TEXT: Kind = Kind::Text;
-const BLOB: Kind = Kind::Blob;
-const I8S: Kind = Kind::Array(&I8);
-const I32S: Kind = Kind::Array(&I32);
-const I64S: Kind = Kind::Array(&I64);
-const TEXTS: Kind = Kind::Array(&TEXT);
-
-const fn within(since: i16, until: i16, name: &'static str, kind: &'static Kind) -> Field {
-    Field { name, since, until, tag: None, kind }
+pub(crate) const fn within(since: i16, until: i16, kind: &'static Kind) -> Field {
+    Field { since, until, tag: None, kind }
 }
 
-const fn since(since: i16, name: &'static str, kind: &'static Kind) -> Field {
-    within(since, i16::MAX, name, kind)
-}
-
-const fn always(name: &'static str, kind: &'static Kind) -> Field {
-    since(0, name, kind)
-}
-
-const fn tagged(tag: u32, name: &'static str, kind: &'static Kind) -> Field {
-    Field { tag: Some(tag), ..always(name, kind) }
-}
-
-const fn structs(fields: &'static [Field]) -> Kind {
-    Kind::Structs(fields)
-}
-
-/// The request schema of `key`; empty for APIs that this crate does not decode.
-fn schema(key: ApiKey) -> &'static [Field] {
-    match key {
-        ApiKey::Produce => log::PRODUCE,
-        ApiKey::Fetch => log::FETCH,
-        ApiKey::ListOffsets => log::LIST_OFFSETS,
-        ApiKey::Metadata => log::METADATA,
-        ApiKey::OffsetCommit => groups::OFFSET_COMMIT,
-        ApiKey::OffsetFetch => groups::OFFSET_FETCH,
-        ApiKey::FindCoordinator => groups::FIND_COORDINATOR,
-        ApiKey::JoinGroup => groups::JOIN_GROUP,
-        ApiKey::Heartbeat => groups::HEARTBEAT,
-        ApiKey::LeaveGroup => groups::LEAVE_GROUP,
-        ApiKey::SyncGroup => groups::SYNC_GROUP,
-        ApiKey::DescribeGroups => groups::DESCRIBE_GROUPS,
-        ApiKey::ListGroups => groups::LIST_GROUPS,
-        ApiKey::SaslHandshake => security::SASL_HANDSHAKE,
-        ApiKey::ApiVersions => log::API_VERSIONS,
-        ApiKey::CreateTopics => admin::CREATE_TOPICS,
-        ApiKey::DeleteTopics => admin::DELETE_TOPICS,
-        ApiKey::DeleteRecords => log::DELETE_RECORDS,
-        ApiKey::InitProducerId => log::INIT_PRODUCER_ID,
-        ApiKey::OffsetForLeaderEpoch => log::OFFSET_FOR_LEADER_EPOCH,
-        ApiKey::AddPartitionsToTxn => log::ADD_PARTITIONS_TO_TXN,
-        ApiKey::AddOffsetsToTxn => log::ADD_OFFSETS_TO_TXN,
-        ApiKey::EndTxn => log::END_TXN,
-        ApiKey::WriteTxnMarkers => log::WRITE_TXN_MARKERS,
-        ApiKey::TxnOffsetCommit => log::TXN_OFFSET_COMMIT,
-        ApiKey::DescribeAcls => security::DESCRIBE_ACLS,
-        ApiKey::CreateAcls => security::CREATE_ACLS,
-        ApiKey::DeleteAcls => security::DELETE_ACLS,
-        ApiKey::DescribeConfigs => admin::DESCRIBE_CONFIGS,
-        ApiKey::AlterConfigs => admin::ALTER_CONFIGS,
-        ApiKey::AlterReplicaLogDirs => admin::ALTER_REPLICA_LOG_DIRS,
-        ApiKey::DescribeLogDirs => admin::DESCRIBE_LOG_DIRS,
-        ApiKey::SaslAuthenticate => security::SASL_AUTHENTICATE,
-        ApiKey::CreatePartitions => admin::CREATE_PARTITIONS,
-        ApiKey::CreateDelegationToken => security::CREATE_DELEGATION_TOKEN,
-        ApiKey::RenewDelegationToken => security::RENEW_DELEGATION_TOKEN,
-        ApiKey::ExpireDelegationToken => security::EXPIRE_DELEGATION_TOKEN,
-        ApiKey::DescribeDelegationToken => security::DESCRIBE_DELEGATION_TOKEN,
-        ApiKey::DeleteGroups => groups::DELETE_GROUPS,
-        ApiKey::ElectLeaders => admin::ELECT_LEADERS,
-        ApiKey::IncrementalAlterConfigs => admin::INCREMENTAL_ALTER_CONFIGS,
-        ApiKey::AlterPartitionReassignments => admin::ALTER_PARTITION_REASSIGNMENTS,
-        ApiKey::ListPartitionReassignments => admin::LIST_PARTITION_REASSIGNMENTS,
-        ApiKey::OffsetDelete => groups::OFFSET_DELETE,
-        ApiKey::DescribeClientQuotas => security::DESCRIBE_CLIENT_QUOTAS,
-        ApiKey::AlterClientQuotas => security::ALTER_CLIENT_QUOTAS,
-        ApiKey::DescribeUserScramCredentials => security::DESCRIBE_USER_SCRAM_CREDENTIALS,
-        ApiKey::AlterUserScramCredentials => security::ALTER_USER_SCRAM_CREDENTIALS,
-        ApiKey::DescribeQuorum => admin::DESCRIBE_QUORUM,
-        ApiKey::UpdateFeatures => admin::UPDATE_FEATURES,
-        ApiKey::DescribeCluster => admin::DESCRIBE_CLUSTER,
-        ApiKey::DescribeProducers => log::DESCRIBE_PRODUCERS,
-        ApiKey::UnregisterBroker => admin::UNREGISTER_BROKER,
-        ApiKey::DescribeTransactions => log::DESCRIBE_TRANSACTIONS,
-        ApiKey::ListTransactions => log::LIST_TRANSACTIONS,
-        ApiKey::ConsumerGroupHeartbeat => groups::CONSUMER_GROUP_HEARTBEAT,
-        ApiKey::ConsumerGroupDescribe => groups::CONSUMER_GROUP_DESCRIBE,
-        ApiKey::ListConfigResources => admin::LIST_CONFIG_RESOURCES,
-        ApiKey::DescribeTopicPartitions => log::DESCRIBE_TOPIC_PARTITIONS,
-        ApiKey::AddRaftVoter => admin::ADD_RAFT_VOTER,
-        ApiKey::RemoveRaftVoter => admin::REMOVE_RAFT_VOTER,
-        _ => &[],
-    }
+pub(crate) const fn tagged(tag: u32, kind: &'static Kind) -> Field {
+    Field { tag: Some(tag), ..within(0, i16::MAX, kind) }
 }
 
 /// The result of traversing a well-formed body.
@@ -244,6 +146,8 @@ impl Validator {
                 1 => self.fields(fields),
                 _ => Ok(()),
             },
+            // Such an array is no larger in memory than on the wire.
+            Kind::Array(Kind::Fixed(1)) => self.reader.skip_bytes(),
             Kind::Array(element) => {
                 let count = self.count(self.min_bytes(element))?;
                 (0..count).try_for_each(|_| self.value(element))
