@@ -125,12 +125,6 @@ impl RecordBatchBuilder {
         self.record_count == 0
     }
 
-    /// The current size of the batch before compression, including its header.
-    #[must_use]
-    pub const fn uncompressed_bytes(&self) -> usize {
-        self.buffer.len()
-    }
-
     /// Encodes the batch, falling back to no compression if the codec fails. An empty batch spans one offset
     /// unless [`cover_to`](Self::cover_to) extended it.
     #[must_use]

@@ -205,7 +205,7 @@ fn a_failing_directory_takes_its_own_logs_offline_and_no_others() {
 }
 
 fn flush(log: &LogHandle) {
-    let plan = log.lock().flush_plan(NOW).unwrap().unwrap();
+    let plan = log.lock().sync_plan().unwrap().unwrap();
     match plan.sync() {
         Ok(()) => log.lock().flushed(&plan),
         Err(error) => log.lock().flush_failed(&plan, &error),
@@ -236,13 +236,14 @@ fn an_append_during_a_sync_needs_the_next_sync() {
     let dirs = start(&disk, &config);
     let log = create(&dirs, &config, 0);
     append(&log, 100).unwrap();
-    assert!(log.lock().flush_plan(NOW + 49).unwrap().is_none());
-    let plan = log.lock().flush_plan(NOW + 50).unwrap().unwrap();
+    assert!(!log.lock().is_flush_due(NOW + 49));
+    assert!(log.lock().is_flush_due(NOW + 50));
+    let plan = log.lock().sync_plan().unwrap().unwrap();
     append(&log, 100).unwrap();
     plan.sync().unwrap();
     log.lock().flushed(&plan);
     assert_eq!(log.lock().flushed_offset(), 1);
-    assert!(log.lock().flush_plan(NOW + 50).unwrap().is_some());
+    assert!(log.lock().is_flush_due(NOW + 50));
 }
 
 #[test]

@@ -97,11 +97,6 @@ impl Log {
                 && self.sync.unflushed_since().is_some_and(is_old))
     }
 
-    /// Plans a sync if the flush policy requires one.
-    pub fn flush_plan(&mut self, now: TimestampMs) -> Result<Option<FlushPlan>, LogError> {
-        if self.is_flush_due(now) { self.sync_plan() } else { Ok(None) }
-    }
-
     /// Plans a sync of all unflushed records, regardless of the flush policy; `None` if there are none.
     pub fn sync_plan(&mut self) -> Result<Option<FlushPlan>, LogError> {
         if self.sync.flushed_offset() >= self.offsets.end() {

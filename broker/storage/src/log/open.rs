@@ -64,18 +64,6 @@ impl Log {
         Self::open_in(log_dir, dir.to_owned(), partition, config, recovery, now)
     }
 
-    /// Opens the log of `partition` in a log directory shared with other logs.
-    pub fn open_partition(
-        log_dir: &Arc<LogDir>,
-        partition: TopicPartition,
-        config: Arc<LogConfig>,
-        recovery: Recovery,
-        now: TimestampMs,
-    ) -> Result<(Self, RecoveryReport), OpenError> {
-        let dir = log_dir.path().join(partition.to_string());
-        Self::open_in(Arc::clone(log_dir), dir, partition, config, recovery, now)
-    }
-
     pub(crate) fn open_in(
         log_dir: Arc<LogDir>,
         dir: PathBuf,

@@ -41,11 +41,6 @@ pub(crate) fn marker_of(batch: &RecordBatch) -> Option<(Marker, i32)> {
 }
 
 impl Log {
-    /// Validates a batch's producer epoch and sequence without appending it.
-    pub fn check_producer(&self, batch: &BatchSummary) -> Result<SequenceCheck, ProducerStateError> {
-        self.producers.validate(batch)
-    }
-
     /// The active producers, for `DescribeProducers`.
     pub fn producers(&self) -> impl Iterator<Item = ActiveProducer> + '_ {
         self.producers.views()

@@ -39,8 +39,6 @@ use std::sync::LazyLock;
 
 /// The maximum number of brokers in a cluster.
 pub const MAX_REPLICAS: i32 = 100;
-/// The maximum length of a cluster name, which is a prefix of pod and Service names.
-pub const MAX_NAME_CHARS: usize = 40;
 /// The syntax of domains and of most object names (RFC 1123).
 const DNS_SUBDOMAIN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
 

@@ -384,9 +384,4 @@ impl Leader {
     pub fn is_under_min_isr(&self) -> bool {
         self.isr.len() < self.required_in_sync()
     }
-
-    #[must_use]
-    pub fn is_under_replicated(&self) -> bool {
-        self.isr.len() < self.replicas.len()
-    }
 }
