@@ -1,10 +1,9 @@
 //! Admin requests that list, describe and delete groups.
 
 use super::{Group, RequestContext, Shard};
-use crate::group::classic::{self, GroupDescription};
+use crate::group::classic::GroupDescription;
 use crate::group::consumer;
-use crate::group::consumer_protocol::PROTOCOL_TYPE;
-use crate::group::context::{CoordinatorResult, HandlerContext};
+use crate::group::context::CoordinatorResult;
 use crate::group::records::{OffsetKey, Record};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
@@ -61,50 +60,6 @@ impl DescribeError {
         match self {
             Self::NotFound => ErrorCode::GroupIdNotFound,
             Self::Loading => ErrorCode::CoordinatorLoadInProgress,
-        }
-    }
-}
-
-impl Group {
-    pub(super) const fn group_type(&self) -> GroupType {
-        match self {
-            Self::Classic(_) => GroupType::Classic,
-            Self::Consumer(_) => GroupType::Consumer,
-        }
-    }
-
-    pub(super) fn state_name(&self) -> &'static str {
-        match self {
-            Self::Classic(group) => group.state().name(),
-            Self::Consumer(group) => group.state().name(),
-        }
-    }
-
-    fn listed(&self, group_id: &Arc<str>) -> GroupListing {
-        let protocol_type = match self {
-            Self::Classic(group) => Arc::from(group.protocol_type().unwrap_or_default()),
-            Self::Consumer(_) => Arc::from(PROTOCOL_TYPE),
-        };
-        GroupListing {
-            group_id: Arc::clone(group_id),
-            protocol_type,
-            state: self.state_name(),
-            group_type: self.group_type(),
-        }
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        match self {
-            Self::Classic(group) => group.state() == classic::State::Empty,
-            Self::Consumer(group) => group.members().is_empty(),
-        }
-    }
-
-    /// Adds the records that delete the group, excluding its offsets.
-    pub(super) fn push_tombstones(&self, ctx: &mut HandlerContext<'_>, group_id: &Arc<str>) {
-        match self {
-            Self::Classic(_) => ctx.records.push(Record::ClassicGroup(Arc::clone(group_id), None)),
-            Self::Consumer(group) => ctx.records.extend(group.tombstones()),
         }
     }
 }

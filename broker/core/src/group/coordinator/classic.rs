@@ -65,6 +65,7 @@ impl Shard {
         if request.group_id.is_empty() {
             return Err(ErrorCode::InvalidGroupId);
         }
+        self.groups.get(request.group_id).map_or(Ok(()), Group::validate_classic_join)?;
         if request.protocols.len() > MAX_PROTOCOLS {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }

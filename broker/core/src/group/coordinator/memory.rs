@@ -187,10 +187,7 @@ impl Shard {
                 0 => members += GROUP_BYTES + id.len(),
                 bytes => offsets += GROUP_BYTES + id.len() + bytes,
             }
-            members += match group {
-                Group::Classic(group) => group.memory_bytes(),
-                Group::Consumer(group) => group.memory_bytes(),
-            };
+            members += group.memory_bytes();
         }
         self.memory.set(Pool::Members, members);
         self.memory.set(Pool::Offsets, offsets);

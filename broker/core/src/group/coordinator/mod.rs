@@ -30,6 +30,7 @@
 mod admin;
 mod classic;
 mod consumer;
+mod group;
 mod invariants;
 mod memory;
 mod observe;
@@ -41,6 +42,7 @@ pub(in crate::group) mod tests;
 mod timeouts;
 
 pub use admin::{DescribeError, GroupListing, GroupType, ListFilter};
+pub(in crate::group) use group::Group;
 pub use memory::MemoryQuota;
 pub use observe::{GroupSummary, Stats};
 pub use stall::{PROGRESS_INTERVAL_MS, Progress};
@@ -51,18 +53,11 @@ use super::context::{
 use super::settings::GroupSettings;
 use super::timers::{Key, Payload, Timers};
 use super::topics::Topics;
-use super::{classic as classic_group, consumer as consumer_group, offsets as offset_store};
+use super::{classic as classic_group, offsets as offset_store};
 use crate::diagnostics::GroupEvent;
 use ottla_types::ErrorCode;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-#[derive(Debug)]
-pub(in crate::group) enum Group {
-    /// Also represents a group that only commits offsets.
-    Classic(Box<classic_group::Group>),
-    Consumer(Box<consumer_group::Group>),
-}
 
 pub(in crate::group) type Groups = BTreeMap<Arc<str>, Group>;
 
@@ -169,10 +164,7 @@ impl Shard {
         self.timers.set(Key::OffsetExpiry, request_ctx.at.now_ms.saturating_add(interval_ms), Payload::None);
         let (state, mut ctx) = self.begin(request_ctx);
         for group in state.groups.values_mut() {
-            match group {
-                Group::Classic(group) => group.loaded(&mut ctx),
-                Group::Consumer(group) => group.loaded(&mut ctx),
-            }
+            group.loaded(&mut ctx);
         }
         let result = ctx.finish(());
         if cfg!(debug_assertions) {
@@ -185,9 +177,7 @@ impl Shard {
     pub fn unloaded(mut self, request_ctx: RequestContext<'_>) -> Vec<Effect> {
         let (state, mut ctx) = self.begin(request_ctx);
         for group in state.groups.values_mut() {
-            if let Group::Classic(group) = group {
-                group.fail_all_deferred(&mut ctx, ErrorCode::NotCoordinator);
-            }
+            group.unloaded(&mut ctx);
         }
         self.effects
     }

@@ -7,9 +7,6 @@ use crate::group::offsets::Topics;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-const LARGE_GROUP_MEMBERS: usize = 64;
-const LARGE_GROUP_PARTITIONS: usize = 512;
-
 /// Counts over all groups of a shard.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Stats {
@@ -57,20 +54,13 @@ impl Shard {
     /// True if a rebalance of the group can take milliseconds, so that it should not run on a network thread.
     #[must_use]
     pub fn is_large(&self, group_id: &str) -> bool {
-        match self.groups.get(group_id) {
-            Some(Group::Consumer(group)) if group.owned_partitions() >= LARGE_GROUP_PARTITIONS => true,
-            group => group.is_some_and(|group| group.member_count() >= LARGE_GROUP_MEMBERS),
-        }
+        self.groups.get(group_id).is_some_and(Group::is_large)
     }
 
     /// The members that block a rebalance, each with its group id and its generation or member epoch.
     pub fn awaited_members(&self) -> impl Iterator<Item = (&Arc<str>, MemberName, i32)> {
         self.groups.iter().filter(|_| self.active).flat_map(|(id, group)| {
-            let awaited = match group {
-                Group::Classic(group) => group.awaited_members(),
-                Group::Consumer(group) => group.awaited_members(),
-            };
-            awaited.into_iter().map(move |(member, epoch)| (id, member, epoch))
+            group.awaited_members().into_iter().map(move |(member, epoch)| (id, member, epoch))
         })
     }
 
@@ -83,14 +73,5 @@ impl Shard {
             members: group.member_count(),
             offsets: self.offsets.group(group_id),
         })
-    }
-}
-
-impl Group {
-    fn member_count(&self) -> usize {
-        match self {
-            Self::Classic(group) => group.members().len(),
-            Self::Consumer(group) => group.members().len(),
-        }
     }
 }

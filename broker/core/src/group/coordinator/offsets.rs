@@ -60,8 +60,8 @@ impl Shard {
         request: &FetchGroup<'_>,
     ) -> Result<Vec<FetchedTopic>, ErrorCode> {
         self.check_active()?;
-        if let Some(Group::Consumer(group)) = self.groups.get(request.group_id) {
-            group.validate_fetch(request)?;
+        if let Some(group) = self.groups.get(request.group_id) {
+            group.validate_offset_fetch(request)?;
         }
         Ok(offsets::fetch(&self.offsets, topics, request))
     }
@@ -112,21 +112,5 @@ impl Shard {
             ctx.on_stored(Completion::Retry(Key::OffsetExpiry, Payload::None));
         }
         ctx.finish(count).checked(self, None)
-    }
-}
-
-impl Group {
-    pub(super) fn is_subscribed_to(&self, topic: &str) -> bool {
-        match self {
-            Self::Classic(group) => group.is_subscribed_to(topic),
-            Self::Consumer(group) => group.is_subscribed_to(topic),
-        }
-    }
-
-    fn validate_offset_delete(&self) -> Result<(), ErrorCode> {
-        match self {
-            Self::Classic(group) => group.validate_offset_delete(),
-            Self::Consumer(_) => Ok(()),
-        }
     }
 }

@@ -118,20 +118,3 @@ impl Shard {
         result
     }
 }
-
-impl Group {
-    fn expiry_base(&self) -> Option<crate::group::offsets::ExpiryBase> {
-        match self {
-            Self::Classic(group) => group.expiry_base(),
-            Self::Consumer(group) => group.expiry_base(),
-        }
-    }
-
-    /// True if the group can be deleted once its last offset has expired.
-    fn is_deletable(&self) -> bool {
-        match self {
-            Self::Classic(group) => group.is_abandoned(),
-            Self::Consumer(group) => group.members().is_empty(),
-        }
-    }
-}

@@ -1,0 +1,151 @@
+//! The operations that every kind of group has. Each matches all kinds, so that a new one does not compile
+//! until it has decided on each of them.
+
+use super::{GroupListing, GroupType};
+use crate::diagnostics::MemberName;
+use crate::group::consumer_protocol::PROTOCOL_TYPE;
+use crate::group::context::HandlerContext;
+use crate::group::offsets::{ExpiryBase, FetchGroup};
+use crate::group::records::Record;
+use crate::group::{classic, consumer};
+use ottla_types::ErrorCode;
+use std::sync::Arc;
+
+const LARGE_GROUP_MEMBERS: usize = 64;
+const LARGE_GROUP_PARTITIONS: usize = 512;
+
+#[derive(Debug)]
+pub(in crate::group) enum Group {
+    /// Also represents a group that only commits offsets.
+    Classic(Box<classic::Group>),
+    Consumer(Box<consumer::Group>),
+}
+
+impl Group {
+    pub(super) const fn group_type(&self) -> GroupType {
+        match self {
+            Self::Classic(_) => GroupType::Classic,
+            Self::Consumer(_) => GroupType::Consumer,
+        }
+    }
+
+    pub(super) fn state_name(&self) -> &'static str {
+        match self {
+            Self::Classic(group) => group.state().name(),
+            Self::Consumer(group) => group.state().name(),
+        }
+    }
+
+    pub(super) fn listed(&self, group_id: &Arc<str>) -> GroupListing {
+        let protocol_type = match self {
+            Self::Classic(group) => Arc::from(group.protocol_type().unwrap_or_default()),
+            Self::Consumer(_) => Arc::from(PROTOCOL_TYPE),
+        };
+        GroupListing {
+            group_id: Arc::clone(group_id),
+            protocol_type,
+            state: self.state_name(),
+            group_type: self.group_type(),
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        match self {
+            Self::Classic(group) => group.state() == classic::State::Empty,
+            Self::Consumer(group) => group.members().is_empty(),
+        }
+    }
+
+    /// Adds the records that delete the group, excluding its offsets.
+    pub(super) fn push_tombstones(&self, ctx: &mut HandlerContext<'_>, group_id: &Arc<str>) {
+        match self {
+            Self::Classic(_) => ctx.records.push(Record::ClassicGroup(Arc::clone(group_id), None)),
+            Self::Consumer(group) => ctx.records.extend(group.tombstones()),
+        }
+    }
+
+    pub(super) fn member_count(&self) -> usize {
+        match self {
+            Self::Classic(group) => group.members().len(),
+            Self::Consumer(group) => group.members().len(),
+        }
+    }
+
+    pub(super) fn is_subscribed_to(&self, topic: &str) -> bool {
+        match self {
+            Self::Classic(group) => group.is_subscribed_to(topic),
+            Self::Consumer(group) => group.is_subscribed_to(topic),
+        }
+    }
+
+    pub(super) fn validate_offset_delete(&self) -> Result<(), ErrorCode> {
+        match self {
+            Self::Classic(group) => group.validate_offset_delete(),
+            Self::Consumer(_) => Ok(()),
+        }
+    }
+
+    pub(super) fn expiry_base(&self) -> Option<ExpiryBase> {
+        match self {
+            Self::Classic(group) => group.expiry_base(),
+            Self::Consumer(group) => group.expiry_base(),
+        }
+    }
+
+    /// True if the group can be deleted once its last offset has expired.
+    pub(super) fn is_deletable(&self) -> bool {
+        match self {
+            Self::Classic(group) => group.is_abandoned(),
+            Self::Consumer(group) => group.members().is_empty(),
+        }
+    }
+
+    pub(super) fn loaded(&mut self, ctx: &mut HandlerContext<'_>) {
+        match self {
+            Self::Classic(group) => group.loaded(ctx),
+            Self::Consumer(group) => group.loaded(ctx),
+        }
+    }
+
+    pub(super) fn unloaded(&mut self, ctx: &mut HandlerContext<'_>) {
+        match self {
+            Self::Classic(group) => group.fail_all_deferred(ctx, ErrorCode::NotCoordinator),
+            Self::Consumer(_) => {}
+        }
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        match self {
+            Self::Classic(group) => group.memory_bytes(),
+            Self::Consumer(group) => group.memory_bytes(),
+        }
+    }
+
+    pub(super) fn is_large(&self) -> bool {
+        let partitions = match self {
+            Self::Classic(_) => 0,
+            Self::Consumer(group) => group.owned_partitions(),
+        };
+        partitions >= LARGE_GROUP_PARTITIONS || self.member_count() >= LARGE_GROUP_MEMBERS
+    }
+
+    pub(super) fn awaited_members(&self) -> Vec<(MemberName, i32)> {
+        match self {
+            Self::Classic(group) => group.awaited_members(),
+            Self::Consumer(group) => group.awaited_members(),
+        }
+    }
+
+    pub(super) fn validate_offset_fetch(&self, request: &FetchGroup<'_>) -> Result<(), ErrorCode> {
+        match self {
+            Self::Classic(_) => Ok(()),
+            Self::Consumer(group) => group.validate_fetch(request),
+        }
+    }
+
+    pub(super) fn validate_classic_join(&self) -> Result<(), ErrorCode> {
+        match self {
+            Self::Classic(_) | Self::Consumer(_) => Ok(()),
+        }
+    }
+}
