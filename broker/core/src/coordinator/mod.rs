@@ -1,9 +1,11 @@
-//! The parts that the group and transaction coordinators share.
+//! The parts that the coordinators share.
 
+mod batch;
 pub mod codec;
 mod pattern;
 mod re2;
 
+pub use batch::{Batch, EncodedRecord, Sequence};
 pub use pattern::{Pattern, PatternError};
 pub use re2::Alphabet;
 

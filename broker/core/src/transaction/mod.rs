@@ -18,11 +18,11 @@ mod tests;
 mod transition;
 mod waiting;
 
+pub use crate::coordinator::{Batch, EncodedRecord, Sequence};
 pub use config::Config;
 pub use filter::ListFilter;
 pub use memory::MemoryQuota;
-pub use record::{EncodedRecord, Record};
+pub use record::Record;
 pub use request::{Marker, MarkerOutcome, Operation, PartitionsRequest, Reply, Request, Response};
 pub use shard::{Counters, Shard, Stats};
 pub use state::{State, Transaction};
-pub use store::{Batch, Sequence};

@@ -2,6 +2,7 @@
 //! TransactionLogValue.
 
 use super::state::{State, Transaction};
+use crate::coordinator::EncodedRecord;
 use crate::coordinator::codec::{Reader, RecordError, Writer};
 use bytes::Bytes;
 use ottla_types::{
@@ -20,9 +21,6 @@ const CLIENT_TRANSACTION_VERSION: u32 = 2;
 const PREVIOUS_PRODUCER_EPOCH: u32 = 10_000;
 /// Ottla's own tag, which is written only after an unclean election.
 const UNCLEAN_EPOCH: u32 = 10_002;
-
-/// The key and value of a record. A tombstone has no value.
-pub type EncodedRecord = (Bytes, Option<Bytes>);
 
 /// The state of a transactional id, which replaces all earlier ones.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,9 +10,10 @@ use super::memory::MemoryQuota;
 use super::record::Record;
 use super::request::{Marker, Operation, Request, Response};
 use super::state::{State, Transaction};
-use super::store::{Batch, Entry, Sequence, Store};
+use super::store::{Entry, Store};
 use super::transition::{self, Decision};
 use super::waiting::{Held, Parked, Waiting};
+use super::{Batch, Sequence};
 use crate::fail_point;
 use crate::group::Timestamps;
 use crate::recovery::Generation;
@@ -353,6 +354,11 @@ impl<T> Shard<T> {
     /// `CoordinatorLoadInProgress` until the log has been replayed.
     pub fn list(&self) -> Result<impl Iterator<Item = (&Arc<str>, &Transaction)>, ErrorCode> {
         self.check_loaded().map(|()| self.store.entries().map(|(id, entry)| (id, &entry.transaction)))
+    }
+
+    /// Panics if an invariant is violated.
+    pub fn check(&self) {
+        self.store.check();
     }
 
     /// Takes the counts since the last call.

@@ -8,31 +8,13 @@
 //! - `deadlines` has exactly the ongoing transactions, and `prepared` the prepared ones.
 
 use super::memory::{MemoryQuota, footprint};
-use super::record::{self, EncodedRecord};
 use super::state::{State, Transaction};
+use super::{Batch, EncodedRecord, Sequence, record};
 use ottla_types::TransactionVersion;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// The target size of one record batch.
-const BATCH_BYTES: usize = 512 << 10;
-
-/// Numbers the changes of a shard in the order of its log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub struct Sequence(u64);
-
-impl Sequence {
-    /// Stands for all records that were in the log when the shard was loaded.
-    pub const LOADED: Self = Self(1);
-}
-
-/// Records to be appended as one batch.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Batch {
-    pub records: Vec<EncodedRecord>,
-    /// The sequence of the last record.
-    pub sequence: Sequence,
-}
+const MAX_CHECKED_ENTRIES: usize = 32;
 
 #[derive(Debug, Clone)]
 pub(super) struct Entry {
@@ -141,7 +123,7 @@ impl Store {
 
     /// Applies a decision, or the expiry of the id, and queues its record.
     pub fn write(&mut self, id: &Arc<str>, next: Option<Transaction>, deadline_ms: u64) -> Sequence {
-        let sequence = self.next_sequence();
+        let sequence = self.latest.advance();
         let record = record::encode(id, next.as_ref(), self.level);
         let old = self.set(id, next.map(|transaction| Entry { transaction, sequence, deadline_ms }));
         self.unwritten.push_back(Change { id: id.clone(), sequence, record, undo: Undo::Restore(old) });
@@ -151,15 +133,10 @@ impl Store {
     /// Applies a completion and queues its record. No reply waits for that record, because a new coordinator
     /// would complete the transaction in the same way.
     pub fn write_completion(&mut self, id: &Arc<str>, completed: Entry) {
-        let sequence = self.next_sequence();
+        let sequence = self.latest.advance();
         let record = record::encode(id, Some(&completed.transaction), self.level);
         self.set(id, Some(completed));
         self.unwritten.push_back(Change { id: id.clone(), sequence, record, undo: Undo::Keep });
-    }
-
-    const fn next_sequence(&mut self) -> Sequence {
-        self.latest.0 += 1;
-        self.latest
     }
 
     pub fn has_unwritten(&self) -> bool {
@@ -168,17 +145,28 @@ impl Store {
 
     /// The oldest unwritten records. They remain queued until [`Self::appended`].
     pub fn next_batch(&self) -> Option<Batch> {
-        let mut batch = Batch { records: Vec::new(), sequence: self.unwritten.front()?.sequence };
-        let mut bytes = 0;
-        for Change { record, sequence, .. } in &self.unwritten {
-            bytes += record.0.len() + record.1.as_ref().map_or(0, bytes::Bytes::len);
-            if bytes > BATCH_BYTES && !batch.records.is_empty() {
-                break;
-            }
-            batch.records.push(record.clone());
-            batch.sequence = *sequence;
+        Batch::of(self.unwritten.iter().map(|change| (change.sequence, &change.record)))
+    }
+
+    /// Panics if an invariant is violated. A large store is checked in constant time.
+    pub fn check(&self) {
+        assert!(self.appended <= self.latest, "the log has a change that was not decided");
+        assert!(
+            self.deadlines.len() + self.prepared.len() <= self.entries.len(),
+            "an index has an unknown id"
+        );
+        if self.entries.len() > MAX_CHECKED_ENTRIES {
+            return;
         }
-        Some(batch)
+        let ongoing = self.entries().filter(|(_, entry)| entry.transaction.state == State::Ongoing);
+        assert_eq!(self.deadlines, ongoing.map(|(id, entry)| (entry.deadline_ms, id.clone())).collect());
+        let prepared = self.entries().filter(|(_, entry)| entry.transaction.state.is_prepared());
+        assert!(
+            self.prepared.iter().eq(prepared.map(|(id, _)| id)),
+            "the index of prepared transactions is wrong"
+        );
+        let bytes: usize = self.entries().map(|(id, entry)| footprint(id, Some(&entry.transaction))).sum();
+        assert_eq!(self.bytes, bytes, "the quota is not charged with the size of the entries");
     }
 
     pub fn appended(&mut self, sequence: Sequence) {

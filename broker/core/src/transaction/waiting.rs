@@ -2,8 +2,8 @@
 //!
 //! Every request is answered exactly once and within a fixed time, which bounds these queues.
 
+use super::Sequence;
 use super::request::{Request, Response};
-use super::store::Sequence;
 use ottla_types::ErrorCode;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

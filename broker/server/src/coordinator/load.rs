@@ -10,8 +10,6 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 
 const READ_BYTES: u64 = 4 << 20;
-/// Shards of one coordinator that load at a time; each needs a read buffer.
-pub const CONCURRENT_LOADS: usize = 2;
 
 /// The pause before a failed load is tried again.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);

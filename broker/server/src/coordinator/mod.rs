@@ -1,8 +1,10 @@
-//! The runtime that the group and transaction coordinators share: each stores its state in a compacted
+//! The runtime that the coordinators share: each stores its state in a compacted
 //! topic, and runs one shard for each partition of it that this broker leads.
 
-pub mod lease;
+pub mod batcher;
 pub mod load;
+pub mod shard;
+pub mod shards;
 
 use crate::metadata::Metadata;
 use crate::network::RepeatLimit;
@@ -71,7 +73,7 @@ impl StateTopic {
     }
 
     /// The replicas that `broker` leads, each with the first epoch of its uninterrupted leadership.
-    pub fn led_by(
+    fn led_by(
         self,
         broker: BrokerId,
         image: &Image,

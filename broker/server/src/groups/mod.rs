@@ -15,25 +15,26 @@ pub use shard::{RebalanceReply, Shard, TransactionalWrite};
 
 use crate::config::BrokerConfig;
 use crate::coordinator::StateTopic;
-use crate::coordinator::load::{CONCURRENT_LOADS, load};
+use crate::coordinator::load::load;
+use crate::coordinator::shards::Shards;
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
 use crate::network::LogLimit;
 use crate::process::clock::Clock;
-use crate::replicas::{Partition, Replicas};
+use crate::replicas::Replicas;
 use arc_swap::ArcSwap;
 use ottla_core::diagnostics::Message;
 use ottla_core::group::coordinator::{MemoryQuota, PROGRESS_INTERVAL_MS};
 use ottla_core::group::{Counters, GroupSettings};
 use ottla_core::metadata::Image;
 use ottla_storage::TransactionMarker;
-use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicId, broker_key};
-use parking_lot::{Mutex, RwLock};
+use ottla_types::{ErrorCode, Offset, TopicId, broker_key};
+use parking_lot::Mutex;
 use shard::ShardContext;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 
 /// The longest interval between two checks of the shards' timers.
 const MAX_SLEEP: Duration = Duration::from_secs(60);
@@ -42,15 +43,13 @@ const MAX_SLEEP: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub struct GroupCoordinator {
     context: Arc<ShardContext>,
-    replicas: Arc<Replicas>,
     settings: ArcSwap<GroupSettings>,
     /// `group.coordinator.rebalance.protocols` enables KIP-848. The classic protocol is always served.
     serves_consumer: bool,
-    shards: RwLock<BTreeMap<i32, Arc<Shard>>>,
+    shards: Shards<Shard>,
     /// The counters of unloaded shards, kept so that the metrics never decrease.
     retired: Mutex<Counters>,
     quota: Arc<MemoryQuota>,
-    loads: Arc<Semaphore>,
 }
 
 impl GroupCoordinator {
@@ -73,14 +72,12 @@ impl GroupCoordinator {
         ));
         let (events, timer_moved) = (Mutex::default(), Notify::new());
         Arc::new(Self {
+            shards: Shards::new(StateTopic::GROUPS, registration.lease.clone(), replicas),
             context: Arc::new(ShardContext { config, clock, metadata, registration, events, timer_moved }),
-            replicas,
             settings,
             serves_consumer,
-            shards: RwLock::default(),
             retired: Mutex::default(),
             quota,
-            loads: Arc::new(Semaphore::new(CONCURRENT_LOADS)),
         })
     }
 
@@ -99,25 +96,23 @@ impl GroupCoordinator {
     /// # Errors
     /// `NotCoordinator` if this broker has no such shard, or its lease has expired.
     pub fn shard_of(&self, image: &Image, group_id: &str) -> Result<Arc<Shard>, ErrorCode> {
-        self.context.registration.lease.check(image)?;
-        let index = StateTopic::GROUPS.partition_of(image, group_id).ok();
-        index.and_then(|index| self.shards.read().get(&index).cloned()).ok_or(ErrorCode::NotCoordinator)
+        self.shards.of(image, group_id)
     }
 
     /// Whether the shard of this partition of `__consumer_offsets` is open for requests.
     pub fn is_loaded(&self, partition: i32) -> bool {
-        let shard = self.shards.read().get(&partition).cloned();
+        let shard = self.shards.at(partition);
         shard.is_some_and(|shard| shard.is_loaded())
     }
 
-    /// Appends transaction markers to a partition of `__consumer_offsets`, like [`Partition::append_markers`].
+    /// Appends transaction markers to a partition of `__consumer_offsets`, like `Partition::append_markers`.
     /// Every later request finds the offsets of these transactions committed or discarded.
     pub fn append_markers(
         &self,
         partition: i32,
         markers: &[TransactionMarker],
     ) -> Vec<Result<Offset, ErrorCode>> {
-        let shard = self.shards.read().get(&partition).cloned();
+        let shard = self.shards.at(partition);
         shard.map_or_else(
             || vec![Err(ErrorCode::NotLeaderOrFollower); markers.len()],
             |shard| shard.append_markers(markers),
@@ -125,7 +120,7 @@ impl GroupCoordinator {
     }
 
     pub fn shards(&self) -> Vec<Arc<Shard>> {
-        self.shards.read().values().cloned().collect()
+        self.shards.all()
     }
 
     /// Loads and unloads shards as the metadata changes, until the task is aborted.
@@ -140,11 +135,7 @@ impl GroupCoordinator {
             self.delete_topic_offsets(&seen, &image).await;
             seen.clone_from(&image);
             self.unload_stale_shards().await;
-            for (replica, epoch) in
-                StateTopic::GROUPS.led_by(self.context.config.node_id, &image, &self.replicas)
-            {
-                self.load_shard(replica, epoch);
-            }
+            self.load_shards(&image);
             if published.changed().await.is_err() {
                 return;
             }
@@ -173,8 +164,7 @@ impl GroupCoordinator {
     }
 
     async fn unload_stale_shards(&self) {
-        for shard in self.shards().into_iter().filter(|shard| !shard.is_current()) {
-            self.shards.write().remove(&shard.replica().id.partition);
+        for shard in self.shards.remove(|shard| !shard.is_current()) {
             if let Ok(stats) = shard.inspect(ottla_core::group::Shard::stats).await {
                 self.retired.lock().add(&stats.counters);
             }
@@ -182,15 +172,15 @@ impl GroupCoordinator {
         }
     }
 
-    fn load_shard(&self, replica: Arc<Partition>, epoch: LeaderEpoch) {
-        let index = replica.id.partition;
-        if self.shards.read().contains_key(&index) {
-            return;
+    fn load_shards(&self, image: &Image) {
+        let create = |replica, epoch| {
+            let machine =
+                ottla_core::group::Shard::new(self.settings.load_full()).with_quota(self.quota.clone());
+            Shard::new(replica, epoch, machine, self.context.clone())
+        };
+        for shard in self.shards.add_led(image, create) {
+            ottla_runtime::spawn(load(shard, self.shards.loads.clone()));
         }
-        let machine = ottla_core::group::Shard::new(self.settings.load_full()).with_quota(self.quota.clone());
-        let shard = Arc::new(Shard::new(replica, epoch, machine, self.context.clone()));
-        self.shards.write().insert(index, shard.clone());
-        ottla_runtime::spawn(load(shard, self.loads.clone()));
     }
 
     /// Fires the shards' timers until the task is aborted.

@@ -4,6 +4,7 @@ mod controlled_shutdown;
 pub mod identity;
 pub mod isolation;
 mod joint_stop;
+pub mod lease;
 pub mod lifecycle;
 pub mod poller;
 pub mod registration;

@@ -1,7 +1,7 @@
 //! The state of this broker's registration, written by the lifecycle and read on the request path.
 
 use super::isolation::Isolation;
-use crate::coordinator::lease::Lease;
+use crate::membership::lease::Lease;
 use ottla_core::metadata::Image;
 use ottla_types::{BrokerEpoch, BrokerId};
 use std::sync::Arc;

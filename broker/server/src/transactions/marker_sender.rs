@@ -4,9 +4,10 @@
 //! A partition is identified by name, as in the transaction's record. A topic that was re-created meanwhile
 //! also gets the marker, because the producer may have written to it in the same transaction.
 
-use super::batcher::{Batcher, Exchange, PeerClient};
+use super::peer_client::PeerClient;
 use super::receipts::{self, Receipt, Receipts};
 use super::{MarkerWriter, Shard};
+use crate::coordinator::batcher::{Batcher, Exchange};
 use crate::metadata::Metadata;
 use crate::network::RepeatLimit;
 use crate::rpc::versions::WRITE_TXN_MARKERS_VERSION;
@@ -158,6 +159,7 @@ struct PartitionLeader {
 
 impl Exchange for PartitionLeader {
     type Item = Part;
+    type Output = ErrorCode;
 
     fn partition_count(part: &Part) -> usize {
         part.marker.partitions.len()

@@ -39,7 +39,7 @@ impl TransactionMetrics {
 impl TransactionCoordinator {
     pub fn write_metrics(&self, out: &mut Exposition) {
         let now_ms = self.context.clock.now_ms();
-        let shards = self.shards();
+        let shards = self.shards.all();
         let stats: Vec<_> =
             shards.iter().flat_map(|shard| shard.inspect(|machine| machine.stats(now_ms))).collect();
         let sum = |read: fn(&Stats) -> usize| stats.iter().map(read).sum::<usize>();

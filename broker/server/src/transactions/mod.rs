@@ -4,10 +4,10 @@
 //! as leaderships move, appends their records, sends their markers, and carries the verification requests of
 //! this broker's partitions to whichever broker coordinates the transaction.
 
-mod batcher;
 mod marker_sender;
 mod marker_writer;
 mod metrics;
+mod peer_client;
 pub mod receipts;
 mod shard;
 mod verification;
@@ -18,25 +18,21 @@ pub use verification::ASKS_AGAIN_TAG;
 
 use crate::config::BrokerConfig;
 use crate::coordinator::StateTopic;
-use crate::coordinator::lease::Lease;
-use crate::coordinator::load::{CONCURRENT_LOADS, Replay};
+use crate::coordinator::batcher::Batcher;
+use crate::coordinator::shards::Shards;
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
 use crate::rpc::Peers;
-use batcher::{Batcher, PeerClient};
 use marker_sender::MarkerSender;
 use metrics::TransactionMetrics;
 use ottla_core::metadata::{Image, feature};
 use ottla_core::transaction::{self as machine, Config, MemoryQuota};
-use ottla_runtime::pooled;
 use ottla_types::{ErrorCode, TransactionVersion, broker_key};
-use parking_lot::RwLock;
-use shard::ShardContext;
-use std::collections::BTreeMap;
+use peer_client::PeerClient;
+use shard::{ShardContext, Transactions};
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use verification::RemoteCoordinator;
 
@@ -57,10 +53,8 @@ pub struct Dependencies {
 pub struct TransactionCoordinator {
     config: Arc<BrokerConfig>,
     metadata: Arc<Metadata>,
-    replicas: Arc<Replicas>,
-    lease: Arc<Lease>,
     context: Arc<ShardContext>,
-    shards: RwLock<BTreeMap<i32, Arc<Shard>>>,
+    shards: Shards<Shard>,
     quota: Arc<MemoryQuota>,
     remote: Arc<Batcher<RemoteCoordinator>>,
 }
@@ -72,26 +66,21 @@ impl TransactionCoordinator {
         let context = ShardContext {
             clock,
             markers: MarkerSender::new(client.clone(), markers),
-            loads: Arc::new(Semaphore::new(CONCURRENT_LOADS)),
             metrics: TransactionMetrics::default(),
         };
         Arc::new(Self {
             quota: Arc::new(MemoryQuota::new(config.memory.transaction_bytes())),
             config,
             metadata,
-            replicas,
-            lease: registration.lease.clone(),
             context: Arc::new(context),
-            shards: RwLock::default(),
+            shards: Shards::new(StateTopic::TRANSACTIONS, registration.lease.clone(), replicas),
             remote: Batcher::new(RemoteCoordinator(client)),
         })
     }
 
     /// The local shard that owns a transactional id. Fails with `NotCoordinator` without one, or without a lease.
     pub fn shard_of(&self, image: &Image, transactional_id: &str) -> Result<Arc<Shard>, ErrorCode> {
-        self.lease.check(image)?;
-        let index = StateTopic::TRANSACTIONS.partition_of(image, transactional_id).ok();
-        index.and_then(|index| self.shard_at(index)).ok_or(ErrorCode::NotCoordinator)
+        self.shards.of(image, transactional_id)
     }
 
     /// The shards of all partitions that this broker leads.
@@ -100,24 +89,17 @@ impl TransactionCoordinator {
     /// `CoordinatorNotAvailable` without a lease, and `CoordinatorLoadInProgress` if a shard is missing. The
     /// transactions that an incomplete list omits would look hanging.
     pub fn led_shards(&self, image: &Image) -> Result<Vec<Arc<Shard>>, ErrorCode> {
-        self.lease.check(image).map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
+        self.shards.lease.check(image).map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
         let led = StateTopic::TRANSACTIONS.assigned_to(self.config.node_id, image);
-        let shards = led.map(|index| self.shard_at(index).filter(|shard| !shard.is_stale()));
+        let shards = led.map(|index| self.shards.at(index).filter(|shard| !shard.is_stale()));
         shards.collect::<Option<_>>().ok_or(ErrorCode::CoordinatorLoadInProgress)
     }
 
     /// Whether the shard of this partition of `__transaction_state` is open for requests.
     pub fn is_loaded(&self, partition: i32) -> bool {
-        self.shard_at(partition)
+        self.shards
+            .at(partition)
             .is_some_and(|shard| shard.inspect(|machine| machine.list().map(drop)).is_ok())
-    }
-
-    fn shard_at(&self, partition: i32) -> Option<Arc<Shard>> {
-        self.shards.read().get(&partition).cloned()
-    }
-
-    fn shards(&self) -> Vec<Arc<Shard>> {
-        self.shards.read().values().cloned().collect()
     }
 
     /// The current value of `transaction.partition.verification.enable`.
@@ -132,7 +114,6 @@ impl TransactionCoordinator {
         let mut tasks = JoinSet::new();
         loop {
             self.apply(&self.metadata.image(), &mut tasks);
-            while tasks.try_join_next().is_some() {}
             if published.changed().await.is_err() {
                 return;
             }
@@ -140,31 +121,16 @@ impl TransactionCoordinator {
     }
 
     fn apply(&self, image: &Image, tasks: &mut JoinSet<()>) {
-        for shard in self.shards().into_iter().filter(|shard| shard.is_stale()) {
-            self.shards.write().remove(&shard.replica().id.partition);
-            shard.unload();
-        }
         let level = TransactionVersion::from_level(image.feature(feature::TRANSACTION_VERSION));
-        for (replica, since_epoch) in
-            StateTopic::TRANSACTIONS.led_by(self.config.node_id, image, &self.replicas)
-        {
-            let mut shards = self.shards.write();
-            let shard = shards
-                .entry(replica.id.partition)
-                .or_insert_with(|| {
-                    let unclean_epoch =
-                        image.partition(replica.id).map_or(since_epoch, |it| it.unclean_epoch);
-                    let machine = |epoch| {
-                        machine::Shard::new(machine_config(&self.config), epoch, self.quota.clone())
-                            .with_unclean_epoch(unclean_epoch)
-                    };
-                    let shard = Arc::new(Shard::new(replica, since_epoch, machine, self.context.clone()));
-                    tasks.spawn(pooled(shard.clone().run()));
-                    shard
-                })
-                .clone();
-            drop(shards);
-            shard.set_level(level);
+        self.shards.follow(image, self.context.clock, tasks, |replica, epoch| {
+            let unclean_epoch = image.partition(replica.id).map_or(epoch, |it| it.unclean_epoch);
+            let mut machine = machine::Shard::new(machine_config(&self.config), epoch, self.quota.clone())
+                .with_unclean_epoch(unclean_epoch);
+            machine.set_level(level);
+            Transactions { machine, context: self.context.clone(), timed_out: Vec::new() }
+        });
+        for shard in self.shards.all() {
+            shard.update(|it, _| it.machine.set_level(level));
         }
     }
 }

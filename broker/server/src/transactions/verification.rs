@@ -2,8 +2,9 @@
 //! `AddPartitionsToTxnManager`).
 
 use super::TransactionCoordinator;
-use super::batcher::{Exchange, PeerClient};
+use super::peer_client::PeerClient;
 use crate::coordinator::StateTopic;
+use crate::coordinator::batcher::Exchange;
 use crate::rpc::versions::ADD_PARTITIONS_TO_TXN_VERSION;
 use kafka_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
@@ -109,6 +110,7 @@ pub(super) struct RemoteCoordinator(pub PeerClient);
 
 impl Exchange for RemoteCoordinator {
     type Item = (Arc<PartitionsRequest>, oneshot::Sender<Vec<ErrorCode>>);
+    type Output = ErrorCode;
 
     fn partition_count((request, _): &Self::Item) -> usize {
         request.partitions.len()

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 #[derive(Debug)]
 pub struct Lease {
-    broker: BrokerId,
+    pub broker: BrokerId,
     /// `None` until the first heartbeat, before which the broker leads nothing.
     expires_at: Mutex<Option<Instant>>,
     /// Held during a confirmation, of which one at a time suffices.

@@ -1,46 +1,41 @@
-//! Combines the work of many transactions into few requests to each broker.
+//! Combines the work of many clients into few requests to each broker.
 //!
 //! An item is sent at once while its broker has few requests in flight, and otherwise shares the next request
-//! with everything that has accumulated. Each item has a list of partitions and gets one error code for each.
+//! with everything that has accumulated. Each item has a list of partitions and gets one result for each.
 
-use crate::metadata::Metadata;
-use crate::rpc::Peers;
-use kafka_protocol::protocol::Decodable;
-use ottla_core::metadata::{Image, feature};
-use ottla_protocol::RequestBody;
-use ottla_protocol::api::generated_version;
-use ottla_types::{BrokerId, ErrorCode};
+use ottla_types::BrokerId;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
 
 /// More requests would shorten the queue, but make each of them smaller.
 const MAX_IN_FLIGHT: usize = 4;
 /// A request is closed at this many partitions, which a broker with little memory still admits.
 const MAX_PARTITIONS: usize = 1_000;
-/// Longer than the waits for replication on the other broker, which therefore normally responds.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One kind of batched request.
-pub(super) trait Exchange: Send + Sync + 'static {
+pub trait Exchange: Send + Sync + 'static {
     type Item: std::fmt::Debug + Send;
+    type Output: Send;
 
     fn partition_count(item: &Self::Item) -> usize;
 
     /// Whether nobody needs the item's result any more, so that it is not sent. It must not take a lock.
     fn is_withdrawn(item: &Self::Item) -> bool;
 
-    /// Returns the codes of all partitions of all items in their order, or `None` without a response.
-    fn send(&self, to: BrokerId, items: &[Self::Item])
-    -> impl Future<Output = Option<Vec<ErrorCode>>> + Send;
+    /// Returns the results of all partitions of all items in their order, or `None` without a response.
+    fn send(
+        &self,
+        to: BrokerId,
+        items: &[Self::Item],
+    ) -> impl Future<Output = Option<Vec<Self::Output>>> + Send;
 
-    /// Receives the codes of one item, or `None` if the broker did not respond.
-    fn complete(item: Self::Item, codes: Option<&[ErrorCode]>);
+    /// Receives the results of one item, or `None` if the broker did not respond.
+    fn complete(item: Self::Item, results: Option<&[Self::Output]>);
 }
 
 #[derive(Debug)]
-pub(super) struct Batcher<E: Exchange> {
+pub struct Batcher<E: Exchange> {
     exchange: E,
     queues: Mutex<BTreeMap<BrokerId, Queue<E::Item>>>,
 }
@@ -104,11 +99,11 @@ impl<E: Exchange> Batcher<E> {
 
     async fn send(&self, to: BrokerId, items: Vec<E::Item>) {
         let expected: usize = items.iter().map(E::partition_count).sum();
-        let codes = self.exchange.send(to, &items).await;
-        let mut rest = codes.as_deref().filter(|codes| codes.len() == expected);
+        let results = self.exchange.send(to, &items).await;
+        let mut rest = results.as_deref().filter(|results| results.len() == expected);
         for item in items {
-            let codes = rest.as_mut().and_then(|rest| rest.split_off(..E::partition_count(&item)));
-            E::complete(item, codes);
+            let results = rest.as_mut().and_then(|rest| rest.split_off(..E::partition_count(&item)));
+            E::complete(item, results);
         }
     }
 
@@ -121,39 +116,10 @@ impl<E: Exchange> Batcher<E> {
     }
 }
 
-/// Sends Kafka's transaction requests to other brokers.
-#[derive(Debug, Clone)]
-pub(super) struct PeerClient {
-    pub metadata: Arc<Metadata>,
-    pub peers: Arc<Peers>,
-}
-
-impl PeerClient {
-    /// Waits until the response arrives, the connection breaks or `to` is fenced. The connection outlives an
-    /// abandoned request, so that a retry cannot overtake it.
-    pub async fn request<R: Decodable>(&self, to: BrokerId, body: &RequestBody, version: i16) -> Option<R> {
-        if !serves_transactions(&self.metadata.image(), to) {
-            return None;
-        }
-        let mut response = tokio::select! {
-            biased;
-            response = tokio::time::timeout(REQUEST_TIMEOUT, self.peers.request(to, body, version)) => response.ok()?.ok()?,
-            () = self.metadata.wait_until(|image| !serves_transactions(image, to)) => return None,
-        };
-        R::decode(&mut response, generated_version(body.key(), version)).ok()
-    }
-}
-
-/// A broker of an older release would close the connection, and be suspected of having failed.
-fn serves_transactions(image: &Image, id: BrokerId) -> bool {
-    let broker = image.broker(id).filter(|broker| !broker.fenced);
-    broker
-        .is_some_and(|broker| broker.features.iter().any(|range| range.name == feature::TRANSACTION_VERSION))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ottla_types::ErrorCode;
     use tokio::sync::{Semaphore, oneshot};
 
     /// Responds with the codes that the items carry, one request per permit.
@@ -165,6 +131,7 @@ mod tests {
 
     impl Exchange for Echo {
         type Item = (Vec<ErrorCode>, oneshot::Sender<Option<Vec<ErrorCode>>>);
+        type Output = ErrorCode;
 
         fn partition_count((codes, _): &Self::Item) -> usize {
             codes.len()

@@ -1,0 +1,95 @@
+//! The shards that one coordinator has on this broker, by their partition of its topic.
+
+use super::StateTopic;
+use super::load::Replay;
+use super::shard::{Shard, StateMachine};
+use crate::membership::lease::Lease;
+use crate::process::clock::Clock;
+use crate::replicas::{Partition, Replicas};
+use ottla_core::metadata::Image;
+use ottla_runtime::pooled;
+use ottla_types::{ErrorCode, LeaderEpoch};
+use parking_lot::RwLock;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+
+/// Shards of one coordinator that load at a time; each needs a read buffer.
+const CONCURRENT_LOADS: usize = 2;
+
+/// Only one task may add and remove shards.
+#[derive(Debug)]
+pub struct Shards<S> {
+    topic: StateTopic,
+    pub lease: Arc<Lease>,
+    replicas: Arc<Replicas>,
+    pub loads: Arc<Semaphore>,
+    by_partition: RwLock<BTreeMap<i32, Arc<S>>>,
+}
+
+impl<S: Replay> Shards<S> {
+    pub fn new(topic: StateTopic, lease: Arc<Lease>, replicas: Arc<Replicas>) -> Self {
+        let loads = Arc::new(Semaphore::new(CONCURRENT_LOADS));
+        Self { topic, lease, replicas, loads, by_partition: RwLock::default() }
+    }
+
+    /// The shard that owns `key`. Fails with `NotCoordinator` without one, or without a lease.
+    pub fn of(&self, image: &Image, key: &str) -> Result<Arc<S>, ErrorCode> {
+        self.lease.check(image)?;
+        self.topic
+            .partition_of(image, key)
+            .ok()
+            .and_then(|index| self.at(index))
+            .ok_or(ErrorCode::NotCoordinator)
+    }
+
+    pub fn at(&self, partition: i32) -> Option<Arc<S>> {
+        self.by_partition.read().get(&partition).cloned()
+    }
+
+    pub fn all(&self) -> Vec<Arc<S>> {
+        self.by_partition.read().values().cloned().collect()
+    }
+
+    /// Returns the removed shards, which the caller must unload.
+    pub fn remove(&self, is_stale: impl Fn(&S) -> bool) -> Vec<Arc<S>> {
+        let stale: Vec<_> = self.all().into_iter().filter(|shard| is_stale(shard)).collect();
+        for shard in &stale {
+            self.by_partition.write().remove(&shard.replica().id.partition);
+        }
+        stale
+    }
+
+    /// Creates a shard for each partition that this broker leads without one. The caller must load them.
+    pub fn add_led(&self, image: &Image, create: impl Fn(Arc<Partition>, LeaderEpoch) -> S) -> Vec<Arc<S>> {
+        let mut led = self.topic.led_by(self.lease.broker, image, &self.replicas);
+        led.retain(|(replica, _)| self.at(replica.id.partition).is_none());
+        let added: Vec<_> =
+            led.into_iter().map(|(replica, since_epoch)| Arc::new(create(replica, since_epoch))).collect();
+        self.by_partition
+            .write()
+            .extend(added.iter().map(|shard| (shard.replica().id.partition, shard.clone())));
+        added
+    }
+}
+
+impl<M: StateMachine> Shards<Shard<M>> {
+    /// Unloads and loads shards according to `image`. Dropping `tasks` stops all of them.
+    pub fn follow(
+        &self,
+        image: &Image,
+        clock: Clock,
+        tasks: &mut JoinSet<()>,
+        machine: impl Fn(&Partition, LeaderEpoch) -> M,
+    ) {
+        self.remove(Shard::is_stale).iter().for_each(|shard| shard.unload());
+        let create = |replica: Arc<Partition>, since_epoch| {
+            Shard::new(replica.clone(), since_epoch, |epoch| machine(&replica, epoch), clock)
+        };
+        for shard in self.add_led(image, create) {
+            tasks.spawn(pooled(shard.run(self.loads.clone())));
+        }
+        while tasks.try_join_next().is_some() {}
+    }
+}
