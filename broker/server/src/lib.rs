@@ -21,6 +21,7 @@ mod fetcher;
 mod groups;
 mod membership;
 mod metadata;
+pub mod metrics;
 pub mod network;
 pub mod observability;
 #[cfg(feature = "simulation")]

@@ -6,19 +6,14 @@
 use super::inter_broker::InterBrokerApi;
 use super::row::Wait;
 use super::table;
-use crate::authentication::{Authenticator, Screened};
+use crate::authentication::{Authenticator, STARTUP_WAIT, Screened};
 use crate::config::BrokerConfig;
 use crate::network::{Acceptance, BoxFuture, ConnectionInfo, Handler, RepeatLimit, Request, Response};
 use crate::observability::http::Health;
 use ottla_protocol::ApiKey;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::SetOnce;
-
-/// How long a client's request waits for startup. Then its connection is closed, so that it tries another
-/// broker.
-pub const STARTUP_WAIT: Duration = Duration::from_secs(2);
 
 /// The handler of all listeners and of the health probes.
 pub struct StartupGate {

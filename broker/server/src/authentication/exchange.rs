@@ -3,10 +3,10 @@
 //! The session has failed unless a method here advances it, and the connection then closes after the response.
 
 use super::Authenticator;
+use super::STARTUP_WAIT;
 use super::listener::{ListenerCredentials, SaslListener};
-use super::login_state::LoginState;
 use super::outcomes::{Attempt, AttemptResult, USER_BYTES};
-use crate::api::startup_gate::STARTUP_WAIT;
+use crate::network::login_state::LoginState;
 use crate::network::{Request, Response, Retained};
 use bytes::Bytes;
 use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};

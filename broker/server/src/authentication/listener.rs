@@ -1,9 +1,9 @@
 //! The credentials against which one listener verifies clients.
 
 use super::jwks::Jwks;
-use super::login_state::StoredCredentials;
 use super::outcomes::AttemptCounters;
 use crate::config::{BrokerConfig, SaslListenerConfig};
+use crate::network::login_state::StoredCredentials;
 use crate::process::clock::Clock;
 use ottla_core::metadata::Image;
 use ottla_security::sasl::oauth::JwtValidator;

@@ -13,22 +13,19 @@ pub mod bootstrap_users;
 mod exchange;
 mod jwks;
 mod listener;
-mod login_state;
 mod outcomes;
-
-pub use login_state::LoginState;
 
 use crate::authorization::Authorization;
 use crate::config::{BrokerConfig, ConfigError};
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
+use crate::metrics::Metrics;
+use crate::network::login_state::StoredCredentials;
 use crate::network::{BoxFuture, ConnectionInfo, Request, Response};
-use crate::observability::metrics::Metrics;
 use crate::process::clock::Clock;
 use crate::tls::Tls;
 use exchange::SaslRequest;
 use listener::SaslListener;
-use login_state::StoredCredentials;
 use ottla_core::metadata::Image;
 use ottla_protocol::{ApiKey, api};
 use ottla_security::sasl::{Mechanism, RequestKind, Verdict};
@@ -39,6 +36,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SetOnce};
 use tokio::task::JoinSet;
+
+/// How long a client's request waits for startup. Then its connection is closed, so that it tries another
+/// broker.
+pub const STARTUP_WAIT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// Authenticates the connections of all SASL listeners.
 pub struct Authenticator {

@@ -5,8 +5,8 @@
 
 use super::listener::SaslListener;
 use crate::authorization::AuditLog;
+use crate::metrics::Exposition;
 use crate::network::{ConnectionInfo, RepeatLimit};
-use crate::observability::metrics::Exposition;
 use ottla_security::sasl::Mechanism;
 use ottla_types::security::AUDIT_TARGET;
 use parking_lot::Mutex;

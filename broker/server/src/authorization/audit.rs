@@ -5,8 +5,8 @@
 
 use super::{Action, Caller};
 use crate::config::BrokerConfig;
+use crate::metrics::Metrics;
 use crate::network::ConnectionInfo;
-use crate::observability::metrics::Metrics;
 use ottla_core::authorizer::Rule;
 use ottla_core::diagnostics::Changes;
 use ottla_types::security::{AUDIT_TARGET, Principal};

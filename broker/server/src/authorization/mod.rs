@@ -3,14 +3,12 @@
 //! Without an authorizer every check is a single comparison, and nothing is counted.
 
 mod audit;
-mod grants;
 
 pub use audit::{AuditLog, Intent};
-pub use grants::Grants;
 
 use crate::config::BrokerConfig;
+use crate::metrics::Metrics;
 use crate::network::ConnectionInfo;
-use crate::observability::metrics::Metrics;
 use ottla_core::authorizer::{Authorizer, Requester, Rule};
 use ottla_core::metadata::Acls;
 use ottla_protocol::ApiKey;

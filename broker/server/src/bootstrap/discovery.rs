@@ -9,8 +9,8 @@
 //! Invariant: at most one candidacy ever holds a majority of the votes.
 
 use super::founding_vote::{Vote, VoteFile};
-use super::seeds::Seeds;
 use crate::config::BrokerConfig;
+use crate::config::seeds::Seeds;
 use crate::metadata::Metadata;
 use crate::rpc::wire::{Handshake, HandshakeResponse};
 use crate::rpc::{Peers, handshake};

@@ -5,5 +5,4 @@ pub mod error;
 pub mod founding_vote;
 pub mod quorum;
 pub mod rack;
-pub mod seeds;
 mod stored_log;

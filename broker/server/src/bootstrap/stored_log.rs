@@ -4,7 +4,7 @@ use super::discovery::{self, BootstrapMode};
 use super::error::StartError;
 use super::quorum::NodeDependencies;
 use crate::config::NodeRole;
-use crate::recovery::notes::{self, Notes};
+use crate::metadata::notes::{self, Notes};
 use ottla_core::metadata::{Image, NodeId};
 use ottla_core::quorum::Quorum;
 use ottla_core::recovery::{Generation, LogSummary, Verdict, judge};

@@ -10,12 +10,12 @@ use crate::groups::lag::LagMeter;
 use crate::groups::{GroupCoordinator, GroupMetrics};
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
+use crate::metrics::Metrics;
 use crate::network::Connections;
 use crate::observability::diagnostics::Diagnostics;
 use crate::observability::diagnostics::quorum::QuorumMonitor;
 use crate::observability::health::BrokerHealth;
 use crate::observability::logging::Levels;
-use crate::observability::metrics::Metrics;
 use crate::process::clock::Clock;
 use crate::quotas::ClientUsage;
 use crate::replicas::Replicas;
@@ -190,10 +190,11 @@ impl Base {
         maintenance.schedule(&mut tasks);
         tasks.spawn(pooled(maintenance.clone().flush_on_demand(inbox.flush)));
 
+        let registration = registration.clone();
         let reporter = Arc::new(ReplicaReporter {
             clock,
             metadata: metadata.clone(),
-            registration: registration.clone(),
+            broker_epoch: Box::new(move || registration.epoch()),
         });
         tasks.spawn(pooled(reporter.clone().send_isr_changes(inbox.proposals)));
         tasks.spawn(pooled(reporter.send_assignments(inbox.locations, inbox.unconfirmed_locations)));

@@ -98,7 +98,7 @@ impl Cleaner {
         })
     }
 
-    pub fn write_metrics(&self, out: &mut crate::observability::metrics::Exposition) {
+    pub fn write_metrics(&self, out: &mut crate::metrics::Exposition) {
         self.stats.write(out);
     }
 

@@ -1,6 +1,6 @@
 //! The metrics of the log cleaner.
 
-use crate::observability::metrics::Exposition;
+use crate::metrics::Exposition;
 use ottla_storage::compaction::CleanReport;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

@@ -19,7 +19,7 @@ use super::settings::{RawSettings, Sources};
 use super::shares::MemoryBudget;
 use super::tls::TlsConfig;
 use super::topology::{ControllerListener, Topology};
-use crate::bootstrap::seeds::Seeds;
+use crate::config::seeds::Seeds;
 use crate::network::{BoundListener, NetConfig};
 
 const DEFAULT_NODE_ID: i64 = 1;

@@ -29,6 +29,7 @@ mod quorum;
 mod sasl;
 #[cfg(test)]
 mod sasl_tests;
+pub(crate) mod seeds;
 mod settings;
 mod shares;
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use super::listener::{self, Endpoint};
 use super::{ConfigError, RawSettings};
-use crate::bootstrap::seeds::Seeds;
+use crate::config::seeds::Seeds;
 use ottla_types::{BrokerId, broker_key};
 
 /// A malformed entry is an error, because skipping it would shrink the majority needed to found a cluster.

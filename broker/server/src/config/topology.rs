@@ -8,7 +8,7 @@ use super::listener_roles::{
 };
 use super::quorum::{self, address_of};
 use super::{BrokerConfig, ConfigError, ConfigErrors, RawSettings, former};
-use crate::bootstrap::seeds::Seeds;
+use crate::config::seeds::Seeds;
 use ottla_security::sasl::Login;
 use ottla_types::BrokerId;
 use ottla_types::security::SecurityProtocol;

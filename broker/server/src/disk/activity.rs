@@ -1,6 +1,6 @@
 //! The calls that are in progress in each log directory, from which it counts as slow or hung.
 
-use crate::observability::metrics::Exposition;
+use crate::metrics::Exposition;
 use ottla_core::fail_point;
 use parking_lot::Mutex;
 use std::path::{Path, PathBuf};

@@ -3,10 +3,11 @@
 //! The metadata may give a replica a new leader epoch at any moment. Each effect therefore carries the epoch
 //! in which it was decided, and touches neither the log nor the follower of another epoch.
 
-use super::replica_fetcher::{FetchedPartition, ReplicaFetcher, follower_log};
+use super::replica_fetcher::{FetchedPartition, ReplicaFetcher};
 use super::requests;
 use super::truncation::Truncation;
 use crate::network::LogLimit;
+use crate::replicas::following::follower_log;
 use crate::replicas::{Partition, Role, flush, lock_log};
 use ottla_client::Connection;
 use ottla_core::replication::{Fetcher, Follower, FollowerEffect};

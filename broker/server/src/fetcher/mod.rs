@@ -13,6 +13,7 @@ use crate::config::BrokerConfig;
 use crate::membership::registration::Registration;
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
+use crate::replicas::following::Fetchers;
 use crate::rpc::Peers;
 use ottla_core::replication::{FetcherConfig, InitialFetchState};
 use ottla_types::{BrokerId, TopicIdPartition, broker_key};
@@ -88,8 +89,16 @@ impl ReplicaFetcherManager {
         })
     }
 
-    /// Starts fetching `partition` from `leader` and removes it from the previous leader's fetcher.
-    pub fn follow(&self, leader: BrokerId, partition: TopicIdPartition, follow: InitialFetchState) {
+    /// Signals all fetchers to stop, without waiting for them.
+    pub fn stop(&self) {
+        for fetcher in self.assignments.lock().by_leader.values() {
+            fetcher.stop();
+        }
+    }
+}
+
+impl Fetchers for ReplicaFetcherManager {
+    fn follow(&self, leader: BrokerId, partition: TopicIdPartition, follow: InitialFetchState) {
         let mut assignments = self.assignments.lock();
         let before = assignments.leader_of.insert(partition, leader);
         if let Some(before) = before.filter(|before| *before != leader)
@@ -105,8 +114,7 @@ impl ReplicaFetcherManager {
         fetcher.follow(partition, follow);
     }
 
-    /// Sets whether the follower replication quota applies to a partition.
-    pub fn throttle(&self, partition: TopicIdPartition, is_throttled: bool) {
+    fn throttle(&self, partition: TopicIdPartition, is_throttled: bool) {
         let mut assignments = self.assignments.lock();
         let changed = if is_throttled {
             assignments.throttled.insert(partition)
@@ -121,8 +129,7 @@ impl ReplicaFetcherManager {
         }
     }
 
-    /// Applies a change of `flush.messages` to a partition, if it is followed.
-    pub fn set_flush_first(&self, partition: &TopicIdPartition, flush_first: bool) {
+    fn set_flush_first(&self, partition: &TopicIdPartition, flush_first: bool) {
         let assignments = self.assignments.lock();
         if let Some(fetcher) =
             assignments.leader_of.get(partition).and_then(|leader| assignments.by_leader.get(leader))
@@ -131,20 +138,13 @@ impl ReplicaFetcherManager {
         }
     }
 
-    pub fn unfollow(&self, partition: &TopicIdPartition) {
+    fn unfollow(&self, partition: &TopicIdPartition) {
         let mut assignments = self.assignments.lock();
         assignments.throttled.remove(partition);
         if let Some(leader) = assignments.leader_of.remove(partition)
             && let Some(fetcher) = assignments.by_leader.get(&leader)
         {
             fetcher.unfollow(partition);
-        }
-    }
-
-    /// Signals all fetchers to stop, without waiting for them.
-    pub fn stop(&self) {
-        for fetcher in self.assignments.lock().by_leader.values() {
-            fetcher.stop();
         }
     }
 }

@@ -10,12 +10,9 @@ use kafka_protocol::messages::FetchResponse;
 use kafka_protocol::messages::fetch_response;
 use ottla_client::Connection;
 use ottla_core::fetch_session::SessionRequest;
-use ottla_core::replication::{
-    EpochEnd, FetchResult, Fetcher, FetcherConfig, FollowerLog, InitialFetchState,
-};
+use ottla_core::replication::{EpochEnd, FetchResult, Fetcher, FetcherConfig, InitialFetchState};
 use ottla_protocol::fetch_response::{PartitionData, Replicated};
 use ottla_runtime::pooled;
-use ottla_storage::Log;
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -215,18 +212,6 @@ impl ReplicaFetcher {
         if matches!(state.role, Role::Follower { leader, .. } if leader == self.leader) {
             state.handle_replicated(replicated);
         }
-    }
-}
-
-/// Captures the offsets and epoch that the follower state machine tracks. A fetch confirms `DeleteRecords` with
-/// its log start offset, so only the durable one counts.
-pub fn follower_log(log: &Log) -> FollowerLog {
-    FollowerLog {
-        log_start_offset: log.durable_start_offset(),
-        log_end_offset: log.log_end_offset(),
-        flushed_offset: log.flushed_offset(),
-        latest_epoch: log.latest_epoch().unwrap_or(LeaderEpoch::NONE),
-        purged_offset: log.purged_offset(),
     }
 }
 

@@ -2,8 +2,9 @@
 //! and stay in place for as long as that fails.
 
 use super::effects::{EffectTarget, warn_on_error};
-use super::replica_fetcher::{ReplicaFetcher, follower_log};
+use super::replica_fetcher::ReplicaFetcher;
 use crate::network::LogLimit;
+use crate::replicas::following::follower_log;
 use ottla_core::recovery::Generation;
 use ottla_core::replication::{EpochEnd, Fetcher, FollowerLog, truncation_offset};
 use ottla_storage::{Log, LogError, SetAsidePlan};

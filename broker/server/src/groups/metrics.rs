@@ -7,7 +7,7 @@ use super::lag::{Lag, LagMeter};
 use crate::config::BrokerConfig;
 use crate::groups::GroupCoordinator;
 use crate::metadata::Metadata;
-use crate::observability::metrics::{Exposition, Metrics};
+use crate::metrics::{Exposition, Metrics};
 use arc_swap::ArcSwap;
 use ottla_core::group::Counters;
 use ottla_core::group::coordinator::{GroupSummary, GroupType, Stats};

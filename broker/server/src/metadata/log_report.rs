@@ -4,7 +4,7 @@
 //! neither serves nor removes a log before the controller has accounted for it.
 
 use super::Metadata;
-use crate::recovery::notes::Notes;
+use crate::metadata::notes::Notes;
 use crate::rpc::wire::{CallResult, ControllerCall};
 use ottla_core::controller::{Adoption, ApiError, LogReport, Reply, ReportedLog, Request};
 use ottla_core::metadata::Image;

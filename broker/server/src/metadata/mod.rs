@@ -8,6 +8,7 @@ mod controller_client;
 pub mod controller_config;
 pub mod log_report;
 pub mod node;
+pub mod notes;
 pub mod publisher;
 pub mod recovery;
 mod topic_defaults;

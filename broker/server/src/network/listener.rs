@@ -173,14 +173,10 @@ impl Server {
         self.shared.registry.budget.available_bytes()
     }
 
-    /// Registers a gauge for the request budget.
-    pub fn report_to(&self, metrics: &crate::observability::metrics::Metrics) {
+    /// Returns a gauge of the free bytes in the request budget.
+    pub fn budget_gauge(&self) -> impl Fn() -> f64 + use<> {
         let shared = Arc::clone(&self.shared);
-        metrics.add_gauge(
-            "ottla_request_memory_available_bytes",
-            "Bytes of the budget for request frames that are free.",
-            move || shared.registry.budget.available_bytes() as f64,
-        );
+        move || shared.registry.budget.available_bytes() as f64
     }
 
     /// Stops accepting and drains in-flight requests. Connections still open after `deadline` are closed.

@@ -1,6 +1,6 @@
 //! The interface between the network layer and the request handlers.
 
-use crate::authorization::Grants;
+use super::grants::Grants;
 use parking_lot::Mutex;
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};

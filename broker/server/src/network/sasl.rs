@@ -9,8 +9,8 @@ use ottla_security::sasl::Session;
 use parking_lot::Mutex;
 use std::time::Duration;
 
+use super::login_state::LoginState;
 use super::request::ConnectionInfo;
-use crate::authentication::LoginState;
 
 /// The limits that apply until a client has authenticated for the first time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

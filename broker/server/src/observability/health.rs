@@ -3,11 +3,11 @@
 use crate::config::BrokerConfig;
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
-use crate::observability::diagnostics::Diagnostics;
-use crate::observability::http::Health;
-use crate::observability::metrics::{
+use crate::metrics::{
     ClusterSample, ControllerSample, DirSample, LeaderSample, PartitionSample, PartitionSource,
 };
+use crate::observability::diagnostics::Diagnostics;
+use crate::observability::http::Health;
 use crate::replicas::Replicas;
 use crate::replicas::Role;
 use ottla_core::diagnostics::PartitionHealth;

@@ -1,7 +1,6 @@
-//! Metrics, logs, health probes and the HTTP endpoint that serves them.
+//! Logs, diagnostics, health probes and the HTTP endpoint that serves them with the metrics.
 
 pub(crate) mod diagnostics;
 pub(crate) mod health;
 pub mod http;
 pub mod logging;
-pub mod metrics;

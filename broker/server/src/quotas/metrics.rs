@@ -1,8 +1,8 @@
 //! Reports throttling. Clients choose their own names, so these appear in the log and never in a label.
 
 use super::ClientUsage;
+use crate::metrics::Exposition;
 use crate::network::RepeatLimit;
-use crate::observability::metrics::Exposition;
 use ottla_core::diagnostics::quote;
 use ottla_core::quota::Limit;
 use ottla_types::quota::QuotaKey;

@@ -8,7 +8,7 @@ mod metrics;
 
 use crate::config::BrokerConfig;
 use crate::metadata::Metadata;
-use crate::observability::metrics::Metrics;
+use crate::metrics::Metrics;
 use crate::process::clock::Clock;
 use connections::ListenerRates;
 use metrics::ThrottleMetrics;

@@ -1,8 +1,8 @@
 //! Turns the metadata log of a broker that cannot vote into a backup for its lost controllers.
 
-use super::notes::Notes;
 use super::survey::Survey;
 use super::{Outcome, RecoverError, Report, SaveExport};
+use crate::metadata::notes::Notes;
 use ottla_core::recovery::encode_backup;
 use ottla_storage::Disk;
 

@@ -7,7 +7,6 @@
 
 mod error;
 mod export;
-pub(crate) mod notes;
 mod plan;
 mod repair;
 mod survey;
@@ -15,9 +14,9 @@ mod survey;
 pub use error::RecoverError;
 
 use crate::config::{BrokerConfig, NodeRole};
+use crate::metadata::notes::Notes;
 use crate::process::Host;
 use bytes::Bytes;
-use notes::Notes;
 use ottla_types::TopicPartition;
 use serde::Serialize;
 use std::path::PathBuf;

@@ -1,8 +1,8 @@
 //! Locks a stopped broker's log directories and lists what they hold. No segment of a partition is read.
 
-use super::notes::Notes;
 use super::{Mode, RecoverError, Report, Source};
 use crate::config::BrokerConfig;
+use crate::metadata::notes::Notes;
 use crate::metadata::recovery::for_quorum;
 use ottla_core::recovery::{self, Generation, Replayed};
 use ottla_storage::{

@@ -6,6 +6,7 @@ pub mod append;
 pub mod apply;
 pub mod fetch;
 pub mod flush;
+pub mod following;
 mod locking;
 pub mod maintenance;
 pub mod move_dirs;
@@ -30,7 +31,7 @@ pub use partition::{IsrProposal, Outbox, Partition, ReplicaLocation, Role, Wait,
 
 use crate::disk::DirActivities;
 use crate::metadata::Metadata;
-use crate::observability::metrics::TopicMetrics;
+use crate::metrics::TopicMetrics;
 use crate::replicas::topic_settings::TopicSettings;
 use arc_swap::ArcSwap;
 use ottla_types::{BrokerId, ErrorCode, TopicId, TopicIdPartition};

@@ -1,7 +1,6 @@
 //! Reports the ISR changes and directory assignments of the local replicas to the controller.
 
 use super::{IsrProposal, ReplicaLocation};
-use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
 use crate::process::clock::Clock;
 use ottla_core::controller::{AlteredPartitions, AssignReplicas, IsrChange, Reply, Request};
@@ -17,11 +16,10 @@ const ALTER_PARTITION_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
 /// Batches the reports, like Kafka's `AlterPartitionManager` and `AssignmentsManager`.
-#[derive(Debug)]
 pub struct ReplicaReporter {
     pub clock: Clock,
     pub metadata: Arc<Metadata>,
-    pub registration: Arc<Registration>,
+    pub broker_epoch: Box<dyn Fn() -> ottla_types::BrokerEpoch + Send + Sync>,
 }
 
 impl ReplicaReporter {
@@ -46,7 +44,7 @@ impl ReplicaReporter {
             }
             let request = Request::AlterPartition {
                 broker: self.metadata.broker_id(),
-                epoch: self.registration.epoch(),
+                epoch: (self.broker_epoch)(),
                 topics: topics.into_iter().collect(),
             };
             let results = match self.metadata.submit_within(request, ALTER_PARTITION_TIMEOUT).await {
@@ -70,13 +68,13 @@ impl ReplicaReporter {
         let mut received = Vec::new();
         while let count @ 1.. = locations.recv_many(&mut received, MAX_PARTITIONS).await {
             let batch: BTreeMap<_, _> = received.drain(..).collect();
-            while self.registration.epoch().is_none() {
+            while (self.broker_epoch)().is_none() {
                 tokio::time::sleep(RETRY_BACKOFF / 10).await;
             }
             loop {
                 let request = Request::AssignReplicas(AssignReplicas {
                     broker: self.metadata.broker_id(),
-                    epoch: self.registration.epoch(),
+                    epoch: (self.broker_epoch)(),
                     replicas: batch.iter().map(|(id, location)| (*id, location.directory)).collect(),
                     found: batch
                         .iter()

@@ -6,7 +6,7 @@
 
 use super::partition::{Partition, ReplicaState};
 use super::read::{ReadRequest, ReadResult};
-use crate::observability::metrics::Exposition;
+use crate::metrics::Exposition;
 use bytes::Bytes;
 use ottla_storage::LogSlice;
 use ottla_storage::cache_only::{self, Miss};

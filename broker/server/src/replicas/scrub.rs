@@ -5,7 +5,7 @@
 
 use super::{Partition, Replicas};
 use crate::config::BrokerConfig;
-use crate::observability::metrics::Exposition;
+use crate::metrics::Exposition;
 use crate::process::clock::Clock;
 use ottla_storage::cache_only;
 use ottla_storage::{LogDirs, Verified};

@@ -1,7 +1,7 @@
 //! The validity of the certificates in use, and the state of reloading.
 
 use super::Listener;
-use crate::observability::metrics::Exposition;
+use crate::metrics::Exposition;
 use ottla_security::certificates::Validity;
 use std::collections::BTreeMap;
 use std::time::SystemTime;

@@ -10,8 +10,8 @@ mod reload;
 mod tests;
 
 use crate::config::{BrokerConfig, ConfigError, InterBrokerTlsMode};
+use crate::metrics::Metrics;
 use crate::network::{RepeatLimit, TlsListener};
-use crate::observability::metrics::Metrics;
 use crate::process::clock::Clock;
 use client_only::ClientOnly;
 use ottla_security::tls::{ClientAuth, ClientTls, TlsError, TlsSettings};

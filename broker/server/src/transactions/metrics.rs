@@ -1,8 +1,8 @@
 //! The metrics of the transaction coordinator. Counters outlive the shards, so they never decrease.
 
 use super::TransactionCoordinator;
+use crate::metrics::Exposition;
 use crate::network::LogLimit;
-use crate::observability::metrics::Exposition;
 use ottla_core::transaction::{Counters, Stats};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 

@@ -4,8 +4,8 @@
 
 use super::{NodeError, Running};
 use crate::metadata::QuorumLeader;
+use crate::metadata::notes::{self, Notes};
 use crate::network::LogLimit;
-use crate::recovery::notes::{self, Notes};
 use ottla_core::metadata::{self, Image};
 use ottla_core::quorum::{Content, StepError};
 use ottla_core::recovery::Generation;

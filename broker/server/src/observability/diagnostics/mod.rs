@@ -3,7 +3,6 @@
 //! Each event is logged by one broker: metadata changes by the active controller, rebalances by the group's
 //! coordinator, and slow followers by their leaders.
 
-pub(crate) mod availability;
 pub mod quorum;
 mod rebalances;
 pub mod unapplied;

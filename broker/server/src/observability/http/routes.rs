@@ -11,8 +11,8 @@ use hyper::{Method, Request, StatusCode};
 use ottla_observability::http::{self, HttpResponse, Peer, text};
 
 use super::MAX_BODY_BYTES;
+use crate::metrics::Metrics;
 use crate::observability::logging::Levels;
-use crate::observability::metrics::Metrics;
 
 const INDEX: &str = "Ottla\n\n/metrics   metrics for Prometheus\n/livez     liveness probe\n\
                      /readyz    readiness probe\n/loglevel  log level (GET, PUT)\n";

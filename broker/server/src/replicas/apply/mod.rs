@@ -7,13 +7,12 @@
 mod open;
 mod reconcile;
 
+use super::following::{Fetchers, follower_log};
 use super::partition::{Partition, ReplicaState, Role, lock_log};
 use super::{Outbox, Replicas, Topic};
 use crate::config::BrokerConfig;
-use crate::fetcher::ReplicaFetcherManager;
-use crate::fetcher::replica_fetcher::follower_log;
 use crate::metadata::publisher::Apply;
-use crate::observability::metrics::Metrics;
+use crate::metrics::Metrics;
 use crate::process::clock::Clock;
 use crate::replicas::topic_settings::TopicSettings;
 use ottla_core::fail_point;
@@ -40,7 +39,7 @@ pub struct ReplicaApplier {
     replicas: Arc<Replicas>,
     metrics: Arc<Metrics>,
     outbox: Outbox,
-    fetchers: Arc<ReplicaFetcherManager>,
+    fetchers: Arc<dyn Fetchers>,
     /// Checkpointed before the last shutdown. Each entry is consumed by its replica's first role change.
     high_watermarks: BTreeMap<TopicPartition, Offset>,
     /// Set once an image containing this incarnation's registration has been applied.
@@ -60,7 +59,7 @@ pub struct ApplierTargets {
     pub replicas: Arc<Replicas>,
     pub metrics: Arc<Metrics>,
     pub outbox: Outbox,
-    pub fetchers: Arc<ReplicaFetcherManager>,
+    pub fetchers: Arc<dyn Fetchers>,
 }
 
 impl ReplicaApplier {

@@ -3,6 +3,7 @@
 //! The API is served on the same listeners as Kafka's admin APIs. A status needs Describe on the cluster, and
 //! a change needs Alter. Responses name only the topics and groups that the client may describe.
 
+mod availability;
 mod backup;
 mod disconnect;
 mod move_plans;
@@ -10,7 +11,6 @@ mod status;
 
 use crate::api::Context;
 use crate::network::Response;
-use crate::observability::diagnostics::availability;
 use crate::process::blocking;
 use crate::replicas::topic_settings::is_cleanup_paused;
 use bytes::Bytes;

@@ -7,18 +7,18 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub struct LoginState {
     /// Set from the handshake until the login succeeds.
-    pub(super) mechanism: Option<Mechanism>,
+    pub(crate) mechanism: Option<Mechanism>,
     /// The beginning of the name that the client has claimed in this login.
-    pub(super) user: Option<String>,
+    pub(crate) user: Option<String>,
     /// Ensures that the audit log has one line for a failure, whatever the client sends afterwards.
-    pub(super) has_failed: bool,
+    pub(crate) has_failed: bool,
     /// Set if the metadata may have been stale. The session ends as soon as the user has other credentials.
-    pub(super) unconfirmed: Option<StoredCredentials>,
+    pub(crate) unconfirmed: Option<StoredCredentials>,
 }
 
 /// The SCRAM credentials that a user had at one moment.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct StoredCredentials(Option<Arc<ScramUser>>);
+pub(crate) struct StoredCredentials(Option<Arc<ScramUser>>);
 
 impl StoredCredentials {
     pub fn of(user: &str, image: Option<&Image>) -> Self {
