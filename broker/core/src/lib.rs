@@ -16,6 +16,7 @@ pub mod quorum;
 pub mod quota;
 pub mod recovery;
 pub mod replication;
+pub mod share;
 pub mod transaction;
 
 pub use ottla_types::fail_point;

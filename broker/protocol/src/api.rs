@@ -94,6 +94,7 @@ macro_rules! with_private_apis {
             PeerProgress = 10_004, 0..=0, flexible NEVER, Internal;
             ClusterAdmin = 10_005, 0..=0, flexible NEVER, Extension;
             PeerPoll = 10_006, 0..=0, flexible NEVER, Internal;
+            PeerShare = 10_007, 0..=0, flexible NEVER, Internal;
         }
     };
 }
@@ -105,7 +106,7 @@ impl ApiKey {
     #[must_use]
     pub fn is_inter_broker(self) -> bool {
         (Self::PeerHandshake.code()..=Self::PeerProgress.code()).contains(&self.code())
-            || self == Self::PeerPoll
+            || matches!(self, Self::PeerPoll | Self::PeerShare)
     }
 
     /// Returns `None` for an unassigned key.

@@ -11,6 +11,7 @@ mod builder;
 pub mod compression;
 pub mod control;
 mod crc;
+pub mod delivery;
 mod error;
 mod header;
 pub mod patch;

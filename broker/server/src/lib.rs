@@ -27,6 +27,7 @@ pub mod observability;
 #[cfg(feature = "simulation")]
 pub mod probe;
 pub mod process;
+mod queues;
 mod quotas;
 pub mod recovery;
 mod replicas;

@@ -15,6 +15,7 @@ pub mod random;
 pub mod scram;
 pub mod security;
 pub mod settings;
+pub mod share;
 mod transaction;
 
 pub use error_code::ErrorCode;
@@ -22,7 +23,9 @@ pub use ids::{
     BrokerEpoch, BrokerId, DirectoryId, InvalidUuid, LeaderEpoch, PartitionEpoch, ProducerEpoch, ProducerId,
     TopicId, TopicIdPartition, TopicPartition, base64_uuid, random_uuid, uuid_from_random_bits,
 };
-pub use internal_topics::{INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal_topic};
+pub use internal_topics::{
+    INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, is_internal_topic,
+};
 pub use permit::SingleReplicaPolicy;
 pub use transaction::{ProducerIdAndEpoch, TransactionVersion};
 pub use uuid::Uuid;

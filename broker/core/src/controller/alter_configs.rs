@@ -113,6 +113,7 @@ impl Controller {
         let before = draft.image.config(resource).cloned().unwrap_or_default();
         for (key, value) in after.iter().filter(|(key, value)| before.get(*key) != Some(*value)) {
             validate_configs::check(resource.kind, &resource.name, key, value)?;
+            super::share_configs::check(&draft.image, &self.config.file, key, value)?;
             validate_configs::check_listener(&draft.image, key)?;
         }
         if resource.kind == ConfigResourceKind::Group {

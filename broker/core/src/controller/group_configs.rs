@@ -28,8 +28,12 @@ pub(super) fn check(
     }
     let effective = |key: &str| match after.get(key) {
         Some(value) => number(value),
-        None => broker_value(group::synonym(key)?),
+        None => group::synonym(key).map_or_else(|| number(group::lookup(key)?.default?), broker_value),
     };
+    let (backoff, max_backoff) = ("ottla.share.retry.backoff.ms", "ottla.share.retry.backoff.max.ms");
+    if effective(backoff) > effective(max_backoff) {
+        return Err(invalid(format!("{backoff} must be less than or equal to {max_backoff}")));
+    }
     for kind in ["consumer", "share", "streams"] {
         let (session, heartbeat) =
             (format!("{kind}.session.timeout.ms"), format!("{kind}.heartbeat.interval.ms"));

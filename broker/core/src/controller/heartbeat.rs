@@ -90,7 +90,7 @@ impl Controller {
         self.move_leaders_off_full_disks(&mut draft, id);
         self.recover_partitions(now_ms, &mut draft);
         self.replicate_internal_topics(&mut draft);
-        self.adjust_transaction_min_isr(&mut draft);
+        self.adjust_internal_min_isr(&mut draft);
         let is_fenced = draft.image.broker(id).is_none_or(|broker| broker.fenced);
         let should_shutdown = next == BrokerState::ShutdownNow;
         self.finish(

@@ -40,6 +40,7 @@ mod registration;
 mod request;
 mod scram;
 mod sessions;
+mod share_configs;
 mod sweep;
 #[cfg(test)]
 mod tests;

@@ -43,6 +43,15 @@ impl<'a> Reader<'a> {
         Self { rest: bytes, flexible: false, elements_left: usize::MAX }
     }
 
+    /// Starts to read the value of a `record` whose only version is 0 and flexible.
+    pub fn flexible_value(bytes: &'a [u8], record: &'static str) -> Result<Self, RecordError> {
+        let mut reader = Self { flexible: true, ..Self::new(bytes) };
+        match reader.i16("version")? {
+            0 => Ok(reader),
+            version => Err(RecordError::Version { record, version }),
+        }
+    }
+
     /// Reads client-supplied bytes. The total number of array elements is limited, because two bytes of input
     /// can decode to fifty in memory.
     #[must_use]

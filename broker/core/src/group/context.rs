@@ -52,6 +52,12 @@ impl Refusal {
     }
 }
 
+impl From<Refusal> for crate::controller::ApiError {
+    fn from(refusal: Refusal) -> Self {
+        Self::new(refusal.code, refusal.message)
+    }
+}
+
 impl From<Refusal> for ErrorCode {
     fn from(refusal: Refusal) -> Self {
         refusal.code

@@ -5,8 +5,8 @@
 //! There is no I/O: handlers return records and replies, and time, topic metadata and random ids are
 //! arguments. [`coordinator`] documents how to drive a shard.
 //!
-//! [`classic`] and [`consumer`] (KIP-848) implement the two rebalance protocols, [`offsets`] manages
-//! committed offsets, and [`records`] defines the log format.
+//! [`classic`] and [`consumer`] (KIP-848) implement the two rebalance protocols, and [`share`] the
+//! membership of share groups. [`offsets`] manages committed offsets, and [`records`] defines the log format.
 
 pub mod classic;
 pub mod consumer;
@@ -22,6 +22,7 @@ pub mod records;
 #[cfg(test)]
 mod resilience_tests;
 pub mod settings;
+pub mod share;
 pub mod timers;
 pub mod topics;
 

@@ -61,6 +61,14 @@ impl MigrationPolicy {
     }
 }
 
+/// The settings of a share group's membership.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ShareSettings {
+    pub session_timeout_ms: i32,
+    pub heartbeat_interval_ms: i32,
+    pub assignment_interval_ms: i32,
+}
+
 /// The broker-wide settings. Field names are Kafka's keys with underscores instead of dots.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CoordinatorConfig {
@@ -80,6 +88,8 @@ pub struct CoordinatorConfig {
     /// The minimum time between two target assignments of a group (KIP-1263).
     pub group_consumer_assignment_interval_ms: i32,
     pub group_consumer_regex_refresh_interval_ms: i32,
+    pub group_share_max_size: usize,
+    pub group_share: ShareSettings,
     /// Counted in UTF-16 code units, as in Kafka.
     pub offset_metadata_max_bytes: usize,
     /// The value of `offsets.retention.minutes` in milliseconds.
@@ -102,6 +112,12 @@ impl Default for CoordinatorConfig {
             group_consumer_migration_policy: MigrationPolicy::Bidirectional,
             group_consumer_assignment_interval_ms: 1_000,
             group_consumer_regex_refresh_interval_ms: 600_000,
+            group_share_max_size: 200,
+            group_share: ShareSettings {
+                session_timeout_ms: 45_000,
+                heartbeat_interval_ms: 5_000,
+                assignment_interval_ms: 1_000,
+            },
             offset_metadata_max_bytes: 4_096,
             offsets_retention_ms: 7 * 24 * 60 * 60 * 1_000,
             offsets_retention_check_interval_ms: 600_000,
@@ -115,6 +131,9 @@ pub struct Overrides {
     pub consumer_session_timeout_ms: Option<i32>,
     pub consumer_heartbeat_interval_ms: Option<i32>,
     pub consumer_assignment_interval_ms: Option<i32>,
+    pub share_session_timeout_ms: Option<i32>,
+    pub share_heartbeat_interval_ms: Option<i32>,
+    pub share_assignment_interval_ms: Option<i32>,
 }
 
 /// The broker-wide settings, and overrides keyed by group id.
@@ -127,6 +146,18 @@ pub struct GroupSettings {
 impl GroupSettings {
     fn overrides(&self, group_id: &str) -> Overrides {
         self.overrides.get(group_id).copied().unwrap_or_default()
+    }
+
+    #[must_use]
+    pub fn share(&self, group_id: &str) -> ShareSettings {
+        let (own, default) = (self.overrides(group_id), self.broker.group_share);
+        ShareSettings {
+            session_timeout_ms: own.share_session_timeout_ms.unwrap_or(default.session_timeout_ms),
+            heartbeat_interval_ms: own.share_heartbeat_interval_ms.unwrap_or(default.heartbeat_interval_ms),
+            assignment_interval_ms: own
+                .share_assignment_interval_ms
+                .unwrap_or(default.assignment_interval_ms),
+        }
     }
 
     #[must_use]

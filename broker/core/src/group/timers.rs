@@ -26,6 +26,8 @@ pub enum Key {
     ConsumerSync(Arc<str>, Arc<str>),
     /// The end of a consumer group's assignment interval.
     ConsumerAssign(Arc<str>),
+    /// The session timeout of a share group member.
+    ShareSession(Arc<str>, Arc<str>),
     /// The next scan for expired offsets.
     OffsetExpiry,
 }
@@ -40,6 +42,7 @@ impl Key {
             | Self::ConsumerRebalance(id, _)
             | Self::ConsumerJoin(id, _)
             | Self::ConsumerSync(id, _)
+            | Self::ShareSession(id, _)
             | Self::ConsumerAssign(id) => Some(id),
             Self::OffsetExpiry => None,
         }

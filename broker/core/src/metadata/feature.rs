@@ -30,6 +30,11 @@ pub const TRANSACTION_VERSION: &str = "transaction.version";
 /// The highest supported level of [`TRANSACTION_VERSION`].
 pub const TRANSACTION_VERSION_MAX: i32 = 2;
 
+/// Enables share groups and their records at [`SHARE_GROUPS`], and dead-letter topics at [`DEAD_LETTERS`].
+pub const SHARE_VERSION: &str = "share.version";
+pub const SHARE_GROUPS: i32 = 1;
+pub const DEAD_LETTERS: i32 = 2;
+
 /// A broker registers with this name if, as a leader, it confirms an ISR that the controller has shrunk before
 /// it commits without the removed replicas. The only level is 0, so it is never finalized.
 pub const ISR_CONFIRMATION: &str = "ottla.isr.confirmation";
@@ -63,6 +68,7 @@ pub fn supported() -> Vec<FeatureRange> {
             min: METADATA_VERSION_MIN,
             max: METADATA_VERSION_MAX,
         },
+        FeatureRange { name: SHARE_VERSION.to_owned(), min: 0, max: DEAD_LETTERS },
         FeatureRange { name: TRANSACTION_VERSION.to_owned(), min: 0, max: TRANSACTION_VERSION_MAX },
     ]
 }

@@ -73,10 +73,10 @@ with_private_apis! {
     AssignReplicasToDirs = 73, 0..=0, flexible 0, Internal;
     ListConfigResources = 74, 0..=1, flexible 0, Served;
     DescribeTopicPartitions = 75, 0..=0, flexible 0, Served;
-    ShareGroupHeartbeat = 76, 1..=1, flexible 0, Planned;
-    ShareGroupDescribe = 77, 1..=1, flexible 0, Planned;
-    ShareFetch = 78, 1..=2, flexible 0, Planned;
-    ShareAcknowledge = 79, 1..=2, flexible 0, Planned;
+    ShareGroupHeartbeat = 76, 1..=1, flexible 0, Served;
+    ShareGroupDescribe = 77, 1..=1, flexible 0, Served;
+    ShareFetch = 78, 1..=2, flexible 0, Served;
+    ShareAcknowledge = 79, 1..=2, flexible 0, Served;
     AddRaftVoter = 80, 0..=1, flexible 0, Served;
     RemoveRaftVoter = 81, 0..=0, flexible 0, Served;
     UpdateRaftVoter = 82, 0..=0, flexible 0, Internal;
@@ -87,7 +87,7 @@ with_private_apis! {
     ReadShareGroupStateSummary = 87, 0..=1, flexible 0, Planned;
     StreamsGroupHeartbeat = 88, 0..=0, flexible 0, Planned;
     StreamsGroupDescribe = 89, 0..=0, flexible 0, Planned;
-    DescribeShareGroupOffsets = 90, 0..=1, flexible 0, Planned;
-    AlterShareGroupOffsets = 91, 0..=0, flexible 0, Planned;
-    DeleteShareGroupOffsets = 92, 0..=0, flexible 0, Planned;
+    DescribeShareGroupOffsets = 90, 0..=1, flexible 0, Served;
+    AlterShareGroupOffsets = 91, 0..=0, flexible 0, Served;
+    DeleteShareGroupOffsets = 92, 0..=0, flexible 0, Served;
 }

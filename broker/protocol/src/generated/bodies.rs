@@ -56,6 +56,13 @@ bodies! {
     ConsumerGroupDescribe(m::consumer_group_describe_request::ConsumerGroupDescribeRequest);
     ListConfigResources(m::list_config_resources_request::ListConfigResourcesRequest);
     DescribeTopicPartitions(m::describe_topic_partitions_request::DescribeTopicPartitionsRequest);
+    ShareGroupHeartbeat(m::share_group_heartbeat_request::ShareGroupHeartbeatRequest);
+    ShareGroupDescribe(m::share_group_describe_request::ShareGroupDescribeRequest);
+    ShareFetch(crate::newer_messages::share_fetch_request::ShareFetchRequest);
+    ShareAcknowledge(crate::newer_messages::share_acknowledge_request::ShareAcknowledgeRequest);
     AddRaftVoter(m::add_raft_voter_request::AddRaftVoterRequest), extended from 1;
     RemoveRaftVoter(m::remove_raft_voter_request::RemoveRaftVoterRequest);
+    DescribeShareGroupOffsets(crate::newer_messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequest);
+    AlterShareGroupOffsets(m::alter_share_group_offsets_request::AlterShareGroupOffsetsRequest);
+    DeleteShareGroupOffsets(m::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequest);
 }

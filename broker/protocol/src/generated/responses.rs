@@ -563,6 +563,53 @@ impl ResponseBody for m::describe_topic_partitions_response::DescribeTopicPartit
     fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
+impl ResponseBody for m::share_group_heartbeat_response::ShareGroupHeartbeatResponse {
+    fn each_code(&self, visit: &mut dyn FnMut(i16)) {
+        visit(self.error_code);
+    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+}
+error_fields!(m::share_group_heartbeat_response::ShareGroupHeartbeatResponse);
+
+impl ResponseBody for m::share_group_describe_response::ShareGroupDescribeResponse {
+    fn each_code(&self, visit: &mut dyn FnMut(i16)) {
+        for it in &self.groups {
+            visit(it.error_code);
+        }
+    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+}
+error_fields!(m::share_group_describe_response::DescribedGroup);
+
+impl ResponseBody for crate::newer_messages::share_fetch_response::ShareFetchResponse {
+    fn each_code(&self, visit: &mut dyn FnMut(i16)) {
+        visit(self.error_code);
+        for it in &self.responses {
+            for it in &it.partitions {
+                visit(it.error_code);
+                visit(it.acknowledge_error_code);
+            }
+        }
+    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+}
+error_fields!(crate::newer_messages::share_fetch_response::ShareFetchResponse);
+error_fields!(crate::newer_messages::share_fetch_response::PartitionData);
+
+impl ResponseBody for crate::newer_messages::share_acknowledge_response::ShareAcknowledgeResponse {
+    fn each_code(&self, visit: &mut dyn FnMut(i16)) {
+        visit(self.error_code);
+        for it in &self.responses {
+            for it in &it.partitions {
+                visit(it.error_code);
+            }
+        }
+    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+}
+error_fields!(crate::newer_messages::share_acknowledge_response::ShareAcknowledgeResponse);
+error_fields!(crate::newer_messages::share_acknowledge_response::PartitionData);
+
 impl ResponseBody for m::add_raft_voter_response::AddRaftVoterResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
@@ -578,3 +625,45 @@ impl ResponseBody for m::remove_raft_voter_response::RemoveRaftVoterResponse {
     fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::remove_raft_voter_response::RemoveRaftVoterResponse);
+
+impl ResponseBody for crate::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponse {
+    fn each_code(&self, visit: &mut dyn FnMut(i16)) {
+        for it in &self.groups {
+            for it in &it.topics {
+                for it in &it.partitions {
+                    visit(it.error_code);
+                }
+            }
+            visit(it.error_code);
+        }
+    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+}
+error_fields!(crate::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup);
+error_fields!(crate::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponsePartition);
+
+impl ResponseBody for m::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse {
+    fn each_code(&self, visit: &mut dyn FnMut(i16)) {
+        visit(self.error_code);
+        for it in &self.responses {
+            for it in &it.partitions {
+                visit(it.error_code);
+            }
+        }
+    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+}
+error_fields!(m::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse);
+error_fields!(m::alter_share_group_offsets_response::AlterShareGroupOffsetsResponsePartition);
+
+impl ResponseBody for m::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponse {
+    fn each_code(&self, visit: &mut dyn FnMut(i16)) {
+        visit(self.error_code);
+        for it in &self.responses {
+            visit(it.error_code);
+        }
+    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+}
+error_fields!(m::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponse);
+error_fields!(m::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic);

@@ -60,8 +60,15 @@ pub fn schema(key: ApiKey) -> &'static [Field] {
         ApiKey::ConsumerGroupDescribe => CONSUMER_GROUP_DESCRIBE,
         ApiKey::ListConfigResources => LIST_CONFIG_RESOURCES,
         ApiKey::DescribeTopicPartitions => DESCRIBE_TOPIC_PARTITIONS,
+        ApiKey::ShareGroupHeartbeat => SHARE_GROUP_HEARTBEAT,
+        ApiKey::ShareGroupDescribe => SHARE_GROUP_DESCRIBE,
+        ApiKey::ShareFetch => SHARE_FETCH,
+        ApiKey::ShareAcknowledge => SHARE_ACKNOWLEDGE,
         ApiKey::AddRaftVoter => ADD_RAFT_VOTER,
         ApiKey::RemoveRaftVoter => REMOVE_RAFT_VOTER,
+        ApiKey::DescribeShareGroupOffsets => DESCRIBE_SHARE_GROUP_OFFSETS,
+        ApiKey::AlterShareGroupOffsets => ALTER_SHARE_GROUP_OFFSETS,
+        ApiKey::DeleteShareGroupOffsets => DELETE_SHARE_GROUP_OFFSETS,
         _ => &[],
     }
 }
@@ -644,6 +651,66 @@ const DESCRIBE_TOPIC_PARTITIONS: &[Field] = &[
     ])),
 ];
 
+const SHARE_GROUP_HEARTBEAT: &[Field] = &[
+    within(0, i16::MAX, &Text),
+    within(0, i16::MAX, &Text),
+    within(0, i16::MAX, &Fixed(4)),
+    within(0, i16::MAX, &Text),
+    within(0, i16::MAX, &Array(&Text)),
+];
+
+const SHARE_GROUP_DESCRIBE: &[Field] = &[
+    within(0, i16::MAX, &Array(&Text)),
+    within(0, i16::MAX, &Fixed(1)),
+];
+
+const SHARE_FETCH: &[Field] = &[
+    within(0, i16::MAX, &Text),
+    within(0, i16::MAX, &Text),
+    within(0, i16::MAX, &Fixed(4)),
+    within(0, i16::MAX, &Fixed(4)),
+    within(0, i16::MAX, &Fixed(4)),
+    within(0, i16::MAX, &Fixed(4)),
+    within(1, i16::MAX, &Fixed(4)),
+    within(1, i16::MAX, &Fixed(4)),
+    within(2, i16::MAX, &Fixed(1)),
+    within(2, i16::MAX, &Fixed(1)),
+    within(0, i16::MAX, &Structs(&[
+        within(0, i16::MAX, &Fixed(16)),
+        within(0, i16::MAX, &Structs(&[
+            within(0, i16::MAX, &Fixed(4)),
+            within(0, 0, &Fixed(4)),
+            within(0, i16::MAX, &Structs(&[
+                within(0, i16::MAX, &Fixed(8)),
+                within(0, i16::MAX, &Fixed(8)),
+                within(0, i16::MAX, &Array(&Fixed(1))),
+            ])),
+        ])),
+    ])),
+    within(0, i16::MAX, &Structs(&[
+        within(0, i16::MAX, &Fixed(16)),
+        within(0, i16::MAX, &Array(&Fixed(4))),
+    ])),
+];
+
+const SHARE_ACKNOWLEDGE: &[Field] = &[
+    within(0, i16::MAX, &Text),
+    within(0, i16::MAX, &Text),
+    within(0, i16::MAX, &Fixed(4)),
+    within(2, i16::MAX, &Fixed(1)),
+    within(0, i16::MAX, &Structs(&[
+        within(0, i16::MAX, &Fixed(16)),
+        within(0, i16::MAX, &Structs(&[
+            within(0, i16::MAX, &Fixed(4)),
+            within(0, i16::MAX, &Structs(&[
+                within(0, i16::MAX, &Fixed(8)),
+                within(0, i16::MAX, &Fixed(8)),
+                within(0, i16::MAX, &Array(&Fixed(1))),
+            ])),
+        ])),
+    ])),
+];
+
 const ADD_RAFT_VOTER: &[Field] = &[
     within(0, i16::MAX, &Text),
     within(0, i16::MAX, &Fixed(4)),
@@ -661,4 +728,32 @@ const REMOVE_RAFT_VOTER: &[Field] = &[
     within(0, i16::MAX, &Text),
     within(0, i16::MAX, &Fixed(4)),
     within(0, i16::MAX, &Fixed(16)),
+];
+
+const DESCRIBE_SHARE_GROUP_OFFSETS: &[Field] = &[
+    within(0, i16::MAX, &Structs(&[
+        within(0, i16::MAX, &Text),
+        within(0, i16::MAX, &Structs(&[
+            within(0, i16::MAX, &Text),
+            within(0, i16::MAX, &Array(&Fixed(4))),
+        ])),
+    ])),
+];
+
+const ALTER_SHARE_GROUP_OFFSETS: &[Field] = &[
+    within(0, i16::MAX, &Text),
+    within(0, i16::MAX, &Structs(&[
+        within(0, i16::MAX, &Text),
+        within(0, i16::MAX, &Structs(&[
+            within(0, i16::MAX, &Fixed(4)),
+            within(0, i16::MAX, &Fixed(8)),
+        ])),
+    ])),
+];
+
+const DELETE_SHARE_GROUP_OFFSETS: &[Field] = &[
+    within(0, i16::MAX, &Text),
+    within(0, i16::MAX, &Structs(&[
+        within(0, i16::MAX, &Text),
+    ])),
 ];

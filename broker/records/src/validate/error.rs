@@ -37,7 +37,7 @@ pub enum ProduceError {
     /// At least one timestamp is out of range or of the wrong type. `errors` may also list other defects.
     #[error("one or more records have been rejected due to invalid timestamp")]
     Timestamps { errors: Vec<RecordError> },
-    /// Records for a compacted topic lack a key.
+    /// Records for a compacted topic lack a key, or a header for share groups is invalid.
     #[error("one or more records have been rejected, the first at index {}", errors.first().map_or(0, |e| e.index))]
     Records { errors: Vec<RecordError> },
 }

@@ -3,6 +3,7 @@
 //! Mutating requests are unchanged, because Kafka reports their duplicates as errors.
 
 use kafka_protocol::messages::{DescribeConfigsRequest, MetadataRequest, OffsetFetchRequest};
+use ottla_protocol::newer_messages::DescribeShareGroupOffsetsRequest;
 use std::collections::HashSet;
 use std::hash::Hash;
 
@@ -27,6 +28,13 @@ pub(super) fn offset_fetch(request: &mut OffsetFetchRequest) {
             |topic| (topic.topic_id, topic.name.clone()),
             |topic| &mut topic.partition_indexes,
         );
+    }
+}
+
+pub(super) fn describe_share_group_offsets(request: &mut DescribeShareGroupOffsetsRequest) {
+    keep_first(&mut request.groups, |group| group.group_id.clone());
+    for group in &mut request.groups {
+        merge(group.topics.as_mut(), |topic| topic.topic_name.clone(), |topic| &mut topic.partitions);
     }
 }
 

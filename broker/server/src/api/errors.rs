@@ -15,6 +15,11 @@ pub trait WithResult: ErrorFields + Sized {
 
 impl<T: ErrorFields> WithResult for T {}
 
+/// The response or entry, or else an empty one with the error.
+pub fn or_error<T: WithResult + Default>(result: Result<T, ApiError>) -> T {
+    result.unwrap_or_else(|error| T::default().with_result(Err(error)))
+}
+
 #[cfg(test)]
 mod tests {
     use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};

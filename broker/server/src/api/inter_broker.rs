@@ -5,10 +5,12 @@
 
 use crate::authorization::{Action, Authorization, Caller, Intent};
 use crate::bootstrap::discovery::FoundingState;
+use crate::coordinator::batcher::MAX_PARTITIONS;
 use crate::groups::lag;
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
 use crate::network::{RepeatLimit, Request, Response, Retained};
+use crate::queues::{Queues, calls};
 use crate::replicas::Replicas;
 use crate::rpc::Peers;
 use crate::rpc::pieces::Assembler;
@@ -188,6 +190,30 @@ impl InterBrokerApi {
         request.connection.mark_as_broker();
         let probed = lag::probe_local(&self.replicas, body.probes).await;
         reply(&request.header, &probed.into_iter().map(|(_, progress)| progress).collect::<Vec<_>>())
+    }
+
+    /// A broker that is still starting has no `queues`. Closing the connection would make it look failed.
+    pub(super) async fn handle_share(
+        self: Arc<Self>,
+        queues: Option<Arc<Queues>>,
+        request: Request,
+    ) -> Response {
+        if let Some(refusal) = self.refusal(&request) {
+            return refusal;
+        }
+        let has_peers = self.metadata.get().is_none_or(|metadata| !metadata.is_standalone());
+        let body = has_peers.then(|| wire::from_json::<calls::Request>(&request.body).ok()).flatten();
+        let is_valid = |it: &calls::Request| {
+            self.peers.cluster_id() == Some(&it.cluster_id) && it.calls.len() <= MAX_PARTITIONS
+        };
+        let Some(body) = body.filter(is_valid) else { return Response::Close };
+        request.connection.mark_as_broker();
+        let _retained = Retained::of(&request);
+        let replies = match queues {
+            Some(queues) => queues.serve(body.calls).await,
+            None => vec![Err(ErrorCode::CoordinatorLoadInProgress); body.calls.len()],
+        };
+        reply(&request.header, &replies)
     }
 
     fn quorum_message(&self, connection: u64, body: Bytes) -> Response {

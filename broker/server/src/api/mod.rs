@@ -23,6 +23,7 @@ mod quotas;
 pub mod records;
 mod row;
 pub mod services;
+mod shares;
 pub mod startup_gate;
 mod table;
 pub mod topics;
@@ -45,6 +46,10 @@ use std::sync::Arc;
 impl network::Handler for Services {
     fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response> {
         Box::pin(dispatch(self, request))
+    }
+
+    fn connection_closed(&self, connection: &network::ConnectionInfo) {
+        self.queues.connection_closed(connection.id, !connection.is_ended_by_broker());
     }
 
     fn accept(&self, listener: &str, address: IpAddr) -> Acceptance {

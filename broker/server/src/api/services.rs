@@ -15,6 +15,7 @@ use crate::observability::diagnostics::Diagnostics;
 use crate::observability::diagnostics::quorum::QuorumMonitor;
 use crate::observability::logging::Levels;
 use crate::process::clock::Clock;
+use crate::queues::Queues;
 use crate::quotas::ClientUsage;
 use crate::replicas::Replicas;
 use crate::replicas::move_dirs::DirMover;
@@ -42,6 +43,7 @@ pub struct Services {
     pub group_metrics: Arc<GroupMetrics>,
     pub markers: Arc<MarkerWriter>,
     pub transactions: Arc<TransactionCoordinator>,
+    pub queues: Arc<Queues>,
     pub metrics: Arc<Metrics>,
     pub diagnostics: Arc<Diagnostics>,
     pub quorum_monitor: Arc<QuorumMonitor>,

@@ -5,6 +5,7 @@
 
 use super::inter_broker::InterBrokerApi;
 use super::row::Wait;
+use super::services::Services;
 use super::table;
 use crate::authentication::{Authenticator, STARTUP_WAIT, Screened};
 use crate::config::BrokerConfig;
@@ -25,7 +26,7 @@ pub struct StartupGate {
 }
 
 struct Started {
-    clients: Arc<dyn Handler>,
+    clients: Arc<Services>,
     health: Arc<dyn Health>,
 }
 
@@ -40,7 +41,7 @@ impl StartupGate {
     }
 
     /// Starts serving clients, including those that are waiting.
-    pub fn open(&self, clients: Arc<dyn Handler>, health: Arc<dyn Health>) {
+    pub fn open(&self, clients: Arc<Services>, health: Arc<dyn Health>) {
         self.inter_broker.enable_acls();
         assert!(self.started.set(Started { clients, health }).is_ok(), "the gate is opened once");
         self.authenticator.open();
@@ -69,6 +70,9 @@ impl Handler for StartupGate {
                 _,
             ) => Box::pin(self.inter_broker.clone().handle(request)),
             (ApiKey::PeerProgress, Some(_)) => Box::pin(self.inter_broker.clone().handle_progress(request)),
+            (ApiKey::PeerShare, started) => Box::pin(
+                self.inter_broker.clone().handle_share(started.map(|it| it.clients.queues.clone()), request),
+            ),
             (_, Some(started)) => started.clients.clone().handle(request),
             // A produce request that waited here could be overtaken by the producer's next one.
             (ApiKey::Produce | ApiKey::PeerProgress, None) => Box::pin(std::future::ready(Response::Close)),

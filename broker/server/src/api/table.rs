@@ -9,10 +9,11 @@
 
 use super::denied::{self, failed};
 use super::duplicates::{self, merge, unique};
+use super::errors::or_error;
 use super::row::{IntoResponse, Wait, apis};
 use super::{Context, api_versions, boxed};
 use super::{
-    acls::*, cluster::*, configs::*, groups::*, partitions::*, quotas::*, records::*, topics::*,
+    acls::*, cluster::*, configs::*, groups::*, partitions::*, quotas::*, records::*, shares::*, topics::*,
     transactions::*, users::*,
 };
 use crate::network::Response;
@@ -128,10 +129,23 @@ apis! { |context, request|
         first unique(&mut request.resource_types)
         => list_config_resources::handle(context, &request);
     DescribeTopicPartitions: Brief, PerResource => describe_topic_partitions::handle(context, &request);
+    ShareGroupHeartbeat: Brief, PerResource => or_error(share_group_heartbeat::handle(context, &request).await);
+    ShareGroupDescribe: Brief, PerResource,
+        first unique(&mut request.group_ids)
+        => share_group_describe::handle(context, &request).await;
+    ShareFetch: LongPoll, PerResource => or_error(share_fetch::handle(context, &request).await);
+    ShareAcknowledge: Replication, PerResource => or_error(share_acknowledge::handle(context, &request).await);
     AddRaftVoter: Brief, Cluster(Alter),
         else failed::<m::AddRaftVoterResponse>()
         => add_raft_voter::handle(context, request).await;
     RemoveRaftVoter: Brief, Cluster(Alter),
         else failed::<m::RemoveRaftVoterResponse>()
         => remove_raft_voter::handle(context, request).await;
+    DescribeShareGroupOffsets: Brief, PerResource,
+        first duplicates::describe_share_group_offsets(&mut request)
+        => describe_share_group_offsets::handle(context, &request).await;
+    AlterShareGroupOffsets: Brief, PerResource
+        => or_error(alter_share_group_offsets::handle(context, &request).await);
+    DeleteShareGroupOffsets: Brief, PerResource
+        => or_error(delete_share_group_offsets::handle(context, &request).await);
 }

@@ -17,6 +17,7 @@ use crate::observability::diagnostics::quorum::QuorumMonitor;
 use crate::observability::health::BrokerHealth;
 use crate::observability::logging::Levels;
 use crate::process::clock::Clock;
+use crate::queues::{self, Queues};
 use crate::quotas::ClientUsage;
 use crate::replicas::Replicas;
 use crate::replicas::maintenance::{Inbox, Maintenance};
@@ -119,6 +120,7 @@ impl Base {
                 peers: peers.clone(),
                 registration: registration.clone(),
             }),
+            queues: self.queues(groups.clone()),
             groups,
             group_metrics,
             markers,
@@ -159,6 +161,21 @@ impl Base {
         let scraped = transactions.clone();
         metrics.add_source(move |out| scraped.write_metrics(out));
         (markers, transactions)
+    }
+
+    fn queues(&self, groups: Arc<GroupCoordinator>) -> Arc<Queues> {
+        let queues = Queues::new(queues::Dependencies {
+            config: self.config.clone(),
+            clock: self.clock,
+            metadata: self.metadata.clone(),
+            registration: self.registration.clone(),
+            replicas: self.replicas.clone(),
+            peers: self.peers.clone(),
+            groups,
+        });
+        let scraped = queues.clone();
+        self.metrics.add_source(move |out| scraped.write_metrics(out));
+        queues
     }
 
     pub fn health(&self, diagnostics: Arc<Diagnostics>) -> Arc<BrokerHealth> {
@@ -211,6 +228,8 @@ impl Base {
         tasks.spawn(pooled(services.groups.clone().follow_metadata()));
         tasks.spawn(pooled(services.groups.clone().run_timers()));
         tasks.spawn(pooled(services.transactions.clone().run()));
+        tasks.spawn(pooled(services.queues.clone().run()));
+        tasks.spawn(pooled(services.queues.clone().monitor()));
         tasks.spawn(pooled(services.diagnostics.clone().run()));
         tasks.spawn(pooled(services.quorum_monitor.clone().run()));
         Background { cleaner, maintenance, tasks }

@@ -43,8 +43,8 @@ enum Share {
     Replicas,
     Settings,
     Acls,
-    /// This share and the following ones are reserved.
     Queues,
+    /// This share and the next one are reserved.
     Mirrors,
     Console,
 }
@@ -153,6 +153,11 @@ impl MemoryBudget {
     /// The budget for the transactional ids that this broker coordinates.
     pub fn transaction_bytes(&self) -> usize {
         Share::Transactions.of(self.limit_bytes)
+    }
+
+    /// The budget for share sessions, share-partitions and their stored state.
+    pub fn queue_bytes(&self) -> usize {
+        Share::Queues.of(self.limit_bytes)
     }
 
     /// The maximum number of producer state entries across all partitions.

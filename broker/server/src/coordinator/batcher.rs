@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// More requests would shorten the queue, but make each of them smaller.
 const MAX_IN_FLIGHT: usize = 4;
 /// A request is closed at this many partitions, which a broker with little memory still admits.
-const MAX_PARTITIONS: usize = 1_000;
+pub const MAX_PARTITIONS: usize = 1_000;
 
 /// One kind of batched request.
 pub trait Exchange: Send + Sync + 'static {

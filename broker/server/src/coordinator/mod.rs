@@ -12,10 +12,10 @@ use crate::replicas::{Partition, Replicas};
 use ottla_core::controller::{CreateTopic, Reply, Request};
 use ottla_core::coordinator::partition_for;
 use ottla_core::metadata::Image;
-use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use std::sync::Arc;
 
-/// The internal topic of a coordinator. Its keys are group ids or transactional ids.
+/// The internal topic of a coordinator. Its keys are group ids, transactional ids or share-partitions.
 #[derive(Debug, Clone, Copy)]
 pub struct StateTopic {
     name: &'static str,
@@ -25,6 +25,10 @@ pub struct StateTopic {
 impl StateTopic {
     pub const GROUPS: Self =
         Self { name: OFFSETS_TOPIC, replication_setting: "offsets.topic.replication.factor" };
+    pub const SHARES: Self = Self {
+        name: SHARE_STATE_TOPIC,
+        replication_setting: "share.coordinator.state.topic.replication.factor",
+    };
     pub const TRANSACTIONS: Self =
         Self { name: TRANSACTIONS_TOPIC, replication_setting: "transaction.state.log.replication.factor" };
 

@@ -1,10 +1,11 @@
 //! Resolves the broker's group settings and the per-group overrides.
 
 use crate::config::BrokerConfig;
+use ottla_core::group::settings::ShareSettings;
 use ottla_core::group::{AssignorName, CoordinatorConfig, GroupSettings, MigrationPolicy, Overrides};
 use ottla_core::metadata::{ConfigResource, ConfigResourceKind, Image};
-use ottla_types::settings::group;
-use ottla_types::{BrokerId, broker_key};
+use ottla_core::share::group_value;
+use ottla_types::broker_key;
 
 const MINUTE_MS: i64 = 60_000;
 
@@ -22,19 +23,16 @@ pub fn of(config: &BrokerConfig, image: &Image) -> GroupSettings {
 /// A group's overrides, clamped to the brokers' bounds, which may have changed since they were validated.
 fn overrides(config: &BrokerConfig, image: &Image, group_id: &str) -> Overrides {
     let own = image.config(&ConfigResource::group(group_id));
-    let number = |key: &str| own?.get(key)?.trim().parse::<i32>().ok();
-    let bound = |key: Option<&str>| {
-        image.broker_value(key?, BrokerId::NONE, &config.static_settings)?.trim().parse::<i32>().ok()
-    };
     let bounded = |key: &str| {
-        debug_assert!(group::lookup(key).is_some(), "no group setting has the key {key}");
-        let [min, max] = group::bounds(key).map(bound);
-        Some(number(key)?.min(max.unwrap_or(i32::MAX)).max(min.unwrap_or(0)))
+        own?.get(key).and_then(|_| group_value(image, &config.static_settings, group_id, key).parse().ok())
     };
     Overrides {
         consumer_session_timeout_ms: bounded("consumer.session.timeout.ms"),
         consumer_heartbeat_interval_ms: bounded("consumer.heartbeat.interval.ms"),
         consumer_assignment_interval_ms: bounded("consumer.assignment.interval.ms"),
+        share_session_timeout_ms: bounded("share.session.timeout.ms"),
+        share_heartbeat_interval_ms: bounded("share.heartbeat.interval.ms"),
+        share_assignment_interval_ms: bounded("share.assignment.interval.ms"),
     }
 }
 
@@ -66,7 +64,16 @@ fn coordinator_config(config: &BrokerConfig, image: &Image) -> CoordinatorConfig
             .unwrap_or(default.offset_metadata_max_bytes),
         offsets_retention_ms: retention_minutes.saturating_mul(MINUTE_MS),
         offsets_retention_check_interval_ms: settings.get(broker_key!("offsets.retention.check.interval.ms")),
-        // This is the coordinator's only dynamic setting.
+        group_share_max_size: settings.get(broker_key!("group.share.max.size")),
+        group_share: ShareSettings {
+            session_timeout_ms: settings.get(broker_key!("group.share.session.timeout.ms")),
+            heartbeat_interval_ms: settings.get(broker_key!("group.share.heartbeat.interval.ms")),
+            assignment_interval_ms: image.broker_config(
+                broker_key!("group.share.assignment.interval.ms"),
+                config.node_id,
+                &config.static_settings,
+            ),
+        },
         group_consumer_assignment_interval_ms: image.broker_config(
             broker_key!("group.consumer.assignment.interval.ms"),
             config.node_id,

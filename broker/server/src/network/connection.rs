@@ -145,6 +145,7 @@ impl Connection {
             Err(error) => error.into(),
         };
         self.slots.clear();
+        self.info.close_reason.get_or_init(|| end.reason());
         self.shared.handler.connection_closed(&self.info);
         self.shared.observer.connection_closed(&self.info.listener, end.reason());
         end.log(&self.info, &*self.shared.handler);

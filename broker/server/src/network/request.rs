@@ -15,6 +15,7 @@ use ottla_records::validate::Sampler;
 use ottla_storage::LogSlice;
 use ottla_types::security::Principal;
 
+use super::observer::CloseReason;
 use super::sasl::SaslState;
 use super::throttle::{Acceptance, Throttle};
 
@@ -70,6 +71,7 @@ pub struct ConnectionInfo {
     /// The connection exceeds `max.connections` and has not yet proved to be a broker's.
     is_provisional: AtomicBool,
     retained_bytes: AtomicUsize,
+    pub(super) close_reason: OnceLock<CloseReason>,
 }
 
 impl ConnectionInfo {
@@ -90,6 +92,7 @@ impl ConnectionInfo {
             awaits_disk: AtomicBool::new(false),
             is_provisional: AtomicBool::new(false),
             retained_bytes: AtomicUsize::new(0),
+            close_reason: OnceLock::new(),
         }
     }
 
@@ -101,6 +104,11 @@ impl ConnectionInfo {
     /// Records the authenticated identity. Returns `false` if the connection already has a different one.
     pub fn authenticate_as(&self, principal: &Principal) -> bool {
         self.principal.get_or_init(|| principal.clone()) == principal
+    }
+
+    /// True once the broker has closed the connection for a reason of its own.
+    pub fn is_ended_by_broker(&self) -> bool {
+        matches!(self.close_reason.get(), Some(CloseReason::Shutdown | CloseReason::Memory))
     }
 
     /// Moves the connection to the inter-broker budget, so that it does not wait behind clients.

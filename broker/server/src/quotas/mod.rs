@@ -57,11 +57,9 @@ impl ClientUsage {
         usage
     }
 
-    /// Records a Produce request, and returns the throttle time.
-    pub fn record_produce(&self, limit: &Limit, bytes: usize) -> u64 {
-        self.measure(QuotaKey::ProducerByteRate, limit, |rate, now_ms| {
-            rate.record(now_ms, self.window, limit.value, bytes as f64)
-        })
+    /// Records bytes that cannot be held back, and returns the throttle time.
+    pub fn record_bytes(&self, key: QuotaKey, limit: &Limit, bytes: usize) -> u64 {
+        self.measure(key, limit, |rate, now_ms| rate.record(now_ms, self.window, limit.value, bytes as f64))
     }
 
     /// The size beyond which a Fetch response would be throttled even for an idle client.

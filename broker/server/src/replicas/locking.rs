@@ -9,7 +9,8 @@ use std::time::Duration;
 const PATIENCE: Duration = Duration::from_millis(1);
 const HANG_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+/// Hands the thread off if the lock is not free soon.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.try_lock_for(PATIENCE).unwrap_or_else(|| {
         ottla_runtime::hand_off();
         mutex.lock()

@@ -7,7 +7,7 @@ pub mod apply;
 pub mod fetch;
 pub mod flush;
 pub mod following;
-mod locking;
+pub mod locking;
 pub mod maintenance;
 pub mod move_dirs;
 mod move_quota;

@@ -4,6 +4,7 @@ use crate::config::BrokerConfig;
 use crate::replicas::quota::ThrottledReplicas;
 use ottla_core::metadata::Image;
 use ottla_core::replication;
+use ottla_records::delivery::DeliveryRules;
 use ottla_records::validate::{ProduceRules, TargetCompression};
 use ottla_records::{Compression, TimestampType};
 use ottla_storage::LogConfig;
@@ -20,6 +21,7 @@ pub struct TopicSettings {
     pub replication: replication::LeaderConfig,
     pub throttled_leaders: ThrottledReplicas,
     pub throttled_followers: ThrottledReplicas,
+    pub delivery: DeliveryRules,
     /// A template whose `now` is set for each request.
     rules: ProduceRules,
 }
@@ -91,6 +93,7 @@ impl TopicSettings {
         };
         let throttled = |key| ThrottledReplicas::parse(&settings.get::<String>(key));
         Self {
+            delivery: delivery_rules(&settings, &log),
             log: Arc::new(log),
             is_cleanup_paused,
             replication,
@@ -109,6 +112,15 @@ impl TopicSettings {
 /// The effective value of `ottla.cleanup.paused` on this broker.
 pub fn is_cleanup_paused(image: &Image, config: &BrokerConfig) -> bool {
     image.broker_config(broker_key!(CLEANUP_PAUSED), config.node_id, &config.static_settings)
+}
+
+/// Retention would delete a record whose delay is longer.
+fn delivery_rules(settings: &Resolver<'_>, log: &LogConfig) -> DeliveryRules {
+    let retention_ms = if log.delete && log.retention_ms >= 0 { log.retention_ms.max(1) } else { i64::MAX };
+    DeliveryRules {
+        max_delay_ms: retention_ms.min(settings.get(topic_key!("ottla.delivery.max.delay.ms"))),
+        has_ttl: settings.get(topic_key!("ottla.delivery.ttl.enable")),
+    }
 }
 
 fn target_compression(settings: &Resolver<'_>) -> TargetCompression {

@@ -7,6 +7,7 @@
 //! - requests on behalf of clients, which may take seconds;
 //! - transaction markers;
 //! - the verification of transactions, which may wait for markers;
+//! - each kind of call for share groups;
 //! - replica fetches.
 //!
 //! Raft messages and controller requests use the controller listener if the quorum is on one.
@@ -266,7 +267,8 @@ impl Peers {
         self.link(&self.data, lane, peer).request(body.key(), version, encoded.freeze()).await
     }
 
-    async fn exchange<A: serde::de::DeserializeOwned>(
+    /// Sends a request of one of Ottla's own APIs, as JSON.
+    pub async fn exchange<A: serde::de::DeserializeOwned>(
         &self,
         (plane, lane): (&Plane, Lane),
         peer: BrokerId,

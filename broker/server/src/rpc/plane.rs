@@ -15,12 +15,15 @@ const MAX_IN_FLIGHT: usize = 16;
 
 /// A class of requests that has its own connection to each peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Lane {
+pub enum Lane {
     Quorum,
     Own,
     Forwarded,
     Markers,
     Verification,
+    ShareState,
+    ShareProgress,
+    DeadLetters,
 }
 
 #[derive(Debug)]
@@ -29,7 +32,7 @@ pub struct Plane {
     pub connector: Arc<Connector>,
     pub(super) links: Mutex<BTreeMap<(Lane, BrokerId), Link>>,
     /// Indexed by [`Lane`], and shared by all peers.
-    pub(super) in_flight: [Semaphore; 5],
+    pub(super) in_flight: [Semaphore; 8],
 }
 
 impl Plane {

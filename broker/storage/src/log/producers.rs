@@ -4,9 +4,7 @@
 use super::Log;
 use crate::error::{DiskError, LogError, ReadError};
 use crate::names;
-use crate::producer_state::{
-    ActiveProducer, OpenTransaction, ProducerStateError, ProducerStates, SequenceCheck,
-};
+use crate::producer_state::{ActiveProducer, OpenTransaction, ProducerStates};
 use crate::segment::index::AbortedEntry;
 use crate::segment::index_file::IndexFile;
 use crate::segment::lookup::next_batch;

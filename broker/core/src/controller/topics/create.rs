@@ -50,6 +50,7 @@ impl Controller {
         for (key, value) in &topic.configs {
             let value = value.as_ref().ok_or_else(|| null_value(key))?;
             validate_configs::check(ConfigResourceKind::Topic, &topic.name, key, value)?;
+            crate::controller::share_configs::check(&self.image, &self.config.file, key, value)?;
         }
         let sets = self.replica_sets(&draft.image, topic, *remaining)?;
         if !ottla_types::is_internal_topic(&topic.name) {

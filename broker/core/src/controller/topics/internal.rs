@@ -3,7 +3,7 @@
 //!
 //! Kafka refuses to create them until enough brokers are registered (KIP-115), so small clusters need extra
 //! settings. Here the default replication factor is limited to the size of the cluster, and grows with it.
-//! The default minimum ISR of the transaction log applies only while the log can spare a replica.
+//! The default minimum ISR of the transaction and share logs applies only while they can spare a replica.
 
 use super::{CreateTopic, place};
 use crate::controller::draft::Draft;
@@ -12,14 +12,14 @@ use crate::metadata::record::Config;
 use crate::metadata::{ConfigResource, MIN_INSYNC_REPLICAS, PartitionImage, TopicImage};
 use crate::placement::{self, Availability};
 use ottla_types::{
-    BrokerId, ErrorCode, INTERNAL_TOPICS, TRANSACTIONS_TOPIC, TopicPartition, broker_key, is_internal_topic,
+    BrokerId, ErrorCode, INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicPartition,
+    is_internal_topic,
 };
 use std::sync::Arc;
 
 /// How long a new controller waits for the configured brokers before it creates an internal topic without
 /// them.
 const REGISTRATION_WAIT_MS: u64 = 5_000;
-const TRANSACTIONS_MIN_ISR: &str = "transaction.state.log.min.isr";
 /// The only setting of an internal topic that cannot be changed.
 pub(in crate::controller) const CLEANUP_POLICY: &str = "cleanup.policy";
 
@@ -83,10 +83,10 @@ impl Controller {
             ("compression.type", Some(if is_transactions { "uncompressed" } else { "producer" }.to_owned())),
             ("segment.bytes", self.internal_setting(prefix, "segment.bytes")),
         ];
-        if is_transactions {
-            // The default of 2 would stop all transactions whenever one of two replicas restarts.
+        if topic.name != OFFSETS_TOPIC {
+            // The default of 2 would stop the coordinators whenever one of two replicas restarts.
             let has_min_isr =
-                topic.replication_factor > 2 || self.config.file.contains_key(TRANSACTIONS_MIN_ISR);
+                topic.replication_factor > 2 || self.config.file.contains_key(&format!("{prefix}.min.isr"));
             configs.push((
                 "min.insync.replicas",
                 self.internal_setting(prefix, "min.isr").filter(|_| has_min_isr),
@@ -122,18 +122,21 @@ impl Controller {
         }
     }
 
-    /// Removes the default minimum ISR from the transaction log once no partition can spare a replica, and
+    /// Removes the default minimum ISR from a state log once no partition can spare a replica, and
     /// restores it once all of them can. Any other value was chosen by an administrator, and is kept.
-    pub(in crate::controller) fn adjust_transaction_min_isr(&self, draft: &mut Draft) {
-        let Some(topic) = draft.image.topic_by_name(TRANSACTIONS_TOPIC) else { return };
-        if self.config.file.contains_key(TRANSACTIONS_MIN_ISR) {
-            return;
+    pub(in crate::controller) fn adjust_internal_min_isr(&self, draft: &mut Draft) {
+        for (name, prefix) in INTERNAL_TOPICS {
+            if name != OFFSETS_TOPIC && !self.config.file.contains_key(&format!("{prefix}.min.isr")) {
+                self.adjust_min_isr(draft, name, self.internal_setting(prefix, "min.isr").unwrap_or(1));
+            }
         }
-        let default: usize =
-            self.image.broker_config(broker_key!(TRANSACTIONS_MIN_ISR), BrokerId::NONE, &self.config.file);
+    }
+
+    fn adjust_min_isr(&self, draft: &mut Draft, name: &str, default: usize) {
+        let Some(topic) = draft.image.topic_by_name(name) else { return };
         let has_spare =
             |partition: &Arc<PartitionImage>| partition.replicas.len() - partition.adding.len() > default;
-        let resource = ConfigResource::topic(TRANSACTIONS_TOPIC);
+        let resource = ConfigResource::topic(name);
         let stored = draft.image.config(&resource).and_then(|configs| configs.get(MIN_INSYNC_REPLICAS));
         let value = match stored {
             None if topic.partitions.iter().all(has_spare) => Some(default.to_string()),

@@ -5,7 +5,7 @@ mod create;
 mod create_partitions;
 mod delete;
 pub(super) mod internal;
-mod names;
+pub(super) mod names;
 mod place;
 
 pub(super) use names::check as check_name;

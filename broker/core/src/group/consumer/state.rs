@@ -210,7 +210,10 @@ impl Group {
                 self.regexes.insert(Arc::clone(regex), value.clone());
             }
             Record::Regex { regex, value: None, .. } => drop(self.regexes.remove(regex)),
-            Record::ConsumerGroup(_, None) | Record::Offset(..) | Record::ClassicGroup(..) => {}
+            Record::ConsumerGroup(_, None)
+            | Record::Offset(..)
+            | Record::ClassicGroup(..)
+            | Record::Share(..) => {}
         }
     }
 

@@ -8,11 +8,12 @@ use crate::group::records::{OffsetKey, Record};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
-/// The rebalance protocol of a group: classic or KIP-848.
+/// The rebalance protocol of a group: classic, KIP-848 or KIP-932.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum GroupType {
     Classic,
     Consumer,
+    Share,
 }
 
 impl GroupType {
@@ -22,6 +23,7 @@ impl GroupType {
         match self {
             Self::Classic => "classic",
             Self::Consumer => "consumer",
+            Self::Share => "share",
         }
     }
 }
@@ -87,7 +89,7 @@ impl Shard {
         self.check_active().map_err(|_| DescribeError::Loading)?;
         match self.groups.get(group_id) {
             Some(Group::Classic(group)) => Ok(group.describe()),
-            Some(Group::Consumer(_)) | None => Err(DescribeError::NotFound),
+            Some(Group::Consumer(_) | Group::Share(_)) | None => Err(DescribeError::NotFound),
         }
     }
 
@@ -101,7 +103,7 @@ impl Shard {
             Some(Group::Consumer(group)) => {
                 Ok(group.describe(&self.settings.broker.group_consumer_assignors))
             }
-            Some(Group::Classic(_)) | None => Err(DescribeError::NotFound),
+            Some(Group::Classic(_) | Group::Share(_)) | None => Err(DescribeError::NotFound),
         }
     }
 

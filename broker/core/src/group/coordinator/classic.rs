@@ -95,7 +95,7 @@ impl Shard {
             Some(Group::Consumer(group)) => {
                 Some(consumer::classic_sync(group, &mut ctx, request).unwrap_or_else(SyncReply::refused))
             }
-            None => Some(SyncReply::refused(ErrorCode::UnknownMemberId)),
+            Some(Group::Share(_)) | None => Some(SyncReply::refused(ErrorCode::UnknownMemberId)),
         };
         ctx.finish(reply).checked(self, Some(request.group_id))
     }
@@ -123,7 +123,7 @@ impl Shard {
         match state.groups.get_mut(request.group_id) {
             Some(Group::Classic(group)) => group.heartbeat(&mut ctx, request)?,
             Some(Group::Consumer(group)) => consumer::classic_heartbeat(group, &mut ctx, request)?,
-            None => return Err(ErrorCode::UnknownMemberId),
+            Some(Group::Share(_)) | None => return Err(ErrorCode::UnknownMemberId),
         }
         Ok(ctx.finish(()).checked(self, Some(request.group_id)))
     }
@@ -147,7 +147,7 @@ impl Shard {
                 ctx.records = draft.records;
                 left
             }
-            None => {
+            Some(Group::Share(_)) | None => {
                 request.members.iter().map(|leaving| leaving.result(ErrorCode::UnknownMemberId)).collect()
             }
         };

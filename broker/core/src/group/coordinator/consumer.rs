@@ -63,6 +63,12 @@ impl ShardState<'_> {
                 upgraded = true;
                 consumer::upgrade(group, ctx)?
             }
+            Some(Group::Share(_)) => {
+                return Err(Refusal::new(
+                    ErrorCode::GroupIdNotFound,
+                    format!("Group {} is not a consumer group.", request.group_id),
+                ));
+            }
             Some(Group::Classic(_)) | None => return Err(not_found(request.group_id)),
         };
         let (reply, current) = consumer::heartbeat(&mut draft, ctx, request)?;

@@ -7,7 +7,7 @@ use crate::group::consumer_protocol::PROTOCOL_TYPE;
 use crate::group::context::HandlerContext;
 use crate::group::offsets::{ExpiryBase, FetchGroup};
 use crate::group::records::Record;
-use crate::group::{classic, consumer};
+use crate::group::{classic, consumer, share};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
@@ -19,6 +19,7 @@ pub(in crate::group) enum Group {
     /// Also represents a group that only commits offsets.
     Classic(Box<classic::Group>),
     Consumer(Box<consumer::Group>),
+    Share(Box<share::Group>),
 }
 
 impl Group {
@@ -26,6 +27,7 @@ impl Group {
         match self {
             Self::Classic(_) => GroupType::Classic,
             Self::Consumer(_) => GroupType::Consumer,
+            Self::Share(_) => GroupType::Share,
         }
     }
 
@@ -33,6 +35,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.state().name(),
             Self::Consumer(group) => group.state().name(),
+            Self::Share(group) => group.state_name(),
         }
     }
 
@@ -40,6 +43,7 @@ impl Group {
         let protocol_type = match self {
             Self::Classic(group) => Arc::from(group.protocol_type().unwrap_or_default()),
             Self::Consumer(_) => Arc::from(PROTOCOL_TYPE),
+            Self::Share(_) => Arc::from(GroupType::Share.name()),
         };
         GroupListing {
             group_id: Arc::clone(group_id),
@@ -53,6 +57,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.state() == classic::State::Empty,
             Self::Consumer(group) => group.members().is_empty(),
+            Self::Share(group) => group.is_deletable(),
         }
     }
 
@@ -61,6 +66,7 @@ impl Group {
         match self {
             Self::Classic(_) => ctx.records.push(Record::ClassicGroup(Arc::clone(group_id), None)),
             Self::Consumer(group) => ctx.records.extend(group.tombstones()),
+            Self::Share(_) => ctx.records.extend(share::Group::tombstones(group_id)),
         }
     }
 
@@ -68,6 +74,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.members().len(),
             Self::Consumer(group) => group.members().len(),
+            Self::Share(group) => group.members.len(),
         }
     }
 
@@ -75,6 +82,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.is_subscribed_to(topic),
             Self::Consumer(group) => group.is_subscribed_to(topic),
+            Self::Share(_) => false,
         }
     }
 
@@ -82,6 +90,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.validate_offset_delete(),
             Self::Consumer(_) => Ok(()),
+            Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
         }
     }
 
@@ -89,6 +98,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.expiry_base(),
             Self::Consumer(group) => group.expiry_base(),
+            Self::Share(_) => None,
         }
     }
 
@@ -97,13 +107,15 @@ impl Group {
         match self {
             Self::Classic(group) => group.is_abandoned(),
             Self::Consumer(group) => group.members().is_empty(),
+            Self::Share(group) => group.is_deletable(),
         }
     }
 
-    pub(super) fn loaded(&mut self, ctx: &mut HandlerContext<'_>) {
+    pub(super) fn loaded(&mut self, ctx: &mut HandlerContext<'_>, id: &Arc<str>) {
         match self {
             Self::Classic(group) => group.loaded(ctx),
             Self::Consumer(group) => group.loaded(ctx),
+            Self::Share(group) => group.loaded(ctx, id),
         }
     }
 
@@ -111,6 +123,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.fail_all_deferred(ctx, ErrorCode::NotCoordinator),
             Self::Consumer(_) => {}
+            Self::Share(_) => {}
         }
     }
 
@@ -118,6 +131,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.memory_bytes(),
             Self::Consumer(group) => group.memory_bytes(),
+            Self::Share(group) => group.memory_bytes(),
         }
     }
 
@@ -125,6 +139,7 @@ impl Group {
         let partitions = match self {
             Self::Classic(_) => 0,
             Self::Consumer(group) => group.owned_partitions(),
+            Self::Share(group) => group.state.initialized.values().map(|it| it.len()).sum(),
         };
         partitions >= LARGE_GROUP_PARTITIONS || self.member_count() >= LARGE_GROUP_MEMBERS
     }
@@ -133,6 +148,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.awaited_members(),
             Self::Consumer(group) => group.awaited_members(),
+            Self::Share(_) => Vec::new(),
         }
     }
 
@@ -140,12 +156,14 @@ impl Group {
         match self {
             Self::Classic(_) => Ok(()),
             Self::Consumer(group) => group.validate_fetch(request),
+            Self::Share(_) => Ok(()),
         }
     }
 
     pub(super) fn validate_classic_join(&self) -> Result<(), ErrorCode> {
         match self {
             Self::Classic(_) | Self::Consumer(_) => Ok(()),
+            Self::Share(_) => Err(ErrorCode::InconsistentGroupProtocol),
         }
     }
 }

@@ -27,7 +27,8 @@ impl Shard {
                 }
             }
             Some((_, Group::Consumer(group))) => group.check(),
-            None => {}
+            Some((_, Group::Share(group))) if self.active => group.check(),
+            Some((_, Group::Share(_))) | None => {}
         }
     }
 }

@@ -265,6 +265,7 @@ impl Shard {
     fn member_bytes(&self, group_id: &str, member_id: &str) -> Option<usize> {
         match self.groups.get(group_id)? {
             Group::Classic(group) => Some(group.members().get(member_id)?.memory_bytes()),
+            Group::Share(group) => Some(group.members.get(member_id)?.memory_bytes(member_id)),
             Group::Consumer(group) => {
                 let member = group.members().get(member_id)?;
                 Some(
@@ -280,6 +281,15 @@ impl Shard {
         }
     }
 
+    pub(super) fn reserve_member(
+        &mut self,
+        group_id: &str,
+        member_id: &str,
+        bytes: usize,
+    ) -> Result<(), ErrorCode> {
+        self.reserve(Pool::Members, group_id, self.member_bytes(group_id, member_id), bytes)
+    }
+
     pub(super) fn reserve_join(&mut self, request: &JoinRequest<'_>) -> Result<(), ErrorCode> {
         let protocols: usize =
             request.protocols.iter().map(|(name, metadata)| protocol_bytes(name, metadata)).sum();
@@ -287,12 +297,7 @@ impl Shard {
             + request.client.id.len()
             + request.protocol_type.len()
             + request.group_instance_id.map_or(0, str::len);
-        self.reserve(
-            Pool::Members,
-            request.group_id,
-            self.member_bytes(request.group_id, request.member_id),
-            MEMBER_BYTES + names + protocols,
-        )
+        self.reserve_member(request.group_id, request.member_id, MEMBER_BYTES + names + protocols)
     }
 
     pub(super) fn reserve_sync(&mut self, request: &SyncRequest<'_>) -> Result<(), ErrorCode> {
@@ -321,12 +326,7 @@ impl Shard {
             request.subscribed_regex,
         ];
         let after = MEMBER_BYTES + topics + names.into_iter().flatten().map(str::len).sum::<usize>();
-        self.reserve(
-            Pool::Members,
-            request.group_id,
-            self.member_bytes(request.group_id, request.member_id),
-            after,
-        )
+        self.reserve_member(request.group_id, request.member_id, after)
     }
 }
 

@@ -23,7 +23,7 @@
 //!
 //! # Invariants
 //!
-//! - A group id identifies at most one group, of either protocol.
+//! - A group id identifies at most one group, of any kind.
 //! - Replaying the log restores all durable state, regardless of what existed only in memory.
 //! - A deferred request is answered exactly once, and a timer bounds its wait.
 
@@ -36,6 +36,7 @@ mod memory;
 mod observe;
 mod offsets;
 mod replay;
+mod share;
 mod stall;
 #[cfg(test)]
 pub(in crate::group) mod tests;
@@ -163,8 +164,8 @@ impl Shard {
         };
         self.timers.set(Key::OffsetExpiry, request_ctx.at.now_ms.saturating_add(interval_ms), Payload::None);
         let (state, mut ctx) = self.begin(request_ctx);
-        for group in state.groups.values_mut() {
-            group.loaded(&mut ctx);
+        for (id, group) in state.groups {
+            group.loaded(&mut ctx, id);
         }
         let result = ctx.finish(());
         if cfg!(debug_assertions) {

@@ -38,6 +38,7 @@ impl Shard {
                 group.validate_commit(&request.from, &request.topics, ctx.topics)?;
                 Arc::clone(id)
             }
+            Some((_, Group::Share(_))) => return Err(ErrorCode::GroupIdNotFound),
             // Replaying the offset record creates the group.
             None if request.from.generation_id_or_member_epoch < 0 => Arc::from(request.group_id),
             None if request.from.knows_member_epochs && !request.from.transactional => {

@@ -25,6 +25,7 @@ impl Shard {
             Record::Member(key, value) => self.replay_consumer(&key.group, record, value.is_some()),
             Record::TargetMember(key, value) => self.replay_consumer(&key.group, record, value.is_some()),
             Record::Current(key, value) => self.replay_consumer(&key.group, record, value.is_some()),
+            Record::Share(group, record) => self.replay_share(group, record),
             Record::Regex { group, value, .. } => self.replay_consumer(group, record, value.is_some()),
         }
     }

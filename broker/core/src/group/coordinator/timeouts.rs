@@ -1,6 +1,7 @@
 //! Handles expired timers one at a time, because each may depend on the records of the previous one.
 
-use super::{Group, RequestContext, Shard};
+use super::{Group, RequestContext, Shard, share};
+use crate::diagnostics::GroupEventKind;
 use crate::group::context::{Completion, CoordinatorResult, HandlerContext};
 use crate::group::offsets::{GroupExpiry, Retention, expired};
 use crate::group::timers::{Key, Payload};
@@ -68,6 +69,11 @@ impl Shard {
                 state.member_expired(&mut ctx, id, member, (key.clone(), payload));
             }
             Key::ConsumerAssign(id) => state.assign(&mut ctx, id),
+            Key::ShareSession(id, member) => {
+                if let Ok(mut draft) = share::draft(state.groups, &mut ctx, id, false) {
+                    draft.remove(member, GroupEventKind::SessionExpired);
+                }
+            }
             Key::OffsetExpiry => {}
         }
         if !ctx.records.is_empty() && ctx.append.is_none() {
@@ -90,6 +96,9 @@ impl Shard {
             if scanned >= MAX_GROUPS_SCANNED || limit == 0 {
                 cursor = Some(Arc::clone(id));
                 break;
+            }
+            if let Ok(mut draft) = share::draft(state.groups, &mut ctx, id, false) {
+                draft.forget_deleted_topics();
             }
             let retention = group.expiry_base();
             let expiry = GroupExpiry {

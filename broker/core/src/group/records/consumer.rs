@@ -83,17 +83,7 @@ pub struct RegexValue {
     pub timestamp_ms: TimestampMs,
 }
 
-fn start<'a>(bytes: &'a [u8], record: &'static str) -> Result<Reader<'a>, RecordError> {
-    let mut reader = Reader::new(bytes);
-    let version = reader.i16("version")?;
-    if version != 0 {
-        return Err(RecordError::Version { record, version });
-    }
-    reader.set_flexible(true);
-    Ok(reader)
-}
-
-fn read_partitions(reader: &mut Reader<'_>) -> Result<TopicPartitions, RecordError> {
+pub(super) fn read_partitions(reader: &mut Reader<'_>) -> Result<TopicPartitions, RecordError> {
     let topic_id = TopicId(reader.uuid("topic id")?);
     let partitions = reader.list("partitions", |reader| reader.i32("partition"))?;
     let mut assignment_epochs = Vec::new();
@@ -106,7 +96,7 @@ fn read_partitions(reader: &mut Reader<'_>) -> Result<TopicPartitions, RecordErr
     Ok(TopicPartitions { topic_id, partitions, assignment_epochs })
 }
 
-fn write_partitions(writer: &mut Writer, topic: &TopicPartitions) {
+pub(super) fn write_partitions(writer: &mut Writer, topic: &TopicPartitions) {
     writer.uuid(topic.topic_id.0);
     writer.list(topic.partitions.iter(), |writer, partition| writer.i32(*partition));
     let epochs = (!topic.assignment_epochs.is_empty()).then_some(|tag: &mut Writer| {
@@ -124,7 +114,7 @@ impl GroupValue {
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
-        let mut reader = start(bytes, "ConsumerGroupMetadataValue")?;
+        let mut reader = Reader::flexible_value(bytes, "ConsumerGroupMetadataValue")?;
         let epoch = reader.i32("epoch")?;
         let mut metadata_hash = 0;
         reader.tags(|tag, body| {
@@ -159,7 +149,7 @@ impl MemberValue {
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
-        let mut reader = start(bytes, "ConsumerGroupMemberMetadataValue")?;
+        let mut reader = Reader::flexible_value(bytes, "ConsumerGroupMemberMetadataValue")?;
         let mut value = Self {
             instance_id: reader.nullable_str("instance id")?,
             rack_id: reader.nullable_str("rack id")?,
@@ -215,7 +205,7 @@ impl TargetValue {
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
-        let mut reader = start(bytes, "ConsumerGroupTargetAssignmentMetadataValue")?;
+        let mut reader = Reader::flexible_value(bytes, "ConsumerGroupTargetAssignmentMetadataValue")?;
         let assignment_epoch = reader.i32("assignment epoch")?;
         let mut assignment_timestamp_ms = 0;
         reader.tags(|tag, body| {
@@ -236,7 +226,7 @@ pub(super) fn encode_target(topics: &[TopicPartitions]) -> Bytes {
 }
 
 pub(super) fn decode_target(bytes: &[u8]) -> Result<Vec<TopicPartitions>, RecordError> {
-    let mut reader = start(bytes, "ConsumerGroupTargetAssignmentMemberValue")?;
+    let mut reader = Reader::flexible_value(bytes, "ConsumerGroupTargetAssignmentMemberValue")?;
     let topics = reader.list("target assignment", read_partitions)?;
     reader.tags(|_, _| Ok(()))?;
     Ok(topics)
@@ -255,7 +245,7 @@ impl CurrentValue {
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
-        let mut reader = start(bytes, "ConsumerGroupCurrentMemberAssignmentValue")?;
+        let mut reader = Reader::flexible_value(bytes, "ConsumerGroupCurrentMemberAssignmentValue")?;
         let value = Self {
             member_epoch: reader.i32("member epoch")?,
             previous_member_epoch: reader.i32("previous member epoch")?,
@@ -279,7 +269,7 @@ impl RegexValue {
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
-        let mut reader = start(bytes, "ConsumerGroupRegularExpressionValue")?;
+        let mut reader = Reader::flexible_value(bytes, "ConsumerGroupRegularExpressionValue")?;
         let value = Self {
             topics: reader.list("topics", |reader| reader.str("topic"))?,
             version: reader.i64("version")?,

@@ -2,12 +2,13 @@
 //! decode them and either broker can read the other's log.
 //!
 //! A key starts with its two-byte type and a value with its version. Records round-trip through
-//! [`Record::encode`] and [`Record::decode`]. Unsupported types, such as those of share and streams groups,
+//! [`Record::encode`] and [`Record::decode`]. Unsupported types, such as those of streams groups,
 //! decode as [`Decoded::Unknown`].
 
 mod classic;
 mod consumer;
 mod offset;
+mod share;
 #[cfg(test)]
 pub(in crate::group) mod tests;
 
@@ -18,6 +19,7 @@ pub use consumer::{
     TopicPartitions,
 };
 pub use offset::{OffsetKey, OffsetValue};
+pub use share::{ShareAssignment, ShareMember, ShareRecord, StatePartitions};
 
 use bytes::Bytes;
 use std::sync::Arc;
@@ -47,6 +49,8 @@ pub enum Record {
     TargetMember(MemberKey, Option<Vec<TopicPartitions>>),
     /// A member's current assignment (type 8).
     Current(MemberKey, Option<CurrentValue>),
+    /// A record of a share group (types 10 to 15).
+    Share(Arc<str>, ShareRecord),
     /// The topics that a regular expression matched (type 16).
     Regex { group: Arc<str>, regex: Arc<str>, value: Option<RegexValue> },
 }
@@ -86,6 +90,7 @@ impl Record {
                 (member_key(7, key), value.as_deref().map(consumer::encode_target))
             }
             Self::Current(key, value) => (member_key(8, key), value.as_ref().map(CurrentValue::encode)),
+            Self::Share(group, record) => record.encode(group),
             Self::Regex { group, regex, value } => {
                 (name_key(16, &[group, regex]), value.as_ref().map(RegexValue::encode))
             }
@@ -107,6 +112,7 @@ impl Record {
             6 => Self::Target(reader.str("group")?, value.map(TargetValue::decode).transpose()?),
             7 => Self::TargetMember(member_key()?, value.map(consumer::decode_target).transpose()?),
             8 => Self::Current(member_key()?, value.map(CurrentValue::decode).transpose()?),
+            10..=15 => Self::Share(reader.str("group")?, ShareRecord::decode(key_type, &mut reader, value)?),
             16 => Self::Regex {
                 group: reader.str("group")?,
                 regex: reader.str("regular expression")?,

@@ -14,7 +14,10 @@ pub async fn handle(context: &Context, request: AlterConfigsRequest) -> AlterCon
     let mut alterations = Alterations::default();
     for item in &request.resources {
         let key = (item.resource_type, item.resource_name.clone());
-        if let Err(error) = resources::authorize(context, Operation::AlterConfigs, key.0, &key.1) {
+        let values = item.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
+        if let Err(error) = resources::authorize(context, Operation::AlterConfigs, key.0, &key.1)
+            .and_then(|()| resources::authorize_dead_letters(context, &key, values))
+        {
             alterations.complete(key, Err(error));
         } else if item.resource_type == BROKER_LOGGER {
             let message = "Use IncrementalAlterConfigs to change log levels.";

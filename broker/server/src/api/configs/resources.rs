@@ -6,6 +6,7 @@ use ottla_core::metadata::{ConfigResource, ConfigResourceKind};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Operation, Resource};
+use ottla_types::share::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
 
 /// The resource type of log levels; it never reaches the controller.
 pub const BROKER_LOGGER: i8 = 8;
@@ -27,6 +28,37 @@ pub fn authorize(
     };
     let failed = |code| ApiError::new(code, format!("{} authorization failed.", resource.resource_type));
     context.authorize(operation, resource).map_err(failed)
+}
+
+/// Brokers write dead letters with their own authority, so a principal that directs them to a topic, or has them
+/// copy records to it, must be allowed to write to that topic.
+pub fn authorize_dead_letters<'a>(
+    context: &Context,
+    key: &ResourceKey,
+    values: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+) -> Result<(), ApiError> {
+    if ConfigResourceKind::from_id(key.0.into()) != Some(ConfigResourceKind::Group) {
+        return Ok(());
+    }
+    let (image, mut topics, mut copies) = (context.image(), Vec::new(), false);
+    for (name, value) in values {
+        topics.extend((name == DEAD_LETTER_TOPIC).then_some(value.unwrap_or_default()));
+        copies |=
+            name == DEAD_LETTER_COPY && value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+    }
+    if copies && topics.is_empty() {
+        topics.extend(
+            image
+                .config(&ConfigResource::group(&*key.1))
+                .and_then(|own| own.get(DEAD_LETTER_TOPIC))
+                .map(String::as_str),
+        );
+    }
+    topics.into_iter().map(str::trim).filter(|topic| !topic.is_empty()).try_for_each(|topic| {
+        let denied =
+            |code| ApiError::new(code, "This change needs the Write permission on the dead-letter topic.");
+        context.authorize(Operation::Write, Resource::topic(topic)).map_err(denied)
+    })
 }
 
 /// Collects the resources of one request. `C` is the list of changes to one resource.

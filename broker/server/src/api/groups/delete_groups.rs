@@ -21,6 +21,9 @@ async fn delete(context: &Context, group: &str) -> Result<(), ErrorCode> {
     context.authorize(Operation::Delete, Resource::group(group))?;
     let shard = context.broker.groups.shard_of(&context.image(), group)?;
     let audit = context.begin_audit_of("delete group", || group.to_owned());
+    if shard.inspect(|machine| machine.share_group(group).is_ok_and(|it| it.members.is_empty())).await? {
+        context.broker.queues.delete_offsets(group, |_| true).await.map_err(|error| error.code)?;
+    }
     let error_codes = shard.request(|machine, call| Ok(machine.delete_groups(call, &[group]))).await?;
     let error = error_codes.into_iter().find(|error| *error != ErrorCode::None);
     audit.conclude(error.is_none());

@@ -52,7 +52,10 @@ impl Context {
     /// Charges a Produce request. This precedes any wait, so that pipelined requests cannot outrun the quota.
     pub fn charge_produce(&self, bytes: usize) {
         if let Some(limit) = self.limit(QuotaKey::ProducerByteRate) {
-            self.throttle(QuotaKey::ProducerByteRate, self.broker.usage.record_produce(limit, bytes));
+            self.throttle(
+                QuotaKey::ProducerByteRate,
+                self.broker.usage.record_bytes(QuotaKey::ProducerByteRate, limit, bytes),
+            );
         }
     }
 
@@ -79,6 +82,15 @@ impl Context {
             self.broker.usage.record_fetch(limit, bytes(), self.connection.throttle.was_ever_muted());
         self.throttle(QuotaKey::ConsumerByteRate, decision.throttle_ms);
         decision.sends_records
+    }
+
+    /// Charges acquired records, which are sent in any case. Returns `false` if no further ones may be acquired.
+    pub fn charge_share_fetch(&self, bytes: usize) -> bool {
+        let key = QuotaKey::ConsumerByteRate;
+        let throttle_ms =
+            self.limit(key).map_or(0, |limit| self.broker.usage.record_bytes(key, limit, bytes));
+        self.throttle(key, throttle_ms);
+        throttle_ms == 0
     }
 
     /// Sends a request that creates or deletes partitions to the controller, which charges it to the client's

@@ -5,15 +5,18 @@ use crate::settings::Importance::{High, Low, Medium};
 use crate::settings::UpdateMode::{ClusterWide, ReadOnly};
 use crate::settings::{Kind, Setting, Valid};
 
-const SHARE: &str = "Configures share groups.";
 const STREAMS: &str = "Configures streams groups.";
-const SHARE_COORDINATOR: &str = "Configures the share coordinator.";
+const SHARE_TUNING: &str = "Tunes Kafka's implementation of share groups.";
 
 pub const ROWS: &[Setting] = &[
     row("add.partitions.to.txn.retry.backoff.max.ms", Kind::Int, "100", at_least(0), High, ReadOnly)
         .applied("How long a request waits at the coordinator for the previous transaction to complete."),
     row("add.partitions.to.txn.retry.backoff.ms", Kind::Int, "20", at_least(1), High, ReadOnly)
         .ignored("Interval of polling for the previous transaction; Ottla waits at the coordinator instead."),
+    row("errors.deadletterqueue.auto.create.topics.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
+        .applied("Whether a missing dead-letter topic is created."),
+    row("errors.deadletterqueue.topic.name.prefix", Kind::String, "dlq.", ANY, Medium, ClusterWide)
+        .applied("Prefix that the name of a dead-letter topic must have when a group sets it."),
     row("group.consumer.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
         .applied("Minimum interval between assignment computations for a consumer group."),
     row("group.consumer.assignors", Kind::List, "uniform,range", ANY, Medium, ReadOnly)
@@ -66,7 +69,9 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .applied("Enabled group protocols. Share and streams groups are not supported, even if listed."),
+    .applied(
+        "Enabled group protocols. share.version enables share groups; streams groups are not supported.",
+    ),
     row("group.coordinator.threads", Kind::Int, "4", at_least(1), High, ReadOnly)
         .ignored("Number of threads of Kafka's group coordinator."),
     row("group.initial.rebalance.delay.ms", Kind::Int, "3000", ANY, Medium, ReadOnly)
@@ -78,18 +83,19 @@ pub const ROWS: &[Setting] = &[
     row("group.min.session.timeout.ms", Kind::Int, "6000", ANY, Medium, ReadOnly)
         .applied("Minimum session timeout a classic member may request."),
     row("group.share.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
-        .not_implemented(SHARE),
-    row("group.share.assignors", Kind::List, "simple", ANY, Medium, ReadOnly).not_implemented(SHARE),
+        .applied("Minimum interval between assignment computations for a share group."),
+    row("group.share.assignors", Kind::List, "simple", ANY, Medium, ReadOnly)
+        .ignored("Share groups always use the simple assignor."),
     row("group.share.delivery.count.limit", Kind::Int, "5", between(2, 10), Medium, ReadOnly)
-        .not_implemented(SHARE),
+        .applied("Number of deliveries after which a share group gives a record up."),
     row("group.share.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ReadOnly)
-        .not_implemented(SHARE),
+        .applied("Heartbeat interval that the coordinator sets for share group members."),
     row("group.share.max.assignment.interval.ms", Kind::Int, "15000", at_least(0), Medium, ReadOnly)
-        .not_implemented(SHARE),
+        .applied("Highest share.assignment.interval.ms that a group may set."),
     row("group.share.max.delivery.count.limit", Kind::Int, "10", between(5, 25), Medium, ReadOnly)
-        .not_implemented(SHARE),
+        .applied("Highest share.delivery.count.limit that a group may set."),
     row("group.share.max.heartbeat.interval.ms", Kind::Int, "15000", at_least(1), Medium, ReadOnly)
-        .not_implemented(SHARE),
+        .applied("Highest share.heartbeat.interval.ms that a group may set."),
     row(
         "group.share.max.partition.max.record.locks",
         Kind::Int,
@@ -98,7 +104,7 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .not_implemented(SHARE),
+    .applied("Highest share.partition.max.record.locks that a group may set."),
     row(
         "group.share.max.record.lock.duration.ms",
         Kind::Int,
@@ -107,20 +113,21 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .not_implemented(SHARE),
+    .applied("Highest share.record.lock.duration.ms that a group may set."),
     row("group.share.max.session.timeout.ms", Kind::Int, "60000", at_least(1), Medium, ReadOnly)
-        .not_implemented(SHARE),
+        .applied("Highest share.session.timeout.ms that a group may set."),
     row("group.share.max.share.sessions", Kind::Int, "2000", at_least(1), Medium, ReadOnly)
-        .not_implemented(SHARE),
-    row("group.share.max.size", Kind::Int, "200", between(1, 1000), Medium, ReadOnly).not_implemented(SHARE),
+        .applied("Maximum number of share sessions on a broker."),
+    row("group.share.max.size", Kind::Int, "200", between(1, 1000), Medium, ReadOnly)
+        .applied("Maximum number of members in a share group."),
     row("group.share.min.assignment.interval.ms", Kind::Int, "0", at_least(0), Medium, ReadOnly)
-        .not_implemented(SHARE),
+        .applied("Lowest share.assignment.interval.ms that a group may set."),
     row("group.share.min.delivery.count.limit", Kind::Int, "2", between(2, 5), Medium, ReadOnly)
-        .not_implemented(SHARE),
+        .applied("Lowest share.delivery.count.limit that a group may set."),
     row("group.share.min.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ReadOnly)
-        .not_implemented(SHARE),
+        .applied("Lowest share.heartbeat.interval.ms that a group may set."),
     row("group.share.min.partition.max.record.locks", Kind::Int, "100", between(100, 2000), Medium, ReadOnly)
-        .not_implemented(SHARE),
+        .applied("Lowest share.partition.max.record.locks that a group may set."),
     row(
         "group.share.min.record.lock.duration.ms",
         Kind::Int,
@@ -129,15 +136,15 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .not_implemented(SHARE),
+    .applied("Lowest share.record.lock.duration.ms that a group may set."),
     row("group.share.min.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ReadOnly)
-        .not_implemented(SHARE),
+        .applied("Lowest share.session.timeout.ms that a group may set."),
     row("group.share.partition.max.record.locks", Kind::Int, "2000", between(100, 10000), Medium, ReadOnly)
-        .not_implemented(SHARE),
+        .applied("Maximum number of records that a share group has in flight in one partition."),
     row("group.share.record.lock.duration.ms", Kind::Int, "30000", between(1000, 3600000), Medium, ReadOnly)
-        .not_implemented(SHARE),
+        .applied("Time that a share consumer has to acknowledge a record or renew its lock."),
     row("group.share.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ReadOnly)
-        .not_implemented(SHARE),
+        .applied("Time without a heartbeat after which a share group member is removed."),
     row("group.streams.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
         .not_implemented(STREAMS),
     row("group.streams.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ReadOnly)
@@ -165,7 +172,7 @@ pub const ROWS: &[Setting] = &[
     row("group.streams.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ReadOnly)
         .not_implemented(STREAMS),
     row("share.coordinator.append.linger.ms", Kind::Int, "-1", at_least(-1), Medium, ReadOnly)
-        .not_implemented(SHARE_COORDINATOR),
+        .ignored(SHARE_TUNING),
     row(
         "share.coordinator.cached.buffer.max.bytes",
         Kind::Int,
@@ -174,9 +181,9 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ClusterWide,
     )
-    .not_implemented(SHARE_COORDINATOR),
+    .ignored(SHARE_TUNING),
     row("share.coordinator.load.buffer.size", Kind::Int, "5242880", at_least(1), High, ReadOnly)
-        .not_implemented(SHARE_COORDINATOR),
+        .ignored(SHARE_TUNING),
     row(
         "share.coordinator.snapshot.update.records.per.snapshot",
         Kind::Int,
@@ -185,23 +192,24 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .not_implemented(SHARE_COORDINATOR),
+    .applied("Maximum number of updates between two snapshots of a share-partition."),
     row("share.coordinator.state.topic.compression.codec", Kind::Int, "0", ANY, High, ReadOnly)
-        .not_implemented(SHARE_COORDINATOR),
+        .ignored(SHARE_TUNING),
     row("share.coordinator.state.topic.min.isr", Kind::Short, "2", at_least(1), High, ReadOnly)
-        .not_implemented(SHARE_COORDINATOR),
+        .applied("min.insync.replicas of __share_group_state. The default applies from three replicas."),
     row("share.coordinator.state.topic.num.partitions", Kind::Int, "50", at_least(1), High, ReadOnly)
-        .not_implemented(SHARE_COORDINATOR),
+        .applied("Number of partitions of __share_group_state."),
     row("share.coordinator.state.topic.replication.factor", Kind::Short, "3", at_least(1), High, ReadOnly)
-        .not_implemented(SHARE_COORDINATOR),
+        .applied(
+            "Replication factor of __share_group_state. The default is limited to the number of brokers.",
+        ),
     row("share.coordinator.state.topic.segment.bytes", Kind::Int, "104857600", at_least(1), High, ReadOnly)
-        .not_implemented(SHARE_COORDINATOR),
-    row("share.coordinator.threads", Kind::Int, "1", at_least(1), Medium, ReadOnly)
-        .not_implemented(SHARE_COORDINATOR),
+        .applied("Segment size of __share_group_state."),
+    row("share.coordinator.threads", Kind::Int, "1", at_least(1), Medium, ReadOnly).ignored(SHARE_TUNING),
     row("share.coordinator.write.timeout.ms", Kind::Int, "5000", at_least(1), High, ReadOnly)
-        .not_implemented(SHARE_COORDINATOR),
+        .applied("Time that an acknowledgement waits for its state to be replicated."),
     row("share.fetch.purgatory.purge.interval.requests", Kind::Int, "1000", ANY, Medium, ReadOnly)
-        .not_implemented(SHARE_COORDINATOR),
+        .ignored(SHARE_TUNING),
     row(
         "transaction.abort.timed.out.transaction.cleanup.interval.ms",
         Kind::Int,

@@ -5,7 +5,6 @@ use crate::settings::Importance::Medium;
 use crate::settings::UpdateMode::ClusterWide;
 use crate::settings::{Kind, Setting, Valid};
 
-const SHARE: &str = "Configures share groups.";
 const STREAMS: &str = "Configures streams groups.";
 
 pub const ROWS: &[Setting] = &[
@@ -15,13 +14,26 @@ pub const ROWS: &[Setting] = &[
         .applied("Heartbeat interval that the coordinator sets for consumer group members."),
     row("consumer.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ClusterWide)
         .applied("Time without a heartbeat after which a consumer group member is removed."),
+    row("errors.deadletterqueue.copy.record.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
+        .applied("Whether a dead letter contains the key, value and headers of its record."),
+    row("errors.deadletterqueue.topic.name", Kind::String, "", ANY, Medium, ClusterWide)
+        .applied("Topic for the records that a share group gives up; empty for none."),
+    row("ottla.share.expired.dead.letter.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
+        .applied("Whether expired records become dead letters."),
+    row("ottla.share.record.ttl.ms", Kind::Long, "0", at_least(0), Medium, ClusterWide)
+        .applied("Age from which a share group no longer delivers a record; 0 means no limit."),
+    row("ottla.share.retry.backoff.max.ms", Kind::Int, "3600000", at_least(0), Medium, ClusterWide)
+        .applied("Longest delay before a redelivery."),
+    row("ottla.share.retry.backoff.ms", Kind::Int, "0", at_least(0), Medium, ClusterWide)
+        .applied("Delay before the first redelivery. It doubles with each further one."),
     row("share.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
-        .not_implemented(SHARE),
-    row("share.auto.offset.reset", Kind::String, "latest", ANY, Medium, ClusterWide).not_implemented(SHARE),
+        .applied("Minimum interval between assignment computations for a share group."),
+    row("share.auto.offset.reset", Kind::String, "latest", ANY, Medium, ClusterWide)
+        .applied("Where a share group starts in a topic: latest, earliest, or by_duration:PnDTnHnMnS."),
     row("share.delivery.count.limit", Kind::Int, "5", at_least(2), Medium, ClusterWide)
-        .not_implemented(SHARE),
+        .applied("Number of deliveries after which a share group gives a record up."),
     row("share.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ClusterWide)
-        .not_implemented(SHARE),
+        .applied("Heartbeat interval that the coordinator sets for share group members."),
     row(
         "share.isolation.level",
         Kind::String,
@@ -30,15 +42,15 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ClusterWide,
     )
-    .not_implemented(SHARE),
+    .applied("Whether a share group receives the records of open and aborted transactions."),
     row("share.partition.max.record.locks", Kind::Int, "2000", between(100, 10000), Medium, ClusterWide)
-        .not_implemented(SHARE),
+        .applied("Maximum number of records that a share group has in flight in one partition."),
     row("share.record.lock.duration.ms", Kind::Int, "30000", between(1000, 3600000), Medium, ClusterWide)
-        .not_implemented(SHARE),
+        .applied("Time that a share consumer has to acknowledge a record or renew its lock."),
     row("share.renew.acknowledge.enable", Kind::Boolean, "true", ANY, Medium, ClusterWide)
-        .not_implemented(SHARE),
+        .applied("Whether share consumers may renew their locks."),
     row("share.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ClusterWide)
-        .not_implemented(SHARE),
+        .applied("Time without a heartbeat after which a share group member is removed."),
     row("streams.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
         .not_implemented(STREAMS),
     row("streams.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ClusterWide)

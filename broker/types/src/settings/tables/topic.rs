@@ -27,6 +27,8 @@ pub const ROWS: &[Setting] = &[
         .applied("Compression level if compression.type is zstd."),
     row("delete.retention.ms", Kind::Long, "86400000", at_least(0), Medium, ClusterWide)
         .applied("Time a tombstone is retained after it is first compacted."),
+    row("errors.deadletterqueue.group.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
+        .applied("Whether share groups may write dead letters to this topic."),
     row("file.delete.delay.ms", Kind::Long, "60000", at_least(0), Medium, ClusterWide)
         .applied("Delay before the files of a deleted segment are removed from disk."),
     row("flush.messages", Kind::Long, "9223372036854775807", at_least(1), Medium, ClusterWide)
@@ -85,6 +87,10 @@ pub const ROWS: &[Setting] = &[
         .applied("Minimum time before a record becomes eligible for compaction."),
     row("min.insync.replicas", Kind::Int, "1", at_least(1), Medium, ClusterWide)
         .applied("Minimum ISR size required to accept a write with acks=all."),
+    row("ottla.delivery.max.delay.ms", Kind::Long, "0", at_least(0), Medium, ClusterWide)
+        .applied("Longest delay that a record may request from share groups in a header; 0 disables delays."),
+    row("ottla.delivery.ttl.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
+        .applied("Whether share groups apply the ottla-ttl header."),
     row("preallocate", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .not_implemented("Whether new segment files are preallocated to their full size."),
     row("remote.log.copy.disable", Kind::Boolean, "false", ANY, Medium, ClusterWide).ignored(TIERED),

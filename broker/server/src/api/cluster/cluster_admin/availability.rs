@@ -5,7 +5,7 @@ use crate::process::blocking;
 use crate::replicas::Partition;
 use ottla_core::diagnostics::Examples;
 use ottla_protocol::cluster_admin::BrokerReport;
-use ottla_types::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, TopicIdPartition};
+use ottla_types::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, TopicIdPartition};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -60,6 +60,7 @@ fn check(broker: &Services, id: TopicIdPartition, has_lease: bool) -> Result<(),
     }
     match &*replica.topic {
         OFFSETS_TOPIC if !broker.groups.is_loaded(id.partition) => Err("the groups are not loaded"),
+        SHARE_STATE_TOPIC if !broker.queues.is_loaded(id.partition) => Err("the share state is not loaded"),
         TRANSACTIONS_TOPIC if !broker.transactions.is_loaded(id.partition) => {
             Err("the transactions are not loaded")
         }

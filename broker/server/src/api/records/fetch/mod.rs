@@ -308,7 +308,11 @@ fn current_leader(
     Some(LeaderAndEpoch { leader_id: partition.leader.0, leader_epoch: partition.leader_epoch.0 })
 }
 
-fn endpoints(context: &Context, image: &Image, mut leaders: Vec<BrokerId>) -> Vec<NodeEndpoint> {
+pub(in crate::api) fn endpoints(
+    context: &Context,
+    image: &Image,
+    mut leaders: Vec<BrokerId>,
+) -> Vec<NodeEndpoint> {
     leaders.sort_unstable();
     leaders.dedup();
     let endpoint = |id: BrokerId| {

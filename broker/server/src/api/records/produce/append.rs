@@ -226,9 +226,15 @@ fn validate(
         return Err(ProduceFailed::Refused(ErrorCode::InvalidTxnState));
     }
     let settings = topic.settings.load();
-    let validated =
-        validation::check(context, &batch, &settings.produce_rules(now.wall_ms), started, now.now_ms)
-            .ok_or_else(|| replica.refuse(&batch.header, ErrorCode::RequestTimedOut, now))??;
+    let validated = validation::check(
+        context,
+        &batch,
+        &settings.produce_rules(now.wall_ms),
+        settings.delivery,
+        started,
+        now.now_ms,
+    )
+    .ok_or_else(|| replica.refuse(&batch.header, ErrorCode::RequestTimedOut, now))??;
     if validated.was_rewritten() {
         topic.metrics.produce_conversions.fetch_add(1, Relaxed);
     }

@@ -1,0 +1,119 @@
+//! Tracks which partitions have state in the share coordinators.
+//!
+//! The driver reads the state of the partitions, commits [`Draft::begin`], replaces exactly the state that it has
+//! read, and commits [`Draft::finish`]. A former group coordinator, or a request that arrives late, thus changes
+//! nothing.
+
+use super::{Draft, Group};
+use crate::group::Topics;
+use crate::group::consumer::Partitions;
+use crate::group::records::{ShareRecord, StatePartitions};
+use crate::share::UNRESOLVED;
+use ottla_types::{ErrorCode, Offset, TopicIdPartition};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StateChange {
+    /// Creates the state that members need.
+    Initialize,
+    /// Sets the start offsets of an empty group.
+    Reset,
+    /// Deletes state of an empty group.
+    Delete,
+}
+
+fn set(partitions: &mut Partitions, id: TopicIdPartition, is_present: bool) {
+    let indexes = partitions.entry(id.topic_id).or_default();
+    if is_present {
+        indexes.insert(id.partition)
+    } else {
+        indexes.remove(&id.partition)
+    };
+    if indexes.is_empty() {
+        partitions.remove(&id.topic_id);
+    }
+}
+
+impl Group {
+    #[must_use]
+    pub fn is_initialized(&self, id: TopicIdPartition) -> bool {
+        self.state.initialized.get(&id.topic_id).is_some_and(|indexes| indexes.contains(&id.partition))
+    }
+
+    /// The subscribed partitions without state, each with its start offset.
+    pub fn missing(&self, topics: &dyn Topics) -> Vec<(TopicIdPartition, Offset)> {
+        let names: BTreeSet<_> =
+            self.members.values().flat_map(|member| member.metadata.subscribed_topics.iter()).collect();
+        self.missing_of(names.into_iter(), topics).collect()
+    }
+
+    /// A partition that is added to a topic in use starts at its first record, whatever `share.auto.offset.reset` is.
+    pub(super) fn missing_of<'a>(
+        &self,
+        names: impl Iterator<Item = &'a Arc<str>>,
+        topics: &dyn Topics,
+    ) -> impl Iterator<Item = (TopicIdPartition, Offset)> {
+        names.filter_map(|name| topics.by_name(name)).flat_map(move |topic| {
+            let (topic_id, uncertain) = (topic.id, self.state.uncertain.get(&topic.id));
+            let is_in_use = self.state.initialized.contains_key(&topic_id);
+            let is_added = move |index| is_in_use && !uncertain.is_some_and(|it| it.contains(&index));
+            let ids = (0..topic.partitions).map(move |partition| TopicIdPartition { topic_id, partition });
+            ids.filter(|id| !self.is_initialized(*id))
+                .map(move |id| (id, if is_added(id.partition) { 0 } else { UNRESOLVED }))
+        })
+    }
+}
+
+impl Draft<'_, '_> {
+    /// Always writes a record, whose commit proves that this is still the coordinator.
+    pub fn begin(&mut self, change: StateChange, partitions: &[TopicIdPartition]) -> Result<(), ErrorCode> {
+        if change != StateChange::Initialize && !self.group.members.is_empty() {
+            return Err(ErrorCode::NonEmptyGroup);
+        }
+        if change == StateChange::Initialize && partitions.iter().any(|id| self.group.is_initialized(*id)) {
+            // Another coordinator has done it since the driver made its plan, and the state may be in use.
+            return Err(ErrorCode::NotCoordinator);
+        }
+        let mut state = StatePartitions::clone(&self.group.state);
+        for &id in partitions {
+            if change == StateChange::Delete {
+                set(&mut state.initialized, id, false);
+                set(&mut state.uncertain, id, true);
+            } else if !state.initialized.contains_key(&id.topic_id) {
+                // The partitions that a topic has at its first use are distinguished from those added later.
+                let count = || self.ctx.topics.by_id(id.topic_id).map_or(0, |topic| topic.partitions);
+                state.uncertain.entry(id.topic_id).or_insert_with(|| (0..count()).collect());
+            }
+        }
+        self.write_state(state);
+        Ok(())
+    }
+
+    pub fn finish(&mut self, change: StateChange, partitions: &[TopicIdPartition]) {
+        let mut state = StatePartitions::clone(&self.group.state);
+        for &id in partitions {
+            set(&mut state.uncertain, id, false);
+            set(&mut state.initialized, id, change != StateChange::Delete);
+        }
+        self.write_state(state);
+    }
+
+    /// The share coordinators delete the state of such topics themselves.
+    pub fn forget_deleted_topics(&mut self) {
+        let mut state = StatePartitions::clone(&self.group.state);
+        for topics in [&mut state.initialized, &mut state.uncertain] {
+            topics.retain(|id, _| self.ctx.topics.by_id(*id).is_some());
+        }
+        if state != *self.group.state {
+            self.write_state(state);
+        }
+    }
+
+    fn write_state(&mut self, state: StatePartitions) {
+        if self.group.epoch == 0 || state.initialized != self.group.state.initialized {
+            self.bump_epoch();
+        }
+        self.push(ShareRecord::State(Some(state)));
+    }
+}

@@ -1,0 +1,202 @@
+//! The records whose headers ask for a later delivery.
+//!
+//! Their times stay in the log. They leave the schedule in the order of time and offset, so one cursor tells which
+//! of them still wait. Memory holds only the earliest records of each block, and a block is read again before
+//! these run out.
+//!
+//! Invariant: the cursor never passes a record that has not left the schedule.
+
+use crate::share::log::{Log, Lookup};
+use crate::share::stored::SchedulePosition;
+use ottla_types::{Offset, TimestampMs};
+use std::collections::VecDeque;
+use std::ops::Range;
+
+/// A block holds this many of its records in memory at least. The tests use small blocks, to reach every case.
+const CACHED_PER_BLOCK: usize = if cfg!(test) { 4 } else { 128 };
+const BLOCK_RECORDS: usize = 16 * CACHED_PER_BLOCK;
+/// Blocks hold all their records while the schedule holds fewer than this.
+const FULLY_CACHED: usize = if cfg!(test) { 8 } else { 16_384 };
+/// A block is read again once it has only this many of its records in memory.
+const REFILL_AT: usize = CACHED_PER_BLOCK / 4;
+
+type Entry = (TimestampMs, Offset);
+
+#[derive(Debug)]
+struct Block {
+    offsets: Range<Offset>,
+    /// The number of further records that this block accepts.
+    room: usize,
+    /// The first records in order, which precede all `uncached` ones.
+    earliest: VecDeque<Entry>,
+    uncached: i64,
+}
+
+/// Blocks in the order of their offsets, none of them empty.
+#[derive(Debug, Default)]
+struct Blocks {
+    list: Vec<Block>,
+    cached: usize,
+}
+
+impl Blocks {
+    fn push(&mut self, entry @ (_, offset): Entry, cached_elsewhere: usize) {
+        if self.list.last().is_none_or(|block| block.room == 0) {
+            self.list.push(Block {
+                offsets: offset..offset,
+                room: BLOCK_RECORDS,
+                earliest: VecDeque::new(),
+                uncached: 0,
+            });
+        }
+        let Some(block) = self.list.last_mut() else { return };
+        (block.offsets.end, block.room) = (offset + 1, block.room - 1);
+        if block.uncached == 0
+            && (block.earliest.len() < CACHED_PER_BLOCK || self.cached + cached_elsewhere < FULLY_CACHED)
+        {
+            self.cached += 1;
+        } else {
+            block.uncached += 1;
+            if block.earliest.pop_back_if(|last| entry < *last).is_none() {
+                return;
+            }
+        }
+        block.earliest.insert(block.earliest.partition_point(|other| *other < entry), entry);
+    }
+}
+
+/// The blocks that will replace the one that ends where `unread` does.
+#[derive(Debug)]
+struct Refill {
+    unread: Range<Offset>,
+    found: Blocks,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Schedule {
+    cursor: Entry,
+    blocks: Blocks,
+    refill: Option<Refill>,
+}
+
+impl Schedule {
+    /// No record leaves a restored schedule until [`Self::refill`] has read the log up to `end_offset`.
+    pub fn restore(position: SchedulePosition, end_offset: Offset) -> Self {
+        let offsets = position.first_offset.min(end_offset)..end_offset;
+        let block = Block { offsets, room: 0, earliest: VecDeque::new(), uncached: position.waiting.max(1) };
+        Self { cursor: position.cursor, blocks: Blocks { list: vec![block], cached: 0 }, refill: None }
+    }
+
+    pub fn position(&self) -> Option<SchedulePosition> {
+        let first = self.blocks.list.first()?;
+        let lowest = first.earliest.iter().filter(|_| first.uncached == 0).map(|(_, offset)| *offset).min();
+        let waiting =
+            self.blocks.cached as i64 + self.blocks.list.iter().map(|block| block.uncached).sum::<i64>();
+        Some(SchedulePosition {
+            first_offset: lowest.unwrap_or(first.offsets.start),
+            cursor: self.cursor,
+            waiting,
+        })
+    }
+
+    pub const fn is_empty(&self) -> bool {
+        self.blocks.list.is_empty()
+    }
+
+    pub const fn memory_bytes(&self) -> usize {
+        self.blocks.cached * size_of::<Entry>() + self.blocks.list.len() * 2 * size_of::<Block>()
+    }
+
+    /// Takes a record that follows all earlier ones in the log. Returns false if it is due instead.
+    pub fn push(&mut self, entry: Entry, now: TimestampMs) -> bool {
+        if self.is_empty() {
+            self.cursor = (now, Offset::MAX);
+        }
+        if entry > self.cursor {
+            self.blocks.push(entry, 0);
+        }
+        entry > self.cursor
+    }
+
+    /// The next record and its block. A block without cached records could have an earlier one, and yields `None`.
+    fn next(&self) -> Option<(Entry, usize)> {
+        self.blocks
+            .list
+            .iter()
+            .enumerate()
+            .map(|(index, block)| Some((*block.earliest.front()?, index)))
+            .min()?
+    }
+
+    pub fn next_due(&self) -> Option<TimestampMs> {
+        self.next().map(|((at, _), _)| at)
+    }
+
+    pub fn pop_due(&mut self, now: TimestampMs) -> Option<Offset> {
+        let (entry, index) = self.next()?;
+        if entry.0 > now {
+            self.cursor = self.cursor.max((now, Offset::MAX));
+            return None;
+        }
+        let block = &mut self.blocks.list[index];
+        block.earliest.pop_front();
+        if block.earliest.is_empty() && block.uncached == 0 {
+            self.blocks.list.remove(index);
+        } else if block.earliest.capacity() > 3 * block.earliest.len() {
+            block.earliest.shrink_to_fit();
+        }
+        (self.cursor, self.blocks.cached) = (entry, self.blocks.cached - 1);
+        Some(entry.1)
+    }
+
+    pub fn needs_refill(&self) -> bool {
+        self.blocks.list.iter().any(|block| block.uncached > 0 && block.earliest.len() <= REFILL_AT)
+    }
+
+    /// Reads about `max_bytes` for the block that runs out first. Returns false if the log cannot be read now.
+    pub fn refill(&mut self, log: &mut impl Log, mut max_bytes: usize) -> bool {
+        if self.refill.is_none() {
+            let low = self
+                .blocks
+                .list
+                .iter_mut()
+                .filter(|block| block.uncached > 0 && block.earliest.len() <= REFILL_AT);
+            let Some(block) = low.min_by_key(|block| block.earliest.back().copied()) else { return true };
+            block.room = 0;
+            self.refill = Some(Refill { unread: block.offsets.clone(), found: Blocks::default() });
+        }
+        while let Some(Refill { unread, found }) =
+            self.refill.as_mut().filter(|it| !it.unread.is_empty() && max_bytes > 0)
+        {
+            unread.start = match log.batch_at(unread.start) {
+                Lookup::Gap { end } => end,
+                Lookup::Pending | Lookup::Failed => return false,
+                Lookup::Batch(batch) => {
+                    let records = batch.times(unread).filter(|_| batch.is_deliverable).unwrap_or_default();
+                    let entries =
+                        records.iter().filter_map(|record| Some((record.deliver_at?, record.offset)));
+                    entries
+                        .filter(|entry| *entry > self.cursor)
+                        .for_each(|entry| found.push(entry, self.blocks.cached));
+                    max_bytes = max_bytes.saturating_sub(batch.memory_bytes());
+                    batch.offsets().end
+                }
+            };
+        }
+        if let Some(refill) = self.refill.take_if(|it| it.unread.is_empty()) {
+            self.replace(refill.unread.end, refill.found.list);
+        }
+        true
+    }
+
+    fn replace(&mut self, end_offset: Offset, mut found: Vec<Block>) {
+        found.retain_mut(|block| {
+            block.earliest.retain(|entry| *entry > self.cursor);
+            block.uncached > 0 || !block.earliest.is_empty()
+        });
+        let list = &mut self.blocks.list;
+        let index = list.partition_point(|block| block.offsets.end < end_offset);
+        list.splice(index..=index, found);
+        self.blocks.cached = list.iter().map(|block| block.earliest.len()).sum();
+    }
+}

@@ -1,0 +1,74 @@
+//! The headers with which a record asks share groups for a later delivery or an expiry.
+//!
+//! Each value is a number of milliseconds in decimal text. Of repeated headers, the last one counts.
+
+use crate::validate::{ProduceError, RecordError};
+use crate::{RecordBatch, RecordRef};
+use ottla_types::TimestampMs;
+
+/// The time of the first delivery, since the Unix epoch.
+pub const DELIVER_AT: &str = "ottla-deliver-at";
+/// The time from the record's timestamp to its first delivery.
+pub const DELIVER_AFTER: &str = "ottla-deliver-after";
+/// The time from the moment at which the record is due to its expiry.
+pub const TTL: &str = "ottla-ttl";
+
+/// The headers that a topic has enabled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct DeliveryRules {
+    /// With 0, the headers for delays are ordinary ones.
+    pub max_delay_ms: i64,
+    pub has_ttl: bool,
+}
+
+/// Returns the valid value of a header, or else a message for the producer.
+pub fn milliseconds(record: &RecordRef<'_>, name: &str) -> Result<Option<i64>, String> {
+    let Some((_, value)) = record.headers().filter(|(key, _)| *key == name.as_bytes()).last() else {
+        return Ok(None);
+    };
+    let number =
+        value.and_then(|value| str::from_utf8(value).ok()?.parse().ok()).filter(|number| *number >= 0);
+    number
+        .map(Some)
+        .ok_or_else(|| format!("The header {name} must be a number of milliseconds in decimal text."))
+}
+
+/// The later of the times that the two headers request.
+pub fn deliver_at(record: &RecordRef<'_>, timestamp: TimestampMs) -> Result<Option<TimestampMs>, String> {
+    let after = milliseconds(record, DELIVER_AFTER)?.map(|delay| timestamp.saturating_add(delay));
+    Ok(milliseconds(record, DELIVER_AT)?.max(after))
+}
+
+impl DeliveryRules {
+    /// Refuses a batch in which an enabled header is malformed or asks for too long a delay.
+    pub fn check(
+        self,
+        batch: &RecordBatch,
+        max_decompressed_bytes: usize,
+        now: TimestampMs,
+    ) -> Result<(), ProduceError> {
+        if self == Self::default() {
+            return Ok(());
+        }
+        for (index, record) in (0..).zip(batch.records(max_decompressed_bytes)?.refs()) {
+            self.check_record(&record?, now)
+                .map_err(|message| ProduceError::Records { errors: vec![RecordError { index, message }] })?;
+        }
+        Ok(())
+    }
+
+    fn check_record(self, record: &RecordRef<'_>, now: TimestampMs) -> Result<(), String> {
+        if self.has_ttl {
+            milliseconds(record, TTL)?;
+        }
+        let max = self.max_delay_ms;
+        if max > 0
+            && let Some(delay) = deliver_at(record, now)?.map(|at| at - now).filter(|delay| *delay > max)
+        {
+            return Err(format!(
+                "The delay of {delay} ms exceeds {max} ms, the lower of ottla.delivery.max.delay.ms and retention.ms."
+            ));
+        }
+        Ok(())
+    }
+}

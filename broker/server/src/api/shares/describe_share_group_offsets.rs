@@ -1,0 +1,97 @@
+//! DescribeShareGroupOffsets (key 90): start offsets and lag, with the records by state in a tagged field.
+
+use crate::api::Context;
+use crate::api::errors::{WithResult, or_error};
+use crate::rpc::wire::to_json;
+use futures::future::join_all;
+use ottla_core::controller::ApiError;
+use ottla_core::group::share::Group;
+use ottla_core::share::{ShareKey, UNRESOLVED};
+use ottla_protocol::StrBytes;
+use ottla_protocol::newer_messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as Requested;
+use ottla_protocol::newer_messages::describe_share_group_offsets_response::{
+    DescribeShareGroupOffsetsResponseGroup as GroupEntry,
+    DescribeShareGroupOffsetsResponsePartition as PartitionEntry,
+    DescribeShareGroupOffsetsResponseTopic as TopicEntry,
+};
+use ottla_protocol::newer_messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
+use ottla_types::acl::{Operation, Resource};
+use ottla_types::share::RecordCounts;
+use ottla_types::{ErrorCode, TopicIdPartition};
+use std::sync::Arc;
+
+const CONCURRENT_PARTITIONS: usize = 200;
+
+pub async fn handle(
+    context: &Context,
+    request: &DescribeShareGroupOffsetsRequest,
+) -> DescribeShareGroupOffsetsResponse {
+    let mut response = DescribeShareGroupOffsetsResponse::default();
+    for requested in &request.groups {
+        response.groups.push(GroupEntry {
+            group_id: requested.group_id.clone(),
+            ..or_error(describe(context, requested).await)
+        });
+    }
+    response
+}
+
+/// As in Kafka, an unknown group, topic or partition has no offset rather than an error.
+async fn describe(context: &Context, requested: &Requested) -> Result<GroupEntry, ApiError> {
+    let (id, mut entry) = (Arc::<str>::from(&*requested.group_id), GroupEntry::default());
+    super::check_group(context, Operation::Describe, &id)?;
+    let group = match context.broker.queues.group(&id).await {
+        Err(error) if error.code == ErrorCode::GroupIdNotFound => Group::default(),
+        found => found?,
+    };
+    for (topic_name, indexes) in topics(context, requested, &group) {
+        let authorized = context.authorize(Operation::Describe, Resource::topic(&topic_name));
+        let topic_id =
+            authorized.ok().and_then(|()| context.image().topic_id(&topic_name)).unwrap_or_default();
+        let mut partitions = Vec::new();
+        for some in indexes.chunks(CONCURRENT_PARTITIONS) {
+            let keys = some.iter().map(|&partition| ShareKey {
+                group: id.clone(),
+                id: TopicIdPartition { topic_id, partition },
+            });
+            let described = join_all(keys.map(|key| partition(context, &group, key))).await;
+            partitions.extend(described.into_iter().map(|it| it.with_result(authorized.map_err(Into::into))));
+        }
+        entry.topics.push(TopicEntry { topic_name, topic_id: topic_id.0, partitions, ..Default::default() });
+    }
+    Ok(entry)
+}
+
+fn topics(context: &Context, requested: &Requested, group: &Group) -> Vec<(StrBytes, Vec<i32>)> {
+    if let Some(topics) = &requested.topics {
+        return topics.iter().map(|topic| (topic.topic_name.clone(), topic.partitions.clone())).collect();
+    }
+    let image = context.image();
+    let visible = group.state.initialized.iter().filter_map(|(id, indexes)| {
+        let topic = image.topic(*id).filter(|topic| context.may_describe_topic(&topic.name))?;
+        Some((topic.name.to_string().into(), indexes.iter().copied().collect()))
+    });
+    visible.collect()
+}
+
+async fn partition(context: &Context, group: &Group, key: ShareKey) -> PartitionEntry {
+    let entry =
+        PartitionEntry { partition_index: key.id.partition, start_offset: UNRESOLVED, ..Default::default() };
+    if !group.is_initialized(key.id) {
+        return entry;
+    }
+    match context.broker.queues.describe(&key).await {
+        Ok(Some(progress)) => PartitionEntry {
+            start_offset: progress.start_offset,
+            leader_epoch: progress.leader_epoch.0,
+            lag: progress.counts.map_or(-1, |counts| counts.lag()),
+            unknown_tagged_fields: progress
+                .counts
+                .iter()
+                .map(|counts| (RecordCounts::TAG, to_json(counts)))
+                .collect(),
+            ..entry
+        },
+        other => entry.with_result(other.map(drop).map_err(Into::into)),
+    }
+}

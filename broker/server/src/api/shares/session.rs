@@ -1,0 +1,175 @@
+//! The steps that ShareFetch and ShareAcknowledge have in common: the session and the acknowledgements.
+
+use crate::api::Context;
+use crate::queues::LedPartition;
+use crate::queues::sessions::{CLOSE_EPOCH, Changes, OPEN_EPOCH, SessionKey, Turn};
+use ottla_core::controller::ApiError;
+use ottla_core::metadata::Image;
+use ottla_core::share::{Acknowledgement, ShareKey, group_value};
+use ottla_protocol::StrBytes;
+use ottla_types::acl::Operation;
+use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicIdPartition};
+use std::collections::BTreeMap;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
+
+pub(super) type Acknowledgements<'a> = BTreeMap<TopicIdPartition, Vec<Acknowledgement<'a>>>;
+pub(super) type Results = BTreeMap<TopicIdPartition, Result<(), ApiError>>;
+
+/// Collects the [`Acknowledgements`] of either request, with an entry for each partition that it names.
+macro_rules! acknowledgements {
+    ($request:expr) => {{
+        let mut all = super::session::Acknowledgements::new();
+        for (topic, entry) in $request.topics.iter().flat_map(|it| std::iter::repeat(it).zip(&it.partitions))
+        {
+            let topic_id = ottla_types::TopicId(topic.topic_id);
+            let id = ottla_types::TopicIdPartition { topic_id, partition: entry.partition_index };
+            let batches =
+                entry.acknowledgement_batches.iter().map(|batch| ottla_core::share::Acknowledgement {
+                    first_offset: batch.first_offset,
+                    last_offset: batch.last_offset,
+                    types: &batch.acknowledge_types,
+                });
+            all.entry(id).or_default().extend(batches);
+        }
+        all
+    }};
+}
+pub(super) use acknowledgements;
+
+pub(super) struct Session<'a> {
+    pub context: &'a Context,
+    pub key: SessionKey,
+    pub epoch: i32,
+    pub turn: Turn,
+    /// The offset of the metadata when the permission on the group was checked.
+    pub authorized_at: u64,
+}
+
+pub(super) fn authorize(
+    context: &Context,
+    group: &Option<StrBytes>,
+    member: &Option<StrBytes>,
+) -> Result<SessionKey, ApiError> {
+    let [Some(group), Some(member)] = [group, member].map(|id| id.as_deref().filter(|id| !id.is_empty()))
+    else {
+        return Err(ApiError::new(ErrorCode::InvalidRequest, "GroupId and MemberId can't be empty."));
+    };
+    super::check_group(context, Operation::Read, group)?;
+    Ok(SessionKey { group: group.into(), member: member.into() })
+}
+
+impl<'a> Session<'a> {
+    pub fn advance(
+        context: &'a Context,
+        key: SessionKey,
+        epoch: i32,
+        changes: &Changes,
+    ) -> Result<Self, ApiError> {
+        let queues = &context.broker.queues;
+        let turn = queues.sessions.lock().advance(&key, epoch, &context.connection, changes)?;
+        if epoch == OPEN_EPOCH || !changes.forgotten.is_empty() {
+            let is_left = |it: &LedPartition| epoch == OPEN_EPOCH || changes.forgotten.contains(&it.key.id);
+            queues.of_group(&key.group).iter().filter(|it| is_left(it)).for_each(|it| it.detach(&key.member));
+        }
+        Ok(Self { context, key, epoch, turn, authorized_at: context.image().offset() })
+    }
+
+    pub fn share_key(&self, id: TopicIdPartition) -> ShareKey {
+        ShareKey { group: self.key.group.clone(), id }
+    }
+
+    /// Applies the acknowledgements, and closes the session if this is its last request. Then waits for their writes.
+    pub async fn acknowledge(&self, all: &Acknowledgements<'_>, is_renewal: bool) -> Results {
+        let (queues, image) = (&self.context.broker.queues, self.context.image());
+        let apply = |id, batches: &[_]| {
+            if batches.is_empty() { Ok(None) } else { self.apply(&image, id, batches, is_renewal) }
+        };
+        let applied: Vec<_> = all.iter().map(|(id, batches)| (*id, apply(*id, batches))).collect();
+        drop(image);
+        if self.epoch == CLOSE_EPOCH {
+            queues.release(&self.key, false);
+        }
+        let (deadline, mut results) = (Instant::now() + queues.write_timeout, Results::new());
+        for (id, applied) in applied {
+            let result = match applied {
+                Ok(Some(stored)) => match timeout_at(deadline, stored).await {
+                    Ok(stored) => stored.map_err(|_| ErrorCode::NotLeaderOrFollower.into()),
+                    Err(_) => Err(ApiError::new(
+                        ErrorCode::RequestTimedOut,
+                        "The acknowledgement is not stored yet.",
+                    )),
+                },
+                other => other.map(drop),
+            };
+            results.insert(id, result);
+        }
+        results
+    }
+
+    fn apply(
+        &self,
+        image: &Image,
+        id: TopicIdPartition,
+        batches: &[Acknowledgement<'_>],
+        is_renewal: bool,
+    ) -> Result<Option<oneshot::Receiver<()>>, ApiError> {
+        self.context.authorize_topic_id(image, Operation::Read, id.topic_id)?;
+        Acknowledgement::validate(batches, is_renewal)?;
+        let replica = self.context.replica_by_id(image, id.topic_id, id.partition)?;
+        let partition =
+            self.context.broker.queues.find(&self.share_key(id)).ok_or_else(LedPartition::no_locks);
+        partition.and_then(|it| it.acknowledge(&self.key.member, batches)).or_else(|refusal| {
+            replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?.leader()?;
+            Err(refusal.into())
+        })
+    }
+
+    pub fn lock_duration_ms(&self) -> i32 {
+        let broker = &self.context.broker;
+        let loaded = self
+            .turn
+            .partitions
+            .first()
+            .and_then(|id| broker.queues.find(&self.share_key(*id))?.lock_duration_ms());
+        loaded.unwrap_or_else(|| {
+            let key = "share.record.lock.duration.ms";
+            group_value(&self.context.image(), &broker.config.static_settings, &self.key.group, key)
+                .parse()
+                .unwrap_or(0)
+        })
+    }
+}
+
+/// The leader hint that accompanies a leadership error (KIP-951).
+pub(super) fn leader_hint(context: &Context, id: TopicIdPartition, codes: &[i16]) -> (BrokerId, LeaderEpoch) {
+    let current =
+        || context.image().partition(id).map(|partition| (partition.leader, partition.leader_epoch));
+    let hint = codes.contains(&ErrorCode::NotLeaderOrFollower.code()).then(current).flatten();
+    hint.filter(|(leader, _)| *leader != context.broker.id()).unwrap_or((BrokerId::NONE, LeaderEpoch::NONE))
+}
+
+/// Builds either response from its partitions in their order, with the leader hints for the named error fields.
+macro_rules! response {
+    ($session:expr, $partitions:expr, $response:ident, $topic:ident, [$($code:ident),*]) => {{
+        let (context, mut leaders) = ($session.context, Vec::new());
+        let mut response = $response { acquisition_lock_timeout_ms: $session.lock_duration_ms(), ..Default::default() };
+        for (id, mut entry) in $partitions {
+            let (leader, epoch) = super::session::leader_hint(context, id, &[$(entry.$code),*]);
+            (entry.current_leader.leader_id, entry.current_leader.leader_epoch) = (leader.0, epoch.0);
+            entry.partition_index = id.partition;
+            leaders.extend((!leader.is_none()).then_some(leader));
+            let topic_id = id.topic_id.0;
+            match response.responses.last_mut() {
+                Some(last) if last.topic_id == topic_id => last.partitions.push(entry),
+                _ => response.responses.push($topic { topic_id, partitions: vec![entry], ..Default::default() }),
+            }
+        }
+        for it in crate::api::records::fetch::endpoints(context, &context.image(), leaders) {
+            let (node_id, host, port, rack) = (it.node_id, it.host, it.port, it.rack);
+            response.node_endpoints.push(NodeEndpoint { node_id, host, port, rack, ..Default::default() });
+        }
+        response
+    }};
+}
+pub(super) use response;

@@ -1,0 +1,121 @@
+//! The share coordinator: one shard for each partition of `__share_group_state` that this broker leads.
+
+use super::Queues;
+use crate::coordinator::shard::{Shard, StateMachine};
+use crate::metadata::Metadata;
+use crate::network::LogLimit;
+use crate::replicas::Partition;
+use ottla_core::coordinator::codec::RecordError;
+use ottla_core::coordinator::{Batch, Sequence};
+use ottla_core::group::Timestamps;
+use ottla_core::metadata::Image;
+use ottla_core::share::{self, Operation, Record, Response, ShareKey};
+use ottla_types::{ErrorCode, broker_key};
+use std::sync::Arc;
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+
+#[derive(Debug)]
+pub(super) struct ShareState {
+    machine: share::Shard<oneshot::Sender<Response>>,
+    metadata: Arc<Metadata>,
+}
+
+impl Queues {
+    pub(super) fn follow_shards(&self, before: &Image, image: &Image, tasks: &mut JoinSet<()>) {
+        let max_updates = self
+            .broker
+            .config
+            .settings
+            .get(broker_key!("share.coordinator.snapshot.update.records.per.snapshot"));
+        self.shards.follow(image, self.broker.clock, tasks, |_, _| ShareState {
+            machine: share::Shard::new(self.quota.clone(), max_updates),
+            metadata: self.broker.metadata.clone(),
+        });
+        if !image.topics_deleted_since(before).is_empty() {
+            self.shards.all().iter().for_each(|shard| shard.update(ShareState::forget_deleted_topics));
+        }
+    }
+
+    /// Whether the shard of this partition of `__share_group_state` is open for requests.
+    pub fn is_loaded(&self, partition: i32) -> bool {
+        self.shards
+            .at(partition)
+            .is_some_and(|shard| shard.inspect(|machine| Ok(machine.is_loaded())) == Ok(true))
+    }
+
+    /// Passes an operation to the local shard of `key`.
+    pub(super) async fn coordinate(&self, key: &ShareKey, operation: Operation) -> Response {
+        let (image, (sender, receiver)) = (self.broker.metadata.image(), oneshot::channel());
+        // State of a topic that this broker does not know yet would look like that of a deleted one.
+        image.partition(key.id).ok_or(ErrorCode::CoordinatorNotAvailable)?;
+        self.shards
+            .of(&image, &key.to_string())?
+            .update(|it, now| it.machine.handle(sender, key, operation, now.wall_ms));
+        drop(image);
+        let response = tokio::time::timeout(self.write_timeout, receiver).await;
+        response.map_err(|_| ErrorCode::CoordinatorNotAvailable)?.unwrap_or(Err(ErrorCode::NotCoordinator))
+    }
+}
+
+impl ShareState {
+    fn forget_deleted_topics(&mut self, now: Timestamps) {
+        let image = self.metadata.image();
+        self.machine.retain_topics(|id| image.topic(id).is_some(), now.wall_ms);
+    }
+}
+
+impl StateMachine for ShareState {
+    const CONTENTS: &'static str = "share state";
+    const IS_BOUND_TO_EPOCH: bool = false;
+
+    type Core = share::Shard<oneshot::Sender<Response>>;
+
+    fn core(&self) -> &Self::Core {
+        &self.machine
+    }
+
+    /// Skipping an unreadable record could lose a delayed record that had become due.
+    fn replay(&mut self, key: &[u8], value: Option<&[u8]>, _: Timestamps) -> Result<(), RecordError> {
+        Record::decode(key, value).map(|record| self.machine.replay(record))
+    }
+
+    fn loaded(&mut self, now: Timestamps) {
+        self.machine.loaded();
+        self.forget_deleted_topics(now);
+    }
+
+    fn next_batch(&self, now_ms: u64) -> Option<Batch> {
+        self.machine.next_batch(now_ms)
+    }
+
+    fn appended(&mut self, sequence: Sequence) {
+        self.machine.appended(sequence);
+    }
+
+    fn append_failed(&mut self, replica: &Partition, error: ErrorCode, now_ms: u64) {
+        static LIMIT: LogLimit = LogLimit::new();
+        if let Some(suppressed) = LIMIT.pass().filter(|_| error != ErrorCode::NotLeaderOrFollower) {
+            tracing::warn!(shard = %replica, %error, suppressed, "cannot write the state of share groups");
+        }
+        self.machine.append_failed(now_ms);
+    }
+
+    fn committed(&mut self, _: &Arc<Shard<Self>>, sequence: Sequence, _: Timestamps) {
+        self.machine.committed(sequence);
+    }
+
+    fn poll_timeout(&self) -> u64 {
+        self.machine.poll_timeout()
+    }
+
+    fn handle_timeout(&mut self, _: Timestamps) {}
+
+    fn respond(&mut self) {
+        self.machine.drain_responses().for_each(|(sender, response)| _ = sender.send(response));
+    }
+
+    fn check(&self) {
+        self.machine.check();
+    }
+}

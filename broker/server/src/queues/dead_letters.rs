@@ -1,0 +1,151 @@
+//! Writes dead letters until it succeeds. A record is archived only after its letter is replicated, so a change of
+//! leader can repeat a letter but cannot lose one.
+
+use super::{LedPartition, Queues};
+use crate::network::RepeatLimit;
+use crate::replicas::AppendOptions;
+use bytes::Bytes;
+use ottla_core::controller::{CreateTopic, Request};
+use ottla_core::diagnostics::quote;
+use ottla_core::fail_point;
+use ottla_core::share::dead_letter::{Origin, Outbox};
+use ottla_records::RecordBatch;
+use ottla_records::validate::Validated;
+use ottla_types::share::ACCEPTS_DEAD_LETTERS;
+use ottla_types::{BrokerId, ErrorCode, TopicIdPartition, broker_key, topic_key};
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const MIN_BACKOFF: Duration = Duration::from_millis(20);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
+
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error("the topic does not exist; create it with {ACCEPTS_DEAD_LETTERS}=true")]
+    Missing,
+    #[error("the topic needs {ACCEPTS_DEAD_LETTERS}=true")]
+    Disabled,
+    #[error("the topic is compacted, which would delete dead letters")]
+    Compacted,
+    #[error("the records cannot be read")]
+    Unreadable,
+    #[error("{0}")]
+    Write(ErrorCode),
+}
+
+pub(super) async fn run(queues: &Queues, partition: &LedPartition) {
+    static LIMIT: RepeatLimit = RepeatLimit::new();
+    let mut backoff = MIN_BACKOFF;
+    loop {
+        partition.letters_due.notified().await;
+        let due = partition.update(|state, _| {
+            let machine = state.machine.as_ref().filter(|it| it.dead_letters().next().is_some())?;
+            Some((machine.config().dead_letter_topic.clone()?, state.until_stored()))
+        });
+        let Some((topic, stored)) = due else { continue };
+        // A leader that was replaced ends here.
+        let _ = stored.await;
+        let Err(error) = Box::pin(write(queues, partition, &topic)).await else {
+            backoff = MIN_BACKOFF;
+            continue;
+        };
+        queues.metrics.dead_letter_failures.fetch_add(1, Relaxed);
+        if let Some(suppressed) = (backoff == MAX_BACKOFF).then(|| LIMIT.pass(&partition.key.group)).flatten()
+        {
+            let group = quote(&partition.key.group);
+            tracing::warn!(
+                suppressed,
+                "cannot write the dead letters of share group {group} to {topic}: {error}; retrying"
+            );
+        }
+        sleep(backoff).await;
+        backoff = MAX_BACKOFF.min(backoff * 2);
+    }
+}
+
+async fn write(queues: &Queues, partition: &LedPartition, topic: &str) -> Result<(), Failure> {
+    static LIMIT: RepeatLimit = RepeatLimit::new();
+    queues.create_dead_letter_topic(topic).await;
+    let (target, max_record_bytes) = queues.dead_letter_target(topic, partition.key.id.partition)?;
+    let _permit = queues.dead_letter_writes.acquire().await;
+    let outbox = partition.update(|state, _| Outbox::of(state.machine.as_ref()?, &mut state.log));
+    let origin = Origin {
+        key: &partition.key,
+        topic: &partition.replica.topic,
+        max_record_bytes,
+        now: queues.broker.clock.wall_ms(),
+    };
+    let letters = outbox.and_then(|outbox| outbox.build(origin).ok()).ok_or(Failure::Unreadable)?;
+    let sent = queues.send_dead_letters(target, letters.batch).await;
+    fail_point!("archive-without-dead-letter", let sent = Ok(()));
+    sent.map_err(Failure::Write)?;
+    if letters.oversized > 0 && LIMIT.pass(topic).is_some() {
+        tracing::warn!(
+            "dead letters in {topic} lack the copies of records that exceed {max_record_bytes} bytes"
+        );
+    }
+    queues.metrics.dead_letters.fetch_add(letters.offsets.iter().map(|it| it.end - it.start).sum(), Relaxed);
+    partition.update(|state, _| {
+        let Some(machine) = &mut state.machine else { return };
+        letters.offsets.into_iter().for_each(|offsets| machine.archive(offsets));
+    });
+    Ok(())
+}
+
+impl Queues {
+    async fn create_dead_letter_topic(&self, name: &str) {
+        let (metadata, config) = (&self.broker.metadata, &self.broker.config);
+        let key = broker_key!("errors.deadletterqueue.auto.create.topics.enable");
+        if metadata.image().topic_id(name).is_none()
+            && metadata.image().broker_config(key, config.node_id, &config.static_settings)
+        {
+            let configs = vec![(ACCEPTS_DEAD_LETTERS.to_owned(), Some("true".to_owned()))];
+            let topics = vec![
+                metadata.topic_defaults.apply(CreateTopic { configs, ..CreateTopic::with_defaults(name) }),
+            ];
+            // After a failure the topic is reported as missing.
+            let _ = metadata.submit(Request::CreateTopics { topics, validate_only: false }).await;
+        }
+    }
+
+    /// The partition for the letters of a source partition, and the size of the largest record to copy.
+    fn dead_letter_target(&self, name: &str, source: i32) -> Result<(TopicIdPartition, usize), Failure> {
+        let (image, file) = (self.broker.metadata.image(), &self.broker.config.static_settings);
+        let topic = image.topic_by_name(name).ok_or(Failure::Missing)?;
+        let policies: Vec<String> =
+            image.topic_config(name, topic_key!("cleanup.policy"), BrokerId::NONE, file);
+        let max_bytes: usize =
+            image.topic_config(name, topic_key!("max.message.bytes"), BrokerId::NONE, file);
+        if !image.topic_config::<bool>(name, topic_key!(ACCEPTS_DEAD_LETTERS), BrokerId::NONE, file) {
+            return Err(Failure::Disabled);
+        }
+        if policies.iter().any(|policy| policy == "compact") {
+            return Err(Failure::Compacted);
+        }
+        let partition = source.checked_rem(topic.partitions.len() as i32).ok_or(Failure::Missing)?;
+        Ok((
+            TopicIdPartition { topic_id: topic.id, partition },
+            max_bytes.min(self.broker.config.net.max_request_bytes / 2),
+        ))
+    }
+
+    pub(super) async fn append_dead_letters(
+        &self,
+        id: TopicIdPartition,
+        bytes: Bytes,
+    ) -> Result<(), ErrorCode> {
+        let replica =
+            self.broker.replicas.get(id).filter(|it| !it.is_hung()).ok_or(ErrorCode::NotLeaderOrFollower)?;
+        self.dead_letter_target(&replica.topic, 0).map_err(|_| ErrorCode::PolicyViolation)?;
+        self.broker.registration.isolation.check_append(&replica)?;
+        let batch = RecordBatch::new(&bytes)
+            .and_then(|batch| batch.verify_crc().map(|()| batch))
+            .map_err(|error| error.code())?;
+        let appended =
+            replica.produce(&Validated::internal(batch), AppendOptions::COORDINATOR, self.broker.clock.now());
+        replica
+            .complete(appended.map_err(|error| error.code())?.wait, Instant::now() + self.write_timeout)
+            .await
+    }
+}

@@ -1,0 +1,203 @@
+//! The task of one share-partition. It ends with the leadership, when the state is fenced, or when it is unused.
+
+use super::partition::{LedPartition, State};
+use super::{Queues, dead_letters};
+use crate::network::RepeatLimit;
+use ottla_core::diagnostics::quote;
+use ottla_core::group::Timestamps;
+use ottla_core::share::{
+    Config, OffsetReset, Operation, SharePartition, Snapshot, UNRESOLVED, Update, Version,
+};
+use ottla_storage::cache_only;
+use ottla_types::{ErrorCode, LeaderEpoch, Offset};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+const TICK_MS: u64 = 1_000;
+const REFILL_BACKOFF_MS: u64 = 50;
+/// A share-partition without members, locks or pending writes leaves the memory after this time.
+const UNUSED_MS: u64 = 10_000;
+const MIN_BACKOFF: Duration = Duration::from_millis(10);
+const MAX_BACKOFF: Duration = Duration::from_millis(250);
+/// An election normally ends sooner, so an operation that is still failing after this time is logged.
+const REPORT_AFTER: Duration = Duration::from_secs(5);
+
+pub(super) async fn run(queues: Arc<Queues>, partition: Arc<LedPartition>) {
+    let driver = Driver { queues: &queues, partition: &partition };
+    tokio::select! {
+        biased;
+        () = driver.follow_log() => {}
+        _ = driver.store_changes() => {}
+        () = dead_letters::run(&queues, &partition) => {}
+    }
+    queues.partitions.lock().remove(&partition.key);
+    partition.close();
+}
+
+struct Driver<'a> {
+    queues: &'a Arc<Queues>,
+    partition: &'a LedPartition,
+}
+
+impl Driver<'_> {
+    /// Subscribes to the replica, and returns its leader epoch and log start offset while the leadership lasts.
+    fn observe(&self) -> Option<(LeaderEpoch, Offset)> {
+        let mut replica = self.partition.replica.lock_unless_hung()?;
+        replica.data.register(&self.partition.changed);
+        let leader = replica.leader().ok().filter(|it| it.since_epoch() == self.partition.since_epoch)?;
+        Some((leader.leader_epoch(), replica.log().ok()?.log_start_offset()))
+    }
+
+    async fn follow_log(&self) {
+        let (mut seen_start, id) = (0, self.partition.key.id);
+        while let Some((_, log_start)) =
+            self.observe().filter(|_| self.queues.broker.replicas.get(id).is_some())
+        {
+            let has_moved = std::mem::replace(&mut seen_start, log_start) != log_start;
+            match self.partition.update(|state, now| turn(state, log_start, has_moved, now)) {
+                None => return,
+                Some(0) => tokio::task::yield_now().await,
+                Some(ms) => {
+                    _ = timeout(Duration::from_millis(ms), self.partition.changed.wake.notified()).await
+                }
+            }
+        }
+    }
+
+    /// Has one write in flight, which carries everything that changed during the previous one.
+    async fn store_changes(&self) -> Option<()> {
+        let mut version = self.load().await?;
+        loop {
+            self.partition.write_due.notified().await;
+            // The requests that are ready to run add their acknowledgements first.
+            tokio::task::yield_now().await;
+            let (leader_epoch, _) = self.observe()?;
+            let next = self.partition.update(|state, _| {
+                state.needs_write().then(|| state.begun_write += 1)?;
+                let update =
+                    state.machine.as_mut().filter(|it| it.is_dirty()).map(|it| it.take_update(leader_epoch));
+                Some((update, std::mem::take(&mut state.unconfirmed)))
+            });
+            let Some((update, requests)) = next else { continue };
+            version = if update.is_some() { version.next() } else { version };
+            self.call(update.map_or(Operation::Confirm(version), |update| Operation::Write(version, update)))
+                .await
+                .ok()?;
+            requests.into_iter().for_each(|request| _ = request.send(()));
+            self.partition.update(|state, _| {
+                state.stored_write += 1;
+                let members = state.members.values().take_while(|_| state.wanted_write >= state.stored_write);
+                members
+                    .filter(|it| it.after_write == state.stored_write)
+                    .for_each(|it| it.waiter.wake.notify_one());
+            });
+        }
+    }
+
+    /// Repeats the operation until the coordinator has decided on it.
+    async fn call(&self, operation: Operation) -> Result<Option<Snapshot>, ErrorCode> {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        let (key, started, mut backoff) = (&self.partition.key, Instant::now(), MIN_BACKOFF);
+        loop {
+            let error = match self.queues.call_coordinator(key, operation.clone()).await {
+                decided @ (Ok(_) | Err(ErrorCode::FencedStateEpoch | ErrorCode::FencedLeaderEpoch)) => {
+                    return decided;
+                }
+                Err(error) => error,
+            };
+            self.queues.metrics.state_failures.fetch_add(1, Relaxed);
+            if let Some(suppressed) =
+                (started.elapsed() > REPORT_AFTER).then(|| LIMIT.pass(&key.group)).flatten()
+            {
+                let (partition, group) = (&self.partition.replica, quote(&key.group));
+                tracing::warn!(%partition, %error, suppressed, "cannot store the state of share group {group}; retrying");
+            }
+            sleep(backoff).await;
+            backoff = MAX_BACKOFF.min(backoff * 2);
+        }
+    }
+
+    /// No member gets records before the first write, which stores the resolved start offset.
+    async fn load(&self) -> Option<Version> {
+        let Snapshot { version, state: mut stored } = loop {
+            match self.call(Operation::Load(self.observe()?.0)).await {
+                Ok(Some(snapshot)) => break snapshot,
+                other => self.partition.update(|state, _| state.is_unknown = other.is_ok()),
+            }
+            sleep(MAX_BACKOFF).await;
+        };
+        let config = || self.queues.config_of(&self.partition.key, &self.partition.replica);
+        let valid_end = self.valid_end(&stored)?;
+        while stored.start_offset == UNRESOLVED {
+            match cache_only::retry(|| self.resolve_start(&config())) {
+                Some(offset) => stored.start_offset = offset,
+                None => sleep(MIN_BACKOFF).await,
+            }
+        }
+        self.partition.update(|state, _| {
+            let machine = state.machine.insert(SharePartition::restore(
+                &stored,
+                valid_end,
+                config(),
+                &self.queues.quota,
+            ));
+            state.log.is_read_committed = machine.config().is_read_committed;
+            (state.created_ms, state.is_unknown) = (version.created_ms, false);
+        });
+        self.partition.changed.wake.notify_one();
+        Some(version)
+    }
+
+    /// After an unclean election, later offsets may belong to other records than the stored state refers to.
+    fn valid_end(&self, stored: &Update) -> Option<Offset> {
+        let replica = self.partition.replica.lock_unless_hung()?;
+        let (log, epoch) = (replica.log().ok()?, stored.leader_epoch);
+        Some(match replica.unclean_epoch.filter(|unclean| !epoch.is_none() && *unclean > epoch) {
+            Some(_) => log.end_offset_for_epoch(epoch).map_or(log.log_start_offset(), |(_, end)| end),
+            None if stored.start_offset == UNRESOLVED => Offset::MAX,
+            None => log.log_end_offset(),
+        })
+    }
+
+    fn resolve_start(&self, config: &Config) -> Option<Offset> {
+        let replica = self.partition.replica.lock_unless_hung()?;
+        let (mut log, high_watermark) = (replica.log().ok()?, replica.high_watermark());
+        let end =
+            if config.is_read_committed { log.last_stable_offset(high_watermark) } else { high_watermark };
+        match config.offset_reset {
+            OffsetReset::Earliest => Some(log.log_start_offset()),
+            OffsetReset::Latest => replica.leader().ok()?.latest_offset().ok().map(|_| end),
+            OffsetReset::ByDuration { ms } => {
+                let found =
+                    log.offset_for_timestamp((self.queues.broker.clock.wall_ms() - ms).max(0)).ok()?;
+                Some(found.map_or(end, |found| found.offset.min(end)))
+            }
+        }
+    }
+}
+
+/// Runs the timers and the schedule. Returns the milliseconds until the next turn, or `None` once it is unused.
+fn turn(state: &mut State, log_start_offset: Offset, has_start_moved: bool, now: Timestamps) -> Option<u64> {
+    let unused_ms = now.now_ms - state.used_ms;
+    let mut is_needed = unused_ms < UNUSED_MS || !state.members.is_empty();
+    let mut next_turn_ms = now.now_ms + TICK_MS;
+    if has_start_moved || unused_ms >= TICK_MS {
+        state.log.clear();
+    }
+    if let Some(machine) = &mut state.machine {
+        machine.handle_log_change(log_start_offset);
+        machine.handle_timeout(now);
+        if machine.needs_refill() {
+            next_turn_ms = now.now_ms + if machine.refill(&mut state.log) { 0 } else { REFILL_BACKOFF_MS };
+        }
+        next_turn_ms = next_turn_ms.min(machine.poll_timeout(now));
+        is_needed = is_needed
+            || machine.is_dirty()
+            || state.begun_write > state.stored_write
+            || machine.has_pending();
+    }
+    state.next_turn_ms = next_turn_ms;
+    is_needed.then(|| next_turn_ms.saturating_sub(now.now_ms))
+}

@@ -1,0 +1,190 @@
+//! The runtime of share groups (decision 0054), whose state machines are in [`ottla_core::share`].
+//!
+//! A broker has three roles. As a partition's leader it serves [`sessions`] from a [`LedPartition`], as a share
+//! coordinator it stores their state, and as a group coordinator it creates, resets and monitors that state.
+
+mod batch_cache;
+pub mod calls;
+mod coordinator;
+mod dead_letters;
+mod describe;
+mod driver;
+mod group_state;
+mod metrics;
+mod partition;
+pub mod sessions;
+
+pub use partition::{LedPartition, Waiter};
+
+use crate::config::BrokerConfig;
+use crate::coordinator::StateTopic;
+use crate::coordinator::batcher::Batcher;
+use crate::coordinator::shard::Shard;
+use crate::coordinator::shards::Shards;
+use crate::groups::GroupCoordinator;
+use crate::membership::registration::Registration;
+use crate::metadata::Metadata;
+use crate::process::clock::Clock;
+use crate::replicas::{Partition, Replicas};
+use crate::rpc::Peers;
+use crate::rpc::plane::Lane;
+use calls::Remote;
+use coordinator::ShareState;
+use metrics::QueueMetrics;
+use ottla_core::controller::ApiError;
+use ottla_core::metadata::{Image, feature};
+use ottla_core::share::{Config, MemoryQuota, ShareKey};
+use ottla_types::{ErrorCode, TopicId, TopicIdPartition, broker_key};
+use parking_lot::Mutex;
+use sessions::{SessionKey, Sessions};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+
+/// Each write of dead letters holds a batch in memory.
+const CONCURRENT_DEAD_LETTER_WRITES: usize = 2;
+
+#[derive(Debug)]
+pub struct Dependencies {
+    pub config: Arc<BrokerConfig>,
+    pub clock: Clock,
+    pub metadata: Arc<Metadata>,
+    pub registration: Arc<Registration>,
+    pub replicas: Arc<Replicas>,
+    pub peers: Arc<Peers>,
+    pub groups: Arc<GroupCoordinator>,
+}
+
+#[derive(Debug)]
+pub struct Queues {
+    broker: Dependencies,
+    /// The value of `share.coordinator.write.timeout.ms`.
+    pub write_timeout: Duration,
+    quota: Arc<MemoryQuota>,
+    pub sessions: Mutex<Sessions>,
+    /// No other lock is acquired under this one.
+    partitions: Mutex<BTreeMap<ShareKey, Arc<LedPartition>>>,
+    shards: Shards<Shard<ShareState>>,
+    to_coordinators: Arc<Batcher<Remote>>,
+    to_leaders: Arc<Batcher<Remote>>,
+    dead_letter_writes: Semaphore,
+    /// The groups whose state is being created, reset or deleted.
+    changing: Mutex<BTreeSet<Arc<str>>>,
+    metrics: Arc<QueueMetrics>,
+}
+
+impl Queues {
+    pub fn new(broker: Dependencies) -> Arc<Self> {
+        let (settings, quota) =
+            (&broker.config.settings, MemoryQuota::new(broker.config.memory.queue_bytes()));
+        let write_timeout =
+            Duration::from_millis(settings.get(broker_key!("share.coordinator.write.timeout.ms")));
+        Arc::new(Self {
+            write_timeout,
+            sessions: Mutex::new(Sessions::new(
+                settings.get(broker_key!("group.share.max.share.sessions")),
+                quota.clone(),
+            )),
+            quota,
+            partitions: Mutex::default(),
+            shards: Shards::new(
+                StateTopic::SHARES,
+                broker.registration.lease.clone(),
+                broker.replicas.clone(),
+            ),
+            to_coordinators: Batcher::new(Remote::new(&broker, Lane::ShareState, write_timeout)),
+            to_leaders: Batcher::new(Remote::new(&broker, Lane::ShareProgress, write_timeout)),
+            dead_letter_writes: Semaphore::new(CONCURRENT_DEAD_LETTER_WRITES),
+            changing: Mutex::default(),
+            metrics: Arc::default(),
+            broker,
+        })
+    }
+
+    /// Fails with `UnsupportedVersion` until `share.version` is raised.
+    pub fn check_enabled(&self) -> Result<(), ApiError> {
+        if self.broker.metadata.image().feature(feature::SHARE_VERSION) >= feature::SHARE_GROUPS {
+            return Ok(());
+        }
+        let message = "Share groups are disabled. Run `ottla cluster features --set share.version=2`.";
+        Err(ApiError::new(ErrorCode::UnsupportedVersion, message))
+    }
+
+    /// Applies the metadata to the shards and the share-partitions. Aborting this task stops the shards.
+    pub async fn run(self: Arc<Self>) {
+        let (mut published, mut tasks) = (self.broker.metadata.watch_published(), JoinSet::new());
+        let mut seen = Arc::new(Image::default());
+        loop {
+            let image = self.broker.metadata.image();
+            self.follow_shards(&seen, &image, &mut tasks);
+            if !image.has_same_configs(&seen) {
+                let all: Vec<_> = self.partitions.lock().values().cloned().collect();
+                all.iter().for_each(|partition| {
+                    partition.set_config(|| self.config_of(&partition.key, &partition.replica))
+                });
+            }
+            seen = image;
+            if published.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn config_of(&self, key: &ShareKey, replica: &Partition) -> Config {
+        Config::resolve(
+            &self.broker.metadata.image(),
+            &self.broker.config.static_settings,
+            &key.group,
+            &replica.topic,
+        )
+    }
+
+    pub fn find(&self, key: &ShareKey) -> Option<Arc<LedPartition>> {
+        self.partitions.lock().get(key).cloned()
+    }
+
+    /// Begins to load a share-partition, unless it is in memory. Returns `None` if there is no memory for it.
+    pub fn open(
+        self: &Arc<Self>,
+        key: &ShareKey,
+        replica: Arc<Partition>,
+    ) -> Result<Option<Arc<LedPartition>>, ErrorCode> {
+        let since_epoch =
+            replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?.leader()?.since_epoch();
+        let mut partitions = self.partitions.lock();
+        if !partitions.contains_key(key) && self.quota.is_below(100) {
+            let partition = Arc::new(LedPartition::new(self, key.clone(), replica, since_epoch));
+            ottla_runtime::spawn(driver::run(self.clone(), partition.clone()));
+            partitions.insert(key.clone(), partition);
+        }
+        Ok(partitions.get(key).cloned())
+    }
+
+    /// The share-partitions of a group that are in memory.
+    pub fn of_group(&self, group: &Arc<str>) -> Vec<Arc<LedPartition>> {
+        let first = ShareKey {
+            group: group.clone(),
+            id: TopicIdPartition { topic_id: TopicId::default(), partition: 0 },
+        };
+        self.partitions
+            .lock()
+            .range(first..)
+            .take_while(|(key, _)| key.group == *group)
+            .map(|(_, it)| it.clone())
+            .collect()
+    }
+
+    /// Releases the records of a session that has ended.
+    pub fn release(&self, session: &SessionKey, has_failed: bool) {
+        self.of_group(&session.group)
+            .iter()
+            .for_each(|partition| partition.release(&session.member, has_failed));
+    }
+
+    pub fn connection_closed(&self, connection: u64, has_failed: bool) {
+        let ended = self.sessions.lock().remove_connection(connection);
+        ended.iter().for_each(|session| self.release(session, has_failed));
+    }
+}
