@@ -159,11 +159,12 @@ impl std::fmt::Display for ApiKey {
     }
 }
 
-/// The version in which a response of `key` is encoded, where `kafka-protocol` lacks one with the same layout.
+/// The newest version of the codecs in `kafka-protocol`, where it lacks `version` of `key`.
 #[must_use]
 pub fn generated_version(key: ApiKey, version: i16) -> i16 {
     match key {
         ApiKey::ListOffsets => version.min(10),
+        ApiKey::DescribeLogDirs => version.min(4),
         ApiKey::AddRaftVoter => version.min(0),
         ApiKey::WriteTxnMarkers => version.min(1),
         _ => version,

@@ -6,11 +6,11 @@ use crate::header::{put_response_header, response_header_bytes};
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
-use kafka_protocol::protocol::{Encodable, StrBytes};
+use kafka_protocol::protocol::{Encodable, Message, StrBytes};
 use ottla_types::ErrorCode;
 
 /// Uniform access to the error codes and the throttle time of responses.
-pub trait ResponseBody: Encodable + Clone {
+pub trait ResponseBody: Encodable + Message + Clone {
     /// Visits every error code in the response, including success.
     fn each_code(&self, visit: &mut dyn FnMut(i16));
 
@@ -49,14 +49,14 @@ pub struct EncodeError {
 /// # Errors
 ///
 /// Fails if `body` sets a field that `version` does not have, or exceeds 2 GiB.
-pub fn encode_response<T: Encodable>(
+pub fn encode_response<T: Encodable + Message>(
     key: ApiKey,
     version: i16,
     correlation_id: i32,
     body: &T,
 ) -> Result<Bytes, EncodeError> {
     let fail = |reason: String| EncodeError { key, version, reason };
-    let generated = generated_version(key, version);
+    let generated = version.min(T::VERSIONS.max.max(generated_version(key, version)));
     let body_bytes = body.compute_size(generated).map_err(|error| fail(error.to_string()))?;
     let mut out = frame_with_header(key, version, correlation_id, body_bytes).map_err(fail)?;
     body.encode(&mut out, generated).map_err(|error| fail(error.to_string()))?;

@@ -10,7 +10,6 @@ use crate::network::login_state::LoginState;
 use crate::network::{Request, Response, Retained};
 use bytes::Bytes;
 use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
-use kafka_protocol::protocol::Encodable;
 use ottla_core::diagnostics::quote;
 use ottla_protocol::{ApiKey, RequestBody, StrBytes, decode_request, encode_response};
 use ottla_security::sasl::{
@@ -280,7 +279,7 @@ impl SaslRequest {
         decode_request(header.api_key, header.api_version, body.clone()).ok()
     }
 
-    fn reply(&self, body: &impl Encodable) -> Response {
+    fn reply(&self, body: &impl ottla_protocol::ResponseBody) -> Response {
         let header = &self.request.header;
         encode_response(header.api_key, header.api_version, header.correlation_id, body)
             .map_or(Response::Close, Response::bytes)
