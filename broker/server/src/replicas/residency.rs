@@ -5,7 +5,7 @@
 //! evicted again, so every reader makes progress.
 
 use super::partition::{Partition, ReplicaState};
-use super::read::{ReadRequest, ReadResult};
+use super::read::{ReadRequest, ReadResult, Reader};
 use crate::metrics::Exposition;
 use bytes::Bytes;
 use ottla_storage::LogSlice;
@@ -143,7 +143,15 @@ impl Partition {
                 }
                 result.source = Source::Disk;
             } else {
-                find_in_memory(&state, &mut result, budget, now_ms);
+                // A follower that catches up shares its connection with partitions for which producers wait.
+                let catches_up =
+                    matches!(request.reader, Reader::Follower { .. }) && offset < result.high_watermark;
+                find_in_memory(
+                    &state,
+                    &mut result,
+                    budget,
+                    catches_up || now_ms < state.loads.partly_cached_until_ms,
+                );
             }
             if result.is_cold && budget.cold < LOADS_PER_FETCH && state.loads.begin(request, now_ms) {
                 ottla_runtime::spawn(self.clone().load(*request));
@@ -179,7 +187,12 @@ impl Partition {
 
 /// Copies the records if they are few, and removes them from the result if they are not cached. Other errors
 /// recur when the file is sent, and are reported then.
-fn find_in_memory(state: &ReplicaState, result: &mut ReadResult, budget: &ReadBudget, now_ms: u64) {
+fn find_in_memory(
+    state: &ReplicaState,
+    result: &mut ReadResult,
+    budget: &ReadBudget,
+    checks_all_pages: bool,
+) {
     let (Some(slice), Ok(log)) = (&result.slice, state.log()) else { return };
     if let Some(recent) = log.recent_bytes(slice).filter(|_| budget.may_copy(slice)) {
         (result.records, result.source) = (Some(Bytes::copy_from_slice(recent)), Source::Memory);
@@ -192,7 +205,7 @@ fn find_in_memory(state: &ReplicaState, result: &mut ReadResult, budget: &ReadBu
             return;
         }
     }
-    let checked = if now_ms < state.loads.partly_cached_until_ms {
+    let checked = if checks_all_pages {
         read_through(slice, |buffer, at| slice.file.read_cached_at(buffer, at))
     } else {
         let last = slice.position + slice.bytes - 1;
