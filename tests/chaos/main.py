@@ -21,6 +21,7 @@ from nemesis import machine as _machine
 from nemesis import network as _network
 from nemesis.faults import FAULTS
 from nemesis.plan import CLIENT_KINDS, PROXY_KINDS
+from queues import Queues, has_queues
 from report import render
 from transactions import Transactions
 from world import tls
@@ -63,7 +64,7 @@ class Run:
     def __init__(self, options):
         self.options, self.begin, self.seconds = options, time.time(), 0.0
         self.notes, self.steps, self.findings, self.not_possible = [], [], [], {}
-        self.history = self.world = self.transactions = None
+        self.history = self.world = self.transactions = self.queues = None
         chosen = f" --faults {options.faults}" if options.faults else ""
         chosen += " --every-fault" if options.every_fault else ""
         chosen += f" --length {options.length:g}" if options.length != 1 else ""
@@ -86,17 +87,25 @@ class Run:
         try:
             self.world.start()
             self.note("brokers are up")
+            if has_queues(self.world):
+                self.queues = Queues(self.world, BACK_TIMEOUT)
+            else:
+                self.note("no queue load: the cluster lacks share.version 2")
             load = Load(self.world.cluster.bootstrap, self.world.topic, self.world.partitions, options.out, options.acks)
             self.transactions = Transactions(self.world, options, BACK_TIMEOUT)
             if late := load.not_up(BACK_TIMEOUT):
                 raise AssertionError(f"nothing of {late} was acknowledged")
             self.transactions.await_commits()
+            if self.queues:
+                self.queues.await_accepts()
             self.note("clients are up")
             with self.transactions.faults():
                 time.sleep(HEAD_START)
                 self._faults()
             self._recover(load)
             self.findings += self.transactions.finish()
+            if self.queues:
+                self.findings += self.queues.finish()
             self.findings += load.stop()
             self._read()
         finally:
@@ -155,6 +164,8 @@ class Run:
         world.look_for_dead()
         self.findings += [f"the {name} load ended early" for name in load.dead()]
         self._await_journals(lambda history: not self._stalled_producers(history))
+        if self.queues:
+            self.findings += self.queues.drain(healed=self.steps[-1][0])
         if late := load.drain(BACK_TIMEOUT):
             self.findings.append(f"producers of {late} cannot deliver")
         self.note("producers are done")

@@ -18,6 +18,8 @@ def render(run):
         lines += _counts(history) + _gaps(history, run.steps)
     if run.transactions and run.transactions.history:
         lines += ["", "## Transactions", "", *_transactions(run.transactions.history), "", *_requests(run.transactions.history)]
+    if run.queues and run.queues.history:
+        lines += ["", "## Queues", "", *_queues(run.queues.history)]
     lines += ["", "## Faults", "", "| time | event |", "|---|---|"]
     lines += [f"| {at:.1f} s | {text.replace('|', '/')} |" for at, text in run.notes]
     if run.not_possible:
@@ -49,6 +51,14 @@ def _transactions(history):
         counts += [len(own) - sum(counts), sum(len(one.reads) for one in own if one.is_committed)]
         rows.append(f"| {group} | {' | '.join(map(str, counts))} |")
     return rows
+
+
+def _queues(history):
+    counts = Counter((one.verdict, one.is_confirmed) for one in history.deliveries)
+    rows = ["| verdict | confirmed | unknown |", "|---|---|---|"]
+    rows += [f"| {verdict} | {counts[verdict, True]} | {counts[verdict, False]} |" for verdict in ("accept", "release", "reject")]
+    stored, delayed = sum(map(len, history.log.values())), sum("due" in event for event in history.of("send"))
+    return [*rows, "", f"{stored} records stored, {delayed} sent with a delay, {len(history.dead_letters)} dead-lettered."]
 
 
 def _requests(history):

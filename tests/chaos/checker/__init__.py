@@ -3,13 +3,15 @@
 from .groups import ANOMALIES as _GROUPS
 from .history import Finding, History
 from .polls import ANOMALIES as _POLLS
+from .queue_history import QueueHistory
+from .queues import ANOMALIES as QUEUE_ANOMALIES
 from .sends import ANOMALIES as _SENDS
 from .transaction_history import TransactionHistory
 from .transactions import ANOMALIES as TRANSACTION_ANOMALIES
 
 ANOMALIES = {**_SENDS, **_POLLS, **_GROUPS}
 
-__all__ = ["ANOMALIES", "TRANSACTION_ANOMALIES", "Finding", "History", "TransactionHistory", "check"]
+__all__ = ["ANOMALIES", "QUEUE_ANOMALIES", "TRANSACTION_ANOMALIES", "Finding", "History", "QueueHistory", "TransactionHistory", "check"]
 
 
 def check(history, anomalies=ANOMALIES):

@@ -47,7 +47,7 @@ public final class ChaosLoad {
     }
 
     /** Adds the TLS settings of a run with {@code --tls}. */
-    private static Map<String, Object> secured(Map<String, Object> settings) {
+    static Map<String, Object> secured(Map<String, Object> settings) {
         Map<String, Object> all = new TreeMap<>(settings);
         String folder = System.getenv("CHAOS_TLS");
         if (folder != null) {

@@ -80,8 +80,10 @@ class ClockStep(Fault):
     def begin(self):
         self.number = self.members()[0]
         seconds = self.dice.choice([-86_400, -600, -5, 5, 600, 86_400])
+        self.began, self.seconds = time.time(), seconds
         self.world.cluster.brokers[self.number].clock.set(seconds)
         return f"wall clock of {self.name(self.number)} by {seconds} s"
 
     def end(self):
         self.world.cluster.brokers[self.number].clock.set(0)
+        self.world.clock_steps.append((self.began, time.time(), self.seconds))

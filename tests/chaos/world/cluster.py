@@ -20,6 +20,9 @@ SETTINGS = {
     "group.consumer.min.heartbeat.interval.ms": 1000,
     "group.min.session.timeout.ms": 3000,
     "transaction.state.log.num.partitions": 4,
+    "share.coordinator.state.topic.num.partitions": 4,
+    "group.share.heartbeat.interval.ms": 1000,
+    "group.share.min.heartbeat.interval.ms": 1000,
     "ottla.log.level": "info",
 }
 

@@ -31,6 +31,8 @@ class World:
         self.cluster = Cluster(brokers, range(1, size + 1))
         self._stranger = None
         self.ended_by_themselves = []
+        # The begin, the end and the error of each period in which a clock was wrong, in seconds.
+        self.clock_steps = []
 
     def _broker(self, host, settings):
         folder = self.folder / f"broker{host}"
@@ -47,9 +49,10 @@ class World:
             raise AssertionError(f"the cluster did not come up: {missing}")
         self.create_topic(self.topic, self.partitions)
 
-    def create_topic(self, name, partitions):
+    def create_topic(self, name, partitions, settings=None):
         """Creates a topic with three replicas and waits until they are in sync."""
-        topic = {"Name": name, "NumPartitions": partitions, "ReplicationFactor": 3, "Configs": [], "Assignments": []}
+        configs = [{"Name": key, "Value": value} for key, value in (settings or {}).items()]
+        topic = {"Name": name, "NumPartitions": partitions, "ReplicationFactor": 3, "Configs": configs, "Assignments": []}
         answer = self.cluster.ask("CreateTopics", {"Topics": [topic], "timeoutMs": 15_000}, timeout=30)
         assert answer and answer["Topics"][0]["ErrorCode"] == 0, answer
         missing = self.cluster.wait_whole(60)
