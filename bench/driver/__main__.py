@@ -14,8 +14,9 @@ from pathlib import Path
 
 from harness import schema
 
-from . import (acl_scenarios, clusters, disk_scenarios, failover_scenarios, group_scenarios, move_scenarios, report,
-               scenarios, steady_scenarios, tls_scenarios, transaction_scenarios, transaction_throughput)
+from . import (acl_scenarios, clusters, disk_scenarios, failover_scenarios, group_scenarios, move_scenarios,
+               queue_scenarios, report, scenarios, steady_scenarios, tls_scenarios, transaction_scenarios,
+               transaction_throughput)
 
 SCENARIOS = {
     **scenarios.SCENARIOS,
@@ -27,9 +28,10 @@ SCENARIOS = {
 }
 CLUSTER_SCENARIOS = {**clusters.SCENARIOS, **transaction_scenarios.CLUSTER_SCENARIOS}
 PRODUCTION_SCENARIOS = {**steady_scenarios.SCENARIOS, **disk_scenarios.SCENARIOS, **failover_scenarios.SCENARIOS}
-ALL = {**SCENARIOS, **CLUSTER_SCENARIOS, **move_scenarios.SCENARIOS, **PRODUCTION_SCENARIOS}
+ALL = {**SCENARIOS, **CLUSTER_SCENARIOS, **move_scenarios.SCENARIOS, **PRODUCTION_SCENARIOS, **queue_scenarios.SCENARIOS}
 FLOORS = {**scenarios.FLOORS, **steady_scenarios.FLOORS}
 OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE | steady_scenarios.OURS_ALONE | set(move_scenarios.SCENARIOS)
+OURS_ALONE |= queue_scenarios.OURS_ALONE
 
 
 def arguments():
@@ -59,6 +61,7 @@ def arguments():
     parser.add_argument("--transaction-seconds", type=float, default=15.0, help="measured in each run")
     parser.add_argument("--transaction-turns", type=int, default=40, help="of one second for each kind of producer, at least 2")
     parser.add_argument("--transactional-ids", type=int, default=1_000_000, help="created before the restart")
+    parser.add_argument("--waiting-messages", type=int, default=1_000_000, help="in the second load of queue-delay")
     parser.add_argument("--tls-connections", type=int, default=5000)
     parser.add_argument("--idle-seconds", type=float, default=5.0)
     parser.add_argument("--kafka-everywhere", action="store_true", help="also the scenarios that are ours alone")

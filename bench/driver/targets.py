@@ -260,3 +260,24 @@ PRODUCTION = [
     production_target("throttled", "share", "share of the periods throttled"),
     *stability_targets("throttled"),
 ]
+
+
+def delay_targets(key: str, setup: str) -> list[Target]:
+    return [
+        production_target("queue-delay", f"{key}_late_p99_ms", f"lateness p99, {setup}", "ms", limit=100),
+        production_target("queue-delay", f"{key}_early", f"early messages, {setup}", limit=0),
+        production_target("queue-delay", f"{key}_mb", f"memory, {setup}", "MB"),
+    ]
+
+
+QUEUES = [
+    *(production_target("queue", f"{size}_per_s", f"a group of {size}", "records/s", "higher") for size in (1, 10, 100)),
+    production_target("queue", "speedup", "rate of 100 consumers to that of one", better="higher", limit=90),
+    production_target("queue", "acks_per_s", "single acknowledgements a second", better="higher"),
+    production_target("queue", "acks_per_cpu_s", "single acknowledgements per CPU second", better="higher", to_kafka=3),
+    production_target("queue", "acks_p50_ms", "acknowledgement p50", "ms"),
+    production_target("queue", "acks_p99_ms", "acknowledgement p99", "ms", to_kafka=HALF),
+    production_target("queue", "acks_state_bytes_per_1000", "state written per 1,000 records", "B", to_kafka=HALF),
+    *delay_targets("alone", "alone"),
+    *delay_targets("beside", "beside waiting messages"),
+]

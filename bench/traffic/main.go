@@ -16,13 +16,13 @@ import (
 )
 
 var (
-	mode        = flag.String("mode", "steady", "steady: produce at a rate and consume; fill: write -records; backfill: reread")
+	mode        = flag.String("mode", "steady", "steady: produce at a rate and consume; fill: write -records; backfill: reread; queue, delay: a share group on an existing, empty topic")
 	bootstrap   = flag.String("bootstrap", "", "comma-separated addresses of brokers (required)")
 	authority   = flag.String("ca", "", "PEM file of a certificate authority; enables TLS")
 	topic       = flag.String("topic", "live", "topic, which steady creates with three replicas if it is missing")
 	partitions  = flag.Int("partitions", 6, "partitions; beyond 5,000 they continue in TOPIC-1, TOPIC-2 and so on")
 	producers   = flag.Int("producers", 1, "producers, each with its own connections")
-	consumers   = flag.Int("consumers", 1, "consumers that each read everything; backfill has one per partition")
+	consumers   = flag.Int("consumers", 1, "consumers that each read everything, or share a queue; backfill has one per partition")
 	rate        = flag.Float64("rate", 500, "records a second over all producers")
 	recordBytes = flag.Int("record-bytes", 1000, "size of a value, at least 8")
 	lingerMs    = flag.Int("linger-ms", 0, "linger of the producers")
@@ -31,19 +31,24 @@ var (
 	seconds     = flag.Float64("seconds", 10, "measured time")
 	timeout     = flag.Duration("timeout", 2*time.Minute, "longest wait for the set-up, and for outstanding records")
 	eager       = flag.Bool("eager-retries", false, "retry and refresh metadata after 10 ms, to measure a failover")
+	work        = flag.Duration("work", 0, "time that a consumer of queue spends on a record")
+	confirmEach = flag.Bool("confirm-each", false, "in queue, wait for the confirmation of each acknowledgement")
+	waiting     = flag.Int("waiting", 0, "messages that delay first schedules for an hour later or more")
 	pids        = flag.String("pids", "", "comma-separated ids of the processes whose CPU is reported as cores")
 )
 
 func main() {
 	log.SetFlags(0)
 	flag.Parse()
-	run := map[string]func(){"steady": steady, "fill": fill, "backfill": backfill}[*mode]
+	run := map[string]func(){"steady": steady, "fill": fill, "backfill": backfill, "queue": queue, "delay": delay}[*mode]
 	switch {
 	case run == nil || *bootstrap == "" || flag.NArg() > 0:
 		flag.Usage()
 		os.Exit(2)
 	case min(*partitions, *producers, *consumers) < 1 || *recordBytes < 8:
 		log.Fatal("-partitions, -producers and -consumers must be at least 1, and -record-bytes at least 8")
+	case *work < 0 || *waiting < 0:
+		log.Fatal("-work and -waiting must not be negative")
 	case *rate <= 0 || *warmup < 0 || *seconds*(*rate) < 1:
 		log.Fatal("-rate and -seconds must give at least one record, and -warmup-seconds must not be negative")
 	}
