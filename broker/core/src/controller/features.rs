@@ -4,7 +4,7 @@ use super::error::ApiError;
 use super::{Controller, ControllerResult, Reply};
 use crate::metadata::feature;
 use crate::metadata::record::FeatureLevel;
-use ottla_types::ErrorCode;
+use ottla_types::{ErrorCode, SHARE_STATE_TOPIC};
 use std::collections::BTreeSet;
 
 /// A feature's new level.
@@ -107,6 +107,9 @@ impl Controller {
         match update.upgrade_type {
             UpgradeType::Upgrade if level < current => {
                 invalid("Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.".to_owned())
+            }
+            UpgradeType::SafeDowngrade if name == feature::SHARE_VERSION && level < current && self.image.topic_id(SHARE_STATE_TOPIC).is_some() => {
+                invalid("Share groups have been used, and older brokers would ignore them; only an unsafe downgrade is possible.".to_owned())
             }
             UpgradeType::SafeDowngrade | UpgradeType::UnsafeDowngrade if level > current => {
                 invalid("Can't downgrade to a newer version.".to_owned())

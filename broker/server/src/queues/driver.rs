@@ -189,6 +189,9 @@ fn turn(state: &mut State, log_start_offset: Offset, has_start_moved: bool, now:
     if let Some(machine) = &mut state.machine {
         machine.handle_log_change(log_start_offset);
         machine.handle_timeout(now);
+        if std::mem::replace(&mut state.tick, now.now_ms / TICK_MS) != now.now_ms / TICK_MS {
+            machine.limit_retries(now);
+        }
         if machine.needs_refill() {
             next_turn_ms = now.now_ms + if machine.refill(&mut state.log) { 0 } else { REFILL_BACKOFF_MS };
         }

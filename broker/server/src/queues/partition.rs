@@ -65,6 +65,8 @@ pub(super) struct State {
     pub begun_write: u64,
     pub stored_write: u64,
     pub used_ms: u64,
+    /// The number of the period in which the driver took its last turn.
+    pub tick: u64,
     /// The time at which the driver takes its next turn at the latest.
     pub next_turn_ms: u64,
 }
@@ -128,6 +130,7 @@ impl LedPartition {
             begun_write: 0,
             stored_write: 0,
             used_ms: broker.clock.now_ms(),
+            tick: 0,
             next_turn_ms: 0,
         };
         Self {
@@ -244,11 +247,16 @@ impl LedPartition {
         &self,
         member: &str,
         all: &[Acknowledgement<'_>],
+        counts_releases: bool,
     ) -> Result<Option<oneshot::Receiver<()>>, Refusal> {
         self.update(|state, now| {
             state.used_ms = now.now_ms;
-            let needs_write =
-                state.machine.as_mut().ok_or_else(Self::no_locks)?.acknowledge(member, all, now)?;
+            let needs_write = state.machine.as_mut().ok_or_else(Self::no_locks)?.acknowledge(
+                member,
+                all,
+                counts_releases,
+                now,
+            )?;
             fail_point!("acknowledge-before-share-write", let needs_write = false);
             Ok(needs_write.then(|| state.until_stored()))
         })

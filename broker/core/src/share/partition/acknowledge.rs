@@ -56,6 +56,7 @@ impl SharePartition {
         &mut self,
         member: &str,
         all: &[Acknowledgement<'_>],
+        counts_releases: bool,
         now: Timestamps,
     ) -> Result<bool, Refusal> {
         self.handle_timeout(now);
@@ -81,6 +82,9 @@ impl SharePartition {
                 self.counters.accepted += len(&offsets) * i64::from(kind == Acknowledgement::ACCEPT);
                 self.counters.released += len(&offsets) * i64::from(kind == Acknowledgement::RELEASE);
                 match kind {
+                    Acknowledgement::RELEASE if !counts_releases => {
+                        self.available.insert(offsets, lock.count - 1)
+                    }
                     Acknowledgement::RELEASE => self.retry(offsets, lock.count, now),
                     Acknowledgement::REJECT => self.give_up(offsets, lock.count, Cause::Rejected),
                     Acknowledgement::RENEW => self.lock(offsets, &lock.member, lock.count, now),

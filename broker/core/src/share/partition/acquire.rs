@@ -14,6 +14,8 @@ const MAX_RANGES: usize = 16_384;
 /// The same holds from this percentage of the memory quota, except for a share-partition that uses almost none.
 const GROWTH_PERCENT: usize = 85;
 const GUARANTEED_BYTES: usize = 2 << 10;
+/// As in Kafka, a first retry is never slowed down.
+const MIN_THROTTLED_COUNT: i16 = 2;
 /// The pause after an obstacle whose end is not reported.
 const PAUSE_MS: i64 = 50;
 
@@ -131,9 +133,13 @@ impl SharePartition {
             }
             let Some((mut offsets, &count)) = self.available.within(batch.offsets()).next() else { continue };
             let is_empty = limits.is_first && grant.records == 0;
-            let is_last = count + 1 >= self.config.delivery_limit;
+            let is_last = count >= MIN_THROTTLED_COUNT && count + 1 >= self.config.delivery_limit;
             let fits = grant.has(&batch) || grant.bytes + batch.batch.bytes.len() <= limits.max_bytes;
-            room = room.min(if is_last { 1 } else { self.throttle(count, &batch) });
+            room = room.min(if is_last {
+                1
+            } else {
+                self.throttle(count, grant.records, limits.max_records.max(len(&batch.offsets())))
+            });
             if grant.records >= room || !is_empty && (is_last || !fits) {
                 break;
             }
@@ -148,10 +154,10 @@ impl SharePartition {
     }
 
     /// From half of the delivery limit, each attempt has half as many records, which singles out a poison record.
-    fn throttle(&self, count: i16, batch: &LogBatch) -> i64 {
-        match count - ((self.config.delivery_limit + 1) / 2).max(2) {
+    fn throttle(&self, count: i16, taken: i64, usual: i64) -> i64 {
+        match count - ((self.config.delivery_limit + 1) / 2).max(MIN_THROTTLED_COUNT) {
             ..0 => i64::MAX,
-            excess => (len(&batch.offsets()) >> (excess + 1).min(31)).max(1),
+            excess => (usual.min(taken + self.available.records()) >> (excess + 1).min(31)).max(1),
         }
     }
 
@@ -223,6 +229,10 @@ impl SharePartition {
                     self.finish(std::mem::replace(&mut deferred, offset..offset));
                 }
                 deferred.end += 1;
+            } else if deliver_at > Some(now) {
+                // The cursor is ahead of the clock, which has been set back.
+                self.available.remove(offset..offset + 1);
+                self.delay(offset..offset + 1, 0, deliver_at);
             }
         }
         self.finish(deferred);

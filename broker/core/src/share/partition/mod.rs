@@ -157,6 +157,15 @@ impl SharePartition {
         }
     }
 
+    /// Shortens the retries that are more than their whole delay away, since the clock or the settings have changed.
+    pub fn limit_retries(&mut self, now: Timestamps) {
+        let is_late = |&(count, at): &_| count > 0 && Some(at) > self.config.retry_at(count, now.wall_ms);
+        for (offsets, (count, _)) in self.delayed.take(ALL, is_late) {
+            self.delay(offsets, count, self.config.retry_at(count, now.wall_ms));
+        }
+        self.changed();
+    }
+
     #[must_use]
     pub fn needs_refill(&self) -> bool {
         self.schedule.needs_refill()
@@ -210,8 +219,12 @@ impl SharePartition {
         if count >= self.config.delivery_limit {
             return self.give_up(offsets, count, Cause::DeliveryLimit);
         }
+        self.delay(offsets, count, self.config.retry_at(count, now.wall_ms));
+    }
+
+    fn delay(&mut self, offsets: Range<Offset>, count: i16, at: Option<TimestampMs>) {
         self.dirty.insert(offsets.clone());
-        match self.config.retry_at(count, now.wall_ms) {
+        match at {
             None => self.available.insert(offsets, count),
             Some(at) => {
                 self.delayed.insert(offsets, (count, at));

@@ -119,10 +119,18 @@ impl<'a> Session<'a> {
         let replica = self.context.replica_by_id(image, id.topic_id, id.partition)?;
         let partition =
             self.context.broker.queues.find(&self.share_key(id)).ok_or_else(LedPartition::no_locks);
-        partition.and_then(|it| it.acknowledge(&self.key.member, batches)).or_else(|refusal| {
-            replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?.leader()?;
-            Err(refusal.into())
-        })
+        partition.and_then(|it| it.acknowledge(&self.key.member, batches, self.counts_releases())).or_else(
+            |refusal| {
+                replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?.leader()?;
+                Err(refusal.into())
+            },
+        )
+    }
+
+    /// When franz-go closes, it releases every record that it has prefetched. Other clients leave that to the broker.
+    fn counts_releases(&self) -> bool {
+        self.epoch != CLOSE_EPOCH
+            || self.context.connection.software.get().is_none_or(|(name, _)| name != "kgo")
     }
 
     pub fn lock_duration_ms(&self) -> i32 {

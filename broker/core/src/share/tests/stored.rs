@@ -1,0 +1,67 @@
+use super::*;
+
+fn snapshot() -> Snapshot {
+    let ranges = vec![
+        (5..6, RecordState::Available { count: 2, at_ms: 9 }),
+        (6..7, RecordState::Archiving { count: 5, cause: Cause::Expired }),
+        (7..9, RecordState::Finished),
+    ];
+    let schedule = Some(SchedulePosition { first_offset: 5, cursor: (8, 7), waiting: 1 });
+    Snapshot {
+        version: Version { created_ms: 3, number: 4 },
+        state: Update { leader_epoch: LeaderEpoch(1), start_offset: 5, ranges, schedule, dead: 6 },
+    }
+}
+
+/// A change of these records or calls needs a new level of `share.version`.
+#[test]
+fn the_formats_of_share_version_2_are_unchanged() {
+    let (Snapshot { version, state }, mut lines) = (snapshot(), Vec::new());
+    for record in [Record::Snapshot(key(), Some(snapshot())), Record::Update(key(), 3, Some(state.clone()))] {
+        let (key, value) = record.encode(10);
+        assert_eq!(Record::decode(&key, value.as_deref()), Ok(record));
+        lines.push(format!("{key:x} {:x}", value.unwrap()));
+    }
+    let reset = Operation::Reset { created_ms: Some(3), start_offset: None };
+    let calls = [
+        Operation::Read,
+        Operation::Load(LeaderEpoch(1)),
+        Operation::Write(version, state),
+        Operation::Confirm(version),
+        reset,
+    ];
+    lines.push(serde_json::to_string(&(key(), calls, snapshot())).unwrap());
+    assert_eq!(lines, include_str!("share-version-2.txt").lines().collect::<Vec<_>>());
+}
+
+#[test]
+fn compaction_leaves_nothing_of_a_deleted_share_partition() {
+    let mut world = World::new(config());
+    (0..13).for_each(|_| world.write());
+    let mut coordinator = Coordinator::load(&world.coordinator.log, world.coordinator.log.len());
+    coordinator.shard.retain_topics(|_| false, 1);
+    assert_eq!(coordinator.call(Operation::Read), Ok(None));
+    assert!(
+        Coordinator::load(&coordinator.log, coordinator.log.len())
+            .log
+            .iter()
+            .all(|(_, value)| value.is_none())
+    );
+}
+
+#[test]
+fn a_write_whose_append_failed_succeeds_when_it_is_repeated() {
+    let mut world = World::new(config());
+    let (write, shard) = (world.begin_write(), &mut world.coordinator.shard);
+    shard.handle((), &key(), write.clone(), 1);
+    shard.append_failed(0);
+    shard.handle((), &key(), write.clone(), 1);
+    assert_eq!(
+        shard.drain_responses().filter(|it| it.1 == Err(ErrorCode::CoordinatorNotAvailable)).count(),
+        2
+    );
+    let batch = shard.next_batch(shard.poll_timeout()).unwrap();
+    shard.appended(batch.sequence);
+    shard.committed(batch.sequence);
+    assert_eq!((batch.records.len(), world.coordinator.call(write)), (1, Ok(None)));
+}
