@@ -46,7 +46,7 @@ enum Command {
     Produce(commands::produce::ProduceArgs),
     /// Read records from topics.
     Consume(Box<commands::consume::ConsumeArgs>),
-    /// Inspect consumer groups, and reset or delete their offsets.
+    /// Inspect consumer and share groups, reset or delete their offsets, and redrive dead letters.
     #[command(visible_alias = "groups")]
     Group(commands::group::GroupArgs),
     /// Inspect transactions, and find and abort hanging ones.
@@ -92,6 +92,7 @@ fn main() -> ExitCode {
         Command::Quota(args) => client(commands::quota::run(args)),
         Command::Topic(args) => client(commands::topic::run(args)),
         Command::Produce(args) => client(commands::produce::run(args)),
+        Command::Consume(args) if args.handles_signals() => block_on(commands::consume::run(args)),
         Command::Consume(args) => client(commands::consume::run(args)),
         Command::Group(args) => client(commands::group::run(args)),
         Command::Transaction(args) => client(commands::transaction::run(args)),

@@ -1,8 +1,8 @@
 //! The Kafka client used by Ottla's CLI, its operator and inter-broker traffic.
 //!
 //! [`Connection`] is one pipelined connection. [`Client`] caches cluster metadata and keeps a connection per
-//! broker. [`Admin`], [`Producer`] and [`Consumer`] build on it. Every wait has a timeout (see
-//! [`ClientOptions`]) and every queue is bounded.
+//! broker. [`Admin`], [`Producer`], [`Consumer`] and [`ShareConsumer`] build on it. Every wait has a timeout
+//! (see [`ClientOptions`]) and every queue is bounded.
 
 mod admin;
 mod client;
@@ -13,6 +13,7 @@ mod error;
 mod options;
 mod partitioner;
 mod producer;
+mod share_consumer;
 
 pub use admin::{
     Admin, AlterOp, ClusterDescription, CommittedOffset, ConfigEntry, ConfigResource, ConfigSynonym,
@@ -24,6 +25,7 @@ pub use admin::{ClientQuotas, Feature, QuotaChange};
 pub use admin::{
     OpenTransaction, ProducerState, TransactionDescription, TransactionFilter, TransactionListing,
 };
+pub use admin::{Redrive, RedriveOptions, RedriveReport, ShareOffset};
 pub use client::Client;
 pub use connection::{Connection, ResponseSender};
 pub use consumer::{Consumer, ConsumerOptions, Fetched, FetchedRecord, Isolation, Start};
@@ -47,5 +49,7 @@ pub use ottla_types::move_plan::{
     DEFAULT_MOVE_BYTES_PER_SECOND, MAX_PLAN_MOVES, MAX_PLANS, MoveLimits, MovePlanAction, MovePlanState,
     MovePlanStatus, MoveWait, NewMovePlan, PlannedMove,
 };
+pub use ottla_types::share::RecordCounts;
 pub use partitioner::murmur2;
 pub use producer::{Acks, Delivered, Delivery, OutgoingRecord, Producer, ProducerOptions};
+pub use share_consumer::{AcknowledgeType, AcquiredRecord, ShareConsumer};

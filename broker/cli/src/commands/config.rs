@@ -16,6 +16,7 @@ Examples:
   ottla config get broker/1 log.retention.ms
   ottla config set topic/orders retention.ms=86400000
   ottla config set brokers log.retention.ms=86400000     set a cluster-wide default
+  ottla config set group/workers share.auto.offset.reset=earliest
   ottla config delete topic/orders retention.ms
   ottla config keys --topic retention            search the available settings";
 

@@ -48,18 +48,23 @@ impl Admin {
         loop {
             match call().await {
                 Err(error) if error.is_retriable() && Instant::now() < deadline => {
-                    if matches!(
-                        error.code(),
-                        Some(ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator)
-                    ) {
-                        // The broker that named the coordinator may have stale metadata.
-                        self.leave_stale_broker(deadline).await;
-                    }
-                    backoff.wait(&self.client, error).await
+                    self.prepare_retry(error, &mut backoff, deadline).await;
                 }
                 done => return done,
             }
         }
+    }
+
+    pub(crate) async fn prepare_retry(&self, error: ClientError, backoff: &mut Backoff, deadline: Instant) {
+        if matches!(error.code(), Some(ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator)) {
+            // The broker that named the coordinator may have stale metadata.
+            self.leave_stale_broker(deadline).await;
+        }
+        backoff.wait(&self.client, error).await;
+    }
+
+    pub(crate) async fn group_coordinator(&self, group: &str) -> Result<Connection, ClientError> {
+        self.client.broker(self.coordinator(CoordinatorKey::Group(group)).await?).await
     }
 
     async fn coordinator(&self, key: CoordinatorKey<'_>) -> Result<i32, ClientError> {

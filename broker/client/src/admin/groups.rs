@@ -38,7 +38,7 @@ pub struct GroupListing {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupDescription {
     pub id: String,
-    /// The group type: `classic` or `consumer`.
+    /// The group type: `classic`, `consumer` or `share`.
     pub kind: &'static str,
     pub state: String,
     pub assignor: String,
@@ -88,7 +88,7 @@ impl Admin {
         Ok(groups.into_values().collect())
     }
 
-    /// Describes a group of either type. Fails with `GROUP_ID_NOT_FOUND` if it does not exist.
+    /// Describes a group of any type. Fails with `GROUP_ID_NOT_FOUND` if it does not exist.
     pub async fn describe_group(&self, group: &str) -> Result<GroupDescription, ClientError> {
         self.with_coordinator(Group(group), async |connection, broker| {
             if connection.offered(ApiKey::ConsumerGroupDescribe).is_some() {
@@ -97,7 +97,12 @@ impl Admin {
                     described => return described,
                 }
             }
-            describe_classic(&connection, broker, group).await
+            match describe_classic(&connection, broker, group).await {
+                Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {
+                    super::share_groups::describe(&connection, broker, group).await?.ok_or(error)
+                }
+                described => described,
+            }
         })
         .await
     }

@@ -15,6 +15,8 @@ mod offsets;
 mod placement;
 mod producers;
 mod quotas;
+mod redrive;
+mod share_groups;
 mod topics;
 mod transactions;
 mod users;
@@ -31,6 +33,8 @@ pub use offsets::{OffsetSpec, ResolvedOffset};
 pub use placement::Reassignment;
 pub use producers::ProducerState;
 pub use quotas::{ClientQuotas, QuotaChange};
+pub use redrive::{Redrive, RedriveOptions, RedriveReport};
+pub use share_groups::ShareOffset;
 pub use topics::{CreatedTopic, NewTopic, PartitionDescription, TopicDescription};
 pub use transactions::{TransactionDescription, TransactionFilter, TransactionListing};
 pub use users::{ScramChange, ScramCredentialInfo};
@@ -99,11 +103,11 @@ impl Admin {
     }
 }
 
-fn text(text: &str) -> StrBytes {
+pub(crate) fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-fn check_error(code: i16, message: Option<&StrBytes>) -> Result<(), ApiError> {
+pub(crate) fn check_error(code: i16, message: Option<&StrBytes>) -> Result<(), ApiError> {
     ApiError::check(code, message.map(|text| text.as_str()))
 }
 

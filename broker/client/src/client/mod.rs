@@ -122,15 +122,17 @@ impl Client {
                 reason: "it is not among the live brokers of the cluster".to_owned(),
             })?
         };
-        let connection =
-            Connection::open(&address, &self.inner.options).await.map_err(|error| match error {
-                ClientError::Connect { address, reason } => {
-                    ClientError::Advertised { broker: id, address, reason }
-                }
-                other => other,
-            })?;
+        let connection = self.dial(id, &address).await?;
         self.inner.state.lock().await.connections.insert(id, connection.clone());
         Ok(connection)
+    }
+
+    /// Opens a connection outside the pool, to the address that a broker advertises.
+    pub(crate) async fn dial(&self, broker: i32, address: &str) -> Result<Connection, ClientError> {
+        Connection::open(address, &self.inner.options).await.map_err(|error| match error {
+            ClientError::Connect { address, reason } => ClientError::Advertised { broker, address, reason },
+            other => other,
+        })
     }
 
     /// Returns a connection to the advertised controller, or to any broker if none is advertised. If the

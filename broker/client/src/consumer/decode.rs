@@ -6,14 +6,14 @@ use ottla_records::{BatchError, HEADER_BYTES, Record, RecordBatch, split};
 use std::collections::BTreeSet;
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Decoded {
-    pub(super) records: Vec<FetchedRecord>,
+pub(crate) struct Decoded {
+    pub(crate) records: Vec<FetchedRecord>,
     pub(super) next_offset: i64,
 }
 
 /// Decodes the records from `offset` on, skipping control batches and aborted transactions. Brokers may
 /// truncate the last batch; a later fetch returns it whole.
-pub(super) fn records(
+pub(crate) fn records(
     bytes: Bytes,
     offset: i64,
     mut aborted: Vec<(i64, i64)>,

@@ -4,7 +4,7 @@
 //! backoff; [`Consumer::poll`] returns all others. Each partition's records are returned in offset order and
 //! without duplicates, also across failures.
 
-mod decode;
+pub(crate) mod decode;
 mod fetch;
 
 use crate::admin::{Admin, OffsetSpec};

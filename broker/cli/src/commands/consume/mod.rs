@@ -1,5 +1,7 @@
 //! `ottla consume` prints records to stdout.
 
+mod exec;
+mod queue;
 mod render;
 
 use crate::args::ConnectArgs;
@@ -8,6 +10,7 @@ use crate::progress::Progress;
 use crate::time;
 use anyhow::{Context, bail};
 use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
 use ottla_client::{Admin, Client, Consumer, ConsumerOptions, Isolation, OffsetSpec, Start};
 use render::Renderer;
 use std::collections::BTreeMap;
@@ -24,11 +27,15 @@ Examples:
   ottla consume orders --keys --headers --offsets
   ottla consume orders --format json | jq .value
   ottla consume orders --format '%p:%o %k=%v\\n'
+  ottla consume orders --queue packers               share the records with other consumers
 
 Placeholders: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T timestamp in milliseconds, \
 %d date and time, %K and %V key and value size (-1 if null), %% a percent sign, and \\n, \\t, \\0.
 
 On a terminal, control characters in records are escaped. A pipe or a file gets the exact bytes.";
+
+/// A share group decides these for all of its members.
+const POSITION_OPTIONS: [&str; 5] = ["partition", "from", "from_beginning", "until_end", "committed"];
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -47,7 +54,7 @@ pub(crate) struct ConsumeArgs {
     #[arg(long, conflicts_with = "from")]
     from_beginning: bool,
     /// Exit after this many records.
-    #[arg(short = 'n', long, value_name = "N")]
+    #[arg(short = 'n', long, visible_alias = "count", value_name = "N")]
     max_messages: Option<u64>,
     /// Exit on reaching the end offsets that the partitions had at startup.
     #[arg(short = 'e', long)]
@@ -76,11 +83,39 @@ pub(crate) struct ConsumeArgs {
     /// Skip aborted and open transactions (isolation.level=read_committed).
     #[arg(long)]
     committed: bool,
+    /// Take records from this share group, and accept each once it is printed.
+    #[arg(long, value_name = "GROUP", value_parser = NonEmptyStringValueParser::new(), help_heading = "Queue",
+        conflicts_with_all = POSITION_OPTIONS)]
+    queue: Option<String>,
+    /// Run this shell command for each record, with the value on stdin. Exit code 0 accepts the record, 65
+    /// rejects it, and others release it for a retry.
+    #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new(), help_heading = "Queue",
+        requires = "queue", conflicts_with_all = POSITION_OPTIONS,
+        conflicts_with_all = ["format", "keys", "headers", "offsets", "timestamps", "null"])]
+    exec: Option<String>,
     /// Suppress progress and summary messages.
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
     connect: ConnectArgs,
+}
+
+impl ConsumeArgs {
+    pub(crate) fn handles_signals(&self) -> bool {
+        self.queue.is_some()
+    }
+
+    fn renderer(&self) -> Renderer {
+        Renderer {
+            format: self.format.clone(),
+            keys: self.keys,
+            headers: self.headers,
+            offsets: self.offsets,
+            timestamps: self.timestamps,
+            null: self.null.clone(),
+            escapes: std::io::stdout().is_terminal(),
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -110,6 +145,9 @@ fn seconds(text: &str) -> Result<Duration, &'static str> {
 }
 
 pub(crate) async fn run(args: Box<ConsumeArgs>) -> anyhow::Result<()> {
+    if let Some(group) = &args.queue {
+        return queue::run(&args, group).await;
+    }
     let client = args.connect.connect().await?;
     let isolation = if args.committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
     let options = ConsumerOptions { isolation, ..ConsumerOptions::default() };
@@ -120,15 +158,7 @@ pub(crate) async fn run(args: Box<ConsumeArgs>) -> anyhow::Result<()> {
         progress: Progress::beside_output(args.quiet),
     };
     reader.assign(&client, &args, isolation).await?;
-    let renderer = Renderer {
-        format: args.format.clone(),
-        keys: args.keys,
-        headers: args.headers,
-        offsets: args.offsets,
-        timestamps: args.timestamps,
-        null: args.null.clone(),
-        escapes: std::io::stdout().is_terminal(),
-    };
+    let renderer = args.renderer();
     let read = tokio::select! {
         read = reader.read(&args, &renderer) => read,
         _ = tokio::signal::ctrl_c() => Ok(()),

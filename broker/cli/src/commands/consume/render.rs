@@ -4,7 +4,7 @@ use crate::{escape, time};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use ottla_client::FetchedRecord;
+use ottla_client::{AcquiredRecord, FetchedRecord};
 use serde_json::{Map, Value, json};
 use std::io::{self, Write};
 
@@ -118,14 +118,26 @@ impl Renderer {
     ) -> io::Result<()> {
         match &self.format {
             Format::Text => self.text(out, partition, record),
-            Format::Json => {
-                self.content(out, &serde_json::to_vec(&as_json(topic, partition, record))?)?;
-                out.write_all(b"\n")
-            }
+            Format::Json => self.json(out, &as_json(topic, partition, record)),
             Format::Template(pieces) => {
                 pieces.iter().try_for_each(|piece| self.piece(out, piece, topic, partition, record))
             }
         }
+    }
+
+    pub(super) fn write_acquired(&self, out: &mut impl Write, acquired: &AcquiredRecord) -> io::Result<()> {
+        let AcquiredRecord { topic, partition, record, delivery_count, .. } = acquired;
+        if self.format != Format::Json {
+            return self.write(out, topic, *partition, record);
+        }
+        let mut object = as_json(topic, *partition, record);
+        object["delivery_count"] = json!(delivery_count);
+        self.json(out, &object)
+    }
+
+    fn json(&self, out: &mut impl Write, object: &Value) -> io::Result<()> {
+        self.content(out, &serde_json::to_vec(object)?)?;
+        out.write_all(b"\n")
     }
 
     fn text(&self, out: &mut impl Write, partition: i32, record: &FetchedRecord) -> io::Result<()> {

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Args)]
 pub(crate) struct DescribeArgs {
-    /// ID of the consumer group.
+    /// ID of the group.
     group: String,
     /// Show members and their assignments instead of offsets.
     #[arg(long)]
@@ -43,6 +43,9 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
         let report = admin.broker_report(group.coordinator).await.unwrap_or_default();
         return members(&group, &report.awaited_members, &args.output);
     }
+    if group.kind == "share" {
+        return super::share::describe(&admin, &group, &args.output).await;
+    }
     let committed = admin.group_offsets(&args.group).await?;
     let rows = rows(&admin, &group, &committed).await?;
     let lag: i64 = rows.iter().filter_map(Row::lag).sum();
@@ -68,7 +71,7 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
     Ok(table.print()?)
 }
 
-fn heading(group: &GroupDescription) -> std::io::Result<()> {
+pub(super) fn heading(group: &GroupDescription) -> std::io::Result<()> {
     output::line(&format!("Group        {} ({})", group.id, group.kind))?;
     output::line(&format!("State        {}", group.state))?;
     output::line(&format!("Coordinator  broker {}", group.coordinator))?;

@@ -1,9 +1,11 @@
-//! `ottla group` manages consumer groups and their offsets.
+//! `ottla group` manages consumer groups, share groups and their offsets.
 
 mod describe;
 mod offsets_file;
+mod redrive;
 mod reset;
 mod selection;
+pub(crate) mod share;
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::commands::cluster::health::reports_of;
@@ -35,6 +37,8 @@ enum GroupCommand {
     Delete(DeleteArgs),
     /// Delete a group's offsets for topics that it no longer subscribes to.
     DeleteOffsets(DeleteOffsetsArgs),
+    /// Produce a share group's dead letters to their original partitions.
+    Redrive(redrive::RedriveArgs),
 }
 
 #[derive(Debug, Args)]
@@ -62,7 +66,7 @@ struct DeleteArgs {
 
 #[derive(Debug, Args)]
 struct DeleteOffsetsArgs {
-    /// ID of the consumer group.
+    /// ID of the group.
     group: String,
     /// A topic, optionally with partitions, as in orders:0,1. Can be repeated.
     #[arg(short, long = "topic", required = true, value_name = "TOPIC[:PARTITIONS]", value_parser = selection::selection)]
@@ -78,6 +82,7 @@ pub(crate) async fn run(args: GroupArgs) -> anyhow::Result<()> {
         GroupCommand::ResetOffsets(args) => reset::run(*args).await,
         GroupCommand::Delete(args) => delete(args).await,
         GroupCommand::DeleteOffsets(args) => delete_offsets(args).await,
+        GroupCommand::Redrive(args) => redrive::run(args).await,
     }
 }
 
@@ -91,9 +96,13 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
     let coordinators: BTreeSet<i32> = groups.iter().map(|group| group.coordinator).collect();
     let reports =
         reports_of(&admin, coordinators).await.into_values().flatten().flat_map(|report| report.groups);
-    let stats: BTreeMap<_, _> = reports
+    let mut stats: BTreeMap<_, _> = reports
         .map(|one| (one.group, [one.members.try_into().ok(), one.lag, one.lag_ms.map(|ms| ms / 1000)]))
         .collect();
+    for group in groups.iter().filter(|group| group.kind.eq_ignore_ascii_case("share")) {
+        let [members, lag, _] = stats.entry(group.id.clone()).or_default();
+        (*members, *lag) = share::members_and_lag(&admin, &group.id).await;
+    }
     let stats_of = |group: &str| stats.get(group).copied().unwrap_or_default();
     if args.output.is_json() {
         let list = groups.iter().map(|group| {
@@ -142,6 +151,9 @@ async fn delete(args: DeleteArgs) -> anyhow::Result<()> {
 
 async fn delete_offsets(args: DeleteOffsetsArgs) -> anyhow::Result<()> {
     let admin = Admin::confirmed(args.connect.connect().await?).await?;
+    if admin.is_share_group(&args.group).await? {
+        return share::delete_offsets(&admin, &args).await;
+    }
     let committed = admin.group_offsets(&args.group).await?;
     let chosen = |at: &&TopicPartition| args.topics.iter().any(|selection| selection.has(at));
     let partitions: Vec<TopicPartition> = committed.keys().filter(chosen).cloned().collect();

@@ -22,14 +22,15 @@ Examples:
   ottla group reset-offsets app --all-topics --to-current --export > offsets.csv
   ottla group reset-offsets app --from-file offsets.csv --execute      restore them
 
-The group must have no members while its offsets are reset.";
+The group must have no members while its offsets are reset. A share group forgets what it has \
+acknowledged in those partitions.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 #[group(id = "mode", required = true, multiple = false,
     args = ["to_earliest", "to_latest", "to_current", "to_offset", "to_datetime", "by_duration", "shift_by", "from_file"])]
 pub(crate) struct ResetArgs {
-    /// ID of the consumer group.
+    /// ID of the group.
     group: String,
     /// A topic, optionally with partitions, as in orders:0,1. Can be repeated.
     #[arg(short, long = "topic", value_name = "TOPIC[:PARTITIONS]", value_parser = selection::selection)]
@@ -61,6 +62,9 @@ pub(crate) struct ResetArgs {
     /// Reset to the offsets in a CSV file of topic,partition,offset, or on stdin if it is `-`.
     #[arg(long, value_name = "FILE", help_heading = "Target")]
     from_file: Option<PathBuf>,
+    /// Create a share group instead of a consumer group, if the group does not exist.
+    #[arg(long)]
+    queue: bool,
     /// Apply the plan instead of only printing it.
     #[arg(long)]
     execute: bool,
@@ -78,19 +82,22 @@ pub(crate) struct ResetArgs {
 
 pub(super) async fn run(args: ResetArgs) -> anyhow::Result<()> {
     let admin = Admin::confirmed(args.connect.connect().await?).await?;
-    let current: BTreeMap<TopicPartition, i64> = admin
-        .group_offsets(&args.group)
-        .await?
-        .into_iter()
-        .map(|(at, committed)| (at, committed.offset))
-        .collect();
+    let is_share_group = args.queue || admin.is_share_group(&args.group).await?;
+    let current = if is_share_group {
+        super::share::start_offsets(&admin, &args.group).await?
+    } else {
+        let committed = admin.group_offsets(&args.group).await?;
+        committed.into_iter().map(|(at, committed)| (at, committed.offset)).collect()
+    };
     let wanted = wanted(&admin, &args, &current).await?;
     let mut planned = BTreeMap::new();
     for (at, target) in wanted {
         let offset = resolve(&admin, &at, target, current.get(&at).copied()).await?;
         planned.insert(at, offset);
     }
-    if args.execute {
+    if args.execute && is_share_group {
+        admin.alter_share_group_offsets(&args.group, &planned).await?;
+    } else if args.execute {
         admin.commit_group_offsets(&args.group, &planned).await?;
     }
     print(&args, &current, &planned)?;

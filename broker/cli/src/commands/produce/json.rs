@@ -9,9 +9,19 @@ use ottla_core::diagnostics::quote;
 use serde_json::{Deserializer, Value};
 use std::collections::BTreeMap;
 
-/// The last two describe the record's source in the output of `ottla consume`, and are not stored.
-const RECORD_FIELDS: &[&str] =
-    &["value", "value_base64", "key", "key_base64", "headers", "partition", "timestamp", "topic", "offset"];
+/// The last three describe the record's source in the output of `ottla consume`, and are not stored.
+const RECORD_FIELDS: &[&str] = &[
+    "value",
+    "value_base64",
+    "key",
+    "key_base64",
+    "headers",
+    "partition",
+    "timestamp",
+    "topic",
+    "offset",
+    "delivery_count",
+];
 const HEADER_FIELDS: &[&str] = &["name", "value", "value_base64"];
 const PLAIN_EVENTS: &str = "to store each line as it is, omit --format json";
 

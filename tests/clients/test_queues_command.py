@@ -1,0 +1,234 @@
+"""Share groups from the command line: `consume --queue`, `group` and the examples of docs/queues.md."""
+
+import json
+import os
+import re
+import signal
+from pathlib import Path
+
+import pytest
+
+from harness import brokers
+from harness.cli import Shell
+from harness.cluster import Cluster
+from harness.waiting import eventually
+
+pytestmark = [pytest.mark.ottla_only("Ottla's own command"), pytest.mark.own_security("the commands use plaintext")]
+
+SETTINGS = {
+    "group.share.min.record.lock.duration.ms": 1000,
+    "offsets.topic.num.partitions": 3,
+    "share.coordinator.state.topic.num.partitions": 3,
+}
+TAKE = "ottla consume $T --queue $G"
+HOLD = f"exec {TAKE} --exec 'touch started; until [ -e finish ]; do sleep 0.05; done; cat'"
+
+
+class Queue(Shell):
+    """A shell with a topic `$T`, and a group `$G` that starts at its first record."""
+
+    def __init__(self, folder, bootstrap, name, partitions=1):
+        super().__init__(folder, bootstrap)
+        self.environment |= {"T": name, "G": name}
+        self(f"ottla topic create $T -p {partitions} && ottla config set group/$G share.auto.offset.reset=earliest")
+
+    def records(self, line):
+        return [json.loads(row) for row in self(f"{line} -f json").splitlines()]
+
+    def take(self, count):
+        return [(row["value"], row["delivery_count"]) for row in self.records(f"{TAKE} -n {count}")]
+
+    def group(self, command, *fields):
+        result = json.loads(self(f"ottla group {command} $G -o json"))
+        return [result[field] for field in fields]
+
+    def enable_letters(self, copy):
+        self("ottla topic create dlq.$T -c errors.deadletterqueue.group.enable=true")
+        self("ottla config set group/$G errors.deadletterqueue.topic.name=dlq.$T")
+        self(f"ottla config set group/$G errors.deadletterqueue.copy.record.enable={copy}")
+
+    def reject(self, count):
+        self(f"{TAKE} -n {count} --exec 'exit 65' && ottla consume dlq.$T --from earliest -n {count}")
+
+    def write_letter(self, value, offset, group="$G", topic="$T"):
+        fields = {"topic": topic, "partition": 0, "offset": offset, "group": group}
+        self(f"ottla produce dlq.$T {value} " + " ".join(f"-H __dlq.errors.{k}={v}" for k, v in fields.items()))
+
+    def wait_for_command(self):
+        eventually((self.folder / "started").exists, 60)
+
+
+@pytest.fixture(scope="module")
+def server():
+    with brokers.Ottla(SETTINGS) as broker:
+        yield broker
+
+
+@pytest.fixture
+def queue(server, tmp_path, name):
+    return Queue(tmp_path, server.bootstrap, name)
+
+
+def test_the_examples_of_the_guide_print_what_it_describes(start_broker, tmp_path):
+    shell = Shell(tmp_path, start_broker().bootstrap)
+    guide = (Path(__file__).parents[2] / "docs/queues.md").read_text()
+    blocks = re.findall(r"```sh\n(.*?)```", guide, re.DOTALL)
+    first, _, letters, delayed = (shell(f"set -e\n{block}").decode() for block in blocks)
+    assert "\none\ntwo\nGroup        workers (share)\n" in first
+    assert first.splitlines()[-1].split() == ["jobs", "0", "2", "1", "1", "0", "0", "0", "0"]
+    assert b"1000" in shell("ottla config get group/workers ottla.share.retry.backoff.ms")
+    assert "\nthree\nworkers: 1 record redriven from dlq.jobs\n" in letters
+    # On a slow machine both are due at the first fetch.
+    assert sorted(delayed.splitlines()[-2:]) == ["later", "now"]
+    assert shell("ottla consume jobs --queue workers -n 1") == b"three\n"
+
+
+def test_a_count_takes_exactly_that_part_of_a_batch(queue):
+    queue("seq 1200 | ottla produce $T")
+    assert queue.take(2) + queue.take(1100) == [(str(number), 1) for number in range(1, 1103)]
+    assert queue.group("describe", "type", "members", "lag", "available", "in_flight") == ["share", 0, 98, 98, 0]
+    queue(f"{TAKE} -n 98 -f json | ottla produce $T.copy -f json")
+    assert queue(f"{TAKE} --timeout 0.2") == b""
+
+
+@pytest.mark.parametrize("failure", ["> /dev/full", "--exec ./missing"])
+def test_a_record_that_cannot_be_handed_over_stays_in_the_queue(queue, failure):
+    queue("ottla produce $T one")
+    queue(f"{TAKE} {failure}", status=1)
+    assert queue.take(1) == [("one", 1)]
+
+
+def test_options_that_contradict_a_queue_are_refused(queue):
+    for option in ["-p 0", "--from 3", "--from-beginning", "-e", "--committed", "--exec cat -f json"]:
+        assert b"cannot be used with" in queue(f"{TAKE} {option}", status=2)
+    assert b"--queue" in queue("ottla consume $T --exec cat", status=2)
+    queue("ottla consume $T --exec cat -e", status=2)
+    assert b"no such topic" in queue("ottla consume absent --queue $G", status=1)
+    queue("ottla group reset-offsets $G -t $T --to-latest --execute")
+    assert b"share group" in queue(TAKE, status=1)
+
+
+def test_the_exit_code_accepts_rejects_or_releases(queue):
+    queue("ottla config set group/$G share.delivery.count.limit=2 && ottla produce $T 0 65 1")
+    printed = queue(f"{TAKE} -n 4 --exec 'echo $RECORD_OFFSET:$RECORD_DELIVERY_COUNT; exit $(cat)'")
+    assert printed.split() == [b"0:1", b"1:1", b"2:1", b"2:2"]
+    assert queue.group("describe", "lag", "dead") == [0, 2]
+
+
+def test_a_running_command_keeps_its_lock_and_finishes_after_sigterm(queue):
+    queue("ottla config set group/$G share.record.lock.duration.ms=3000 && ottla produce $T slow other")
+    with queue.start(HOLD) as process:
+        queue.wait_for_command()
+        assert queue.group("describe", "members", "in_flight", "available") == [1, 1, 1]
+        assert len(json.loads(queue("ottla group describe $G --members -o json"))[0]["assignment"]) == 1
+        for change in ["delete $G", "delete-offsets $G -t $T", "reset-offsets $G -t $T --to-latest --execute"]:
+            assert b"NON_EMPTY_GROUP" in queue(f"ottla group {change}", status=1)
+        assert queue(f"{TAKE} --timeout 4") == b"other\n"
+        process.terminate()
+        assert b"finishing" in process.stderr.readline()
+        queue("touch finish")
+        assert (process.communicate(timeout=60)[0], process.returncode) == (b"slow", 0)
+    assert queue.group("describe", "members", "lag") == [0, 0]
+
+
+@pytest.mark.parametrize("twice", [False, True])
+def test_an_interrupted_command_does_not_use_up_a_delivery(queue, twice):
+    queue("ottla produce $T one")
+    with queue.start(HOLD) as process:
+        queue.wait_for_command()
+        if twice:
+            process.terminate()
+            assert b"finishing" in process.stderr.readline()
+            process.terminate()
+        else:
+            os.killpg(process.pid, signal.SIGINT)
+        process.communicate(timeout=60)
+        assert process.returncode == int(twice)
+    assert queue.group("describe", "members") == [0]
+    assert queue.take(1) == [("one", 1)]
+
+
+def test_the_hint_about_skipped_records_names_a_command_that_delivers_them(queue):
+    queue("ottla config delete group/$G share.auto.offset.reset && ottla produce $T old")
+    (advice,) = re.findall(rb"hint: .*`(.*)`", queue(f"{TAKE} --timeout 0.5 2>&1"))
+    assert advice in queue("ottla group describe $G 2>&1")
+    queue(advice.decode())
+    assert b"hint" not in queue("ottla group describe $G 2>&1")
+    assert queue(f"{TAKE} -n 1 2>&1") == b"old\n1 record\n"
+
+
+def test_offsets_are_listed_exported_restored_and_deleted(queue):
+    queue("ottla produce $T a b c && ottla group reset-offsets $G --queue -t $T --to-offset 1 --execute")
+    (listed,) = json.loads(queue("ottla group list $G -o json"))
+    assert (listed["type"], listed["members"], listed["lag"]) == ("share", 0, 2)
+    queue("ottla status && ottla group reset-offsets $G --all-topics --to-current --export > saved")
+    assert queue.take(1) == [("b", 1)]
+    queue("ottla group reset-offsets $G --from-file saved --execute")
+    assert queue.take(1) == [("b", 1)]
+    assert b"whole topics" in queue("ottla group delete-offsets $G -t $T:0", status=1)
+    queue("ottla group delete-offsets $G -t $T")
+    assert queue.take(1) == [("a", 1)]
+    queue("ottla group delete $G")
+    assert b"GROUP_ID_NOT_FOUND" in queue("ottla group describe $G", status=1)
+
+
+@pytest.mark.parametrize("copy", ["true", "false"])
+def test_a_redrive_restores_each_record_once(queue, copy):
+    assert b"no dead-letter topic" in queue("ottla group redrive $G", status=1)
+    queue.enable_letters(copy)
+    queue("ottla topic alter $T --partitions 2 && ottla produce $T -p 1 -k k -H h=1 -H ottla-deliver-after=1 a b c")
+    queue.reject(3)
+    for option, count in [("--dry-run", 3), ("-n 1", 1), ("", 2), ("", 0)]:
+        assert queue.group(f"redrive {option}", "redriven") == [count]
+    rows = queue.records("ottla consume $T -p 1 --from 3 -e")
+    expected = [("k", value, [{"name": "h", "value": "1"}]) for value in "abc"]
+    assert [(row["key"], row["value"], row["headers"]) for row in rows] == expected
+
+
+def test_a_redrive_skips_foreign_duplicate_malformed_and_dangling_letters(queue):
+    queue.enable_letters("false")
+    queue("ottla produce $T deleted kept")
+    queue.reject(2)
+    queue("ottla topic trim $T --before 1")
+    queue.write_letter("duplicate", 1)
+    queue.write_letter("foreign", 7, group="other")
+    queue.write_letter("malformed", "x")
+    errors = queue("ottla group redrive $G", status=1).decode()
+    assert re.search(r"1 duplicate.*\n.*were deleted.* offset 0\n.*no valid source.* offset 4\n", errors)
+    assert queue.group("redrive", "redriven", "missing") == [0, []]
+    assert queue("ottla consume $T --from 2 -e") == b"kept\n"
+
+
+def test_a_redrive_continues_at_a_record_that_was_refused(queue):
+    queue.enable_letters("true")
+    queue("ottla config set topic/$T max.message.bytes=200")
+    queue.write_letter("small", 0)
+    queue.write_letter("x" * 500, 1)
+    assert b"MESSAGE_TOO_LARGE" in queue("ottla group redrive $G", status=1)
+    queue("ottla config delete topic/$T max.message.bytes && ottla group redrive $G")
+    assert queue("ottla consume $T --from earliest -e").split() == [b"small", b"x" * 500]
+
+
+def test_a_consumer_outlives_a_killed_leader_and_coordinator(tmp_path):
+    with Cluster(settings=SETTINGS) as cluster:
+        queue = Queue(tmp_path, cluster.bootstrap, "jobs", partitions=3)
+        eventually(lambda: cluster.is_whole("jobs"), 60)
+        fill = "for p in 0 1 2; do seq -f {}$p-%g 10 | ottla produce $T -p $p || exit; done"
+        queue(fill.format("accepted"))
+        assert len(queue.take(13) + queue.take(17)) == 30
+        (victim,) = queue.group("describe", "coordinator")
+        led = next(index for index in range(3) if cluster.leader("jobs", index) == victim)
+        queue(f"ottla produce $T -p {led} held")
+        with queue.start(f"{HOLD}'; echo'") as process:
+            queue.wait_for_command()
+            cluster.brokers[victim].kill()
+            queue("touch finish")
+            queue(fill.format("new"))
+            eventually(lambda: [row["lag"] for row in queue.group("describe", "partitions")[0]] == [0] * 3, 60)
+            process.terminate()
+            printed, errors = process.communicate(timeout=60)
+        assert process.returncode == 0 and b"may be delivered again" in errors
+        values = printed.decode().split()
+        assert values.count("held") >= 2
+        assert set(values) == {"held"} | {f"new{index}-{number}" for index in range(3) for number in range(1, 11)}
+        assert queue.group("describe", "members") == [0]
