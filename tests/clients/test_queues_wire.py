@@ -187,6 +187,8 @@ def test_delivery_headers_are_checked_and_applied(wire, topic, join):
     alter_config(wire, 2, topic, {"ottla.delivery.max.delay.ms": "60000", "ottla.delivery.ttl.enable": "true"})
     for header in (b"ottla-deliver-after", b"60001"), (b"ottla-deliver-at", b"soon"), (b"ottla-ttl", None):
         assert produce(wire, topic, batch([(None, b"v", [header])]))["ErrorCode"] == ERRORS["INVALID_RECORD"]
+    old = batch([(None, b"v", [(b"ottla-deliver-at", b"%d" % (time.time() * 1000 + 50_000))])], timestamps=[1])
+    assert "retention.ms" in produce(wire, topic, old)["ErrorMessage"]
     headers = [(b"ottla-ttl", b"1"), (b"ottla-deliver-after", b"60000"), (b"ottla-deliver-after", b"2000")]
     stamp = int(time.time() * 1000) - 1000
     produce(wire, topic, batch([(None, b"v", [header]) for header in headers], timestamps=[stamp] * 3))

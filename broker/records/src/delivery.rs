@@ -3,7 +3,7 @@
 //! Each value is a number of milliseconds in decimal text. Of repeated headers, the last one counts.
 
 use crate::validate::{ProduceError, RecordError};
-use crate::{RecordBatch, RecordRef};
+use crate::{BatchHeader, RecordBatch, RecordRef};
 use ottla_types::TimestampMs;
 
 /// The time of the first delivery, since the Unix epoch.
@@ -14,10 +14,12 @@ pub const DELIVER_AFTER: &str = "ottla-deliver-after";
 pub const TTL: &str = "ottla-ttl";
 
 /// The headers that a topic has enabled.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeliveryRules {
     /// With 0, the headers for delays are ordinary ones.
     pub max_delay_ms: i64,
+    /// A record must be due before retention can delete it.
+    pub retention_ms: i64,
     pub has_ttl: bool,
 }
 
@@ -47,27 +49,37 @@ impl DeliveryRules {
         max_decompressed_bytes: usize,
         now: TimestampMs,
     ) -> Result<(), ProduceError> {
-        if self == Self::default() {
+        if self.max_delay_ms == 0 && !self.has_ttl {
             return Ok(());
         }
         for (index, record) in (0..).zip(batch.records(max_decompressed_bytes)?.refs()) {
-            self.check_record(&record?, now)
+            self.check_record(&record?, &batch.header, now)
                 .map_err(|message| ProduceError::Records { errors: vec![RecordError { index, message }] })?;
         }
         Ok(())
     }
 
-    fn check_record(self, record: &RecordRef<'_>, now: TimestampMs) -> Result<(), String> {
+    fn check_record(
+        self,
+        record: &RecordRef<'_>,
+        header: &BatchHeader,
+        now: TimestampMs,
+    ) -> Result<(), String> {
         if self.has_ttl {
             milliseconds(record, TTL)?;
         }
-        let max = self.max_delay_ms;
-        if max > 0
-            && let Some(delay) = deliver_at(record, now)?.map(|at| at - now).filter(|delay| *delay > max)
-        {
+        if self.max_delay_ms == 0 {
+            return Ok(());
+        }
+        let (max, timestamp) =
+            (self.max_delay_ms, Some(record.timestamp(header)).filter(|it| *it >= 0).unwrap_or(now));
+        if let Some(delay) = deliver_at(record, now)?.map(|at| at - now).filter(|delay| *delay > max) {
             return Err(format!(
-                "The delay of {delay} ms exceeds {max} ms, the lower of ottla.delivery.max.delay.ms and retention.ms."
+                "The delay of {delay} ms exceeds ottla.delivery.max.delay.ms, which is {max}."
             ));
+        }
+        if deliver_at(record, timestamp)?.is_some_and(|at| at > now && at - timestamp > self.retention_ms) {
+            return Err("The record would be older than retention.ms before it is due.".to_owned());
         }
         Ok(())
     }

@@ -38,7 +38,10 @@ pub enum ProduceError {
     #[error("one or more records have been rejected due to invalid timestamp")]
     Timestamps { errors: Vec<RecordError> },
     /// Records for a compacted topic lack a key, or a header for share groups is invalid.
-    #[error("one or more records have been rejected, the first at index {}", errors.first().map_or(0, |e| e.index))]
+    #[error(
+        "one or more records have been rejected, the first at index {}",
+        errors.first().map(|first| format!("{}: {}", first.index, first.message)).unwrap_or_default()
+    )]
     Records { errors: Vec<RecordError> },
 }
 

@@ -114,11 +114,10 @@ pub fn is_cleanup_paused(image: &Image, config: &BrokerConfig) -> bool {
     image.broker_config(broker_key!(CLEANUP_PAUSED), config.node_id, &config.static_settings)
 }
 
-/// Retention would delete a record whose delay is longer.
 fn delivery_rules(settings: &Resolver<'_>, log: &LogConfig) -> DeliveryRules {
-    let retention_ms = if log.delete && log.retention_ms >= 0 { log.retention_ms.max(1) } else { i64::MAX };
     DeliveryRules {
-        max_delay_ms: retention_ms.min(settings.get(topic_key!("ottla.delivery.max.delay.ms"))),
+        max_delay_ms: settings.get(topic_key!("ottla.delivery.max.delay.ms")),
+        retention_ms: if log.delete && log.retention_ms >= 0 { log.retention_ms } else { i64::MAX },
         has_ttl: settings.get(topic_key!("ottla.delivery.ttl.enable")),
     }
 }

@@ -10,6 +10,7 @@ use crate::{Admin, ClientError, Delivery, FetchedRecord, Producer, ProducerOptio
 use ottla_types::TopicPartition;
 use ottla_types::share::DEAD_LETTER_TOPIC;
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -44,7 +45,8 @@ pub struct Redrive {
     producer: Option<Producer>,
     unread: BTreeMap<TopicPartition, Range<i64>>,
     remaining_records: u64,
-    seen: BTreeMap<TopicPartition, BTreeSet<i64>>,
+    /// Each offset has the hash of its copy, because a recreated topic uses it again.
+    seen: BTreeMap<TopicPartition, BTreeSet<(i64, u64)>>,
     originals: read::Originals,
     report: RedriveReport,
 }
@@ -152,7 +154,8 @@ impl Redrive {
             self.report.malformed.entry(at.clone()).or_default().push(letter_offset);
             return Ok(None);
         };
-        if !self.seen.entry(source.clone()).or_default().insert(offset) {
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one((&record.key, &record.value));
+        if !self.seen.entry(source.clone()).or_default().insert((offset, hash)) {
             self.report.duplicates += 1;
             return Ok(None);
         }

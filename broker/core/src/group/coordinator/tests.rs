@@ -78,6 +78,7 @@ fn every_prefix_of_a_log_that_kafka_wrote_is_loaded() {
         for (id, group) in &harness.shard.groups {
             match group {
                 Group::Classic(group) => group.check(),
+                Group::Share(_) => panic!("{id} is no share group"),
                 Group::Consumer(group) if end == records.len() => group.assert_consistent(),
                 Group::Consumer(_) => {
                     harness.shard.describe_consumer_group(id).unwrap();

@@ -81,7 +81,7 @@ fn older_values_are_read() {
 
 #[test]
 fn keys_of_other_types_are_skipped() {
-    assert_eq!(Record::decode(&[0, 11, 0, 1, b'g'], None), Ok(Decoded::Unknown(11)));
+    assert_eq!(Record::decode(&[0, 17, 0, 1, b'g'], None), Ok(Decoded::Unknown(17)));
 }
 
 fn text() -> impl Strategy<Value = Arc<str>> {
