@@ -164,6 +164,40 @@ GROUPS = [
     ]),
 ]
 
+QUEUE = "{{group}}: {{topic}}"
+QUEUES = [
+    ("Groups", [
+        *(graph(title, "short", description,
+                {QUEUE: top(gauge("ottla_share_group_records", "group, topic", f'{GROUP}, state="{state}"', "max"))})
+          for title, state, description in (
+              ("Backlog", "available", "Records that wait for a consumer."),
+              ("In flight", "in_flight", "Records that are locked for a consumer."),
+              ("Delayed", "delayed", "Records that wait for a retry or for their time of delivery."),
+              ("Archiving", "archiving", "Records whose dead letters are not written yet."))),
+        graph("Given up", "ops", "Records that were rejected, reached the delivery limit or expired.",
+              {QUEUE: top(rate("ottla_share_group_dead_records_total", "group, topic", GROUP))}),
+        graph("Members", "none", "A share group at zero has no running consumer.",
+              {"{{group}}": top(gauge("ottla_group_members", "group", GROUP, "max")
+                                + " and " + gauge("ottla_group_state", "group", ', type="share"'))}),
+    ]),
+    ("Deliveries of all groups", [
+        graph("Deliveries", "ops", "Each retry counts again.", {BROKER: rate("ottla_share_deliveries_total")}),
+        graph("Outcomes", "ops", "Locks expire when consumers need longer than share.record.lock.duration.ms.",
+              {"{{outcome}}": rate("ottla_share_outcomes_total", "outcome")}),
+        graph("Dead letters", "short", "A failed write is repeated until it succeeds.",
+              {"written": events("ottla_share_dead_letters_total"),
+               "failed writes": events("ottla_share_dead_letter_failures_total")}),
+    ]),
+    ("Brokers", [
+        graph("Memory used", "percentunit", "From 80% of the memory for share groups, no further partition is assigned.",
+              {BROKER: gauge("ottla_share_memory_bytes", "broker") + " / " + gauge("ottla_share_memory_limit_bytes", "broker")}),
+        graph("Sessions and share-partitions", "none", "A consumer has a session with each leader that it reads from.",
+              {f"{BROKER} {name}": gauge(f"ottla_share_{name}", "broker") for name in ("sessions", "partitions")}),
+        graph("Failed state calls", "ops", "Acknowledgements wait meanwhile. A few failures are routine during restarts.",
+              {BROKER: rate("ottla_share_state_failures_total")}),
+    ]),
+]
+
 NS = 'namespace="$namespace"'
 OPERATOR = [
     ("Health", [
@@ -203,6 +237,7 @@ DASHBOARDS = {
     "cluster": (CLUSTER, CLUSTER_VARIABLES),
     "topics": (TOPICS, [*CLUSTER_VARIABLES, variable("topic", f"ottla_topic_bytes_in_total{{{OF}}}", **ANY)]),
     "groups": (GROUPS, [*CLUSTER_VARIABLES, variable("group", f"ottla_group_members{{{OF}}}", **ANY)]),
+    "queues": (QUEUES, [*CLUSTER_VARIABLES, variable("group", f'ottla_group_state{{{OF}, type="share"}}', **ANY)]),
     "operator": (OPERATOR, [variable("namespace", "ottla_operator_leader")]),
 }
 

@@ -3787,12 +3787,12 @@ spec:
                   rule: self.ephemeral == oldSelf.ephemeral
               teams:
                 description: >-
-                  Other namespaces whose Topics and Users may refer to this Cluster. Removing an
-                  entry revokes the access of its Users and keeps its topics.
+                  Other namespaces whose resources may refer to this Cluster. Removing an entry
+                  revokes the access of its Users and keeps its topics.
                 items:
                   description: >-
-                    The names and rights that the Topics and Users of one namespace may claim. A
-                    name that matches the prefixes of several teams belongs to those with the longest.
+                    The names and rights that the resources of one namespace may claim. A name that
+                    matches the prefixes of several teams belongs to those with the longest.
                   properties:
                     grants:
                       description: >-
@@ -3853,7 +3853,7 @@ spec:
                       maxItems: 100
                       type: array
                     groupPrefixes:
-                      description: Prefixes of the groups that the team may grant access to.
+                      description: Prefixes of the groups that the team may configure and grant access to.
                       items:
                         maxLength: 200
                         pattern: ^[a-zA-Z0-9][!-)+-~]*$
@@ -3922,7 +3922,9 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     topicPrefixes:
-                      description: Prefixes of the topics that the team may manage and grant access to.
+                      description: >-
+                        Prefixes of the topics that the team may manage, grant access to and use for
+                        dead letters.
                       items:
                         maxLength: 200
                         pattern: ^[a-zA-Z0-9][!-)+-~]*$

@@ -116,6 +116,12 @@ topics: {}
 #   shop: {remove: true}
 users: {}
 
+# Settings of groups of that cluster, by name; as in `kubectl explain ottlagroup.spec` without clusterRef.
+#   workers: {config: {share.auto.offset.reset: earliest}}
+# A Group that is left out keeps its settings. To delete one:
+#   workers: {remove: true}
+groups: {}
+
 monitoring:
   # The monitors and rules require the Prometheus Operator (monitoring.coreos.com).
   podMonitor:

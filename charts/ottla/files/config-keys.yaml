@@ -162,6 +162,8 @@ Cluster:
 - telemetry.max.bytes
 - add.partitions.to.txn.retry.backoff.max.ms
 - add.partitions.to.txn.retry.backoff.ms
+- errors.deadletterqueue.auto.create.topics.enable
+- errors.deadletterqueue.topic.name.prefix
 - group.consumer.assignment.interval.ms
 - group.consumer.assignors
 - group.consumer.heartbeat.interval.ms
@@ -345,6 +347,30 @@ Cluster:
 - replica.socket.timeout.ms
 - replication.quota.window.num
 - replication.quota.window.size.seconds
+Group:
+- consumer.assignment.interval.ms
+- consumer.heartbeat.interval.ms
+- consumer.session.timeout.ms
+- errors.deadletterqueue.copy.record.enable
+- errors.deadletterqueue.topic.name
+- ottla.share.expired.dead.letter.enable
+- ottla.share.record.ttl.ms
+- ottla.share.retry.backoff.max.ms
+- ottla.share.retry.backoff.ms
+- share.assignment.interval.ms
+- share.auto.offset.reset
+- share.delivery.count.limit
+- share.heartbeat.interval.ms
+- share.isolation.level
+- share.partition.max.record.locks
+- share.record.lock.duration.ms
+- share.renew.acknowledge.enable
+- share.session.timeout.ms
+- streams.assignment.interval.ms
+- streams.heartbeat.interval.ms
+- streams.initial.rebalance.delay.ms
+- streams.num.standby.replicas
+- streams.session.timeout.ms
 Topic:
 - cleanup.policy
 - compression.gzip.level
@@ -352,6 +378,7 @@ Topic:
 - compression.type
 - compression.zstd.level
 - delete.retention.ms
+- errors.deadletterqueue.group.enable
 - file.delete.delay.ms
 - flush.messages
 - flush.ms
@@ -368,6 +395,8 @@ Topic:
 - min.cleanable.dirty.ratio
 - min.compaction.lag.ms
 - min.insync.replicas
+- ottla.delivery.max.delay.ms
+- ottla.delivery.ttl.enable
 - preallocate
 - remote.log.copy.disable
 - remote.log.delete.on.disable

@@ -92,6 +92,57 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlarebalancestuck
           summary: 'Group {{ $labels.group }} of cluster {{ $labels.cluster }} does not finish rebalancing'
+      - alert: OttlaQueueStalled
+        # On a gauge, resets() counts the decreases.
+        expr: >-
+          max by (namespace, cluster, group, topic) (ottla_share_group_records{state="available"} > 0
+          and resets(ottla_share_group_records{state="available"}[5m]) == 0)
+          and on (namespace, cluster, group) ottla_group_members > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueuestalled
+          summary: 'Share group {{ $labels.group }} of cluster {{ $labels.cluster }} does not reduce its backlog in {{ $labels.topic }}'
+      - alert: OttlaQueueWithoutConsumers
+        expr: >-
+          max by (namespace, cluster, group, topic)
+          (ottla_share_group_records{state="available", group!="console-share-consumer"}) > 0
+          and on (namespace, cluster, group) ottla_group_members == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueuewithoutconsumers
+          summary: 'Share group {{ $labels.group }} of cluster {{ $labels.cluster }} has no consumer for {{ $value }} records of {{ $labels.topic }}'
+      - alert: OttlaQueueRecordsGivenUp
+        expr: max by (namespace, cluster, group, topic) (increase(ottla_share_group_dead_records_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueuerecordsgivenup
+          summary: 'Share group {{ $labels.group }} of cluster {{ $labels.cluster }} has given up records of {{ $labels.topic }}'
+      - alert: OttlaDeadLettersFail
+        expr: increase(ottla_share_dead_letter_failures_total[2m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottladeadlettersfail
+          summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} cannot write dead letters'
+      - alert: OttlaQueueStateFails
+        # Each restart moves share coordinators, which fails some calls.
+        expr: >-
+          increase(ottla_share_state_failures_total[2m]) > 0
+          unless on (namespace, cluster) increase(ottla_operator_restarts_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueuestatefails
+          summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} cannot store the state of share groups'
+      - alert: OttlaQueueMemoryLow
+        expr: ottla_share_memory_bytes / ottla_share_memory_limit_bytes > 0.7
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueuememorylow
+          summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its memory for share groups'
       - alert: OttlaTransactionHangs
         expr: max by (namespace, cluster, topic, partition, producer_id, start_offset) (ottla_late_transaction_idle_seconds)
         for: 1m
@@ -284,6 +335,13 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlausernotready
           summary: '{{ $value }} Users of cluster {{ $labels.cluster }} are not Ready'
+      - alert: OttlaGroupNotReady
+        expr: max by (namespace, cluster) (ottla_operator_groups_not_ready) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlagroupnotready
+          summary: '{{ $value }} Groups of cluster {{ $labels.cluster }} are not Ready'
       - alert: OttlaRollWaits
         expr: >-
           max by (namespace, cluster, reason) (ottla_operator_roll_waiting) > 0

@@ -1,4 +1,4 @@
-//! Publishes Kubernetes Events on Clusters.
+//! Publishes Kubernetes Events on Clusters and Groups.
 
 use kube::Resource;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};

@@ -1,4 +1,4 @@
-//! The operator's controllers, which watch Clusters, Topics and Users and apply the plans of
+//! The operator's controllers, which watch Clusters, Topics, Users and Groups and apply the plans of
 //! `ottla-operator-core`.
 //!
 //! A reconciliation has five phases: observe, validate, plan, apply, and write the status. Decisions about
@@ -14,6 +14,7 @@ mod dependents;
 pub mod events;
 #[cfg(feature = "fault-injection")]
 mod fault;
+mod groups;
 pub mod health;
 pub mod http;
 pub mod lease;

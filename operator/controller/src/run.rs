@@ -1,4 +1,4 @@
-//! Starts and stops the HTTP server, leader election, and the Cluster, Topic and User controllers.
+//! Starts and stops the HTTP server, leader election, and the controller of each kind.
 
 use crate::args::Args;
 use crate::brokers::{Connector, CredentialCache, KafkaConnector};
@@ -6,6 +6,7 @@ use crate::cluster;
 use crate::context::{Context, Object, ReconcileError, key};
 use crate::dependents::{DependentContext, cluster_of};
 use crate::events::Events;
+use crate::groups::{self, GroupContext};
 use crate::http;
 use crate::lease::{Candidate, Leadership};
 use crate::metrics::Metrics;
@@ -29,6 +30,7 @@ use kube::runtime::{Controller, watcher};
 use kube::{Client, ResourceExt};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::dependent::{Dependent, is_plain_name};
+use ottla_operator_core::group::Group;
 use ottla_operator_core::names;
 use ottla_operator_core::topic::Topic;
 use ottla_operator_core::user::User;
@@ -184,7 +186,12 @@ async fn run_controllers(context: &Arc<Context>, namespaces: &[String], stop: &S
         scopes.push(None);
     }
     let clusters = futures::future::join_all(scopes.iter().map(|scope| clusters(context, *scope, stop)));
-    let all = futures::future::join3(clusters, topics(context, &scopes, stop), users(context, &scopes, stop));
+    let all = futures::future::join4(
+        clusters,
+        topics(context, &scopes, stop),
+        users(context, &scopes, stop),
+        groups(context, &scopes, stop),
+    );
     let deadline = async {
         stop.clone().await;
         tokio::time::sleep(SHUTDOWN_GRACE).await;
@@ -241,13 +248,21 @@ fn watch_children<K: Object + Send + 'static>(
     })
 }
 
-/// The Clusters whose Topics or Users have to be reconciled.
+/// The Clusters whose Topics, Users or Groups have to be reconciled.
 type Triggers = BoxStream<'static, ObjectRef<Cluster>>;
 
 async fn topics(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
     let (shared, changed) = watch_dependents::<Topic>(context, scopes);
     let reconcile = |shared: Arc<TopicContext>, namespace: String, name: String| {
         async move { topics::reconcile_all(&shared, &namespace, &name).await }.boxed()
+    };
+    run_dependents(shared, scopes, changed, stop, reconcile).await;
+}
+
+async fn groups(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
+    let (shared, changed) = watch_dependents::<Group>(context, scopes);
+    let reconcile = |shared: Arc<GroupContext>, namespace: String, name: String| {
+        async move { groups::reconcile_all(&shared, &namespace, &name).await }.boxed()
     };
     run_dependents(shared, scopes, changed, stop, reconcile).await;
 }

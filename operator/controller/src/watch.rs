@@ -1,7 +1,7 @@
 //! Watches that no single object can stop, and whose failures make the operator unready.
 
 use crate::api_client;
-use crate::context::{Context, Object, kube_message};
+use crate::context::{Context, Object, is_optional_kind_missing, kube_message};
 use futures::{Stream, StreamExt, stream};
 use kube::runtime::reflector::{self, ObjectRef, Store};
 use kube::runtime::watcher::{self, Event, watcher};
@@ -10,6 +10,10 @@ use kube::{Api, Resource};
 use ottla_operator_core::decoding::Lenient;
 use std::future::ready;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// The interval at which a missing optional kind is listed again.
+const MISSING_KIND_RETRY: Duration = Duration::from_secs(30);
 
 /// Yields each object that is listed, changes or is deleted, in one namespace or in all. Nothing is cached.
 pub(crate) fn touched<K: Object + Send + 'static>(
@@ -79,9 +83,19 @@ fn events<K: Object + Send + 'static>(
         Some(namespace) => Api::namespaced(client, namespace),
         None => Api::all(client),
     };
-    watcher(api, config).default_backoff().filter_map(move |event| {
+    let mut has_warned = false;
+    pace_missing_kind(watcher(api, config).default_backoff()).filter_map(move |event| {
         match &event {
             Ok(Event::Apply(_) | Event::Delete(_)) => health.works(&source),
+            // An optional kind counts as empty while the watcher keeps trying.
+            Err(error) if is_missing::<K>(error) => {
+                if !std::mem::replace(&mut has_warned, true) {
+                    let error = describe(error);
+                    tracing::warn!(error, "not {source} until the CRD is installed and the role allows it");
+                }
+                health.works(&source);
+                return ready(Some(Event::InitDone));
+            }
             // The watcher lists again when its position has expired.
             Err(watcher::Error::WatchError(status)) if status.code == 410 => {}
             Err(error) => health.fails(&source, &describe(error)),
@@ -94,6 +108,26 @@ fn events<K: Object + Send + 'static>(
             Event::Init => Event::Init,
             Event::InitDone => Event::InitDone,
         }))
+    })
+}
+
+fn is_missing<K: Object>(error: &watcher::Error) -> bool {
+    matches!(error, watcher::Error::InitialListFailed(cause) if is_optional_kind_missing(&K::kind(&()), cause))
+}
+
+/// The watcher's own backoff starts again with each list, so it would ask for a missing kind every second.
+fn pace_missing_kind<K: Object>(
+    events: impl Stream<Item = watcher::Result<Event<K>>>,
+) -> impl Stream<Item = watcher::Result<Event<K>>> {
+    let mut was_missing = false;
+    events.then(move |event| {
+        let must_wait = std::mem::replace(&mut was_missing, event.as_ref().is_err_and(is_missing::<K>));
+        async move {
+            if must_wait {
+                tokio::time::sleep(MISSING_KIND_RETRY).await;
+            }
+            event
+        }
     })
 }
 

@@ -5,6 +5,7 @@
 mod any_resource;
 mod api_faults;
 mod fake;
+mod groups;
 mod secrets;
 mod termination;
 mod users;

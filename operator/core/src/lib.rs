@@ -10,6 +10,8 @@ pub mod config;
 pub mod decoding;
 pub mod dependent;
 pub mod events;
+pub mod group;
+pub mod groups;
 pub mod listeners;
 pub mod names;
 pub mod objects;

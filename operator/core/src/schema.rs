@@ -1,6 +1,7 @@
 //! Generates the CustomResourceDefinitions from the Rust types.
 
 use crate::cluster::Cluster;
+use crate::group::Group;
 use crate::topic::Topic;
 use crate::user::User;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
@@ -10,11 +11,12 @@ use kube::CustomResourceExt;
 
 /// Returns each CRD with its file name in `crds/`.
 #[must_use]
-pub fn definitions() -> [(&'static str, CustomResourceDefinition); 3] {
+pub fn definitions() -> [(&'static str, CustomResourceDefinition); 4] {
     let mut all = [
         ("clusters.ottla.dev.yaml", Cluster::crd()),
         ("topics.ottla.dev.yaml", Topic::crd()),
         ("users.ottla.dev.yaml", User::crd()),
+        ("groups.ottla.dev.yaml", Group::crd()),
     ];
     let versions = all.iter_mut().flat_map(|(_, definition)| &mut definition.spec.versions);
     for schema in versions.filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut()) {
@@ -90,6 +92,7 @@ mod tests {
                 let kind = document.lines().find_map(|line| line.strip_prefix("kind: ")).unwrap();
                 let checked = match kind {
                     "Cluster" => kube::core::cel::validate_cel(&read::<Cluster>(document)),
+                    "Group" => kube::core::cel::validate_cel(&read::<Group>(document)),
                     "User" => kube::core::cel::validate_cel(&read::<User>(document)),
                     _ => kube::core::cel::validate_cel(&read::<Topic>(document)),
                 };

@@ -52,6 +52,12 @@ def certificate(days_ago, days_left, subject="CN=broker"):
 RELOAD_FAILED = series("ottla_tls_reload_failed", broker=1, listener="TLS")
 FREE = series("ottla_data_dir_free_bytes", broker=1, dir="/d")
 DAMAGED, OFFLINE = (series(name, broker=1) for name in ("ottla_damaged_logs_total", "ottla_offline_replicas"))
+QUEUE = {"group": "workers", "topic": "jobs"}
+BACKLOG = series("ottla_share_group_records", state="available", **QUEUE)
+WORKERS = series("ottla_group_members", group="workers")
+GIVEN_UP = series("ottla_share_group_dead_records_total", **QUEUE)
+LETTER_FAILURES, STATE_FAILURES, QUEUE_MEMORY = (
+    series(f"ottla_share_{name}", broker=1) for name in ("dead_letter_failures_total", "state_failures_total", "memory_bytes"))
 HEALTHY = {
     **{name: value for broker in range(BROKERS) for name, value in healthy_broker(broker).items()},
     series("ottla_active_controller", broker=0): lambda minute: minute < ROLL.start,
@@ -68,6 +74,14 @@ HEALTHY = {
     series("ottla_group_lag_seconds", group="billing"): lambda minute: 900 if 200 <= minute < 204 else 2,
     series("ottla_group_lag_seconds", group="console-consumer-7"): lambda minute: 60 * minute,
     series("ottla_group_state", group="billing", state="PreparingRebalance"): lambda minute: 1 if 200 <= minute < 204 else None,
+    # The queue is busy, works off a burst for hours, and is then idle, at last without consumers.
+    BACKLOG: lambda minute: 5 + minute % 3 if minute < 300 else max(0, 600 - minute),
+    WORKERS: lambda minute: 0 if 200 <= minute < 204 or minute > 900 else 3,
+    GIVEN_UP: lambda minute: 7 * (minute < 1000),
+    LETTER_FAILURES: lambda minute: minute > 70,
+    STATE_FAILURES: restarts,
+    QUEUE_MEMORY: 500,
+    series("ottla_share_memory_limit_bytes", broker=1): 1000,
     FREE: lambda minute: 800 - minute % 60,
     series("ottla_data_dir_total_bytes", broker=1, dir="/d"): 1000,
     series("ottla_data_dir_offline", broker=1, dir="/d"): 0,
@@ -122,6 +136,13 @@ INCIDENTS = [
     ("ConsumerLag", 5, {series("ottla_group_lag_seconds", group="billing"): 900}, {"group": "billing"}, "Group billing of cluster prod is 15m 0s behind"),
     ("RebalanceStuck", 10, {series("ottla_group_state", group="billing", state="PreparingRebalance"): 1}, {"group": "billing"},
      "Group billing of cluster prod does not finish rebalancing"),
+    *(("QueueStalled", 16, {BACKLOG: value}, QUEUE, "Share group workers of cluster prod does not reduce its backlog in jobs")
+      for value in (40, counter)),
+    ("QueueWithoutConsumers", 16, {BACKLOG: 40, WORKERS: 0}, QUEUE, "Share group workers of cluster prod has no consumer for 40 records of jobs"),
+    ("QueueRecordsGivenUp", 6, {GIVEN_UP: lambda minute: minute > 5}, QUEUE, "Share group workers of cluster prod has given up records of jobs"),
+    ("DeadLettersFail", 12, {LETTER_FAILURES: counter}, {"broker": "1"}, "Broker 1 of cluster prod cannot write dead letters"),
+    ("QueueStateFails", 12, {STATE_FAILURES: counter}, {"broker": "1"}, "Broker 1 of cluster prod cannot store the state of share groups"),
+    ("QueueMemoryLow", 5, {QUEUE_MEMORY: 750}, {"broker": "1"}, "Broker 1 of cluster prod uses 75% of its memory for share groups"),
     ("TransactionHangs", 1, {series("ottla_late_transaction_idle_seconds", **TRANSACTION): 1300}, TRANSACTION,
      "A transaction of producer 7 blocks invoices-3 of cluster prod at offset 120"),
     ("NoController", 1, {series("ottla_active_controller", broker=0): 0}, {}, "Cluster prod has 0 active controllers"),
@@ -153,6 +174,7 @@ INCIDENTS = [
     ("ClusterStalled", 10, {series("ottla_operator_cluster_problem", problem="stalled"): 1}, {}, "The spec of cluster prod cannot be applied"),
     ("TopicNotReady", 15, {series("ottla_operator_topics_not_ready"): 5}, {}, "5 Topics of cluster prod are not Ready"),
     ("UserNotReady", 15, {series("ottla_operator_users_not_ready"): 5}, {}, "5 Users of cluster prod are not Ready"),
+    ("GroupNotReady", 15, {series("ottla_operator_groups_not_ready"): 5}, {}, "5 Groups of cluster prod are not Ready"),
     ("RollWaits", 30, {series("ottla_operator_roll_waiting", reason="Quorum"): 1}, {"reason": "Quorum"}, "The rolling restart of cluster prod is blocked: Quorum"),
 ]
 

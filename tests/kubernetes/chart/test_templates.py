@@ -148,6 +148,15 @@ def test_users_are_rendered_and_a_secure_cluster_has_an_administrator():
     assert 'Unsupported value: "Reed"' in refused(users={"u": {"acls": [{"resource": "Topic", "operations": ["Reed"]}]}})
 
 
+def test_groups_and_the_queue_settings_of_topics_are_rendered():
+    config = {"errors.deadletterqueue.topic.name": "dlq.jobs", "ottla.share.retry.backoff.ms": "1000"}
+    topics = {"dlq.jobs": {"config": {"errors.deadletterqueue.group.enable": "true", "ottla.delivery.ttl.enable": "true"}}}
+    data = render(groups={"workers": {"config": config}, "old": {"remove": True}}, topics=topics)["ConfigMap", "ottla-resources"]["data"]
+    assert sorted(data) == ["group-workers.json", "remove-group-old.json", "topic-dlq.jobs.json"]
+    assert json.loads(data["group-workers.json"])["spec"] == {"clusterRef": {"name": "ottla"}, "config": config}
+    assert "there is no such setting" in refused(groups={"workers": {"config": {"retention.ms": "1"}}})
+
+
 def test_topics_may_refer_to_a_cluster_outside_the_release():
     data = render(topics={"orders": {"clusterRef": {"name": "other"}}})["ConfigMap", "ottla-resources"]["data"]
     assert list(data) == ["topic-orders.json"]

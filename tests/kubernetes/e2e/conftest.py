@@ -87,11 +87,12 @@ def namespace(worker_id):
 
 @pytest.fixture(scope="session")
 def release(namespace):
-    """The shared release: a namespace-scoped operator, a cluster `prod` of three brokers, and one topic."""
+    """The shared release: a namespace-scoped operator, a cluster `prod` of three brokers, a Topic and a Group."""
     item = Release(namespace, IMAGE)
     item.values = {
         "cluster": {"enabled": True, "name": "prod", "spec": {**SPEC, "rack": {}}},
         "topics": {"orders": {"partitions": 6, "replicationFactor": 3}},
+        "groups": {"workers": {"config": {"share.auto.offset.reset": "earliest"}}},
         "operator.readNodes": True,
     }
     # Each release takes over the CRDs, and two that create them at once would conflict.
@@ -194,7 +195,7 @@ def _diagnostics():
         pods = json.loads(kubectl("get", "pods", "-A", "-o", "json", *selector))["items"]
         return [["-n", pod["metadata"]["namespace"], "logs", pod["metadata"]["name"], "--tail=40"] for pod in pods]
 
-    yield ["get", "clusters,topics,users,pods,pvc", "-A", "-o", "wide"]
+    yield ["get", "clusters,topics,users,groups.ottla.dev,pods,pvc", "-A", "-o", "wide"]
     yield ["get", "clusters", "-A", "-o", "jsonpath={.items[*].status}"]
     yield from logs("-l", "app.kubernetes.io/component=operator")
     yield from logs("--field-selector=status.phase=Failed")

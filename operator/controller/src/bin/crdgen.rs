@@ -2,7 +2,7 @@
 //! given.
 
 use anyhow::Context;
-use ottla_types::settings::{broker, topic};
+use ottla_types::settings::{broker, group, topic};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -18,6 +18,7 @@ fn main() -> anyhow::Result<()> {
     }
     let keys: BTreeMap<&str, Vec<&str>> = [
         ("Cluster", broker::all().map(|setting| setting.key).collect()),
+        ("Group", group::all().map(|setting| setting.key).collect()),
         ("Topic", topic::all().map(|setting| setting.key).collect()),
     ]
     .into();

@@ -18,7 +18,7 @@ use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
 
-/// The maximum number of topics in one request.
+/// The maximum number of topics or groups in one request.
 const MAX_BATCH_TOPICS: usize = 200;
 /// The maximum number of partitions that brokers accept in one CreateTopics request.
 const MAX_BATCH_PARTITIONS: i32 = 10_000;
@@ -37,6 +37,40 @@ impl KafkaBrokers {
         let entries = self.admin.describe_configs(&resource, None, false).await?;
         let set = entries.into_iter().filter(|entry| entry.source == "DYNAMIC_DEFAULT_BROKER_CONFIG");
         Ok(set.filter_map(|entry| Some((entry.key, entry.value?))).collect())
+    }
+
+    async fn overrides(
+        &self,
+        kind: ResourceKind,
+        names: Vec<String>,
+    ) -> Result<BTreeMap<String, Properties>, String> {
+        let resources: Vec<_> = names.into_iter().map(|name| ConfigResource { kind, name }).collect();
+        let mut found = BTreeMap::new();
+        for batch in resources.chunks(MAX_BATCH_TOPICS) {
+            for (resource, response) in self.admin.describe_configs_of(batch).await.map_err(text)? {
+                let Ok(mut entries) = response else { continue };
+                entries
+                    .retain(|entry| matches!(entry.source, "DYNAMIC_TOPIC_CONFIG" | "DYNAMIC_GROUP_CONFIG"));
+                let set = entries.into_iter().filter_map(|entry| Some((entry.key, entry.value?)));
+                found.insert(resource.name, set.collect());
+            }
+        }
+        Ok(found)
+    }
+
+    async fn alter(
+        &self,
+        kind: ResourceKind,
+        changes: BTreeMap<String, ConfigChange>,
+    ) -> Result<Refusals, String> {
+        let changes: Vec<_> =
+            changes.into_iter().map(|(name, change)| (ConfigResource { kind, name }, ops(change))).collect();
+        let mut refused = Refusals::new();
+        for batch in changes.chunks(MAX_BATCH_TOPICS) {
+            let responses = self.admin.alter_configs_of(batch).await.map_err(text)?;
+            refused.extend(refusals(responses.into_iter().map(|(resource, it)| (resource.name, it))));
+        }
+        Ok(refused)
     }
 
     async fn fetch_metadata(&self) -> Result<ClusterMetadata, ClientError> {
@@ -162,21 +196,11 @@ impl Brokers for KafkaBrokers {
     }
 
     fn topic_configs(&self, names: Vec<String>) -> AdminFuture<'_, BTreeMap<String, Properties>> {
-        async move {
-            let mut found = BTreeMap::new();
-            for batch in names.chunks(MAX_BATCH_TOPICS) {
-                let resources: Vec<_> = batch.iter().map(ConfigResource::topic).collect();
-                let responses = self.admin.describe_configs_of(&resources).await.map_err(text)?;
-                for (resource, response) in responses {
-                    let Ok(entries) = response else { continue };
-                    let set = entries.into_iter().filter(|entry| entry.source == "DYNAMIC_TOPIC_CONFIG");
-                    let set = set.filter_map(|entry| Some((entry.key, entry.value?))).collect();
-                    found.insert(resource.name, set);
-                }
-            }
-            Ok(found)
-        }
-        .boxed()
+        self.overrides(ResourceKind::Topic, names).boxed()
+    }
+
+    fn group_configs(&self, ids: Vec<String>) -> AdminFuture<'_, BTreeMap<String, Properties>> {
+        self.overrides(ResourceKind::Group, ids).boxed()
     }
 
     fn ask_permit(&self, request: PermitRequest) -> AdminFuture<'_, PermitDecision> {
@@ -274,21 +298,11 @@ refused.extend(refusals(results));
     }
 
     fn alter_topics(&self, changes: BTreeMap<String, ConfigChange>) -> AdminFuture<'_, Refusals> {
-        async move {
-            let changes: Vec<_> = changes
-                .into_iter()
-                .map(|(name, change)| (ConfigResource::topic(name), ops(change)))
-                .collect();
-            let mut refused = Refusals::new();
-            for batch in changes.chunks(MAX_BATCH_TOPICS) {
-                let responses = self.admin.alter_configs_of(batch).await.map_err(text)?;
-                refused.extend(refusals(
-                    responses.into_iter().map(|(resource, response)| (resource.name, response)),
-                ));
-            }
-            Ok(refused)
-        }
-        .boxed()
+        self.alter(ResourceKind::Topic, changes).boxed()
+    }
+
+    fn alter_groups(&self, changes: BTreeMap<String, ConfigChange>) -> AdminFuture<'_, Refusals> {
+        self.alter(ResourceKind::Group, changes).boxed()
     }
 
     fn describe_access(&self) -> AdminFuture<'_, AccessView> {

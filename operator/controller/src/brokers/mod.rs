@@ -106,6 +106,9 @@ pub trait Brokers: Send + Sync {
     fn create_partitions(&self, topics: Vec<NewPartitions>) -> AdminFuture<'_, Refusals>;
     fn alter_topics(&self, changes: BTreeMap<String, ConfigChange>) -> AdminFuture<'_, Refusals>;
     fn delete_topics(&self, names: Vec<String>) -> AdminFuture<'_, Refusals>;
+    /// Returns the config overrides of these groups, which need not exist.
+    fn group_configs(&self, ids: Vec<String>) -> AdminFuture<'_, BTreeMap<String, Properties>>;
+    fn alter_groups(&self, changes: BTreeMap<String, ConfigChange>) -> AdminFuture<'_, Refusals>;
     /// Describes the SCRAM credentials, ACLs and quotas of all users.
     fn describe_access(&self) -> AdminFuture<'_, AccessView>;
     /// Alters the credentials, ACLs and quotas of users. Errors are keyed by user.

@@ -14,6 +14,7 @@ use k8s_openapi::api::core::v1::{Namespace, Pod};
 use kube::ResourceExt;
 use kube::api::{Api, ListParams};
 use ottla_operator_core::cluster::{Cluster, TlsMode};
+use ottla_operator_core::group::Group;
 use ottla_operator_core::names;
 use ottla_operator_core::topic::Topic;
 use ottla_operator_core::user::User;
@@ -64,7 +65,7 @@ pub async fn cleanup_deleted(context: &Context, namespace: &str, name: &str) -> 
     Ok(())
 }
 
-/// Permits all brokers in a terminating namespace to stop, and removes the finalizers of its Topics and Users.
+/// Permits all brokers in a terminating namespace to stop, and removes the finalizers of its resources.
 ///
 /// The finalizers are removed first: after the pods have terminated, Kubernetes deletes the rest of the
 /// namespace, including the operator's RoleBinding.
@@ -76,8 +77,9 @@ pub(super) async fn cleanup_namespace(
     let pods = release_pods(context, namespace, name).await?;
     let topics = remove_finalizers::<Topic>(context, namespace).await;
     let users = remove_finalizers::<User>(context, namespace).await;
+    let groups = remove_finalizers::<Group>(context, namespace).await;
     permit_all(context, namespace, name, &pods, "the namespace is being deleted").await?;
-    topics.and(users)
+    topics.and(users).and(groups)
 }
 
 /// Cleans up terminating namespaces before the operator exits, since it may be deleted along with them.

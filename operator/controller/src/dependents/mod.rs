@@ -1,4 +1,4 @@
-//! The parts that the Topic and User reconcilers share. Each reconciles all resources of a Cluster together.
+//! The parts that the Topic, User and Group reconcilers share. Each handles all resources of a Cluster at once.
 
 mod cache;
 
@@ -6,7 +6,7 @@ pub use cache::DependentContext;
 pub(crate) use cache::Snapshot;
 
 use crate::cluster::is_namespace_terminating;
-use crate::context::{Context, Object, ReconcileError, ignore_not_found};
+use crate::context::{Context, Object, ReconcileError, ignore_not_found, is_optional_kind_missing};
 use futures::StreamExt;
 use kube::ResourceExt;
 use kube::api::{Api, ListParams, Patch, PatchParams, PostParams};
@@ -170,7 +170,10 @@ pub(crate) fn lenient<K: Object>(api: &Api<K>) -> Api<Lenient<K>> {
 
 /// Lists all resources of a kind in a namespace. There are none if its CRD is not installed.
 pub(crate) async fn list<K: Object>(api: &Api<K>) -> Result<Vec<K>, ReconcileError> {
-    Ok(ignore_not_found(list_pages(api, ListParams::default(), Some).await)?.unwrap_or_default())
+    match list_pages(api, ListParams::default(), Some).await {
+        Err(ReconcileError::Kube(error)) if is_optional_kind_missing(&K::kind(&()), &error) => Ok(Vec::new()),
+        listed => Ok(ignore_not_found(listed)?.unwrap_or_default()),
+    }
 }
 
 /// Keeps only what `extract` returns from each page.

@@ -26,6 +26,7 @@ pub struct Metrics {
     pub clusters: IntGaugeVec,
     pub topics: Readiness,
     pub users: Readiness,
+    pub groups: Readiness,
     pub spec_to_applied: HistogramVec,
     pub restarts: IntCounterVec,
     roll_waiting: IntGaugeVec,
@@ -77,6 +78,7 @@ impl Metrics {
             clusters: gauge("ottla_operator_clusters", "Number of Clusters by readiness.", &["state"])?,
             topics: Readiness::register(&registry, "Topic")?,
             users: Readiness::register(&registry, "User")?,
+            groups: Readiness::register(&registry, "Group")?,
             spec_to_applied: histogram(
                 "ottla_operator_spec_to_applied_seconds",
                 "Time from a spec change until it is fully applied.",
@@ -151,7 +153,7 @@ impl Metrics {
         }
         // `increase()` misses the first error unless the series starts at zero.
         for reason in ReconcileError::REASONS {
-            for kind in ["Cluster", "Topic", "User"] {
+            for kind in ["Cluster", "Topic", "User", "Group"] {
                 self.reconcile_errors.with_label_values(&[kind, reason]).inc_by(0);
             }
         }
@@ -235,6 +237,7 @@ impl Metrics {
         counts.not_ready.remove(key);
         self.topics.set(key, 0, 0);
         self.users.set(key, 0, 0);
+        self.groups.set(key, 0, 0);
         self.update_totals(&counts);
         let Some((namespace, name)) = key.split_once('/') else { return };
         self.roll((namespace, name), 0, None);

@@ -57,7 +57,7 @@ async fn attempt(client: &Client, hook: &Hook) -> anyhow::Result<()> {
 /// Replaces the owner reference of earlier charts with the label, on resources that are no longer in the
 /// values.
 async fn disown(client: &Client, values: &ConfigMap) -> Result<(), ReconcileError> {
-    for kind in kinds().iter().filter(|kind| kind.kind != "User") {
+    for kind in kinds().iter().filter(|kind| matches!(kind.kind.as_str(), "Cluster" | "Topic")) {
         let api = Api::<DynamicObject>::namespaced_with(
             client.clone(),
             &values.namespace().unwrap_or_default(),

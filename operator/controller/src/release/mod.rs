@@ -1,4 +1,4 @@
-//! The chart's hook Jobs, which apply and delete the Cluster, Topics and Users of a release's values.
+//! The chart's hook Jobs, which apply and delete the resources of a release's values.
 //!
 //! A resource belongs to its release by a label and has no owner, so no garbage collection or pruning can
 //! reach it. It is deleted only by the value `remove` or by `helm uninstall`. See
@@ -19,6 +19,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::core::ApiResource;
 use kube::{Api, Client, Resource, ResourceExt};
 use ottla_operator_core::cluster::Cluster;
+use ottla_operator_core::group::Group;
 use ottla_operator_core::topic::Topic;
 use ottla_operator_core::user::User;
 use std::time::Duration;
@@ -48,8 +49,13 @@ impl Hook {
     }
 }
 
-fn kinds() -> [ApiResource; 3] {
-    [ApiResource::erase::<Cluster>(&()), ApiResource::erase::<Topic>(&()), ApiResource::erase::<User>(&())]
+fn kinds() -> [ApiResource; 4] {
+    [
+        ApiResource::erase::<Cluster>(&()),
+        ApiResource::erase::<Topic>(&()),
+        ApiResource::erase::<User>(&()),
+        ApiResource::erase::<Group>(&()),
+    ]
 }
 
 async fn with_retries<F: Future<Output = anyhow::Result<()>>>(

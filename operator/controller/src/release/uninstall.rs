@@ -14,19 +14,20 @@ use kube::api::{Api, DeleteParams, ListParams, PatchParams};
 use kube::{Client, ResourceExt};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::dependent::Dependent;
+use ottla_operator_core::group::Group;
 use ottla_operator_core::names;
 use ottla_operator_core::topic::Topic;
 use ottla_operator_core::user::User;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The time that the operator gets to remove the finalizers of Topics and Users.
+/// The time that the operator gets to remove the finalizers of Topics, Users and Groups.
 const FINALIZER_TIMEOUT: Duration = Duration::from_secs(15);
 /// The hook succeeds after this time even if brokers are still terminating.
 const UNINSTALL_TIMEOUT: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Deletes the release's Clusters and then its Topics and Users. In this order, `deletionPolicy: Delete`
+/// Deletes the release's Clusters and then its other resources. In this order, `deletionPolicy: Delete`
 /// deletes no records.
 ///
 /// # Errors
@@ -44,15 +45,19 @@ pub async fn uninstall(client: Client, hook: &Hook) -> anyhow::Result<()> {
     let clusters: Api<Cluster> = Api::namespaced(client.clone(), &hook.namespace);
     let topics: Api<Topic> = Api::namespaced(client.clone(), &hook.namespace);
     let users: Api<User> = Api::namespaced(client.clone(), &hook.namespace);
+    let groups: Api<Group> = Api::namespaced(client.clone(), &hook.namespace);
     let pods: Api<Pod> = Api::namespaced(client, &hook.namespace);
     let names = delete(&clusters, &values).await?;
     delete(&topics, &values).await?;
     delete(&users, &values).await?;
+    delete(&groups, &values).await?;
 
     let started = Instant::now();
     let removal = Removal { values: &values, names: &names, started };
     loop {
-        let held = removal.count_held(&topics).await? + removal.count_held(&users).await?;
+        let held = removal.count_held(&topics).await?
+            + removal.count_held(&users).await?
+            + removal.count_held(&groups).await?;
         let mut running = 0;
         for name in &names {
             running +=

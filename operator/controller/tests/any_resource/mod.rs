@@ -5,6 +5,7 @@
 use super::*;
 use crate::fake::process::{Operator, put, reason, seconds};
 use kube::CustomResourceExt;
+use ottla_operator_core::group::Group;
 use ottla_operator_core::user::User;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -96,7 +97,7 @@ fn resource<K: CustomResourceExt>() -> BoxedStrategy<Value> {
 }
 
 #[tokio::main(flavor = "current_thread", start_paused = true)]
-async fn check(cluster: Value, dependents: Vec<(Value, Value)>) {
+async fn check(cluster: Value, dependents: Vec<(Value, Value, Value)>) {
     let fixture = fixture();
     let team =
         json!({"namespace": "team", "topicPrefixes": ["a"], "userPrefixes": ["a"], "maxPartitions": 5});
@@ -109,8 +110,8 @@ async fn check(cluster: Value, dependents: Vec<(Value, Value)>) {
         path
     };
     let mut paths = vec![store("Cluster", "team", "prod", &cluster)];
-    for (index, (topic, user)) in dependents.into_iter().enumerate() {
-        for (kind, mut drawn) in [("Topic", topic), ("User", user)] {
+    for (index, (topic, user, group)) in dependents.into_iter().enumerate() {
+        for (kind, mut drawn) in [("Topic", topic), ("User", user), ("Group", group)] {
             if index > 1 || drawn["status"].is_object() {
                 drawn["spec"]["clusterRef"] = json!({"name": "prod", "namespace": "shop"});
             }
@@ -121,11 +122,11 @@ async fn check(cluster: Value, dependents: Vec<(Value, Value)>) {
             paths.push(store(kind, ["shop", "team"][index % 2], &name, &drawn));
         }
     }
-    let others = ["Topic", "User"]
+    let others = ["Topic", "User", "Group"]
         .map(|kind| put(&fixture, kind, "shop", "t", json!({"clusterRef": {"name": "prod"}})));
     let operator = Operator::start(&fixture);
     seconds(2).await;
-    assert_eq!(others.map(|path| reason(&fixture, &path)), ["Ready", "Ready"]);
+    assert_eq!(others.map(|path| reason(&fixture, &path)), ["Ready"; 3]);
     for path in paths {
         assert_eq!(fixture.kubernetes.get(&path).unwrap()["status"]["observedGeneration"], 77, "{path}");
     }
@@ -139,7 +140,7 @@ proptest! {
     #[test]
     fn every_resource_is_reconciled_or_reported(
         cluster in resource::<Cluster>(),
-        dependents in collection::vec((resource::<Topic>(), resource::<User>()), 0..8),
+        dependents in collection::vec((resource::<Topic>(), resource::<User>(), resource::<Group>()), 0..8),
     ) {
         check(cluster, dependents);
     }

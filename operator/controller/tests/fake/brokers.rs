@@ -19,6 +19,13 @@ use std::sync::{Arc, Mutex};
 
 type Hook = Box<dyn Fn() + Send + Sync>;
 
+#[derive(Default)]
+pub struct FakeGroups {
+    pub configs: BTreeMap<String, Properties>,
+    /// Every change of these groups is refused.
+    pub refusals: Refusals,
+}
+
 pub struct FakeBrokers {
     log: Log,
     /// The target of the latest connection.
@@ -27,6 +34,7 @@ pub struct FakeBrokers {
     /// Describing the cluster never completes, as if it were sent to the address of a deleted pod.
     pub describe_hangs: AtomicBool,
     pub access: Mutex<AccessView>,
+    pub groups: Arc<Mutex<FakeGroups>>,
     pub permit: Mutex<Result<PermitDecision, String>>,
     /// Runs during a permit request, to simulate a concurrent change.
     pub on_permit_request: Mutex<Option<Hook>>,
@@ -40,6 +48,7 @@ impl FakeBrokers {
             metadata: Mutex::default(),
             describe_hangs: false.into(),
             access: Mutex::default(),
+            groups: Arc::default(),
             permit: Mutex::new(Ok(PermitDecision::Granted {
                 epoch: 7,
                 expires_in_ms: 300_000,
@@ -64,6 +73,7 @@ impl Connector for FakeBrokers {
             metadata: Mutex::new(self.metadata.lock().unwrap().clone()),
             describe_hangs: self.describe_hangs.load(Relaxed).into(),
             access: Mutex::new(self.access.lock().unwrap().clone()),
+            groups: self.groups.clone(),
             permit: Mutex::new(self.permit.lock().unwrap().clone()),
             on_permit_request: Mutex::new(self.on_permit_request.lock().unwrap().take()),
         };
@@ -172,6 +182,22 @@ impl Brokers for FakeAdmin {
 
     fn alter_topics(&self, changes: BTreeMap<String, ConfigChange>) -> AdminFuture<'_, Refusals> {
         self.this.done(format!("alter {}", changes.len()), Refusals::new())
+    }
+
+    fn group_configs(&self, ids: Vec<String>) -> AdminFuture<'_, BTreeMap<String, Properties>> {
+        let mut known = self.this.groups.lock().unwrap().configs.clone();
+        let found = ids.into_iter().map(|id| (id.clone(), known.remove(&id).unwrap_or_default())).collect();
+        async move { Ok(found) }.boxed()
+    }
+
+    fn alter_groups(&self, changes: BTreeMap<String, ConfigChange>) -> AdminFuture<'_, Refusals> {
+        let FakeGroups { configs, refusals } = &mut *self.this.groups.lock().unwrap();
+        for (id, change) in changes.iter().filter(|(id, _)| !refusals.contains_key(*id)) {
+            let config = configs.entry(id.clone()).or_default();
+            config.extend(change.set.clone());
+            config.retain(|key, _| !change.delete.contains(key));
+        }
+        self.this.done(format!("alter {} groups", changes.len()), refusals.clone())
     }
 
     fn describe_access(&self) -> AdminFuture<'_, AccessView> {

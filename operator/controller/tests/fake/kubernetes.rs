@@ -77,6 +77,7 @@ impl FakeKubernetes {
             "persistentvolumeclaims",
             "topics",
             "users",
+            "groups",
             "secrets",
             "clusters",
             "events",

@@ -156,7 +156,7 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authorization: Option<Authorization>,
 
-    /// Other namespaces whose Topics and Users may refer to this Cluster. Removing an entry revokes the access
+    /// Other namespaces whose resources may refer to this Cluster. Removing an entry revokes the access
     /// of its Users and keeps its topics.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 500), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["namespace"]))]

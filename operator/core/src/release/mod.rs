@@ -1,4 +1,4 @@
-//! Decides what an upgrade or a rollback of a Helm release may do to Clusters, Topics and Users.
+//! Decides what an upgrade or a rollback of a Helm release may do to its resources.
 //!
 //! Resources are plain JSON here, because they stem from charts of other versions. See
 //! `docs/decisions/0048-helm-rollback.md`.

@@ -4,7 +4,7 @@
 use super::{MANAGER, items};
 use serde_json::Value;
 
-const FIELDS: [&[&str]; 8] = [
+const FIELDS: [&[&str]; 9] = [
     &["replicas"],
     &["image"],
     &["storage", "size"],
@@ -12,6 +12,7 @@ const FIELDS: [&[&str]; 8] = [
     &["storage", "ephemeral"],
     &["partitions"],
     &["topicName"],
+    &["groupId"],
     &["secretName"],
 ];
 /// A listener without these fields admits every client.

@@ -52,7 +52,7 @@ impl Chart {
         match (existing, self) {
             (Some(_), Self::Current) if is_removal => notes.push("a rollback does not delete it".to_owned()),
             (Some(_), _) if is_removal => return Err("the revision would delete it".to_owned()),
-            (None, _) if !is_removal && resource["kind"] != "Topic" => {
+            (None, _) if !is_removal && !matches!(text(&resource["kind"]), "Topic" | "Group") => {
                 return Err("it was deleted, and creating it again could widen access".to_owned());
             }
             (None, _) | (_, Self::V0_2) => {}
@@ -98,6 +98,7 @@ impl Chart {
     }
 
     /// The highest feature levels of the chart's own image. Later images report theirs before a rollout.
+    /// A feature that is absent, such as `share.version`, has the level 0.
     pub(crate) fn image_levels(self) -> Option<BTreeMap<String, i32>> {
         let (metadata, transactions) = match self {
             Self::V0_2 => (2, 0),

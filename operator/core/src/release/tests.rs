@@ -84,7 +84,7 @@ fn a_rollback_neither_grants_an_operation_nor_lifts_a_denial() {
 }
 
 #[test]
-fn a_rollback_deletes_nothing_and_revives_only_topics() {
+fn a_rollback_deletes_nothing_and_revives_only_topics_and_groups() {
     let restore = |chart: Chart, kind, is_removal, existing| {
         chart.restore(json!({"kind": kind}), is_removal, existing).ok().map(|plan| plan.resource.is_some())
     };
@@ -92,6 +92,7 @@ fn a_rollback_deletes_nothing_and_revives_only_topics() {
     assert_eq!(restore(Chart::V0_3, "Cluster", true, Some(&Value::Null)), None);
     assert_eq!(restore(Chart::Current, "User", false, None), None);
     assert_eq!(restore(Chart::Current, "Topic", false, None), Some(true));
+    assert_eq!(restore(Chart::Current, "Group", false, None), Some(true));
 }
 
 #[test]
@@ -129,6 +130,17 @@ fn brokers_never_return_to_an_image_that_cannot_read_their_metadata() {
 }
 
 #[test]
+fn share_groups_rule_out_the_images_that_lack_them() {
+    let objections = |level: i32| {
+        let levels = json!([{"name": "share.version", "level": level, "supported": 2}]);
+        let existing = json!({"status": {"features": {"levels": levels}}});
+        Chart::V0_3.objections("Cluster", &existing, &json!({"image": "old"})).concat()
+    };
+    assert_eq!(objections(0), "");
+    assert_eq!(objections(1), "old supports share.version up to 0, but the cluster is at 1");
+}
+
+#[test]
 fn fields_that_older_definitions_lack_count_unless_they_have_their_default() {
     let mut definition = json!(crate::schema::definitions()[0].1);
     let schema = &mut definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
@@ -143,6 +155,7 @@ fn fields_that_older_definitions_lack_count_unless_they_have_their_default() {
     assert_eq!(found("Cluster", json!({"services": {"brokers": {"labels": {"a": "b"}}}})), "spec.services");
     assert!(found("Cluster", json!({"rollout": {"singleReplica": "Refuse"}})).contains("Refuse"));
     assert_eq!(found("User", json!({})), "the kind User");
+    assert_eq!(found("Group", json!({})), "the kind Group");
 }
 
 #[test]

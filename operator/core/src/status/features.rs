@@ -3,13 +3,15 @@
 use super::conditions::Verdict;
 use crate::cluster::{FeatureLevel, FeaturesStatus};
 use crate::observed::Observed;
-use ottla_core::metadata::feature::{self, METADATA_VERSION, TRANSACTION_VERSION};
+use ottla_core::metadata::feature::{self, METADATA_VERSION, SHARE_VERSION, TRANSACTION_VERSION};
 
 /// The capabilities that each level of a feature enables.
 const CAPABILITIES: &[(&str, i32, &str)] = &[
     (METADATA_VERSION, feature::VOTE_PREFERENCES, "the choice of voters"),
     (METADATA_VERSION, feature::SECURITY_RECORDS, "Users, ACLs and quotas"),
     (METADATA_VERSION, feature::MOVE_PLANS, "throttled moves and spec.rebalance"),
+    (SHARE_VERSION, feature::SHARE_GROUPS, "share groups"),
+    (SHARE_VERSION, feature::DEAD_LETTERS, "dead-letter topics"),
     (TRANSACTION_VERSION, 2, "the transaction protocol of KIP-890"),
 ];
 

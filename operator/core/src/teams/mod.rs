@@ -1,4 +1,4 @@
-//! Decides which names and rights the Topics and Users of other namespaces may claim on a Cluster.
+//! Decides which names and rights the Topics, Users and Groups of other namespaces may claim on a Cluster.
 
 mod spec;
 
@@ -41,6 +41,10 @@ impl<'a> Admission<'a> {
     #[must_use]
     pub fn owns_topic(&self, name: &str) -> bool {
         self.owns(|team| &team.topic_prefixes, name, PatternType::Literal)
+    }
+
+    pub(crate) fn owns_group(&self, id: &str) -> bool {
+        self.owns(|team| &team.group_prefixes, id, PatternType::Literal)
     }
 
     pub(crate) fn owns_principal(&self, principal: &Principal) -> bool {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// A prefix can match neither the wildcard nor an internal topic.
 const PREFIX: &str = r"^[a-zA-Z0-9][!-)+-~]*$";
 
-/// The names and rights that the Topics and Users of one namespace may claim. A name that matches the prefixes
+/// The names and rights that the resources of one namespace may claim. A name that matches the prefixes
 /// of several teams belongs to those with the longest.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
@@ -18,11 +18,11 @@ pub struct Team {
     /// The team's namespace, which the operator must watch.
     #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
     pub namespace: String,
-    /// Prefixes of the topics that the team may manage and grant access to.
+    /// Prefixes of the topics that the team may manage, grant access to and use for dead letters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 20), inner(length(max = 200), regex(pattern = PREFIX)))]
     pub topic_prefixes: Vec<String>,
-    /// Prefixes of the groups that the team may grant access to.
+    /// Prefixes of the groups that the team may configure and grant access to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 20), inner(length(max = 200), regex(pattern = PREFIX)))]
     pub group_prefixes: Vec<String>,

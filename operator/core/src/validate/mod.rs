@@ -7,7 +7,7 @@ mod pod_template;
 mod text;
 
 use crate::cluster::{Cluster, ClusterSpec};
-use ottla_types::settings::{InvalidSetting, broker, topic};
+use ottla_types::settings::{InvalidSetting, broker, group, topic};
 use std::collections::BTreeMap;
 
 /// A validation error in one field.
@@ -76,6 +76,21 @@ pub fn topic_config(config: &BTreeMap<String, String>) -> Vec<FieldError> {
     settings(config, topic::validate)
 }
 
+/// Validates a group config. Only the brokers know the bounds that their own settings add.
+pub(crate) fn group_config(config: &BTreeMap<String, String>) -> Vec<FieldError> {
+    /// One Group must not make a request too large for the others in its batch.
+    const MAX_VALUE_BYTES: usize = 255;
+    settings(config, |key, value| {
+        let setting = group::lookup(key).ok_or_else(|| InvalidSetting::UnknownKey { key: key.to_owned() })?;
+        if value.len() > MAX_VALUE_BYTES {
+            let value = value.chars().take(20).chain("...".chars()).collect();
+            let reason = format!("has more than {MAX_VALUE_BYTES} bytes");
+            return Err(InvalidSetting::InvalidValue { key: setting.key, value, reason });
+        }
+        setting.validate(value)
+    })
+}
+
 fn settings(
     config: &BTreeMap<String, String>,
     check: impl Fn(&str, &str) -> Result<(), InvalidSetting>,
@@ -126,6 +141,16 @@ mod tests {
             assert!(error.contains("the operator derives this"), "{error}");
         }
         assert_eq!(errors(serde_json::json!({"tls": {}, "config": {"connections.max.reauth.ms": "5"}})), "");
+    }
+
+    #[test]
+    fn a_topic_accepts_the_settings_of_queues() {
+        let config = [
+            ("errors.deadletterqueue.group.enable", "true"),
+            ("ottla.delivery.max.delay.ms", "60000"),
+            ("ottla.delivery.ttl.enable", "true"),
+        ];
+        assert_eq!(topic_config(&config.map(|(key, value)| (key.to_owned(), value.to_owned())).into()), []);
     }
 
     #[test]

@@ -42,12 +42,13 @@ class Namespace:
 
     def wipe(self):
         """Deletes the namespace, by force after 20 seconds. Without an operator, brokers wait for each other
-        and Topics and Users keep their finalizers."""
+        and Topics, Users and Groups keep their finalizers."""
         try:
             self.destroy(20)
         except AssertionError:
             self.run("delete", "pods", "--all", "--force", "--grace-period=0", timeout=120)
-            held = [item for item in self.find_all("topics") + self.find_all("users") if item["metadata"].get("finalizers")]
+            kinds = ("topics", "users", "groups.ottla.dev")
+            held = [item for kind in kinds for item in self.find_all(kind) if item["metadata"].get("finalizers")]
             for item in held:
                 item["metadata"]["finalizers"] = []
             if held:

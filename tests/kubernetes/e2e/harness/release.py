@@ -67,7 +67,7 @@ class Release:
     def refused_rollback(self, revision):
         """Asserts that a rollback fails without changing the release or its resources, and returns the reasons."""
         def state():
-            objects = self.namespace.get("deployments,clusters.ottla.dev,topics.ottla.dev,users.ottla.dev")
+            objects = self.namespace.get("deployments,clusters.ottla.dev,topics.ottla.dev,users.ottla.dev,groups.ottla.dev")
             return helm("history", self.name, "-n", self.namespace.name), [item["spec"] for item in objects]
         self.wait_guarded()
         before, done = state(), self._rollback(revision)

@@ -10,7 +10,7 @@ pub(crate) use server::serve;
 
 use super::kinds;
 use super::rollback::Rehearsal;
-use crate::context::ReconcileError;
+use crate::context::{ReconcileError, is_optional_kind_missing};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{Api, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
@@ -107,7 +107,10 @@ impl Guard {
         for (kind, api) in self.apis() {
             let mut params = ListParams::default().limit(PAGE_SIZE);
             while found.len() < MAX_LINES {
-                let page = api.list(&params).await?;
+                let page = match api.list(&params).await {
+                    Err(error) if is_optional_kind_missing(&kind, &error) => break,
+                    page => page?,
+                };
                 found.extend(page.iter().flat_map(|resource| revision.objections(current, &kind, resource)));
                 let Some(token) = page.metadata.continue_.filter(|token| !token.is_empty()) else { break };
                 params = params.continue_token(&token);

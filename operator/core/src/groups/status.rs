@@ -1,0 +1,37 @@
+//! Computes the status of a Group.
+
+use crate::conditions;
+use crate::group::{Group, GroupStatus};
+
+/// The reasons of a Group's Ready condition, which `docs/kubernetes-troubleshooting.md` explains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reason {
+    Ready,
+    Deleting,
+    ClusterMissing,
+    ClusterUnreachable,
+    Paused,
+    Conflict,
+    Invalid,
+    InvalidConfig,
+    NotAllowed,
+    Refused,
+}
+
+impl Reason {
+    /// The status of `group` with this reason, for its current generation.
+    pub(super) fn report(self, group: &Group, message: &str) -> GroupStatus {
+        let (generation, reason) = (group.metadata.generation, format!("{self:?}"));
+        let mut status = group.status.clone().unwrap_or_default();
+        status.observed_generation = generation;
+        status.group_id = Some(group.group_id().to_owned());
+        conditions::set(&mut status.conditions, "Ready", self == Self::Ready, &reason, message, generation);
+        status
+    }
+}
+
+/// The status of a Group after the brokers refused a change, of which they then apply no part.
+#[must_use]
+pub fn refused(group: &Group, message: &str) -> GroupStatus {
+    Reason::Refused.report(group, message)
+}
