@@ -45,7 +45,7 @@ step_registry() { run_clients --all "$REGISTRY_TEST"; }
 
 step_flink() { run_clients --all test_cluster_transactions_flink.py; }
 
-step_upstream() { run_clients --all test_cluster_transactions_upstream.py; }
+step_upstream() { run_clients --all test_cluster_transactions_upstream.py test_cluster_queues_upstream.py; }
 
 step_sasl-ssl() { OTTLA_TEST_SECURITY=SASL_SSL run_clients; }
 
