@@ -135,17 +135,16 @@ impl SharePartition {
             let is_empty = limits.is_first && grant.records == 0;
             let is_last = count >= MIN_THROTTLED_COUNT && count + 1 >= self.config.delivery_limit;
             let fits = grant.has(&batch) || grant.bytes + batch.batch.bytes.len() <= limits.max_bytes;
-            room = room.min(if is_last {
-                1
-            } else {
-                self.throttle(count, grant.records, limits.max_records.max(len(&batch.offsets())))
-            });
+            room = room.min(if is_last { 1 } else { self.throttle(count, &batch).unwrap_or(room) });
             if grant.records >= room || !is_empty && (is_last || !fits) {
                 break;
             }
             offsets.end = offsets.end.min(offsets.start + room - grant.records);
             if !self.retire(&batch, offsets.start, count, offsets.end, now) {
                 self.available.remove(offsets.clone());
+                if count > 0 && self.throttle(count, &batch).is_none() {
+                    self.retry_records = grant.records + len(&offsets);
+                }
                 grant.add(batch, Acquired { offsets, delivery_count: count + 1 }, limits.batch_size);
                 grant.is_alone = is_last;
             }
@@ -154,11 +153,9 @@ impl SharePartition {
     }
 
     /// From half of the delivery limit, each attempt has half as many records, which singles out a poison record.
-    fn throttle(&self, count: i16, taken: i64, usual: i64) -> i64 {
-        match count - ((self.config.delivery_limit + 1) / 2).max(MIN_THROTTLED_COUNT) {
-            ..0 => i64::MAX,
-            excess => (usual.min(taken + self.available.records()) >> (excess + 1).min(31)).max(1),
-        }
+    fn throttle(&self, count: i16, batch: &LogBatch) -> Option<i64> {
+        let excess = count - ((self.config.delivery_limit + 1) / 2).max(MIN_THROTTLED_COUNT);
+        (excess >= 0).then(|| (self.retry_records.max(len(&batch.offsets())) >> (excess + 1).min(31)).max(1))
     }
 
     fn has_room(&self) -> bool {

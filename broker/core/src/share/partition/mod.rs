@@ -83,6 +83,8 @@ pub struct SharePartition {
     next_retry_at: TimestampMs,
     /// Nothing can be acquired before this time, unless something changes.
     idle_until: TimestampMs,
+    /// The size of the last grant of retries that was not throttled.
+    retry_records: i64,
     charge: Charge,
     pub counters: Counters,
 }

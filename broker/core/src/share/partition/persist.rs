@@ -29,6 +29,7 @@ impl SharePartition {
             next_expiry_ms: u64::MAX,
             next_retry_at: TimestampMs::MIN,
             idle_until: TimestampMs::MIN,
+            retry_records: 0,
             charge: quota.charge(0),
             counters: Counters::default(),
         };
