@@ -196,6 +196,15 @@ def test_delivery_headers_are_checked_and_applied(wire, topic, join):
     assert time.time() * 1000 >= stamp + 2000 and member.progress() == (1, 2)
 
 
+def test_the_letter_of_an_expired_record_gets_no_letter_when_it_expires(wire, topic, join):
+    expiry = {"ottla.share.record.ttl.ms": 1, "ottla.share.expired.dead.letter.enable": True}
+    configure(wire, topic, {DEAD_LETTER_TOPIC: "dlq.missing", **expiry})
+    letter = (None, b"v", [(b"__dlq.errors.message", b"Offset expired before delivery.")])
+    produce(wire, topic, batch([letter, b"v"], timestamps=[int(time.time() * 1000) - 1000] * 2))
+    member = join()
+    eventually(lambda: member.fetch(wait_ms=100) == {} and member.progress() == (1, 1))
+
+
 def test_invalid_settings_are_refused(wire, name):
     invalid = [("share.auto.offset.reset", "none"), ("ottla.share.retry.backoff.ms", "3600001")]
     for key, value in [*invalid, (DEAD_LETTER_TOPIC, "other"), (DEAD_LETTER_TOPIC, "dlq. x")]:

@@ -8,6 +8,7 @@ use ottla_types::{Offset, TimestampMs};
 use std::ops::Range;
 use std::sync::Arc;
 
+const EXPIRED: &str = "Offset expired before delivery.";
 const MAX_LETTERS: i64 = 1_000;
 /// A batch of letters ends once it, or the log that was read for it, has this size.
 const BATCH_BYTES: usize = 256 << 10;
@@ -82,6 +83,12 @@ impl Outbox {
     }
 }
 
+pub(super) fn is_letter_of_expiry(record: &RecordRef<'_>) -> bool {
+    record
+        .headers()
+        .any(|(key, value)| key.starts_with(PREFIX.as_bytes()) && value == Some(EXPIRED.as_bytes()))
+}
+
 /// Returns the approximate size of the letter.
 fn append(
     builder: &mut RecordBatchBuilder,
@@ -93,7 +100,7 @@ fn append(
     let message = match range.cause {
         Cause::Rejected => "Offset rejected by client.",
         Cause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
-        Cause::Expired => "Offset expired before delivery.",
+        Cause::Expired => EXPIRED,
     };
     let context = [
         ("topic", origin.topic.to_owned()),

@@ -30,6 +30,7 @@ pub(super) struct RecordTimes {
     pub timestamp: TimestampMs,
     pub deliver_at: Option<TimestampMs>,
     pub ttl_ms: Option<i64>,
+    pub is_letter_of_expiry: bool,
 }
 
 #[derive(Debug)]
@@ -84,6 +85,7 @@ impl LogBatch {
                 offset: header.base_offset + i64::from(record.offset_delta),
                 timestamp: record.timestamp(header),
                 deliver_at: delivery::deliver_at(&record, record.timestamp(header)).unwrap_or(None),
+                is_letter_of_expiry: super::dead_letter::is_letter_of_expiry(&record),
                 ttl_ms: delivery::milliseconds(&record, delivery::TTL).unwrap_or(None),
             })
         });

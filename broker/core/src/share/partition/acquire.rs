@@ -251,6 +251,10 @@ impl SharePartition {
             if self.has_expired(record, now) {
                 self.available.remove(record.offset..next);
                 self.give_up(record.offset..next, count, Cause::Expired);
+                if record.is_letter_of_expiry {
+                    // Dead-letter topics that form a cycle would pass it on forever, without any consumer seeing it.
+                    self.archive(record.offset..next);
+                }
             } else if next >= end {
                 return self.available.records() < before;
             }
