@@ -37,6 +37,12 @@ pub enum Path {
     ReplicaReturned,
     /// The controller completed a move of a plan.
     PlannedMoveDone,
+    AcknowledgementConfirmed,
+    Redelivered,
+    DeliveredAfterDelay,
+    DeadLetterRejected,
+    DeadLetterAtLimit,
+    CompactedShareState,
 }
 
 #[derive(Debug, Default)]

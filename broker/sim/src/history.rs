@@ -3,10 +3,12 @@
 use crate::coverage::Coverage;
 use crate::invariants::compaction::Compaction;
 use crate::invariants::coordinators::Replacements;
+use crate::invariants::queues::{Queue, state::Writes};
 use crate::invariants::transactions::atomicity::Transactions;
 use crate::invariants::transactions::coordinator::Decisions;
 use crate::invariants::transactions::isolation::PartitionTransactions;
 use crate::records::{Record, RecordId};
+use crate::system::HostClock;
 use ottla_core::metadata::{Image, StaticSettings};
 use ottla_storage::LogHandle;
 use ottla_types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicIdPartition};
@@ -29,6 +31,8 @@ pub struct History {
     pub partitions: BTreeMap<TopicIdPartition, PartitionHistory>,
     /// The state of each broker's running process.
     pub brokers: BTreeMap<BrokerId, BrokerState>,
+    /// The clocks with which the brokers began the run.
+    pub clocks: BTreeMap<BrokerId, HostClock>,
     /// Brokers that the administrator has drained and wants switched off permanently.
     pub decommissioned: Vec<BrokerId>,
     /// The leader and the follower of the latest open proposal to expand an ISR.
@@ -66,6 +70,8 @@ pub struct PartitionHistory {
     /// The offsets of all DeleteRecords requests.
     pub requested_starts: BTreeSet<Offset>,
     pub compaction: Compaction,
+    pub queue: Queue,
+    pub share_writes: Writes,
 }
 
 #[derive(Debug, Default)]

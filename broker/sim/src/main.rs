@@ -79,7 +79,7 @@ fn main() -> ExitCode {
 
 /// Runs one seed in this process, prints one line and exits.
 fn simulate(seed: u64, args: Args) -> ! {
-    system::virtualize(seed);
+    system::virtualize(Profile::entropy(seed));
     // Tokio would catch a panic in a task, but a failed assertion anywhere has to end the run.
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

@@ -18,19 +18,46 @@ pub type Key = u64;
 /// Distinguishes the keys of the workload from those of the coordinators, which begin with a small version.
 const KEY_PREFIX: u8 = b'k';
 
+const DELIVER_AFTER: &str = "ottla-deliver-after";
+
 /// Identifies a record within its partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecordId {
     /// A record of the producer with this index in the scenario.
-    Produced { producer: u32, sequence: u32 },
+    Produced {
+        producer: u32,
+        sequence: u32,
+    },
     /// The record with this index among those that a transaction writes to the partition.
-    Transactional { producer_id: ProducerId, transaction: TransactionNumber, index: u32 },
+    Transactional {
+        producer_id: ProducerId,
+        transaction: TransactionNumber,
+        index: u32,
+    },
     /// The control record that ends a producer's transaction.
-    Marker { producer: ProducerIdAndEpoch, outcome: Marker, coordinator_epoch: i32 },
+    Marker {
+        producer: ProducerIdAndEpoch,
+        outcome: Marker,
+        coordinator_epoch: i32,
+    },
     /// A record of the transaction coordinator, with the hash of its transactional id.
-    TransactionState { key: u64, producer: ProducerIdAndEpoch, status: Status },
-    /// A record of the group coordinator, identified by the hash of its key and value.
+    TransactionState {
+        key: u64,
+        producer: ProducerIdAndEpoch,
+        status: Status,
+    },
+    /// A record of the group or share coordinator, identified by the hash of its key and value.
     Internal(u64),
+    DeadLetter(DeadLetter),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DeadLetter {
+    pub partition: i32,
+    pub offset: Offset,
+    pub delivery_count: i16,
+    /// The two numbers at the start of the copied value.
+    pub value: (u32, u32),
 }
 
 /// The state of a transactional id in `__transaction_state`.
@@ -49,6 +76,8 @@ pub struct Record {
     /// The epoch of the leader that appended the record.
     pub epoch: LeaderEpoch,
     pub timestamp_ms: TimestampMs,
+    /// The end of the delay that a header asks for.
+    pub deliver_at: Option<TimestampMs>,
     /// Absent in markers, and in topics that are not compacted.
     pub key: Option<Key>,
     pub is_tombstone: bool,
@@ -73,13 +102,31 @@ impl Update {
     }
 }
 
+/// The timestamp of a batch, and the delays of its records.
+#[derive(Debug, Clone, Copy)]
+pub struct Timing {
+    timestamp_ms: TimestampMs,
+    max_delay_ms: u64,
+}
+
+impl Timing {
+    pub fn new(age_ms: i64, max_delay_ms: u64) -> Self {
+        Self { timestamp_ms: START_WALL_MS + now_ms() as i64 - age_ms, max_delay_ms }
+    }
+
+    /// A quarter of the records have a delay. It follows from the value, so that a retry has the same bytes.
+    fn delay_ms(self, value: &[u8]) -> Option<u64> {
+        hash(value).checked_rem(4 * self.max_delay_ms).filter(|ms| *ms < self.max_delay_ms)
+    }
+}
+
 /// The content of one batch of a producer without transactions.
 pub struct NewBatch {
     pub producer: u32,
     pub sequences: Range<u32>,
     pub is_idempotent: bool,
     pub record_bytes: usize,
-    pub timestamp_ms: i64,
+    pub timing: Timing,
     pub updates: Vec<Update>,
 }
 
@@ -89,14 +136,7 @@ impl NewBatch {
         let id = i64::from(self.producer) + (1 << 40);
         let producer = self.is_idempotent.then_some((id, 0, self.sequences.start as i32));
         let options = BuilderOptions { producer, ..BuilderOptions::default() };
-        encode(
-            options,
-            self.producer,
-            self.sequences.clone(),
-            &self.updates,
-            self.record_bytes,
-            self.timestamp_ms,
-        )
+        encode(options, self.producer, self.sequences.clone(), &self.updates, self.record_bytes, self.timing)
     }
 }
 
@@ -106,10 +146,11 @@ pub fn transactional_batch(
     transaction: TransactionNumber,
     indexes: Range<u32>,
     updates: &[Update],
+    timing: Timing,
 ) -> Bytes {
     let producer = Some((producer.id.0, producer.epoch.0, base_sequence as i32));
     let options = BuilderOptions { producer, transactional: true, ..BuilderOptions::default() };
-    encode(options, transaction, indexes, updates, 8, START_WALL_MS + now_ms() as i64)
+    encode(options, transaction, indexes, updates, 8, timing)
 }
 
 /// Builds one record for each number. Its value, or the header of a tombstone, begins with `source` and that
@@ -120,10 +161,10 @@ fn encode(
     numbers: Range<u32>,
     updates: &[Update],
     bytes: usize,
-    timestamp_ms: i64,
+    timing: Timing,
 ) -> Bytes {
     let mut builder = RecordBatchBuilder::new(BuilderOptions { leader_epoch: -1, ..options });
-    let mut value = vec![0; bytes];
+    let (mut value, timestamp_ms) = (vec![0; bytes], timing.timestamp_ms);
     for (index, number) in numbers.enumerate() {
         value[..4].copy_from_slice(&source.to_be_bytes());
         value[4..8].copy_from_slice(&number.to_be_bytes());
@@ -131,6 +172,13 @@ fn encode(
         let key = key.as_ref().map(|key| &key[..]);
         let appended = if updates.get(index).is_some_and(|update| update.is_deletion) {
             builder.append(timestamp_ms, key, None, &[("id", Some(&value[..]))])
+        } else if let Some(ms) = timing.delay_ms(&value[..8]) {
+            builder.append(
+                timestamp_ms,
+                key,
+                Some(&value[..]),
+                &[(DELIVER_AFTER, Some(ms.to_string().as_bytes()))],
+            )
         } else {
             builder.append(timestamp_ms, key, Some(&value[..]), &[])
         };
@@ -163,6 +211,7 @@ pub fn parse_batch(batch: &RecordBatch) -> Vec<Record> {
             id: identify(header, &record),
             epoch: LeaderEpoch(header.leader_epoch),
             timestamp_ms: record.timestamp,
+            deliver_at: numeric_header(&record, DELIVER_AFTER).map(|ms| record.timestamp + ms),
             key: record.key.as_deref().filter(|_| is_data).map(hash),
             is_tombstone: record.value.is_none(),
             transaction: (is_data && header.is_transactional()).then_some(ProducerId(header.producer_id)),
@@ -179,6 +228,9 @@ fn identify(header: &BatchHeader, record: &ottla_records::Record) -> RecordId {
         };
         return RecordId::Marker { producer, outcome: marker, coordinator_epoch };
     }
+    if let Some(letter) = dead_letter(record) {
+        return RecordId::DeadLetter(letter);
+    }
     let value = record.value.clone().or_else(|| record.headers.first()?.value.clone());
     match (record.key.as_deref(), value) {
         (None | Some([KEY_PREFIX, _]), Some(mut value)) if header.is_transactional() => {
@@ -191,10 +243,30 @@ fn identify(header: &BatchHeader, record: &ottla_records::Record) -> RecordId {
         (None | Some([KEY_PREFIX, _]), Some(mut value)) => {
             RecordId::Produced { producer: value.get_u32(), sequence: value.get_u32() }
         }
-        // The group coordinator writes no key with version 0.
-        (Some(key @ [0, 0, ..]), Some(value)) => transaction_state(hash(key), value),
+        // The group coordinator writes no key with version 0, and that of a share snapshot has further fields.
+        (Some(key @ [0, 0, 0, length, id @ ..]), Some(value)) if id.len() == usize::from(*length) => {
+            transaction_state(hash(key), value)
+        }
         content => RecordId::Internal(hash(content)),
     }
+}
+
+fn numeric_header(record: &ottla_records::Record, name: &str) -> Option<i64> {
+    let header = record.headers.iter().find(|header| header.key == name)?;
+    str::from_utf8(header.value.as_deref()?).ok()?.parse().ok()
+}
+
+fn dead_letter(record: &ottla_records::Record) -> Option<DeadLetter> {
+    Some(DeadLetter {
+        partition: numeric_header(record, "__dlq.errors.partition")? as i32,
+        offset: numeric_header(record, "__dlq.errors.offset")?,
+        delivery_count: numeric_header(record, "__dlq.errors.delivery.count")? as i16,
+        value: record
+            .value
+            .clone()
+            .map(|mut it| (it.get_u32(), it.get_u32()))
+            .expect("a dead letter lacks its copy"),
+    })
 }
 
 fn hash(content: impl Hash) -> u64 {

@@ -32,6 +32,8 @@ pub enum Fault {
     IsolateCoordinator,
     /// As `KillCoordinator`, but the broker only stops receiving metadata, and so misses its replacement.
     DelayCoordinatorMetadata,
+    /// The next leader of the main topic that is about to be replaced stops receiving metadata.
+    DelayLeaderMetadata,
     /// A coordinator is separated from the other brokers for several session timeouts, and clients still reach it.
     StrandCoordinator,
     /// The process is killed in the middle of one of its next disk operations.
@@ -77,6 +79,8 @@ pub enum Fault {
     DelayControllerRequests,
     /// Verifications and markers overtake each other.
     DelayTransactionRequests,
+    /// Writes of share state and of dead letters arrive after their retries.
+    DelayShareRequests,
     Jitter,
     JitterAndResets,
     /// The wall clock jumps forward or back by up to two hours.
@@ -123,6 +127,9 @@ pub enum Operation {
     ChangeTransactionVersion,
     /// Hands a partition of `__transaction_state` to another of its replicas.
     MoveTransactionCoordinator,
+    MoveShareCoordinator,
+    /// Hands a partition of the main topic to another of its replicas.
+    MoveLeader,
     /// Submits, pauses, resumes, limits or cancels a plan that the controller executes.
     MovePlan,
     Drain,
@@ -160,6 +167,7 @@ pub enum Profile {
     Compaction,
     LogDirs,
     Disasters,
+    Queues,
 }
 
 impl Profile {
@@ -176,6 +184,14 @@ impl Profile {
     /// The seed of this profile in a round.
     pub fn seed(self, round: u64) -> u64 {
         round * Self::value_variants().len() as u64 + self as u64
+    }
+
+    /// The source of a seed's random numbers. It depends only on the profile and the round, so a further profile
+    /// does not change the runs of the others.
+    pub fn entropy(seed: u64) -> u64 {
+        const STRIDE: u64 = 20;
+        let index = Self::of(seed) as u64;
+        (Self::round(seed) * STRIDE + index % STRIDE) ^ ((index / STRIDE) << 56)
     }
 
     /// The faults and the milliseconds between two of them. A fault that is listed twice is twice as likely.
@@ -223,6 +239,12 @@ impl Profile {
             Self::Compaction => ([
                 vec![Kill, Isolate, PartitionFromLeader, CrashDuringMaintenance], subset(&mixed, 0.3),
             ].concat(), seldom),
+            // A delay follows the wall clock, so a step would postpone records beyond the end of the run.
+            Self::Queues => ([
+                vec![KillLeader, DelayLeaderMetadata, DelayLeaderMetadata, DelayShareRequests],
+                subset(&[StrandCoordinator], 0.2),
+                subset(&mixed, 0.2).into_iter().filter(|fault| *fault != StepClock).collect(),
+            ].concat(), seldom),
             Self::LogDirs => ([
                 vec![FailingDirectory, CrashDuringMaintenance, PowerLoss], subset(&mixed, 0.3),
             ].concat(), seldom),
@@ -253,6 +275,7 @@ impl Profile {
             Self::Compaction => {
                 [subset(&routine, 0.4), vec![ElectPreferredLeaders, RemoveAndReturnReplica]].concat()
             }
+            Self::Queues => [subset(&routine, 0.2), vec![MoveLeader, MoveShareCoordinator]].concat(),
             Self::Disasters => vec![ElectPreferredLeaders],
             Self::LogDirs => {
                 [subset(&routine, 0.4), vec![MoveReplicas, MoveReplicas, DeleteRecords]].concat()
@@ -276,7 +299,7 @@ impl Profile {
             let large = |acks| ProducerConfig { record_bytes: 50_000, max_pause_ms: 3_000, ..plain(acks) };
             return vec![large(-1), large(-1), large(1)];
         }
-        if self == Self::Transactions {
+        if matches!(self, Self::Transactions | Self::Queues) {
             return vec![ProducerConfig { is_idempotent: true, ..plain(-1) }];
         }
         // A blackout may lose committed records, which leaves gaps in a producer's sequence.
@@ -327,9 +350,11 @@ pub struct Scenario {
     pub has_groups: bool,
     /// Whether transactional members consume and produce, and `read_committed` consumers read their output.
     pub has_transactions: bool,
+    /// Whether a share group consumes the main topic, some of whose records are then delayed.
+    pub has_queue: bool,
     /// The limits of the trimmed topic, if the run has one.
     pub retention: Option<RetentionLimits>,
-    /// Whether the cleaner runs, on the internal topics and on a compacted topic of the workload.
+    /// Whether the cleaner runs, on the internal topics and, without a queue, on a topic of the workload.
     pub has_compaction: bool,
     /// The number of log directories of each broker.
     pub log_dirs: usize,
@@ -343,12 +368,13 @@ pub struct Scenario {
 impl Scenario {
     pub fn random(profile: Profile) -> Self {
         use Profile::*;
-        let (faults, fault_interval_ms) = profile.faults();
+        let hazards = if profile == Queues && random_bool(0.15) { Disasters } else { profile };
+        let (faults, fault_interval_ms) = hazards.faults();
         // Transactions are not atomic if a blackout loses committed records.
-        let has_transactions = profile == Transactions
+        let has_transactions = matches!(profile, Transactions | Queues)
             || !matches!(profile, Blackout | Overload | LargeTopics)
                 && random_bool(if profile == Compaction { 0.6 } else { 0.25 });
-        let mut operations = profile.operations();
+        let mut operations = hazards.operations();
         operations
             .extend((has_transactions && random_bool(0.5)).then_some(Operation::ChangeTransactionVersion));
         Self {
@@ -359,22 +385,23 @@ impl Scenario {
                 Overload => 1,
                 // The flush journal is used only if several logs are flushed together.
                 Power => random_range(4..12),
-                Retention | Compaction | LogDirs | Disasters => 1 + i32::from(has_transactions),
+                Retention | Compaction | LogDirs | Disasters | Queues => 1 + i32::from(has_transactions),
                 _ if has_transactions => random_range(2..5),
                 _ => random_range(1..5),
             },
             min_insync_replicas: if profile == Blackout { random_range(1..4) } else { 2 },
             max_replica_lag_ms: if profile == Isr { 800 } else { 3_000 },
             is_flushed: matches!(profile, MixedFlushed | Power)
-                || matches!(profile, Disks | Retention | Compaction | LogDirs) && random_bool(0.5),
+                || matches!(profile, Disks | Retention | Compaction | LogDirs | Queues) && random_bool(0.5),
             producers: profile.producers(),
             has_consumers: profile != Blackout,
             has_groups: profile == Groups || !matches!(profile, Blackout | Overload) && random_bool(0.3),
             has_transactions,
+            has_queue: profile == Queues,
             retention: (profile == Retention || profile == LogDirs && random_bool(0.5)).then(|| {
                 RetentionLimits { ms: random_range(2_000..9_000), bytes: random_range(1_000..12_000) }
             }),
-            has_compaction: profile == Compaction
+            has_compaction: matches!(profile, Compaction | Queues)
                 || matches!(profile, LogDirs | Disasters) && random_bool(0.5),
             log_dirs: if profile == LogDirs { random_range(2..=LOG_DIRS.len()) } else { 1 },
             are_moves_slow: profile == LogDirs && random_bool(0.5),

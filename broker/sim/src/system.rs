@@ -31,6 +31,10 @@ impl HostClock {
         CLOCK.set(Some(self));
     }
 
+    pub fn wall_ms(self) -> i64 {
+        self.read_ns(libc::CLOCK_REALTIME) / 1_000_000
+    }
+
     fn read_ns(self, id: libc::clockid_t) -> i64 {
         // The monotonic clock starts at a day of uptime, so that durations can be subtracted from it.
         let origin_ms =

@@ -1,6 +1,7 @@
-//! A broker stops answering for a coordinator within one session timeout of its replacement.
+//! A broker stops answering for a coordinator or a share-partition within one session timeout of its replacement.
 
 use crate::system::now_ms;
+use crate::workload::MAIN_TOPIC;
 use ottla_core::metadata::Image;
 use ottla_types::{BrokerId, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use std::collections::BTreeMap;
@@ -10,7 +11,7 @@ const LEASE_MS: u64 = 3_000 + 500;
 /// A replaced controller extends leases until it notices its own replacement, which a short pause can delay.
 const STEP_DOWN_MS: u64 = 6_000;
 
-/// A partition of an internal topic on one broker.
+/// A partition of an internal topic or of the queue, on one broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Coordinator {
     pub broker: BrokerId,
@@ -31,13 +32,14 @@ impl Replacements {
         if controllers > self.controllers.0 {
             self.controllers = (controllers, now_ms());
         }
-        self.replaced_ms.extend(coordinators(before).map(|former| (former, now_ms())));
-        coordinators(after).for_each(|current| _ = self.replaced_ms.remove(&current));
+        let leased = |image| coordinators(image).chain(leaders(image, MAIN_TOPIC));
+        self.replaced_ms.extend(leased(before).map(|former| (former, now_ms())));
+        leased(after).for_each(|current| _ = self.replaced_ms.remove(&current));
     }
 
     /// The former coordinators on `broker` that must refuse a request which is sent now.
     pub fn expired_on(&self, broker: BrokerId) -> Vec<Coordinator> {
-        let former = self.replaced_ms.keys().copied();
+        let former = self.replaced_ms.keys().copied().filter(|former| former.topic != MAIN_TOPIC);
         former.filter(|former| former.broker == broker && self.has_expired(*former, now_ms())).collect()
     }
 
@@ -59,9 +61,11 @@ impl Replacements {
 }
 
 pub fn coordinators(image: &Image) -> impl Iterator<Item = Coordinator> {
-    [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].into_iter().flat_map(|topic| {
-        let partitions = image.topic_by_name(topic).into_iter().flat_map(|topic| &topic.partitions);
-        let led = (0..).zip(partitions).filter(|(_, state)| !state.leader.is_none());
-        led.map(move |(partition, state)| Coordinator { broker: state.leader, topic, partition })
-    })
+    [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].into_iter().flat_map(|topic| leaders(image, topic))
+}
+
+fn leaders(image: &Image, topic: &'static str) -> impl Iterator<Item = Coordinator> {
+    let partitions = image.topic_by_name(topic).into_iter().flat_map(|topic| &topic.partitions);
+    let led = (0..).zip(partitions).filter(|(_, state)| !state.leader.is_none());
+    led.map(move |(partition, state)| Coordinator { broker: state.leader, topic, partition })
 }

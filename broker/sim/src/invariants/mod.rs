@@ -14,6 +14,7 @@ mod leadership;
 pub mod logs;
 mod metadata;
 mod permits;
+pub mod queues;
 pub mod recovery;
 pub mod retention;
 pub mod transactions;
@@ -26,7 +27,7 @@ use crate::workload::TRIMMED_TOPIC;
 use ottla_core::metadata::Image;
 use ottla_server::probe::Event;
 use ottla_storage::LogHandle;
-use ottla_types::{BrokerId, TopicIdPartition, is_internal_topic};
+use ottla_types::{BrokerId, SHARE_STATE_TOPIC, TopicIdPartition, is_internal_topic};
 use std::sync::Arc;
 
 /// Records an event of `broker` and checks the properties that it affects.
@@ -41,6 +42,14 @@ pub fn observe(history: &mut History, scenario: &Scenario, broker: BrokerId, eve
         Event::ReplicaLog { id, log: Some(log) } => observe_log(history, broker, id, log),
         Event::ReplicaLog { id, log: None } => _ = state.logs.remove(&id),
         Event::Appended { id, epoch, base_offset, batch } => {
+            if history.image.topic_id(SHARE_STATE_TOPIC) == Some(id.topic_id) {
+                queues::state::observe_appended(
+                    &mut history.partition(id).share_writes,
+                    epoch,
+                    base_offset,
+                    batch,
+                );
+            }
             for (offset, record) in (base_offset..).zip(records::parse_batch(batch)) {
                 history.partition(id).appended.insert((epoch, offset), Record { offset, epoch, ..record });
                 if let RecordId::Marker { producer, outcome, .. } = record.id {
@@ -58,6 +67,7 @@ pub fn observe(history: &mut History, scenario: &Scenario, broker: BrokerId, eve
                 for index in known..history.partition(id).committed.len() {
                     let (record, _) = history.partition(id).committed[index];
                     transactions::observe_committed(history, broker, id, record);
+                    queues::observe_committed(history, id, record);
                 }
             }
         }
@@ -78,7 +88,9 @@ pub fn observe(history: &mut History, scenario: &Scenario, broker: BrokerId, eve
         Event::Compacting { id, end_offset } => {
             state.changed_logs.insert(id);
             compaction::pass_is_below_stable_offset(history.partition(id), end_offset);
-            if history.image.topic(id.topic_id).is_some_and(|topic| is_internal_topic(&topic.name)) {
+            if history.image.topic_id(SHARE_STATE_TOPIC) == Some(id.topic_id) {
+                history.coverage.count(Path::CompactedShareState);
+            } else if history.image.topic(id.topic_id).is_some_and(|topic| is_internal_topic(&topic.name)) {
                 history.coverage.count(Path::CompactedInternalTopic);
             }
         }

@@ -54,6 +54,8 @@ pub struct NetworkFaults {
     pub controller_delays: u64,
     /// Some AddPartitionsToTxn and WriteTxnMarkers requests and responses are delayed.
     pub transaction_delays: u64,
+    /// Some PeerShare requests and responses are delayed past their timeouts.
+    pub share_delays: u64,
 }
 
 impl NetworkFaults {
@@ -69,6 +71,7 @@ impl NetworkFaults {
         } else if api_key == Some(ApiKey::PeerForward.code())
             && now < self.controller_delays
             && random_bool(0.4)
+            || api_key == Some(ApiKey::PeerShare.code()) && now < self.share_delays && random_bool(0.1)
         {
             now + random_range(1..3_000)
         } else if now < self.jitter && random_bool(0.05)

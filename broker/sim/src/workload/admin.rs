@@ -5,17 +5,18 @@
 use super::maintenance::{delete_records, move_replicas};
 use super::move_plans;
 use super::session::{
-    COMPACTED_TOPIC, LARGE_TOPIC_PREFIX, MAIN_TOPIC, Session, TRIMMED_TOPIC, client_options, sleep_ms,
+    COMPACTED_TOPIC, DEAD_LETTER_TOPIC, LARGE_TOPIC_PREFIX, MAIN_TOPIC, Session, TRIMMED_TOPIC,
+    client_options, sleep_ms,
 };
 use crate::coverage::Path;
 use crate::history::{SharedHistory, topic_setting};
 use crate::network::address;
-use crate::scenario::{FAULT_PHASE_MS, Operation, Scenario};
+use crate::scenario::{DEADLINE_MS, FAULT_PHASE_MS, Operation, Scenario};
 use crate::system::now_ms;
 use ottla_client::{Admin, AlterOp, Client, ConfigResource, NewTopic, PermitRequest, ResourceKind};
 use ottla_core::metadata::feature::TRANSACTION_VERSION;
 use ottla_core::metadata::{Image, MIN_INSYNC_REPLICAS};
-use ottla_types::{BrokerId, TRANSACTIONS_TOPIC, TopicPartition};
+use ottla_types::{BrokerId, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TopicPartition};
 use rand::seq::{IndexedRandom, IteratorRandom, SliceRandom};
 use rand::{random_bool, random_range, rng};
 
@@ -106,10 +107,9 @@ impl Administrator {
                 let is_downgrade = i32::from(level) < image.feature(TRANSACTION_VERSION);
                 admin.update_features(&[(TRANSACTION_VERSION.to_owned(), level)], is_downgrade).await.ok()?;
             }
-            Operation::MoveTransactionCoordinator => {
-                admin.reassign(&[next_preferred_leader(&image, TRANSACTIONS_TOPIC)?]).await.ok()?;
-                _ = admin.elect_leaders(None, false).await;
-            }
+            Operation::MoveTransactionCoordinator => move_leader(&admin, &image, TRANSACTIONS_TOPIC).await?,
+            Operation::MoveShareCoordinator => move_leader(&admin, &image, SHARE_STATE_TOPIC).await?,
+            Operation::MoveLeader => move_leader(&admin, &image, MAIN_TOPIC).await?,
             Operation::MovePlan => move_plans::submit_or_alter(&admin, &image).await,
             Operation::Drain => {
                 self.drain(broker).await;
@@ -151,7 +151,7 @@ impl Administrator {
         let mut configs =
             vec![(MIN_INSYNC_REPLICAS.to_owned(), self.scenario.min_insync_replicas.to_string())];
         configs.extend(self.scenario.is_flushed.then(|| ("flush.messages".to_owned(), "1".to_owned())));
-        let cleanup = match (&*name, self.scenario.retention) {
+        let specific = match (&*name, self.scenario.retention) {
             (TRIMMED_TOPIC, Some(limits)) => vec![
                 ("retention.ms", limits.ms.to_string()),
                 ("retention.bytes", limits.bytes.to_string()),
@@ -160,9 +160,14 @@ impl Administrator {
             (COMPACTED_TOPIC, _) => {
                 vec![("cleanup.policy", "compact".to_owned()), ("segment.ms", "500".to_owned())]
             }
+            // The clocks of the brokers are up to five seconds ahead, which shortens a delay.
+            (MAIN_TOPIC, _) if self.scenario.has_queue => {
+                vec![("ottla.delivery.max.delay.ms", "7000".to_owned())]
+            }
+            (DEAD_LETTER_TOPIC, _) => vec![("errors.deadletterqueue.group.enable", "true".to_owned())],
             _ => Vec::new(),
         };
-        configs.extend(cleanup.into_iter().map(|(key, value)| (key.to_owned(), value)));
+        configs.extend(specific.into_iter().map(|(key, value)| (key.to_owned(), value)));
         let topic = NewTopic {
             name,
             partitions: Some(partitions),
@@ -174,6 +179,18 @@ impl Administrator {
             let is_committed = self.image().topic_by_name(&name).is_some();
             assert!(result.is_err() || is_committed, "CreateTopics succeeded before {name} was committed");
         }
+    }
+
+    pub async fn configure_group(&self, group: &str, settings: Vec<(&str, String)>) {
+        let resource = &ConfigResource { kind: ResourceKind::Group, name: group.to_owned() };
+        let changes: &Vec<_> =
+            &settings.into_iter().map(|(key, value)| (key.to_owned(), AlterOp::Set(value))).collect();
+        self.until(|admin| async move {
+            let result = admin.alter_configs(resource, changes, false).await;
+            assert!(now_ms() < DEADLINE_MS, "group {group} cannot be configured: {result:?}");
+            result.is_ok()
+        })
+        .await;
     }
 
     async fn create_or_delete(&self, admin: &Admin) {
@@ -267,6 +284,11 @@ fn random_reassignment(image: &Image, replicas: usize) -> Option<Move> {
     let target = brokers.get(..replicas)?.to_vec();
     let is_cancelled = partition.is_reassigning() && random_bool(0.4);
     Some((TopicPartition::new(&*topic.name, index), (!is_cancelled).then_some(target)))
+}
+
+async fn move_leader(admin: &Admin, image: &Image, topic: &str) -> Option<()> {
+    admin.reassign(&[next_preferred_leader(image, topic)?]).await.ok()?;
+    admin.elect_leaders(None, false).await.ok().map(drop)
 }
 
 fn next_preferred_leader(image: &Image, topic: &str) -> Option<Move> {

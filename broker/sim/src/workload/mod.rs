@@ -6,6 +6,7 @@ mod group;
 mod maintenance;
 mod move_plans;
 mod producer;
+mod queue;
 mod session;
 mod straggler;
 mod transactions;
@@ -13,13 +14,14 @@ mod transactions;
 pub use session::{MAIN_TOPIC, TRIMMED_TOPIC};
 
 use crate::history::SharedHistory;
+use crate::invariants::queues;
 use crate::scenario::{DEADLINE_MS, Scenario, WORKLOAD_END_MS, is_before_recovery};
 use crate::system::now_ms;
 use admin::Administrator;
 use consumer::Isolation;
 use ottla_types::{BrokerId, Offset, TopicIdPartition};
 use rand::{random_bool, random_range};
-use session::{COMPACTED_TOPIC, Session, Target, sleep_ms};
+use session::{COMPACTED_TOPIC, DEAD_LETTER_TOPIC, Session, Target, sleep_ms};
 use std::collections::BTreeMap;
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -30,13 +32,18 @@ pub async fn run(scenario: Scenario, history: SharedHistory) {
     let topics = [
         Some((MAIN_TOPIC, scenario.partitions)),
         scenario.retention.map(|_| (TRIMMED_TOPIC, 2)),
-        scenario.has_compaction.then_some((COMPACTED_TOPIC, 2)),
+        (scenario.has_compaction && !scenario.has_queue).then_some((COMPACTED_TOPIC, 2)),
+        scenario.has_queue.then_some((DEAD_LETTER_TOPIC, 2)),
     ];
     for (name, partitions) in topics.into_iter().flatten() {
         while history.lock().image.topic_by_name(name).is_none() {
             sleep_ms(300).await;
             administrator.create_topic(name.to_owned(), partitions).await;
         }
+    }
+    if scenario.has_queue {
+        administrator.configure_group(queue::GROUP, queue::settings()).await;
+        queue::start(&session, scenario.brokers);
     }
     let administrator = tokio::spawn(administrator.run());
     let groups = if scenario.has_groups { group::start(&session) } else { Vec::new() };
@@ -68,6 +75,10 @@ pub async fn run(scenario: Scenario, history: SharedHistory) {
             format!("the clients of {}", history.lock().name(*id))
         } else if let Some(group) = groups.iter().find(|group| !group.is_caught_up(&mut history.lock())) {
             format!("group {}", group.id)
+        } else if scenario.has_queue
+            && let Some(queue) = queues::state::unfinished(&history.lock())
+        {
+            queue
         } else if !administrator.is_finished() || now_ms() < WORKLOAD_END_MS {
             "the administrator".to_owned()
         } else {

@@ -2,9 +2,9 @@
 
 use super::session::{Session, Target, sleep_ms};
 use crate::invariants::clients::acked_is_committed;
-use crate::records::{NewBatch, RecordId, Update};
+use crate::records::{NewBatch, RecordId, Timing, Update};
 use crate::scenario::{ProducerConfig, Profile, Scenario, WORKLOAD_END_MS};
-use crate::system::{START_WALL_MS, now_ms};
+use crate::system::now_ms;
 use futures::future::join_all;
 use ottla_client::Connection;
 use ottla_protocol::produce_request::{PartitionRecords, ProduceRequest, TopicRecords};
@@ -25,6 +25,7 @@ pub async fn run(scenario: Scenario, index: usize, session: Session, target: Tar
     let (mut config, is_compacted) = (scenario.producers[index], target.is_compacted());
     // As in Kafka, a replica that starts after the batches of a producer cannot recognize their retries.
     config.is_idempotent &= !target.is_trimmed();
+    let max_delay_ms = session.max_delay_ms(&target);
     let mut producer = Producer { config, profile: scenario.profile, session, target };
     // Every second producer replays old events, as a mirror does.
     let age_ms = index as i64 % 2 * 48 * 3_600_000;
@@ -36,9 +37,9 @@ pub async fn run(scenario: Scenario, index: usize, session: Session, target: Tar
             let sequences = sequence..sequence + random_range(1..4);
             sequence = sequences.end;
             let ProducerConfig { is_idempotent, record_bytes, .. } = config;
-            let timestamp_ms = START_WALL_MS + now_ms() as i64 - age_ms;
+            let timing = Timing::new(age_ms, max_delay_ms);
             let updates = Update::random(sequences.len(), is_compacted);
-            NewBatch { producer: index as u32, sequences, is_idempotent, record_bytes, timestamp_ms, updates }
+            NewBatch { producer: index as u32, sequences, is_idempotent, record_bytes, timing, updates }
         });
         let mut pending: Vec<_> = batches.collect();
         while !producer.send_burst(&mut pending).await {

@@ -1,6 +1,6 @@
 //! The connections of one client, and the leaders and coordinators that it has found.
 
-use crate::history::SharedHistory;
+use crate::history::{SharedHistory, topic_setting};
 use crate::network::address;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
@@ -19,6 +19,8 @@ pub const MAIN_TOPIC: &str = "main";
 pub const TRIMMED_TOPIC: &str = "trimmed";
 /// The only topic of the workload whose records have keys.
 pub const COMPACTED_TOPIC: &str = "compacted";
+/// Only the brokers write to this topic.
+pub const DEAD_LETTER_TOPIC: &str = "dlq.main";
 /// Topics with this prefix have many partitions and no clients.
 pub const LARGE_TOPIC_PREFIX: &str = "large";
 
@@ -60,7 +62,9 @@ pub struct Target {
 
 impl Target {
     pub fn all(image: &Image) -> Vec<Self> {
-        let has_clients = |name: &str| !is_internal_topic(name) && !name.starts_with(LARGE_TOPIC_PREFIX);
+        let has_clients = |name: &str| {
+            !is_internal_topic(name) && name != DEAD_LETTER_TOPIC && !name.starts_with(LARGE_TOPIC_PREFIX)
+        };
         let topics = image.topics().values().filter(|topic| has_clients(&topic.name));
         topics.flat_map(|topic| Self::all_of(topic)).collect()
     }
@@ -217,7 +221,12 @@ impl Session {
         newest.is_some_and(|leader| address(leader.0).to_string() == coordinator.address())
     }
 
-    async fn find_leader(&mut self, target: &Target) -> Option<i32> {
+    /// The longest delay that the topic allows a record to ask for.
+    pub fn max_delay_ms(&self, target: &Target) -> u64 {
+        topic_setting(&self.history.lock().image, &target.topic, "ottla.delivery.max.delay.ms") as u64
+    }
+
+    pub async fn find_leader(&mut self, target: &Target) -> Option<i32> {
         let topic = MetadataRequestTopic::default().with_name(Some(target.topic.clone()));
         let request =
             MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false);

@@ -8,6 +8,7 @@ use crate::network::CLIENTS;
 use crate::process::Volume;
 use crate::scenario::{FAULT_PHASE_MS, Fault, LOG_DIRS, WORKLOAD_END_MS, is_before_recovery};
 use crate::system::now_ms;
+use crate::workload::MAIN_TOPIC;
 use ottla_server::probe::Event;
 use ottla_storage::sim_disk::SimDisk;
 use ottla_storage::{Disk, Log, Recovery};
@@ -87,6 +88,7 @@ impl World {
             Fault::KillCoordinator => self.at_next_decision(Self::kill, ms),
             Fault::IsolateCoordinator => self.at_next_decision(Self::isolate, ms * 3 / 2),
             Fault::DelayCoordinatorMetadata => self.at_next_decision(Self::delay_metadata, ms),
+            Fault::DelayLeaderMetadata => self.delay_leader_metadata(ms),
             Fault::StrandCoordinator => self.strand_coordinator(ms)?,
             Fault::KillDuringWrite => host.kill_during_write(),
             Fault::CrashDuringMaintenance => {
@@ -123,6 +125,7 @@ impl World {
             Fault::DelayMetadata => self.delay_metadata(broker, ms),
             Fault::DelayControllerRequests => self.network.lock().faults.controller_delays = until_ms,
             Fault::DelayTransactionRequests => self.network.lock().faults.transaction_delays = until_ms + ms,
+            Fault::DelayShareRequests => self.network.lock().faults.share_delays = until_ms,
             Fault::Jitter => self.network.lock().faults.jitter = until_ms,
             Fault::JitterAndResets => {
                 let faults = &mut self.network.lock().faults;
@@ -173,6 +176,22 @@ impl World {
 
     fn delay_metadata(&mut self, broker: BrokerId, ms: u64) {
         self.network.lock().faults.metadata_delays.insert(broker.0, now_ms() + ms);
+    }
+
+    fn delay_leader_metadata(&mut self, ms: u64) {
+        let outgoing = |history: &History| {
+            let partitions = history.image.topic_by_name(MAIN_TOPIC)?.partitions.iter();
+            let moving =
+                partitions.filter(|it| it.leader != it.replicas[0] && it.isr.contains(&it.replicas[0]));
+            moving.map(|it| it.leader).find(|leader| history.controllers.values().last() != Some(leader))
+        };
+        self.when(
+            move |history| outgoing(history).is_some(),
+            move |world| {
+                let Some(leader) = outgoing(&world.history.lock()) else { return };
+                world.delay_metadata(leader, ms);
+            },
+        );
     }
 
     fn impair_disk(&mut self, broker: BrokerId, ms: u64, switch: fn(&SimDisk, bool)) {

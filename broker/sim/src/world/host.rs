@@ -2,7 +2,7 @@
 
 use crate::network::{HostId, SharedNetwork, address};
 use crate::process::{Process, Volume};
-use crate::scenario::{LOG_DIRS, Profile, Scenario};
+use crate::scenario::{Disaster, Fault, LOG_DIRS, Scenario};
 use crate::system::{HostClock, now_ms};
 use ottla_server::config::{BrokerConfig, Sources};
 use ottla_server::observability::logging::Levels;
@@ -49,6 +49,16 @@ const MAINTENANCE_SETTINGS: &[&str] = &[
     "log.cleaner.delete.retention.ms=300",
     "log.cleaner.dedupe.buffer.size=1048576",
     "log.cleaner.io.buffer.size=4096",
+];
+
+const QUEUE_SETTINGS: &[&str] = &[
+    "share.coordinator.state.topic.num.partitions=2",
+    "share.coordinator.write.timeout.ms=800",
+    "group.share.min.record.lock.duration.ms=1000",
+    "group.share.min.session.timeout.ms=1000",
+    "group.share.session.timeout.ms=3000",
+    "group.share.min.heartbeat.interval.ms=100",
+    "group.share.heartbeat.interval.ms=300",
 ];
 
 pub struct Host {
@@ -196,13 +206,17 @@ fn configuration(id: BrokerId, machine: HostId, scenario: &Scenario) -> BrokerCo
         format!("replica.lag.time.max.ms={}", scenario.max_replica_lag_ms),
     ];
     flags.extend(SETTINGS.iter().map(ToString::to_string));
+    if scenario.has_queue {
+        flags.extend(QUEUE_SETTINGS.iter().map(ToString::to_string));
+    }
     if scenario.has_log_maintenance() {
         flags.extend(MAINTENANCE_SETTINGS.iter().map(ToString::to_string));
     }
     flags.extend(
         scenario.are_moves_slow.then(|| "replica.alter.log.dirs.io.max.bytes.per.second=40000".to_owned()),
     );
-    flags.extend((scenario.profile == Profile::Disasters).then(|| "ottla.scrub.interval.ms=1000".to_owned()));
+    let has_damage = scenario.faults.contains(&Fault::Disaster(Disaster::FlipBit));
+    flags.extend(has_damage.then(|| "ottla.scrub.interval.ms=1000".to_owned()));
     flags.extend(scenario.is_flushed.then(|| "log.flush.interval.messages=1".to_owned()));
     BrokerConfig::load(&Sources { flags, ..Sources::default() }).expect("the settings are valid")
 }

@@ -78,6 +78,7 @@ impl World {
 
     /// Runs the scenario to its end and returns a one-line summary.
     pub fn run(&mut self) -> String {
+        self.history.lock().clocks = self.hosts.iter().map(|(id, host)| (*id, host.clock)).collect();
         if self.scenario.profile == Profile::LargeTopics {
             // Creating the logs of a large topic then takes longer than a broker's session.
             self.hosts.values().for_each(|host| host.volume.set_max_latency_us(30_000));

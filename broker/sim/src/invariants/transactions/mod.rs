@@ -32,7 +32,10 @@ pub fn observe_committed(history: &mut History, leader: BrokerId, id: TopicIdPar
         RecordId::TransactionState { key, producer, status } => {
             history.decisions.observe(leader, key, producer, status)
         }
-        RecordId::Produced { .. } | RecordId::Transactional { .. } | RecordId::Internal(_) => {}
+        RecordId::Produced { .. }
+        | RecordId::Transactional { .. }
+        | RecordId::Internal(_)
+        | RecordId::DeadLetter(_) => {}
     }
 }
 

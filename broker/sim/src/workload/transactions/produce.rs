@@ -5,7 +5,7 @@ use super::instance::Instance;
 use super::late::LateRequest;
 use super::protocol::Protocol;
 use super::requests::back_off;
-use crate::records::{TransactionNumber, Update, transactional_batch};
+use crate::records::{Timing, TransactionNumber, Update, transactional_batch};
 use crate::workload::session::Target;
 use bytes::Bytes;
 use futures::future::join_all;
@@ -62,7 +62,8 @@ impl Instance {
         let indexes = self.session.history.lock().transactions.add_output(number, target.id, count);
         let sequence = self.sequences.entry(target.id).or_default();
         let updates = Update::random(indexes.len(), target.is_compacted());
-        let bytes = transactional_batch(self.producer, *sequence, number, indexes, &updates);
+        let timing = Timing::new(0, self.session.max_delay_ms(target));
+        let bytes = transactional_batch(self.producer, *sequence, number, indexes, &updates, timing);
         *sequence += count;
         Batch { target: target.clone(), bytes, is_acked: false }
     }

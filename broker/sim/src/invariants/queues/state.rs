@@ -1,0 +1,113 @@
+//! The committed share state finishes a record only after an accept or a dead letter, and in the end finishes all.
+//!
+//! Each write is checked as it commits, so a wrong one fails the run even if no leader ever loads it.
+
+use super::{Verdict, deliverable};
+use crate::history::{History, PartitionHistory};
+use crate::records::Record;
+use crate::workload::MAIN_TOPIC;
+use ottla_core::share::{self, RecordState, Update};
+use ottla_records::RecordBatch;
+use ottla_types::{LeaderEpoch, Offset, TopicIdPartition};
+use std::collections::BTreeMap;
+
+/// The records of a partition of `__share_group_state` that are appended and not committed yet.
+pub type Writes = BTreeMap<(LeaderEpoch, Offset), share::Record>;
+
+#[derive(Debug, Default)]
+pub(super) struct Stored {
+    leader_epoch: Option<LeaderEpoch>,
+    version: i64,
+    /// The last record skipped a version, so the next write of any earlier leader is refused.
+    is_fenced: bool,
+    start_offset: Offset,
+    records: BTreeMap<Offset, RecordState>,
+}
+
+impl Stored {
+    /// Whether the state has the effect of an acknowledgement, or that of a later one.
+    pub fn reflects(&self, offset: Offset, delivery_count: i16, verdict: Verdict) -> bool {
+        match self.records.get(&offset) {
+            None => offset < self.start_offset,
+            Some(RecordState::Finished) => true,
+            Some(RecordState::Archiving { .. }) => verdict != Verdict::Accept,
+            Some(RecordState::Available { count, .. }) => {
+                verdict == Verdict::Release && *count >= delivery_count
+            }
+        }
+    }
+}
+
+pub fn observe_appended(writes: &mut Writes, epoch: LeaderEpoch, base_offset: Offset, batch: &RecordBatch) {
+    for (offset, record) in (base_offset..).zip(batch.records(1 << 20).into_iter().flatten().flatten()) {
+        let write = share::Record::decode(&record.key.unwrap_or_default(), record.value.as_deref());
+        writes.insert((epoch, offset), write.expect("a record of share state is malformed"));
+    }
+}
+
+pub fn observe_committed(history: &mut History, id: TopicIdPartition, record: Record) {
+    match history.partition(id).share_writes.remove(&(record.epoch, record.offset)) {
+        None => {}
+        Some(share::Record::Update(key, _, Some(update))) => {
+            let partition = history.partition(key.id);
+            advance(partition, partition.queue.stored.version + 1, update.leader_epoch);
+            apply(partition, &update);
+        }
+        Some(share::Record::Snapshot(key, Some(snapshot))) => {
+            let partition = history.partition(key.id);
+            partition.queue.stored.records.clear();
+            advance(partition, snapshot.version.number, snapshot.state.leader_epoch);
+            apply(partition, &snapshot.state);
+        }
+        Some(tombstone) => panic!("the state of a share-partition in use was deleted: {tombstone:?}"),
+    }
+}
+
+/// Two leaders must never use the same version, or the write of one would count as a repetition of the other's.
+fn advance(partition: &mut PartitionHistory, version: i64, epoch: LeaderEpoch) {
+    let stored = &mut partition.queue.stored;
+    let previous = stored.leader_epoch.replace(epoch).unwrap_or(LeaderEpoch::NONE);
+    let is_same_leader =
+        previous.is_none() || partition.leaders.get(&previous) == partition.leaders.get(&epoch);
+    assert!(previous <= epoch, "leader epoch {epoch} wrote share state after epoch {previous}");
+    assert!(
+        is_same_leader || stored.is_fenced,
+        "leader epoch {epoch} wrote share state without fencing epoch {previous}"
+    );
+    (stored.is_fenced, stored.version) = (version > stored.version + 1, version);
+}
+
+fn apply(partition: &mut PartitionHistory, update: &Update) {
+    let (stored, start_offset) = (&mut partition.queue.stored, update.start_offset.max(0));
+    let previous_start = std::mem::replace(&mut stored.start_offset, start_offset);
+    assert!(
+        previous_start <= start_offset,
+        "the share state returned from offset {previous_start} to {update:?}"
+    );
+    for (offsets, state) in &update.ranges {
+        stored.records.extend(offsets.clone().map(|offset| (offset, *state)));
+    }
+    stored.records = stored.records.split_off(&start_offset);
+    let finished = update.ranges.iter().filter(|(_, state)| *state == RecordState::Finished);
+    let offsets = (previous_start..start_offset).chain(finished.flat_map(|(offsets, _)| offsets.clone()));
+    for record @ Record { offset, .. } in offsets.filter_map(|offset| deliverable(partition, offset)) {
+        let is_scheduled = update.schedule.zip(record.deliver_at).is_some_and(|(schedule, at)| {
+            offset >= schedule.first_offset.max(start_offset) && (at, offset) > schedule.cursor
+        });
+        let queue = &partition.queue;
+        assert!(
+            is_scheduled || queue.sent.contains(&(offset, Verdict::Accept)) || queue.dead.contains(&offset),
+            "a share group finished a record without an accept or a dead letter: {record:?}"
+        );
+    }
+}
+
+/// Describes the first partition in which the group has not finished all committed records.
+pub fn unfinished(history: &History) -> Option<String> {
+    let topic_id = history.image.topic_id(MAIN_TOPIC)?;
+    history.partitions.iter().filter(|(id, _)| id.topic_id == topic_id).find_map(|(id, partition)| {
+        let (start, end) = (partition.queue.stored.start_offset, partition.committed_end());
+        (start < end)
+            .then(|| format!("the share group, at offset {start} of {end} in {},", history.name(*id)))
+    })
+}

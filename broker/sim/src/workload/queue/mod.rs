@@ -1,0 +1,111 @@
+//! A share group that consumes the main topic. Each member heartbeats, and has a fetcher for each broker.
+
+mod fetcher;
+mod requests;
+
+pub use requests::GROUP;
+
+use super::session::{CoordinatorType, DEAD_LETTER_TOPIC, Session, Target, check, disconnected, sleep_ms};
+use crate::invariants::queues::{BACKOFF_MS, DELIVERY_LIMIT};
+use crate::scenario::is_before_recovery;
+use fetcher::{Fetcher, LOCK_MS, Routes};
+use kafka_protocol::messages::ShareGroupHeartbeatRequest;
+use kafka_protocol::protocol::StrBytes;
+use ottla_types::{BrokerId, ErrorCode, random_uuid};
+use rand::random_bool;
+use tokio::task::JoinSet;
+
+const MEMBERS: usize = 5;
+const JOIN_EPOCH: i32 = 0;
+const LEAVE_EPOCH: i32 = -1;
+
+/// The settings that the group must have before its first fetch.
+pub fn settings() -> Vec<(&'static str, String)> {
+    vec![
+        ("share.auto.offset.reset", "earliest".to_owned()),
+        ("share.isolation.level", "read_committed".to_owned()),
+        ("share.record.lock.duration.ms", LOCK_MS.to_string()),
+        ("share.delivery.count.limit", DELIVERY_LIMIT.to_string()),
+        ("share.partition.max.record.locks", "100".to_owned()),
+        ("ottla.share.retry.backoff.ms", BACKOFF_MS.to_string()),
+        ("errors.deadletterqueue.topic.name", DEAD_LETTER_TOPIC.to_owned()),
+        ("errors.deadletterqueue.copy.record.enable", "true".to_owned()),
+    ]
+}
+
+pub fn start(session: &Session, brokers: i32) {
+    for session in (0..MEMBERS).map(|_| session.fork()) {
+        tokio::spawn(async move {
+            loop {
+                let id = random_uuid().to_string().into();
+                Member { id, epoch: JOIN_EPOCH, assigned: Vec::new(), session: session.fork() }
+                    .run(brokers)
+                    .await;
+            }
+        });
+    }
+}
+
+struct Member {
+    id: StrBytes,
+    epoch: i32,
+    assigned: Vec<Target>,
+    session: Session,
+}
+
+impl Member {
+    /// Runs until the member leaves or crashes.
+    async fn run(mut self, brokers: i32) {
+        let (routes, history) = (Routes::default(), &self.session.history);
+        let _fetchers: JoinSet<()> = (1..=brokers)
+            .map(|broker| {
+                Fetcher::new(self.id.clone(), BrokerId(broker), routes.clone(), history.clone()).run()
+            })
+            .collect();
+        while !(is_before_recovery() && random_bool(0.01)) {
+            match self.heartbeat().await {
+                Ok(()) => {}
+                Err(ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch) => self.epoch = JOIN_EPOCH,
+                Err(_) => self.session.forget_coordinator(CoordinatorType::Group),
+            }
+            self.find_leaders(&routes).await;
+            sleep_ms(300).await;
+        }
+        if random_bool(0.5) {
+            self.epoch = LEAVE_EPOCH;
+            let _ = self.heartbeat().await;
+        }
+    }
+
+    async fn heartbeat(&mut self) -> Result<(), ErrorCode> {
+        let group = StrBytes::from_static_str(GROUP);
+        let coordinator = self.session.coordinator(CoordinatorType::Group, &group).await;
+        let coordinator = coordinator.ok_or(ErrorCode::CoordinatorNotAvailable)?;
+        let targets = || Target::main(&self.session.history.lock().image);
+        let request = ShareGroupHeartbeatRequest::default()
+            .with_group_id(group.into())
+            .with_member_id(self.id.clone())
+            .with_member_epoch(self.epoch)
+            .with_subscribed_topic_names((self.epoch == JOIN_EPOCH).then(|| vec![targets().remove(0).topic]));
+        let response = coordinator.send(request).await.map_err(disconnected)?;
+        tracing::debug!(member = self.id.as_str(), ?response, "share heartbeat");
+        check(response.error_code)?;
+        self.epoch = response.member_epoch;
+        if let Some(assignment) = response.assignment {
+            let partitions = assignment.topic_partitions.into_iter().flat_map(|topic| topic.partitions);
+            self.assigned = partitions.map(|partition| targets().remove(partition as usize)).collect();
+        }
+        Ok(())
+    }
+
+    /// Members refresh their metadata at different times, so a former leader and its successor both have some.
+    async fn find_leaders(&mut self, routes: &Routes) {
+        routes.lock().retain(|id, _| self.assigned.iter().any(|target| target.id == *id));
+        for target in &self.assigned {
+            let is_due = !routes.lock().contains_key(&target.id) || random_bool(0.4);
+            if is_due && let Some(leader) = self.session.find_leader(target).await {
+                routes.lock().insert(target.id, BrokerId(leader));
+            }
+        }
+    }
+}
