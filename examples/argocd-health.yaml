@@ -24,3 +24,4 @@ data:
     return {status = waiting[ready.reason or ""] or "Degraded", message = ready.message}
   resource.customizations.health.ottla.dev_Topic: *health
   resource.customizations.health.ottla.dev_User: *health
+  resource.customizations.health.ottla.dev_Group: *health

@@ -54,7 +54,7 @@ def element(field: Node) -> str:
 
 
 def is_array(field: Node) -> bool:
-    return element(field) != field["type"]
+    return str(field["type"]).startswith("[]")
 
 
 def snake(name: str) -> str:

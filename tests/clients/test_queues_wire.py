@@ -85,9 +85,11 @@ def test_expired_locks_count_towards_the_delivery_limit(wire, topic, join):
 def test_only_a_broken_connection_uses_up_a_delivery(wire, topic, join):
     fill(wire, topic, 2)
     for _ in range(6):
-        assert (member := join()).fetch() == {0: 1, 1: 1}
+        member = join()
+        assert member.fetch() == {0: 1, 1: 1}
         member.close()
-    assert (member := join()).fetch() == {0: 1, 1: 1}
+    member = join()
+    assert member.fetch() == {0: 1, 1: 1}
     assert member.ack((0, 0, ACCEPT)) == 0
     member.wire.close()
     assert join().fetch() == {1: 2}
@@ -134,7 +136,8 @@ def test_a_reset_and_a_deletion_need_an_empty_group_and_reach_the_leader(wire, t
     assert wire.call("DeleteGroups", GroupsNames=[topic])["Results"][0]["ErrorCode"] == ERRORS["NON_EMPTY_GROUP"]
     member.close()
     assert only_partition(wire.call("AlterShareGroupOffsets", reset))["ErrorCode"] == 0
-    assert (member := join()).fetch() == {1: 1}
+    member = join()
+    assert member.fetch() == {1: 1}
     member.close()
     assert wire.call("DeleteGroups", GroupsNames=[topic])["Results"][0]["ErrorCode"] == 0
     assert member.progress() == (-1, -1)
@@ -192,7 +195,8 @@ def test_delivery_headers_are_checked_and_applied(wire, topic, join):
     headers = [(b"ottla-ttl", b"1"), (b"ottla-deliver-after", b"60000"), (b"ottla-deliver-after", b"2000")]
     stamp = int(time.time() * 1000) - 1000
     produce(wire, topic, batch([(None, b"v", [header]) for header in headers], timestamps=[stamp] * 3))
-    assert (member := join()).fetch() == {2: 1}
+    member = join()
+    assert member.fetch() == {2: 1}
     assert time.time() * 1000 >= stamp + 2000 and member.progress() == (1, 2)
 
 

@@ -65,6 +65,7 @@ const FORMER_TARGETS: &[(&str, &[&str])] = &[
     ("ottla_server::peers", &["ottla_server::rpc"]),
     ("ottla_server::peers::link", &["ottla_server::rpc::handshake", "ottla_server::rpc::outage"]),
     ("ottla_server::rack", &["ottla_server::bootstrap::rack"]),
+    ("ottla_server::recovery", &["ottla_server::metadata::notes"]),
     ("ottla_server::recovery::notes", &["ottla_server::metadata::notes"]),
     ("ottla_server::replicator", &["ottla_server::fetcher"]),
     (

@@ -25,6 +25,7 @@ SETTINGS = {
     "group.initial.rebalance.delay.ms": 0,
     "broker.session.timeout.ms": 60_000,
     "offsets.topic.num.partitions": 1,
+    "share.coordinator.state.topic.num.partitions": 1,
     "transaction.state.log.num.partitions": 1,
     "transaction.partition.verification.enable": "false",
     "log.cleaner.backoff.ms": 100,
@@ -140,6 +141,18 @@ def groups(tour: Tour) -> None:
     tour.show("group list", until=lambda rows: None not in rows[0].values())
     tour.show("group describe", "readers")
     tour.show("group describe", "readers --members")
+
+
+def queues(tour: Tour) -> None:
+    tour.create("work", [1])
+    tour.create("dlq.work", [1], errors_deadletterqueue_group_enable="true")
+    tour.append("work", [b"a", b"b"])
+    tour.do("config set group/workers share.auto.offset.reset=earliest errors.deadletterqueue.topic.name=dlq.work")
+    tour.show("consume", "work --queue workers -n 1")
+    tour.do("consume work --queue workers -n 1 --exec", "exit 65")
+    tour.do("consume dlq.work --from-beginning -n 1")
+    tour.show("group describe", "workers")
+    tour.show("group redrive", "workers")
 
 
 def transactions(tour: Tour) -> None:
@@ -283,6 +296,7 @@ STEPS = [
     plans,
     topics,
     groups,
+    queues,
     transactions,
     security,
     failures,
