@@ -62,11 +62,17 @@ impl Request {
         let wall_ms = partition.leaders.values().map(|leader| history.clocks[leader].wall_ms()).max();
         assert!(record.deliver_at <= wall_ms, "a delayed record was delivered at {wall_ms:?}: {record:?}");
         for earlier in partition.queue.confirmed.get(&record.offset).into_iter().flatten() {
+            // A later leader whose clock is behind shortens the retry to one backoff by that clock.
+            let clocks: Vec<_> = partition
+                .leaders
+                .range(earlier.epoch..)
+                .map(|(_, it)| history.clocks[it].wall_ms())
+                .collect();
+            let skew_ms = clocks.iter().map(|ms| clocks[0] - ms).max().unwrap_or(0);
+            let is_due = earlier.retry_at.map(|at| at - skew_ms) <= wall_ms;
             let is_deposed = self.epochs.get(&id).is_some_and(|epoch| *epoch < earlier.epoch);
             assert!(
-                is_deposed
-                    || self.sent_ms <= earlier.received_ms
-                    || earlier.allows(count) && earlier.retry_at <= wall_ms,
+                is_deposed || self.sent_ms <= earlier.received_ms || earlier.allows(count) && is_due,
                 "{leader:?} delivered {record:?} with count {count} at {wall_ms:?}, after {earlier:?}"
             );
         }
