@@ -27,10 +27,14 @@ fn round() -> usize {
 fn the_first_seeds_pass_and_reach_every_profile_and_path() {
     let count = std::env::var("OTTLA_SIM_SEEDS").unwrap_or_else(|_| round().to_string());
     // In many runs, records expire before the log reaches its size limit, or no crash meets a cleaning.
-    let further = |profile| simulate(&format!("--profile {profile} --from {} --seeds 2", round())).0;
-    let report = simulate(&format!("--seeds {count}")).0 + &further("retention") + &further("compaction");
+    let mut further = (1..20).flat_map(|n| ["retention", "compaction"].map(|profile| (profile, n * round())));
+    let mut report = simulate(&format!("--seeds {count}")).0;
     for expected in simulate("--list").0.lines() {
-        assert!(report.contains(&format!(" {expected}")), "no seed has {expected}\n{report}");
+        while !report.contains(&format!(" {expected}")) {
+            let (profile, from) =
+                further.next().unwrap_or_else(|| panic!("no seed has {expected}\n{report}"));
+            report += &simulate(&format!("--profile {profile} --from {from} --seeds 1")).0;
+        }
     }
     let seeds = || report.lines().filter(|line| line.starts_with("seed "));
     assert!(seeds().all(|line| field(line, "consumed") > 0 || line.contains("=Blackout")), "{report}");
