@@ -138,14 +138,29 @@ fn start(
     reason: String,
     moves: Vec<placement::Move>,
 ) -> Option<Step> {
-    let (rollout, moves) = (&observed.cluster.spec.rollout, move_plans::startable(view, moves));
+    let rollout = &observed.cluster.spec.rollout;
     if view.move_plans.is_some() {
+        let moves = move_plans::startable(view, moves);
         let is_needed = !moves.is_empty() || name.unfinished(view).is_some();
         return is_needed.then(|| name.submit(reason, moves, move_plans::limits(rollout, None, None)));
     }
+    // Each reconciliation computes the moves again, and may choose other preferred leaders. Moves that only
+    // reorder replicas therefore start last and together, or they could take every turn forever.
+    let (reorders, transfers): (Vec<_>, Vec<_>) = moves.into_iter().partition(|it| only_reorders(view, it));
+    if transfers.is_empty() {
+        let moves = move_plans::startable(view, reorders);
+        return (view.moving() == 0 && !moves.is_empty()).then_some(Step::Move(moves));
+    }
     let room = usize::try_from(rollout.max_moves).unwrap_or(1).saturating_sub(view.moving());
-    let moves: Vec<Move> = moves.into_iter().take(room).collect();
+    let moves: Vec<Move> = move_plans::startable(view, transfers).into_iter().take(room).collect();
     (!moves.is_empty()).then_some(Step::Move(moves))
+}
+
+fn only_reorders(view: &BrokersView, planned: &placement::Move) -> bool {
+    view.partitions.get(planned.partition).is_some_and(|partition| {
+        partition.replicas.len() == planned.replicas.len()
+            && planned.replicas.iter().all(|id| partition.replicas.contains(&id.0))
+    })
 }
 
 /// Removes leaving replicas from partitions that have more replicas than `brokers`. These belong to internal

@@ -115,3 +115,16 @@ fn brokers_without_the_executor_refuse_what_they_cannot_throttle() {
     assert_condition(&model, "Stalled", &["FeatureUnsupported", "spec.rebalance", "moveBytesPerSecond"]);
     assert_eq!(replicas_on(&model, 3), 9);
 }
+
+#[test]
+fn spreading_in_small_steps_ends_without_the_executor() {
+    for (max_moves, partitions) in [(1, 12), (2, 18), (2, 24), (2, 30), (3, 36)] {
+        let mut model =
+            settled(json!({"replicas": 4, "image": "ottla:1", "rollout": {"maxMoves": max_moves}}));
+        skew(&mut model, partitions);
+        model.cluster.spec.replicas = 6;
+        model.settle();
+        let counts: Vec<_> = (0..6).map(|broker| replicas_on(&model, broker)).collect();
+        assert!(counts.iter().max().unwrap() - counts.iter().min().unwrap() <= 1, "{counts:?}");
+    }
+}
