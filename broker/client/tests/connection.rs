@@ -109,7 +109,7 @@ async fn an_older_broker_is_asked_again_in_the_version_it_knows() {
     let connection = Connection::open(&address, &options()).await.unwrap();
     assert_eq!(connection.version(ApiKey::ApiVersions, i16::MAX), Ok(4));
     assert_eq!(connection.version(ApiKey::ApiVersions, 2), Ok(2));
-    let never = connection.version(ApiKey::ShareFetch, i16::MAX);
+    let never = connection.version(ApiKey::StreamsGroupHeartbeat, i16::MAX);
     assert!(matches!(never, Err(ClientError::Unsupported { .. })));
 }
 

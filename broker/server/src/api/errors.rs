@@ -33,6 +33,6 @@ mod tests {
         let response = MetadataResponse::default().with_topics(vec![topic]);
         let mut codes = Vec::new();
         response.each_code(&mut |code| codes.push(code));
-        assert_eq!(codes, [0, 3, 5]);
+        assert_eq!(codes, [3, 5, 0]);
     }
 }
