@@ -190,13 +190,16 @@ def test_a_redrive_skips_foreign_duplicate_malformed_and_dangling_letters(queue)
     queue("ottla produce $T deleted kept")
     queue.reject(2)
     queue("ottla topic trim $T --before 1")
-    queue.write_letter("duplicate", 1)
+    queue.write_letter("duplicate", 9)
     queue.write_letter("foreign", 7, group="other")
     queue.write_letter("malformed", "x")
+    queue.write_letter("duplicate", 9)
+    # A recreated topic has another record at the same offset.
+    queue.write_letter("recreated", 9)
     errors = queue("ottla group redrive $G", status=1).decode()
     assert re.search(r"1 duplicate.*\n.*were deleted.* offset 0\n.*no valid source.* offset 4\n", errors)
     assert queue.group("redrive", "redriven", "missing") == [0, []]
-    assert queue("ottla consume $T --from 2 -e") == b"kept\n"
+    assert queue("ottla consume $T --from 2 -e").split() == [b"kept", b"duplicate", b"recreated"]
 
 
 def test_a_redrive_continues_at_a_record_that_was_refused(queue):
