@@ -10,6 +10,7 @@ mod connection;
 mod consumer;
 mod deprecated;
 mod error;
+pub mod mirror;
 mod options;
 mod partitioner;
 mod producer;

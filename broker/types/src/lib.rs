@@ -8,6 +8,7 @@ pub mod fail_point;
 mod ids;
 mod internal_topics;
 pub mod limits;
+pub mod mirror;
 pub mod move_plan;
 mod permit;
 pub mod quota;

@@ -1,6 +1,6 @@
 //! Sends requests to the coordinator of a group or a transactional id, and retries while it moves or loads.
 
-use super::{Admin, check_error, missing, text};
+use super::{Admin, check_error, text};
 use crate::client::Backoff;
 use crate::connection::Connection;
 use crate::error::ClientError;
@@ -64,7 +64,11 @@ impl Admin {
     }
 
     pub(crate) async fn group_coordinator(&self, group: &str) -> Result<Connection, ClientError> {
-        self.client.broker(self.coordinator(CoordinatorKey::Group(group)).await?).await
+        self.client.broker(self.group_coordinator_id(group).await?).await
+    }
+
+    pub(crate) async fn group_coordinator_id(&self, group: &str) -> Result<i32, ClientError> {
+        self.coordinator(CoordinatorKey::Group(group)).await
     }
 
     async fn coordinator(&self, key: CoordinatorKey<'_>) -> Result<i32, ClientError> {
@@ -72,13 +76,11 @@ impl Admin {
             CoordinatorKey::Group(id) => (0, id),
             CoordinatorKey::Transaction(id) => (1, id),
         };
-        let request =
-            FindCoordinatorRequest::default().with_key_type(key_type).with_coordinator_keys(vec![text(id)]);
-        let response = self.client.any().await?.send(request).await?;
-        let what = || format!("the coordinator of {key}");
-        let found = response.coordinators.first().ok_or_else(|| missing(&what()))?;
+        // Kafka 3.0 replaced the key by a list in version 4.
+        let request = FindCoordinatorRequest::default().with_key_type(key_type).with_key(text(id));
+        let found = self.client.any().await?.send_with(request, 3, std::time::Duration::ZERO).await?;
         check_error(found.error_code, found.error_message.as_ref())
-            .map_err(|error| ClientError::refused(what(), error))?;
+            .map_err(|error| ClientError::refused(format!("the coordinator of {key}"), error))?;
         Ok(*found.node_id)
     }
 }

@@ -13,7 +13,6 @@ use kafka_protocol::messages::offset_commit_request::{
 use kafka_protocol::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
-use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, GroupId, ListGroupsRequest,
     OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, TopicName,
@@ -71,40 +70,28 @@ impl Admin {
     pub async fn list_groups(&self) -> Result<Vec<GroupListing>, ClientError> {
         let mut groups = BTreeMap::new();
         for broker in self.client.broker_ids().await? {
-            let response = self.client.broker(broker).await?.send(ListGroupsRequest::default()).await?;
-            ApiError::check_code(response.error_code)
-                .map_err(|error| ClientError::refused(format!("groups of broker {broker}"), error))?;
-            for group in response.groups {
-                let listing = GroupListing {
-                    id: group.group_id.as_str().to_owned(),
-                    kind: group.group_type.as_str().to_owned(),
-                    state: group.group_state.as_str().to_owned(),
-                    protocol_type: group.protocol_type.as_str().to_owned(),
-                    coordinator: broker,
-                };
-                groups.insert(listing.id.clone(), listing);
-            }
+            groups.extend(self.groups_of(broker).await?.into_iter().map(|group| (group.id.clone(), group)));
         }
         Ok(groups.into_values().collect())
     }
 
+    pub(crate) async fn groups_of(&self, broker: i32) -> Result<Vec<GroupListing>, ClientError> {
+        let response = self.client.broker(broker).await?.send(ListGroupsRequest::default()).await?;
+        ApiError::check_code(response.error_code)
+            .map_err(|error| ClientError::refused(format!("groups of broker {broker}"), error))?;
+        let groups = response.groups.into_iter().map(|group| GroupListing {
+            id: group.group_id.as_str().to_owned(),
+            kind: group.group_type.as_str().to_owned(),
+            state: group.group_state.as_str().to_owned(),
+            protocol_type: group.protocol_type.as_str().to_owned(),
+            coordinator: broker,
+        });
+        Ok(groups.collect())
+    }
+
     /// Describes a group of any type. Fails with `GROUP_ID_NOT_FOUND` if it does not exist.
     pub async fn describe_group(&self, group: &str) -> Result<GroupDescription, ClientError> {
-        self.with_coordinator(Group(group), async |connection, broker| {
-            if connection.offered(ApiKey::ConsumerGroupDescribe).is_some() {
-                match describe_consumer(&connection, broker, group).await {
-                    Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {}
-                    described => return described,
-                }
-            }
-            match describe_classic(&connection, broker, group).await {
-                Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {
-                    super::share_groups::describe(&connection, broker, group).await?.ok_or(error)
-                }
-                described => described,
-            }
-        })
-        .await
+        self.with_coordinator(Group(group), async |connection, broker| describe(&connection, broker, group).await).await
     }
 
     /// Returns all committed offsets of a group.
@@ -112,35 +99,7 @@ impl Admin {
         &self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
-        let what = || format!("offsets of group {group:?}");
-        self.with_coordinator(Group(group), async |connection, _| {
-            let requested =
-                OffsetFetchRequestGroup::default().with_group_id(GroupId(text(group))).with_topics(None);
-            let request = OffsetFetchRequest::default().with_groups(vec![requested]);
-            let response = connection.send(request).await?;
-            let result = response.groups.into_iter().next().ok_or_else(|| missing(&what()))?;
-            ApiError::check_code(result.error_code).map_err(|error| ClientError::refused(what(), error))?;
-            let mut offsets = BTreeMap::new();
-            for topic in &result.topics {
-                for partition in &topic.partitions {
-                    ApiError::check_code(partition.error_code)
-                        .map_err(|error| ClientError::refused(what(), error))?;
-                    if partition.committed_offset < 0 {
-                        continue;
-                    }
-                    let metadata = partition.metadata.as_ref().map(|text| text.as_str().to_owned());
-                    let committed = CommittedOffset {
-                        offset: partition.committed_offset,
-                        leader_epoch: partition.committed_leader_epoch,
-                        metadata: metadata.unwrap_or_default(),
-                    };
-                    let at = TopicPartition::new(topic.name.as_str(), partition.partition_index);
-                    offsets.insert(at, committed);
-                }
-            }
-            Ok(offsets)
-        })
-        .await
+        self.with_coordinator(Group(group), async |connection, _| fetch_offsets(&connection, group, false).await).await
     }
 
     /// Commits offsets on behalf of a group. Fails if the group has members.
@@ -228,6 +187,55 @@ fn explain_commit_error(what: String, error: ApiError) -> ClientError {
         _ => error.message,
     };
     ClientError::refused(what, ApiError { code: error.code, message })
+}
+
+pub(crate) async fn fetch_offsets(
+    connection: &Connection,
+    group: &str,
+    require_stable: bool,
+) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
+    /// Kafka 2.5 added this version, and Kafka 3.0 the next, which has a list of groups.
+    const STABLE_FROM: i16 = 7;
+    let check = |code| {
+        ApiError::check_code(code).map_err(|error| ClientError::refused(format!("offsets of group {group:?}"), error))
+    };
+    let version = connection.version(ApiKey::OffsetFetch, STABLE_FROM)?;
+    let request = OffsetFetchRequest::default()
+        .with_group_id(GroupId(text(group)))
+        .with_topics(None)
+        .with_require_stable(require_stable && version == STABLE_FROM);
+    let response = connection.send_with(request, version, std::time::Duration::ZERO).await?;
+    check(response.error_code)?;
+    let mut offsets = BTreeMap::new();
+    for topic in &response.topics {
+        for partition in &topic.partitions {
+            check(partition.error_code)?;
+            let committed = CommittedOffset {
+                offset: partition.committed_offset,
+                leader_epoch: partition.committed_leader_epoch,
+                metadata: partition.metadata.as_deref().unwrap_or_default().to_owned(),
+            };
+            offsets.insert(TopicPartition::new(topic.name.as_str(), partition.partition_index), committed);
+        }
+    }
+    offsets.retain(|_, committed| committed.offset >= 0);
+    Ok(offsets)
+}
+
+pub(crate) async fn describe(connection: &Connection, broker: i32, group: &str) -> Result<GroupDescription, ClientError> {
+    if connection.offered(ApiKey::ConsumerGroupDescribe).is_some() {
+        match describe_consumer(connection, broker, group).await {
+            // Kafka 3.7 to 3.9 offer the API even if the protocol is disabled.
+            Err(error) if matches!(error.code(), Some(ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion)) => {}
+            described => return described,
+        }
+    }
+    match describe_classic(connection, broker, group).await {
+        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {
+            super::share_groups::describe(connection, broker, group).await?.ok_or(error)
+        }
+        described => described,
+    }
 }
 
 async fn describe_consumer(

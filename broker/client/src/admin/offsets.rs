@@ -34,7 +34,7 @@ pub struct ResolvedOffset {
 }
 
 impl OffsetSpec {
-    fn code(self) -> i64 {
+    pub(crate) fn code(self) -> i64 {
         match self {
             OffsetSpec::Earliest => -2,
             OffsetSpec::Latest => -1,

@@ -15,6 +15,7 @@ pub use report::{
     SLOW_FOLLOWER_MS,
 };
 
+use ottla_types::mirror::{MirrorRequest, MirrorResponse};
 use bytes::Bytes;
 use ottla_types::move_plan::{MovePlanAction, MovePlanStatus, NewMovePlan};
 use serde::{Deserialize, Serialize};
@@ -61,6 +62,8 @@ pub enum AdminRequest {
     SubmitMovePlan(NewMovePlan),
     /// Pauses, resumes, cancels or limits a move plan.
     AlterMovePlan { name: String, action: MovePlanAction },
+    /// Describes or changes mirrors.
+    Mirror(MirrorRequest),
     /// Permanently removes a broker from the cluster.
     Unregister {
         broker: i32,
@@ -105,6 +108,7 @@ pub enum AdminResponse {
     #[serde(skip)]
     Backup(Bytes),
     Disconnected(Disconnected),
+    Mirror(MirrorResponse),
     MovePlan(MovePlanStatus),
     MovePlans {
         plans: Vec<MovePlanStatus>,

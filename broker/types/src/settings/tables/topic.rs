@@ -91,6 +91,8 @@ pub const ROWS: &[Setting] = &[
         .applied("Longest delay that a record may request from share groups in a header; 0 disables delays."),
     row("ottla.delivery.ttl.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .applied("Whether share groups apply the ottla-ttl header."),
+    row("ottla.read.only", Kind::Boolean, "false", ANY, Medium, ClusterWide)
+        .applied("Whether produce requests are refused; open transactions can still end."),
     row("preallocate", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .not_implemented("Whether new segment files are preallocated to their full size."),
     row("remote.log.copy.disable", Kind::Boolean, "false", ANY, Medium, ClusterWide).ignored(TIERED),

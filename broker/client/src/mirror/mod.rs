@@ -1,0 +1,18 @@
+//! The settings of a mirror and the access to its source, which brokers, the CLI and the operator share.
+
+mod config;
+mod selection;
+mod source;
+
+pub use config::{MirrorConfig, StartPosition, is_secret};
+pub use ottla_types::mirror::*;
+pub use selection::{Filter, Patterns, fence_acl};
+pub use source::{CopiedSettings, Source, SourceLeader, SourceMetadata, SourceOffsets, SourceTopic, list_offsets};
+
+/// The result of a [`MirrorAction`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Altered {
+    /// The topics that the action matched.
+    pub topics: Vec<String>,
+    pub warnings: Vec<String>,
+}

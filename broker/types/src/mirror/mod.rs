@@ -1,0 +1,17 @@
+//! The requests and reports of mirrors, which copy topics from another cluster with their offsets.
+
+mod failure;
+mod request;
+pub mod settings;
+mod status;
+
+pub use failure::{Failure, FailureCause};
+pub use request::{ExistingTopics, MirrorAction, MirrorRequest, MirrorResponse, Properties};
+pub use status::{
+    AbortedTransaction, MirrorState, MirrorStatus, PartitionStatus, StopPoint, TopicOrigin, TopicStatus,
+};
+
+/// The most mirrors in one cluster.
+pub const MAX_MIRRORS: usize = 16;
+/// The time without a new record at the source that a promotion waits for by default.
+pub const DEFAULT_QUIET_PERIOD_MS: u64 = 5_000;

@@ -1,0 +1,40 @@
+//! Decides which topic settings a mirror copies.
+
+use crate::settings::{topic, unkept_promise};
+
+/// The topic setting with which a promotion fences an Ottla source.
+pub const READ_ONLY: &str = "ottla.read.only";
+
+/// These decide which records a topic accepts and keeps, so they are copied even if a broker default sets them.
+const EFFECTIVE: [&str; 11] = [
+    "cleanup.policy",
+    "compression.type",
+    "delete.retention.ms",
+    "max.compaction.lag.ms",
+    "max.message.bytes",
+    "message.timestamp.after.max.ms",
+    "message.timestamp.before.max.ms",
+    "message.timestamp.type",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.ms",
+];
+
+/// These describe the replicas of one cluster.
+const LOCAL: [&str; 5] = [
+    "follower.replication.throttled.replicas",
+    "leader.replication.throttled.replicas",
+    "min.insync.replicas",
+    READ_ONLY,
+    "unclean.leader.election.enable",
+];
+
+/// Returns whether a setting of the source is copied, or the reason why it should be and cannot.
+pub fn is_copied(key: &str, value: &str, is_override: bool) -> Result<bool, String> {
+    if LOCAL.contains(&key) || !(is_override || EFFECTIVE.contains(&key)) {
+        return Ok(false);
+    }
+    let setting = topic::lookup(key).ok_or("Ottla has no such setting")?;
+    let violation = setting.violation(value).map(|reason| format!("it {reason}"));
+    violation.or(unkept_promise(key, value).map(str::to_owned)).map_or(Ok(true), Err)
+}

@@ -1,0 +1,146 @@
+//! The state and progress of mirrors.
+
+use super::Failure;
+use crate::{Offset, TopicId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The state of a mirror partition. A topic has the first state that any of its partitions has.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum MirrorState {
+    Failed,
+    /// A formerly writable log is being compared with the source's.
+    LogAlignment,
+    Paused,
+    #[default]
+    Mirroring,
+    /// A promotion waits for the last records.
+    Draining,
+    Stopping,
+    /// The partition is writable.
+    Stopped,
+}
+
+impl MirrorState {
+    pub const ALL: [Self; 7] =
+        [Self::Failed, Self::LogAlignment, Self::Paused, Self::Mirroring, Self::Draining, Self::Stopping, Self::Stopped];
+
+    #[must_use]
+    pub const fn is_copying(self) -> bool {
+        matches!(self, Self::Mirroring | Self::Draining)
+    }
+
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Failed => "FAILED",
+            Self::LogAlignment => "LOG_ALIGNMENT",
+            Self::Paused => "PAUSED",
+            Self::Mirroring => "MIRRORING",
+            Self::Draining => "DRAINING",
+            Self::Stopping => "STOPPING",
+            Self::Stopped => "STOPPED",
+        }
+    }
+}
+
+impl fmt::Display for MirrorState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MirrorStatus {
+    pub name: String,
+    pub source_cluster_id: String,
+    /// The settings. The value of a secret is `None`.
+    pub config: BTreeMap<String, Option<String>>,
+    /// The patterns of the topics that were started.
+    pub started: Vec<String>,
+    pub is_paused: bool,
+    /// The reason why the last attempt to read the source's metadata failed.
+    pub source_error: Option<String>,
+    /// The topics, settings, offsets and ACLs that cannot be copied.
+    pub warnings: Vec<String>,
+    /// The bytes that the running brokers have copied.
+    pub copied_bytes: u64,
+    pub topics: Vec<TopicStatus>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TopicStatus {
+    pub name: String,
+    pub partitions: Vec<PartitionStatus>,
+}
+
+impl TopicStatus {
+    #[must_use]
+    pub fn state(&self) -> MirrorState {
+        self.partitions.iter().map(|partition| partition.state).min().unwrap_or_default()
+    }
+}
+
+/// A value is `None` if it does not apply, or if the broker or source that knows it has not responded.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PartitionStatus {
+    pub partition: i32,
+    pub state: MirrorState,
+    /// The high watermark in this cluster.
+    pub end_offset: Option<Offset>,
+    /// The source's high watermark when it was last seen.
+    pub source_end_offset: Option<Offset>,
+    /// The time since the source's high watermark was seen.
+    pub source_age_ms: Option<u64>,
+    /// The copy has every record that the source had this long ago.
+    pub lag_ms: Option<u64>,
+    /// The offsets that the source deleted before this leader could copy them.
+    pub skipped_offsets: u64,
+    /// What delays the copy or the promotion. It is retried.
+    pub waiting_for: Option<String>,
+    pub failure: Option<Failure>,
+    /// The source's offsets from here on were not copied, because the partition stopped.
+    pub stop_offset: Option<Offset>,
+    /// The first of the transactions that the stop aborted.
+    pub aborted: Vec<AbortedTransaction>,
+}
+
+impl PartitionStatus {
+    /// The offsets that only the source has. After a stop, they were lost or written late.
+    #[must_use]
+    pub fn lag(&self) -> Option<u64> {
+        let copied = self.stop_offset.or(self.end_offset)?;
+        Some(self.source_end_offset?.saturating_sub(copied).max(0).unsigned_abs())
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AbortedTransaction {
+    pub producer_id: i64,
+    pub first_offset: Offset,
+}
+
+/// The history that a topic shares with a topic of another cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopicOrigin {
+    pub name: String,
+    pub source_cluster_id: String,
+    /// Zero if the source has no topic ids.
+    pub source_topic_id: TopicId,
+    /// Increases with each reversal, so the higher of two origins that name each other is the current one.
+    pub generation: u32,
+    /// One entry for each mirrored partition, once all have stopped.
+    pub stops: Option<Vec<StopPoint>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StopPoint {
+    pub offset: Offset,
+    /// The source's leader epoch of the last copied batch, or -1.
+    pub source_epoch: i32,
+}
