@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-pytest.register_assert_rewrite("harness.transactions")
+pytest.register_assert_rewrite("harness.mirror", "harness.transactions")
 
 from harness import brokers, class_archive, secure_suite
 from harness.tools import KafkaTools
@@ -39,7 +39,7 @@ def pytest_collection_modifyitems(config, items):
     if not config.getoption("--all"):
         items[:] = [item for item in items if not item.get_closest_marker("long")]
     for item in items:
-        if "security" in item.path.name:
+        if "security" in item.path.name or "mirror" in item.path.name:
             item.add_marker(pytest.mark.own_security("tests the security settings themselves"))
         # Tests that share a fixture of their module run in order on one worker, and all others on any worker.
         if any(fixtures[-1].scope == "module" for fixtures in item._fixtureinfo.name2fixturedefs.values()):

@@ -2,6 +2,7 @@
 
 CARGO_DENY_VERSION=0.19.0
 HELM_VERSION=3.19.0
+KAFKA_SOURCE_VERSIONS=(2.8.2 3.9.1)
 
 # Runs a command; a first failure (a registry that did not answer) is tried once more.
 retry() {
@@ -44,20 +45,30 @@ install_python() { # requirements
   PYTHON=$venv/bin/python
 }
 
+# Copies the dependencies of a Maven project into a directory, unless that exists.
+install_jars() { # pom, directory, Maven option...
+  [ ! -d "$2" ] || return 0
+  command -v javac >/dev/null && command -v mvn >/dev/null || install_apt default-jdk-headless maven || return
+  rm -rf "$2.part"
+  retry mvn -q -B -f "$1" dependency:copy-dependencies -DoutputDirectory="$2.part" "${@:3}" && mv "$2.part" "$2"
+}
+
 # Kafka's jars; sets OTTLA_KAFKA_LIBS.
 install_kafka() {
   [ -z "${OTTLA_KAFKA_LIBS:-}" ] || return 0
-  local wanted libs
-  wanted=$(sha256sum "$ROOT/tests/clients/pom.xml" | cut -c1-16)
-  libs=$CACHE/kafka/$wanted
-  if [ ! -d "$libs" ]; then
-    command -v javac >/dev/null && command -v mvn >/dev/null || install_apt default-jdk-headless maven || return
-    rm -rf "$libs.part"
-    retry mvn -q -B -f "$ROOT/tests/clients/pom.xml" dependency:copy-dependencies \
-      -DoutputDirectory="$libs.part" || return
-    mv "$libs.part" "$libs"
-  fi
-  export OTTLA_KAFKA_LIBS=$libs
+  local libs pom=$ROOT/tests/clients/pom.xml
+  libs=$CACHE/kafka/$(sha256sum "$pom" | cut -c1-16)
+  install_jars "$pom" "$libs" && export OTTLA_KAFKA_LIBS=$libs
+}
+
+# The earlier Kafka brokers that mirrors copy from; sets OTTLA_TEST_SOURCES, which has a directory for each.
+install_kafka_sources() {
+  local version pom=$ROOT/tests/clients/sources/pom.xml
+  OTTLA_TEST_SOURCES=$CACHE/kafka/sources-$(echo "${KAFKA_SOURCE_VERSIONS[@]}" | cat - "$pom" | sha256sum | cut -c1-16)
+  export OTTLA_TEST_SOURCES
+  for version in "${KAFKA_SOURCE_VERSIONS[@]}"; do
+    install_jars "$pom" "$OTTLA_TEST_SOURCES/${version%.*}" -Dkafka.version="$version" || return
+  done
 }
 
 # The Go programs; sets OTTLA_TEST_GO.

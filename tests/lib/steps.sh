@@ -94,6 +94,7 @@ run_clients() { run_pytest clients -n "${OTTLA_TEST_JOBS:-3}" "$@"; }
 
 run_pytest() { # directory in tests, and arguments of pytest in front of the caller's own
   install_apt kcat jq && install_python && install_kafka && install_go_programs && install_java_programs || return
+  install_kafka_sources || return
   export OTTLA_TEST_BROKER=${REFERENCE:-ottla}
   if [ -z "$REFERENCE" ] && [ -z "${OTTLA_BIN:-}" ]; then
     build_programs || return

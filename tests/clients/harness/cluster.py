@@ -80,7 +80,7 @@ class Cluster:
     def sees(self, number):
         """The brokers that one broker knows."""
         with self.brokers[number].wire(timeout=5) as wire:
-            return {item["NodeId"] for item in wire.call("Metadata", {"Topics": []}, 12)["Brokers"]}
+            return {item["NodeId"] for item in wire.call("Metadata", {"Topics": []}, 9)["Brokers"]}
 
     def anyone(self):
         """A connection to a broker that runs."""
@@ -93,7 +93,7 @@ class Cluster:
     def controller(self):
         """The controller's connection; topics are created there or anywhere."""
         with self.anyone() as wire:
-            return wire.call("Metadata", {"Topics": []}, 12)["ControllerId"]
+            return wire.call("Metadata", {"Topics": []}, 9)["ControllerId"]
 
     def voters(self):
         """The voters of the metadata quorum."""
