@@ -28,6 +28,23 @@ EXTENDED = {"OffsetCommit": 10, "OffsetFetch": 10, "AddRaftVoter": 1}
 # The fields of those requests that the structs lack. They are skipped, and written with their defaults.
 ABSENT = {"AckWhenCommitted"}
 CUSTOM = {"Produce": "crate::ProduceRequest", "WriteTxnMarkers": "crate::write_txn_markers::WriteTxnMarkersRequest"}
+# A broker decodes these responses from the source of a mirror, so they are validated like requests.
+FROM_SOURCES = (
+    "ApiVersions",
+    "ConsumerGroupDescribe",
+    "DescribeAcls",
+    "DescribeConfigs",
+    "DescribeGroups",
+    "Fetch",
+    "FindCoordinator",
+    "ListGroups",
+    "ListOffsets",
+    "Metadata",
+    "OffsetFetch",
+    "SaslAuthenticate",
+    "SaslHandshake",
+    "ShareGroupDescribe",
+)
 SIZES = {"bool": 1, "int8": 1, "int16": 2, "uint16": 2, "int32": 4, "int64": 8, "float64": 8, "uuid": 16}
 TYPES = {"string": "StrBytes", "uuid": "Uuid", "bytes": "Bytes", "records": "Bytes"}
 
@@ -191,6 +208,7 @@ def generate() -> dict[str, Iterator[str] | list[str]]:
         "bodies": block("bodies! {", [body_row(api) for api in served]),
         "messages": codecs(messages),
         "responses": [imports, *(line for api in served for line in response(messages[f"{api}Response"]))],
+        "response_schemas": schemas({api: messages[f"{api}Response"] for api in FROM_SOURCES}),
         "schemas": schemas(served),
     }
 

@@ -10,6 +10,7 @@ pub mod diagnostics;
 pub mod fetch_session;
 pub mod group;
 pub mod metadata;
+pub mod mirror;
 pub mod permit;
 pub mod placement;
 pub mod quorum;

@@ -38,13 +38,13 @@ const NEVER: i16 = i16::MAX;
 /// The lowest key of Ottla's private APIs.
 const FIRST_PRIVATE_KEY: i16 = 10_000;
 /// The position of the private APIs in `INDEX`.
-const FIRST_PRIVATE_SLOT: usize = 120;
+const FIRST_PRIVATE_SLOT: usize = 112;
 
 /// The position of `key` in `INDEX`; out of bounds for a key outside both ranges.
 const fn slot(key: i16) -> usize {
     match key {
-        0..120 => key as usize,
-        FIRST_PRIVATE_KEY..10_008 => FIRST_PRIVATE_SLOT + (key - FIRST_PRIVATE_KEY) as usize,
+        0..112 => key as usize,
+        FIRST_PRIVATE_KEY..10_009 => FIRST_PRIVATE_SLOT + (key - FIRST_PRIVATE_KEY) as usize,
         _ => usize::MAX,
     }
 }
@@ -95,6 +95,7 @@ macro_rules! with_private_apis {
             ClusterAdmin = 10_005, 0..=0, flexible NEVER, Extension;
             PeerPoll = 10_006, 0..=0, flexible NEVER, Internal;
             PeerShare = 10_007, 0..=0, flexible NEVER, Internal;
+            PeerMirror = 10_008, 0..=0, flexible NEVER, Internal;
         }
     };
 }
@@ -106,7 +107,7 @@ impl ApiKey {
     #[must_use]
     pub fn is_inter_broker(self) -> bool {
         (Self::PeerHandshake.code()..=Self::PeerProgress.code()).contains(&self.code())
-            || matches!(self, Self::PeerPoll | Self::PeerShare)
+            || matches!(self, Self::PeerPoll | Self::PeerShare | Self::PeerMirror)
     }
 
     /// Returns `None` for an unassigned key.
@@ -199,7 +200,7 @@ mod tests {
 
     #[test]
     fn keys_kafka_removed_or_never_had_are_unknown() {
-        for code in [-1, 4, 5, 6, 7, 93, 127, 128, 9_999, 10_008, i16::MIN, i16::MAX] {
+        for code in [-1, 4, 5, 6, 7, 93, 127, 128, 9_999, 10_009, i16::MIN, i16::MAX] {
             assert_eq!(ApiKey::from_code(code), None, "{code}");
         }
     }

@@ -30,4 +30,4 @@ pub use request::{DecodeError, RequestBody, decode_request, encode_request};
 pub use response::{
     EncodeError, ErrorFields, ResponseBody, api_versions_response, encode_raw_response, encode_response,
 };
-pub use schema::count_elements;
+pub use schema::{check_response, count_elements};

@@ -60,15 +60,32 @@ pub(crate) struct CheckedBody {
 /// # Errors
 /// If the body is malformed or has more than `max`.
 pub fn count_elements(key: ApiKey, version: i16, body: &Bytes, max: usize) -> Result<usize, WireError> {
-    walk(key, version, body, max).map(|checked| checked.elements)
+    walk(schema(key), key, version, body, max).map(|checked| checked.elements)
 }
 
 /// Validates `body` against its schema. Fails if it is truncated or declares too many elements.
 pub(crate) fn check(key: ApiKey, version: i16, body: &Bytes) -> Result<CheckedBody, WireError> {
-    walk(key, version, body, limits::REQUEST_ELEMENTS)
+    walk(schema(key), key, version, body, limits::REQUEST_ELEMENTS)
 }
 
-fn walk(key: ApiKey, version: i16, body: &Bytes, max_elements: usize) -> Result<CheckedBody, WireError> {
+/// Validates a response that a mirror may receive from its source. The responses of other APIs pass.
+///
+/// # Errors
+/// If the body is malformed or has more than `max` elements.
+pub fn check_response(key: ApiKey, version: i16, body: &Bytes, max: usize) -> Result<(), WireError> {
+    match crate::generated::response_schemas::schema(key) {
+        [] => Ok(()),
+        fields => walk(fields, key, version, body, max).map(drop),
+    }
+}
+
+fn walk(
+    fields: &'static [Field],
+    key: ApiKey,
+    version: i16,
+    body: &Bytes,
+    max_elements: usize,
+) -> Result<CheckedBody, WireError> {
     let flexible = key.is_flexible(version);
     let mut walk = Validator {
         reader: Reader::new(body.clone(), flexible),
@@ -79,7 +96,7 @@ fn walk(key: ApiKey, version: i16, body: &Bytes, max_elements: usize) -> Result<
         repaired: BytesMut::new(),
         uncopied: body.clone(),
     };
-    walk.fields(schema(key))?;
+    walk.fields(fields)?;
     let repaired = (!walk.repaired.is_empty()).then(|| {
         walk.repaired.put(walk.uncopied);
         walk.repaired.freeze()

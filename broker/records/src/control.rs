@@ -64,6 +64,23 @@ pub fn marker_batch(marker: Marker, options: &MarkerOptions) -> Result<Bytes, Ba
     Ok(builder.build())
 }
 
+/// The producer id of a marker that ends the producer state of its partition. No cluster allocates it.
+pub const RESET_PRODUCER_ID: i64 = i64::MAX;
+
+/// Builds the marker with which a mirror separates the producers of two clusters. To a client, it aborts nothing.
+pub fn reset_marker(base_offset: Offset, timestamp: TimestampMs) -> Result<crate::RecordBatch, BatchError> {
+    let producer_id = RESET_PRODUCER_ID;
+    let options = MarkerOptions {
+        base_offset,
+        leader_epoch: -1,
+        timestamp,
+        producer_id,
+        producer_epoch: 0,
+        coordinator_epoch: 0,
+    };
+    crate::RecordBatch::new(&marker_batch(Marker::Abort, &options)?)
+}
+
 /// Decodes a control record, ignoring fields added by later versions. Fails if the key or value is too short
 /// or has a negative version.
 pub fn parse(record: &Record) -> Result<ControlRecord, BatchError> {

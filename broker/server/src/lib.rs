@@ -22,6 +22,7 @@ mod groups;
 mod membership;
 mod metadata;
 pub mod metrics;
+mod mirror;
 pub mod network;
 pub mod observability;
 #[cfg(feature = "simulation")]

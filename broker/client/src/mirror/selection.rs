@@ -46,6 +46,12 @@ impl Patterns {
     pub fn matches(&self, name: &str) -> bool {
         self.0.is_match(name)
     }
+
+    /// The indexes of the patterns that match none of `names`.
+    pub fn unused<'a>(&self, names: impl Iterator<Item = &'a String>) -> Vec<usize> {
+        let used: std::collections::BTreeSet<_> = names.flat_map(|name| self.0.matches(name)).collect();
+        (0..self.0.len()).filter(|index| !used.contains(index)).collect()
+    }
 }
 
 #[derive(Debug, Clone)]

@@ -24,7 +24,7 @@ impl Controller {
     }
 
     /// Returns false if the ACL exists already.
-    fn create_acl(&self, draft: &mut Draft, acl: &Acl) -> Result<bool, ApiError> {
+    pub(super) fn create_acl(&self, draft: &mut Draft, acl: &Acl) -> Result<bool, ApiError> {
         self.require_metadata_version(feature::SECURITY_RECORDS, "creating ACLs")?;
         acl.validate().map_err(|error| ApiError::new(error.code(), error.to_string()))?;
         let existing = draft.image.acls();

@@ -97,6 +97,7 @@ impl Controller {
             } else {
                 check_resource(&draft.image, &resource)
                     .and_then(|()| after(&draft.image, &resource, &changes))
+                    .and_then(|after| self.check_copied_settings(&resource, &after).map(|()| after))
                     .and_then(|after| reserve(&mut budget, &draft.image, &resource, &after).map(|()| after))
                     .and_then(|after| self.store(&mut draft, &resource, &after))
             };
@@ -109,12 +110,18 @@ impl Controller {
     }
 
     /// Validates all changed settings, and only then adds their records.
-    fn store(&self, draft: &mut Draft, resource: &ConfigResource, after: &Overrides) -> Result<(), ApiError> {
+    pub(super) fn store(
+        &self,
+        draft: &mut Draft,
+        resource: &ConfigResource,
+        after: &Overrides,
+    ) -> Result<(), ApiError> {
         let before = draft.image.config(resource).cloned().unwrap_or_default();
         for (key, value) in after.iter().filter(|(key, value)| before.get(*key) != Some(*value)) {
             validate_configs::check(resource.kind, &resource.name, key, value)?;
             super::share_configs::check(&draft.image, &self.config.file, key, value)?;
             validate_configs::check_listener(&draft.image, key)?;
+            self.check_mirror_setting(key)?;
         }
         if resource.kind == ConfigResourceKind::Group {
             group_configs::check(&draft.image, &self.config.file, &resource.name, after)?;

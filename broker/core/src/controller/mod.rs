@@ -29,6 +29,7 @@ mod group_configs;
 mod heartbeat;
 mod invariants;
 pub mod membership;
+mod mirrors;
 mod move_away;
 mod moves;
 mod mutation_quota;
@@ -61,6 +62,7 @@ pub use elect::ElectionType;
 pub use error::ApiError;
 pub use features::{FeatureUpdate, UpgradeType};
 pub use heartbeat::{BrokerHeartbeat, HeartbeatReply};
+pub use mirrors::{MirrorCommand, PartitionEvent, PartitionReport, SharedHistory, SyncedTopic, Transition};
 pub use mutation_quota::MeteredClient;
 pub use permits::MAX_PERMIT_MS;
 pub use reassign::{ReassignmentTarget, reassignments};
@@ -208,6 +210,7 @@ impl Controller {
             }
             Request::SubmitMovePlan(plan) => self.submit_move_plan(plan),
             Request::AlterMovePlan { name, action } => self.alter_move_plan(&name, action),
+            Request::Mirror { name, at, command } => self.alter_mirror(&name, at, command),
             Request::DescribeMovePlans => self.describe_move_plans(),
             Request::UpdateFeatures { updates, validate_only } => {
                 self.update_features(&updates, validate_only)

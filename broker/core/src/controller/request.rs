@@ -92,6 +92,12 @@ pub enum Request {
         action: MovePlanAction,
     },
     DescribeMovePlans,
+    /// Sent only at metadata version 5 or later. `at` is the time at the sender.
+    Mirror {
+        name: String,
+        at: ottla_types::TimestampMs,
+        command: super::MirrorCommand,
+    },
     UpdateFeatures {
         updates: Vec<FeatureUpdate>,
         validate_only: bool,
@@ -159,6 +165,8 @@ pub enum Reply {
     /// The plan after it was submitted or altered.
     MovePlan(Result<MovePlanStatus, ApiError>),
     MovePlans(Result<Vec<MovePlanStatus>, ApiError>),
+    /// A message for each item that was left out.
+    Mirror(Result<Vec<String>, ApiError>),
     /// An error names the first feature that was rejected.
     UpdateFeatures(Result<(), (String, ApiError)>),
     /// One result per user.

@@ -98,6 +98,7 @@ impl Changes {
             | Request::SuspectBroker { .. }
             | Request::AlterPartition { .. }
             | Request::AssignReplicas(_)
+            | Request::Mirror { .. }
             | Request::ReportLogs(_)
             | Request::AllocateProducerIds { .. } => Self::default(),
         }
@@ -129,6 +130,7 @@ impl Changes {
             Reply::UpdateFeatures(Err(_))
             | Reply::UnregisterBroker(Err(_))
             | Reply::MovePlan(Err(_))
+            | Reply::Mirror(Err(_))
             | Reply::CordonBroker(Err(_))
             | Reply::ReleasePermit(Err(_))
             | Reply::PreferVoter(Err(_))

@@ -78,7 +78,7 @@ pub struct CoordinatorResult<R> {
 }
 
 impl<R> CoordinatorResult<R> {
-    pub(super) const fn without_records(reply: R) -> Self {
+    pub const fn without_records(reply: R) -> Self {
         Self { records: Vec::new(), append: None, atomic: true, reply }
     }
 }

@@ -35,6 +35,8 @@ pub struct ImageDelta {
     pub acls: bool,
     /// A move plan or one of its moves changed.
     pub move_plans: bool,
+    /// A mirror changed. Partitions whose mirroring changed are in `partitions`.
+    pub mirrors: bool,
 }
 
 impl ImageDelta {
@@ -63,6 +65,7 @@ impl ImageDelta {
         self.permits |= later.permits;
         self.acls |= later.acls;
         self.move_plans |= later.move_plans;
+        self.mirrors |= later.mirrors;
     }
 
     /// The delta from the empty image to `image`.
@@ -83,6 +86,7 @@ impl ImageDelta {
             permits: old.permits != new.permits,
             acls: old.acls != new.acls,
             move_plans: old.move_plans != new.move_plans,
+            mirrors: old.mirrors != new.mirrors,
             ..Self::default()
         };
         for (id, topic) in old.topics.iter().filter(|(id, _)| !new.topics.contains_key(*id)) {
@@ -90,6 +94,11 @@ impl ImageDelta {
         }
         for (id, topic) in &new.topics {
             delta.diff_topic(old.topics.get(id), topic);
+        }
+        for id in old.mirror_topics.keys().chain(new.mirror_topics.keys()) {
+            if old.mirror_topic(*id) != new.mirror_topic(*id) {
+                delta.add_partitions(new, *id);
+            }
         }
         let brokers = old.brokers.keys().chain(new.brokers.keys());
         delta.brokers.extend(brokers.filter(|id| old.brokers.get(*id) != new.brokers.get(*id)));
@@ -147,6 +156,9 @@ impl ImageDelta {
                 self.configs.insert(ConfigResource::from_record(config)?);
             }
             Kind::UserScramCredential(_) | Kind::RemoveUserScramCredential(_) => self.scram = true,
+            Kind::Mirror(_) | Kind::RemoveMirror(_) | Kind::MirrorItem(_) => self.mirrors = true,
+            Kind::MirrorTopic(topic) => self.add_partitions(image, topic.id()),
+            Kind::MirrorPartition(partition) => _ = self.partitions.insert(partition.id()),
             Kind::ClientQuota(_) => self.client_quotas = true,
             Kind::ProducerIds(_) => self.producer_ids = true,
             Kind::GrantPermit(_) | Kind::EndPermit(_) => self.permits = true,
@@ -154,6 +166,11 @@ impl ImageDelta {
             Kind::MovePlan(_) | Kind::MoveChange(_) | Kind::RemoveMovePlan(_) => self.move_plans = true,
         }
         Ok(())
+    }
+
+    fn add_partitions(&mut self, image: &Image, topic_id: TopicId) {
+        let count = image.topic(topic_id).map_or(0, |topic| topic.partitions.len() as i32);
+        self.partitions.extend((0..count).map(|partition| TopicIdPartition { topic_id, partition }));
     }
 
     fn add_removal(&mut self, image: &Image, id: TopicId) {

@@ -10,9 +10,11 @@ pub const METADATA_VERSION: &str = "ottla.metadata.version";
 pub const METADATA_VERSION_MIN: i32 = 1;
 
 /// The highest supported level of [`METADATA_VERSION`]. Level 1 has the records with tags 1 to 13; level 2
-/// adds [`super::record::VotePreference`]; level 3 adds the records of [`SECURITY_RECORDS`], and level 4
-/// those of [`MOVE_PLANS`].
-pub const METADATA_VERSION_MAX: i32 = 4;
+/// adds [`super::record::VotePreference`]; level 3 adds the records of [`SECURITY_RECORDS`], level 4
+/// those of [`MOVE_PLANS`], and level 5 those of [`MIRRORS`].
+pub const METADATA_VERSION_MAX: i32 = 5;
+/// The first level with mirrors, reset markers and read-only topics.
+pub const MIRRORS: i32 = 5;
 
 /// The first level at which the controller executes move plans, and leaders throttle them.
 pub const MOVE_PLANS: i32 = 4;

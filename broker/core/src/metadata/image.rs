@@ -6,6 +6,7 @@
 
 use super::acls::Acls;
 use super::membership::{Membership, NodeId};
+use super::mirrors::{MirrorImage, MirrorTopicImage};
 use super::move_plans::MovePlanImage;
 use super::record::{Endpoint, FeatureRange, Preference};
 use super::resource::ConfigResource;
@@ -36,6 +37,8 @@ pub struct Image {
     pub(super) leaderless: OrdSet<TopicIdPartition>,
     pub(super) reassigning: OrdSet<TopicIdPartition>,
     pub(super) move_plans: OrdMap<u64, MovePlanImage>,
+    pub(super) mirrors: OrdMap<String, MirrorImage>,
+    pub(super) mirror_topics: OrdMap<TopicId, MirrorTopicImage>,
     pub(super) partition_count: usize,
     pub(super) configs: OrdMap<ConfigResource, Arc<BTreeMap<String, String>>>,
     pub(super) client_quotas: ClientQuotas,

@@ -12,6 +12,9 @@ pub use super::scram::{RemoveUserScramCredential, UserScramCredential};
 use bytes::Bytes;
 use ottla_types::{BrokerId, DirectoryId, TopicId, Uuid};
 
+pub use super::mirror_record::{
+    EpochOffset, Mirror, MirrorFailure, MirrorItem, MirrorPartition, MirrorPhase, MirrorTopic, RemoveMirror,
+};
 pub use super::move_record::{MoveChange, MovePlan, MoveStage, PlanState, RemoveMovePlan};
 pub use super::quota_record::{ClientQuota, QuotaEntityPart, QuotaLimit};
 
@@ -21,7 +24,7 @@ pub struct MetadataRecord {
     /// `None` only while a record of a newer version is being decoded.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27"
     )]
     pub kind: Option<Kind>,
 }
@@ -64,6 +67,11 @@ kinds! {
     "20" MovePlan,
     "21" MoveChange,
     "22" RemoveMovePlan,
+    "23" Mirror,
+    "24" RemoveMirror,
+    "25" MirrorItem,
+    "26" MirrorTopic,
+    "27" MirrorPartition,
 }
 
 /// The identity of the cluster; the first record of its log.

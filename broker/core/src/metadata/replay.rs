@@ -109,6 +109,11 @@ impl Image {
             Kind::MovePlan(plan) => self.set_move_plan(plan)?,
             Kind::MoveChange(change) => self.change_move(change)?,
             Kind::RemoveMovePlan(removal) => _ = self.move_plans.remove(&removal.plan_id),
+            Kind::Mirror(mirror) => self.set_mirror(mirror),
+            Kind::RemoveMirror(removal) => self.remove_mirror(&removal.name),
+            Kind::MirrorItem(item) => self.set_mirror_item(item)?,
+            Kind::MirrorTopic(topic) => self.set_mirror_topic(topic)?,
+            Kind::MirrorPartition(partition) => self.set_mirror_partition(partition)?,
             Kind::EndPermit(end) => {
                 let id = BrokerId(end.broker_id);
                 if self.permits.get(&id).is_some_and(|permit| permit.epoch == end.permit_epoch) {
@@ -248,6 +253,7 @@ impl Image {
         self.partition_count -= topic.partitions.len();
         self.topic_ids.remove(&topic.name);
         self.record_deletion(id);
+        self.remove_mirror_topic(&topic);
         self.configs.remove(&ConfigResource::topic(&*topic.name));
         Ok(())
     }

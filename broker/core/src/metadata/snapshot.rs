@@ -119,6 +119,7 @@ impl Image {
             records.push(grant.into());
         }
         self.move_plan_records(&mut records);
+        self.mirror_records(&mut records);
         records
     }
 }

@@ -15,8 +15,8 @@ pub use report::{
     SLOW_FOLLOWER_MS,
 };
 
-use ottla_types::mirror::{MirrorRequest, MirrorResponse};
 use bytes::Bytes;
+use ottla_types::mirror::{MirrorRequest, MirrorResponse};
 use ottla_types::move_plan::{MovePlanAction, MovePlanStatus, NewMovePlan};
 use serde::{Deserialize, Serialize};
 

@@ -3,6 +3,7 @@
 #[rustfmt::skip]
 pub mod messages;
 #[rustfmt::skip]
+pub(crate) mod response_schemas;
 mod responses;
 #[rustfmt::skip]
 pub mod schemas;

@@ -11,7 +11,9 @@ impl ResponseBody for m::produce_response::ProduceResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::produce_response::PartitionProduceResponse);
 
@@ -24,7 +26,9 @@ impl ResponseBody for m::fetch_response::FetchResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::list_offsets_response::ListOffsetsResponse {
@@ -35,7 +39,9 @@ impl ResponseBody for m::list_offsets_response::ListOffsetsResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::metadata_response::MetadataResponse {
@@ -48,7 +54,9 @@ impl ResponseBody for m::metadata_response::MetadataResponse {
         }
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::offset_commit_response::OffsetCommitResponse {
@@ -59,7 +67,9 @@ impl ResponseBody for m::offset_commit_response::OffsetCommitResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::offset_fetch_response::OffsetFetchResponse {
@@ -79,7 +89,9 @@ impl ResponseBody for m::offset_fetch_response::OffsetFetchResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::find_coordinator_response::FindCoordinatorResponse {
@@ -89,7 +101,9 @@ impl ResponseBody for m::find_coordinator_response::FindCoordinatorResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::find_coordinator_response::FindCoordinatorResponse);
 error_fields!(m::find_coordinator_response::Coordinator);
@@ -98,14 +112,18 @@ impl ResponseBody for m::join_group_response::JoinGroupResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::heartbeat_response::HeartbeatResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::leave_group_response::LeaveGroupResponse {
@@ -115,14 +133,18 @@ impl ResponseBody for m::leave_group_response::LeaveGroupResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::sync_group_response::SyncGroupResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::describe_groups_response::DescribeGroupsResponse {
@@ -131,7 +153,9 @@ impl ResponseBody for m::describe_groups_response::DescribeGroupsResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::describe_groups_response::DescribedGroup);
 
@@ -139,7 +163,9 @@ impl ResponseBody for m::list_groups_response::ListGroupsResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::sasl_handshake_response::SaslHandshakeResponse {
@@ -152,7 +178,9 @@ impl ResponseBody for m::api_versions_response::ApiVersionsResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::create_topics_response::CreateTopicsResponse {
@@ -162,7 +190,9 @@ impl ResponseBody for m::create_topics_response::CreateTopicsResponse {
             visit(it.topic_config_error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::create_topics_response::CreatableTopicResult);
 
@@ -172,7 +202,9 @@ impl ResponseBody for m::delete_topics_response::DeleteTopicsResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::delete_topics_response::DeletableTopicResult);
 
@@ -184,14 +216,18 @@ impl ResponseBody for m::delete_records_response::DeleteRecordsResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::init_producer_id_response::InitProducerIdResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::offset_for_leader_epoch_response::OffsetForLeaderEpochResponse {
@@ -202,7 +238,9 @@ impl ResponseBody for m::offset_for_leader_epoch_response::OffsetForLeaderEpochR
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::add_partitions_to_txn_response::AddPartitionsToTxnResponse {
@@ -221,21 +259,27 @@ impl ResponseBody for m::add_partitions_to_txn_response::AddPartitionsToTxnRespo
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::add_offsets_to_txn_response::AddOffsetsToTxnResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::end_txn_response::EndTxnResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::write_txn_markers_response::WriteTxnMarkersResponse {
@@ -258,14 +302,18 @@ impl ResponseBody for m::txn_offset_commit_response::TxnOffsetCommitResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::describe_acls_response::DescribeAclsResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::describe_acls_response::DescribeAclsResponse);
 
@@ -275,7 +323,9 @@ impl ResponseBody for m::create_acls_response::CreateAclsResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::create_acls_response::AclCreationResult);
 
@@ -288,7 +338,9 @@ impl ResponseBody for m::delete_acls_response::DeleteAclsResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::delete_acls_response::DeleteAclsFilterResult);
 error_fields!(m::delete_acls_response::DeleteAclsMatchingAcl);
@@ -299,7 +351,9 @@ impl ResponseBody for m::describe_configs_response::DescribeConfigsResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::describe_configs_response::DescribeConfigsResult);
 
@@ -309,7 +363,9 @@ impl ResponseBody for m::alter_configs_response::AlterConfigsResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::alter_configs_response::AlterConfigsResourceResponse);
 
@@ -321,7 +377,9 @@ impl ResponseBody for m::alter_replica_log_dirs_response::AlterReplicaLogDirsRes
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for crate::newer_messages::describe_log_dirs_response::DescribeLogDirsResponse {
@@ -331,7 +389,9 @@ impl ResponseBody for crate::newer_messages::describe_log_dirs_response::Describ
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::sasl_authenticate_response::SaslAuthenticateResponse {
@@ -347,7 +407,9 @@ impl ResponseBody for m::create_partitions_response::CreatePartitionsResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::create_partitions_response::CreatePartitionsTopicResult);
 
@@ -357,7 +419,9 @@ impl ResponseBody for m::delete_groups_response::DeleteGroupsResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::elect_leaders_response::ElectLeadersResponse {
@@ -369,7 +433,9 @@ impl ResponseBody for m::elect_leaders_response::ElectLeadersResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::elect_leaders_response::PartitionResult);
 
@@ -379,7 +445,9 @@ impl ResponseBody for m::incremental_alter_configs_response::IncrementalAlterCon
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::incremental_alter_configs_response::AlterConfigsResourceResponse);
 
@@ -392,7 +460,9 @@ impl ResponseBody for m::alter_partition_reassignments_response::AlterPartitionR
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::alter_partition_reassignments_response::AlterPartitionReassignmentsResponse);
 error_fields!(m::alter_partition_reassignments_response::ReassignablePartitionResponse);
@@ -401,7 +471,9 @@ impl ResponseBody for m::list_partition_reassignments_response::ListPartitionRea
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::list_partition_reassignments_response::ListPartitionReassignmentsResponse);
 
@@ -414,14 +486,18 @@ impl ResponseBody for m::offset_delete_response::OffsetDeleteResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::describe_client_quotas_response::DescribeClientQuotasResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::describe_client_quotas_response::DescribeClientQuotasResponse);
 
@@ -431,7 +507,9 @@ impl ResponseBody for m::alter_client_quotas_response::AlterClientQuotasResponse
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::alter_client_quotas_response::EntryData);
 
@@ -442,7 +520,9 @@ impl ResponseBody for m::describe_user_scram_credentials_response::DescribeUserS
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::describe_user_scram_credentials_response::DescribeUserScramCredentialsResponse);
 error_fields!(m::describe_user_scram_credentials_response::DescribeUserScramCredentialsResult);
@@ -453,7 +533,9 @@ impl ResponseBody for m::alter_user_scram_credentials_response::AlterUserScramCr
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::alter_user_scram_credentials_response::AlterUserScramCredentialsResult);
 
@@ -477,7 +559,9 @@ impl ResponseBody for m::update_features_response::UpdateFeaturesResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::update_features_response::UpdateFeaturesResponse);
 error_fields!(m::update_features_response::UpdatableFeatureResult);
@@ -486,7 +570,9 @@ impl ResponseBody for m::describe_cluster_response::DescribeClusterResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::describe_cluster_response::DescribeClusterResponse);
 
@@ -498,7 +584,9 @@ impl ResponseBody for m::describe_producers_response::DescribeProducersResponse 
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::describe_producers_response::PartitionResponse);
 
@@ -506,7 +594,9 @@ impl ResponseBody for m::unregister_broker_response::UnregisterBrokerResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::unregister_broker_response::UnregisterBrokerResponse);
 
@@ -516,21 +606,27 @@ impl ResponseBody for m::describe_transactions_response::DescribeTransactionsRes
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::list_transactions_response::ListTransactionsResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse);
 
@@ -540,7 +636,9 @@ impl ResponseBody for m::consumer_group_describe_response::ConsumerGroupDescribe
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::consumer_group_describe_response::DescribedGroup);
 
@@ -548,7 +646,9 @@ impl ResponseBody for m::list_config_resources_response::ListConfigResourcesResp
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::describe_topic_partitions_response::DescribeTopicPartitionsResponse {
@@ -560,14 +660,18 @@ impl ResponseBody for m::describe_topic_partitions_response::DescribeTopicPartit
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 
 impl ResponseBody for m::share_group_heartbeat_response::ShareGroupHeartbeatResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::share_group_heartbeat_response::ShareGroupHeartbeatResponse);
 
@@ -577,7 +681,9 @@ impl ResponseBody for m::share_group_describe_response::ShareGroupDescribeRespon
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::share_group_describe_response::DescribedGroup);
 
@@ -591,7 +697,9 @@ impl ResponseBody for crate::newer_messages::share_fetch_response::ShareFetchRes
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(crate::newer_messages::share_fetch_response::ShareFetchResponse);
 error_fields!(crate::newer_messages::share_fetch_response::PartitionData);
@@ -605,7 +713,9 @@ impl ResponseBody for crate::newer_messages::share_acknowledge_response::ShareAc
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(crate::newer_messages::share_acknowledge_response::ShareAcknowledgeResponse);
 error_fields!(crate::newer_messages::share_acknowledge_response::PartitionData);
@@ -614,7 +724,9 @@ impl ResponseBody for m::add_raft_voter_response::AddRaftVoterResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::add_raft_voter_response::AddRaftVoterResponse);
 
@@ -622,11 +734,15 @@ impl ResponseBody for m::remove_raft_voter_response::RemoveRaftVoterResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::remove_raft_voter_response::RemoveRaftVoterResponse);
 
-impl ResponseBody for crate::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponse {
+impl ResponseBody
+    for crate::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponse
+{
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         for it in &self.groups {
             for it in &it.topics {
@@ -637,10 +753,16 @@ impl ResponseBody for crate::newer_messages::describe_share_group_offsets_respon
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
-error_fields!(crate::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup);
-error_fields!(crate::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponsePartition);
+error_fields!(
+    crate::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup
+);
+error_fields!(
+    crate::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponsePartition
+);
 
 impl ResponseBody for m::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
@@ -651,7 +773,9 @@ impl ResponseBody for m::alter_share_group_offsets_response::AlterShareGroupOffs
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse);
 error_fields!(m::alter_share_group_offsets_response::AlterShareGroupOffsetsResponsePartition);
@@ -663,7 +787,9 @@ impl ResponseBody for m::delete_share_group_offsets_response::DeleteShareGroupOf
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
+    fn set_throttle_time_ms(&mut self, ms: i32) {
+        self.throttle_time_ms = ms;
+    }
 }
 error_fields!(m::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponse);
 error_fields!(m::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic);

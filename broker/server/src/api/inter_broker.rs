@@ -9,6 +9,7 @@ use crate::coordinator::batcher::MAX_PARTITIONS;
 use crate::groups::lag;
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
+use crate::mirror::{Mirrors, ReportRequest};
 use crate::network::{RepeatLimit, Request, Response, Retained};
 use crate::queues::{Queues, calls};
 use crate::replicas::Replicas;
@@ -214,6 +215,22 @@ impl InterBrokerApi {
             None => vec![Err(ErrorCode::CoordinatorLoadInProgress); body.calls.len()],
         };
         reply(&request.header, &replies)
+    }
+
+    /// A broker that is still starting has no `mirrors`, and nothing to report.
+    pub(super) async fn handle_mirror(
+        self: Arc<Self>,
+        mirrors: Option<Arc<Mirrors>>,
+        request: Request,
+    ) -> Response {
+        if let Some(refusal) = self.refusal(&request) {
+            return refusal;
+        }
+        let body = wire::from_json::<ReportRequest>(&request.body).ok();
+        let Some(body) = body.filter(|it| self.peers.cluster_id() == Some(&it.cluster_id)) else {
+            return Response::Close;
+        };
+        reply(&request.header, &mirrors.map(|mirrors| mirrors.report(&body.mirror)).unwrap_or_default())
     }
 
     fn quorum_message(&self, connection: u64, body: Bytes) -> Response {

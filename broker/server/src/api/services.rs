@@ -10,6 +10,7 @@ use crate::membership::registration::Registration;
 use crate::membership::shutdown_clearance::ShutdownClearance;
 use crate::metadata::Metadata;
 use crate::metrics::Metrics;
+use crate::mirror::Mirrors;
 use crate::network::Connections;
 use crate::observability::diagnostics::Diagnostics;
 use crate::observability::diagnostics::quorum::QuorumMonitor;
@@ -43,6 +44,7 @@ pub struct Services {
     pub group_metrics: Arc<GroupMetrics>,
     pub markers: Arc<MarkerWriter>,
     pub transactions: Arc<TransactionCoordinator>,
+    pub mirrors: Arc<Mirrors>,
     pub queues: Arc<Queues>,
     pub metrics: Arc<Metrics>,
     pub diagnostics: Arc<Diagnostics>,

@@ -73,6 +73,11 @@ impl Handler for StartupGate {
             (ApiKey::PeerShare, started) => Box::pin(
                 self.inter_broker.clone().handle_share(started.map(|it| it.clients.queues.clone()), request),
             ),
+            (ApiKey::PeerMirror, started) => Box::pin(
+                self.inter_broker
+                    .clone()
+                    .handle_mirror(started.map(|it| it.clients.mirrors.clone()), request),
+            ),
             (_, Some(started)) => started.clients.clone().handle(request),
             // A produce request that waited here could be overtaken by the producer's next one.
             (ApiKey::Produce | ApiKey::PeerProgress, None) => Box::pin(std::future::ready(Response::Close)),

@@ -11,6 +11,7 @@ use crate::groups::{GroupCoordinator, GroupMetrics};
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
 use crate::metrics::Metrics;
+use crate::mirror::{self, Mirrors};
 use crate::network::Connections;
 use crate::observability::diagnostics::Diagnostics;
 use crate::observability::diagnostics::quorum::QuorumMonitor;
@@ -80,7 +81,7 @@ impl Base {
         let (markers, transactions) = self.transactions(groups.clone());
         let lag =
             LagMeter { clock, metadata: metadata.clone(), replicas: replicas.clone(), peers: peers.clone() };
-        let group_metrics = GroupMetrics::new(config.clone(), metadata.clone(), groups.clone(), lag);
+        let group_metrics = GroupMetrics::new(config.clone(), metadata.clone(), groups.clone(), lag.clone());
         group_metrics.register(metrics);
         let scraped = metadata.clone();
         metrics.add_gauge("ottla_acls", "ACLs in the cluster.", move || scraped.image().acls().len() as f64);
@@ -120,6 +121,7 @@ impl Base {
                 peers: peers.clone(),
                 registration: registration.clone(),
             }),
+            mirrors: self.mirrors(groups.clone(), lag),
             queues: self.queues(groups.clone()),
             groups,
             group_metrics,
@@ -178,6 +180,26 @@ impl Base {
         queues
     }
 
+    fn mirrors(&self, groups: Arc<GroupCoordinator>, lag: LagMeter) -> Arc<Mirrors> {
+        let LagMeter { clock, metadata, replicas, peers } = lag.clone();
+        let (config, registration, fetchers) =
+            (self.config.clone(), self.registration.clone(), Arc::default());
+        let mirrors = Mirrors::new(mirror::Dependencies {
+            config,
+            clock,
+            metadata,
+            registration,
+            replicas,
+            peers,
+            groups,
+            lag,
+            fetchers,
+        });
+        let scraped = mirrors.clone();
+        self.metrics.add_source(move |out| scraped.write_metrics(out));
+        mirrors
+    }
+
     pub fn health(&self, diagnostics: Arc<Diagnostics>) -> Arc<BrokerHealth> {
         let health = Arc::new(BrokerHealth {
             config: self.config.clone(),
@@ -230,6 +252,7 @@ impl Base {
         tasks.spawn(pooled(services.transactions.clone().run()));
         tasks.spawn(pooled(services.queues.clone().run()));
         tasks.spawn(pooled(services.queues.clone().monitor()));
+        tasks.spawn(pooled(services.mirrors.clone().run()));
         tasks.spawn(pooled(services.diagnostics.clone().run()));
         tasks.spawn(pooled(services.quorum_monitor.clone().run()));
         Background { cleaner, maintenance, tasks }

@@ -8,6 +8,7 @@ mod lanes;
 pub mod replica_fetcher;
 mod requests;
 mod truncation;
+pub mod wire;
 
 use crate::config::BrokerConfig;
 use crate::membership::registration::Registration;

@@ -10,10 +10,10 @@ use kafka_protocol::messages::FetchResponse;
 use kafka_protocol::messages::fetch_response;
 use ottla_client::Connection;
 use ottla_core::fetch_session::SessionRequest;
-use ottla_core::replication::{EpochEnd, FetchResult, Fetcher, FetcherConfig, InitialFetchState};
-use ottla_protocol::fetch_response::{PartitionData, Replicated};
+use ottla_core::replication::{FetchResult, Fetcher, FetcherConfig, InitialFetchState};
+use ottla_protocol::fetch_response::Replicated;
 use ottla_runtime::pooled;
-use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
+use ottla_types::{BrokerId, ErrorCode, TopicId, TopicIdPartition};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -230,21 +230,8 @@ fn fetched_partitions(replicas: &Replicas, response: FetchResponse) -> Vec<Fetch
 }
 
 fn fetched_partition(replica: Arc<Partition>, data: fetch_response::PartitionData) -> FetchedPartition {
-    let diverges = data.diverging_epoch.epoch >= 0;
-    let diverging = diverges.then_some(EpochEnd {
-        epoch: LeaderEpoch(data.diverging_epoch.epoch),
-        end_offset: data.diverging_epoch.end_offset,
-    });
+    let fetched = super::wire::fetch_result(&data);
     let records = data.records.unwrap_or_default();
-    let purged = data.unknown_tagged_fields.get(&PartitionData::PURGED_OFFSET_TAG);
-    let fetched = FetchResult {
-        error: ErrorCode::from_code(data.error_code),
-        high_watermark: data.high_watermark,
-        log_start_offset: data.log_start_offset,
-        diverging,
-        purged_offset: purged.and_then(|field| field[..].try_into().ok()).map_or(0, i64::from_be_bytes),
-        records_bytes: records.len(),
-    };
     let replicated =
         data.unknown_tagged_fields.get(&Replicated::TAG).and_then(|field| Replicated::decode(field));
     FetchedPartition { replica, fetched, records, replicated }

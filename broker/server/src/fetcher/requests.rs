@@ -1,11 +1,11 @@
 //! The Fetch and ListOffsets requests that a follower sends.
 
-use super::FetcherContext;
+use super::{FetcherContext, wire};
 use crate::replicas::Partition;
 use crate::rpc::connector::SILENCE_TIMEOUT;
 use crate::rpc::outage::Outage;
 use crate::rpc::versions::{FETCH_VERSION, LIST_OFFSETS_VERSION};
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
+use kafka_protocol::messages::fetch_request::ReplicaState;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{
     BrokerId as WireBrokerId, FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse, TopicName,
@@ -61,43 +61,14 @@ fn fetch_request(
     request: &SessionRequest<TopicIdPartition>,
     wait_ms: i32,
 ) -> FetchRequest {
-    let mut topics: Vec<FetchTopic> = Vec::new();
-    for (id, want) in &request.partitions {
-        if topics.last().is_none_or(|topic| topic.topic_id != id.topic_id.0) {
-            topics.push(FetchTopic::default().with_topic_id(id.topic_id.0));
-        }
-        let partition = FetchPartition::default()
-            .with_partition(id.partition)
-            .with_current_leader_epoch(want.current_leader_epoch.0)
-            .with_fetch_offset(want.fetch_offset)
-            .with_last_fetched_epoch(want.last_fetched_epoch.0)
-            .with_log_start_offset(want.log_start_offset)
-            .with_partition_max_bytes(want.max_bytes);
-        if let Some(topic) = topics.last_mut() {
-            topic.partitions.push(partition);
-        }
-    }
-    let mut forgotten: Vec<ForgottenTopic> = Vec::new();
-    for id in &request.forgotten {
-        if forgotten.last().is_none_or(|topic| topic.topic_id != id.topic_id.0) {
-            forgotten.push(ForgottenTopic::default().with_topic_id(id.topic_id.0));
-        }
-        if let Some(topic) = forgotten.last_mut() {
-            topic.partitions.push(id.partition);
-        }
-    }
     let replica = ReplicaState::default()
         .with_replica_id(WireBrokerId(context.me.0))
         .with_replica_epoch(context.registration.epoch().0);
-    FetchRequest::default()
+    wire::session_request(request, |id| (TopicName::default(), id))
         .with_replica_state(replica)
         .with_max_wait_ms(wait_ms)
         .with_min_bytes(context.min_bytes)
         .with_max_bytes(context.response_max_bytes)
-        .with_session_id(request.header.id)
-        .with_session_epoch(request.header.epoch)
-        .with_topics(topics)
-        .with_forgotten_topics_data(forgotten)
 }
 
 /// Looks up the leader's log start and log end offsets.

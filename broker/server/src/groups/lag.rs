@@ -13,7 +13,7 @@ use crate::rpc::progress::{MAX_PROBES, Probe, Progress};
 use ottla_core::metadata::Image;
 use ottla_runtime::pooled;
 use ottla_types::{BrokerId, Offset, TimestampMs, TopicIdPartition};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ fn lag(committed: Offset, progress: &Progress, now: TimestampMs) -> Lag {
 }
 
 /// Measures lag against the local replicas and the other leaders.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct LagMeter {
     pub clock: Clock,
     pub metadata: Arc<Metadata>,
@@ -49,6 +49,23 @@ impl LagMeter {
         &self,
         offsets: Vec<(TopicIdPartition, Offset)>,
     ) -> BTreeMap<(TopicIdPartition, Offset), Lag> {
+        let (found, now) = (self.probe(offsets).await, self.clock.wall_ms());
+        found.map(|(at, offset, progress)| ((at, offset), lag(offset, &progress, now))).collect()
+    }
+
+    /// Partitions whose leader does not respond are omitted.
+    pub async fn high_watermarks(
+        &self,
+        partitions: BTreeSet<TopicIdPartition>,
+    ) -> BTreeMap<TopicIdPartition, Offset> {
+        let offsets = partitions.into_iter().map(|at| (at, Offset::MAX)).collect();
+        self.probe(offsets).await.map(|(at, _, progress)| (at, progress.high_watermark)).collect()
+    }
+
+    async fn probe(
+        &self,
+        offsets: Vec<(TopicIdPartition, Offset)>,
+    ) -> impl Iterator<Item = (TopicIdPartition, Offset, Progress)> {
         let image = self.metadata.image();
         let mut by_leader: BTreeMap<BrokerId, Vec<Probe>> = BTreeMap::new();
         for (at, committed) in offsets {
@@ -74,12 +91,11 @@ impl LagMeter {
         while let Some(response) = in_flight.join_next().await {
             found.extend(response.unwrap_or_default());
         }
-        let now = self.clock.wall_ms();
         let of_probe = |(probe, progress): (Probe, Option<Progress>)| {
             let at = TopicIdPartition { topic_id: probe.topic_id, partition: probe.partition };
-            Some(((at, probe.offset), lag(probe.offset, &progress?, now)))
+            Some((at, probe.offset, progress?))
         };
-        found.into_iter().filter_map(of_probe).collect()
+        found.into_iter().filter_map(of_probe)
     }
 }
 

@@ -8,6 +8,7 @@ use ottla_records::BatchHeader;
 use ottla_records::validate::{ProduceError, Validated};
 use ottla_storage::producer_state::ProducerStateError;
 use ottla_storage::{AppendError, AppendOrigin, Verification};
+use ottla_types::mirror::MirrorState;
 use ottla_types::{ErrorCode, Offset, TimestampMs};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -47,6 +48,10 @@ pub enum ProduceFailed {
     /// A client tried to write to a coordinator's log.
     #[error("Cannot append to internal topic {0}: only its coordinator writes to it.")]
     InternalTopic(String),
+    #[error("The topic is read-only: mirror {mirror} copies it from another cluster, and is {state}.")]
+    Mirrored { mirror: String, state: MirrorState },
+    #[error("The topic has ottla.read.only=true; it may have moved to another cluster.")]
+    ReadOnly,
     /// The batch would open a transaction that its coordinator has not confirmed.
     #[error("Unable to verify that the partition is part of the transaction: {cause}")]
     Unverified { code: ErrorCode, cause: ErrorCode },
@@ -60,6 +65,11 @@ impl ProduceFailed {
         match self {
             Self::Invalid(error) => error.code(),
             Self::Append(error) => error.code(),
+            // Producers retry this error, and so wait for the end of a promotion.
+            Self::Mirrored { state: MirrorState::Draining | MirrorState::Stopping, .. } => {
+                ErrorCode::NotEnoughReplicas
+            }
+            Self::Mirrored { .. } | Self::ReadOnly => ErrorCode::PolicyViolation,
             Self::InternalTopic(_) => ErrorCode::InvalidTopicException,
             Self::Refused(code) | Self::Unverified { code, .. } => *code,
         }
@@ -98,6 +108,14 @@ impl Partition {
                 return Err(ProduceFailed::Refused(code));
             }
         };
+        if let Some(mirrored) = &state.mirrored {
+            let refusal =
+                ProduceFailed::Mirrored { mirror: mirrored.topic.mirror.clone(), state: mirrored.state() };
+            if refusal.code().is_retriable() {
+                log.record_rejected(&batch.batch().header, refusal.code(), now.wall_ms);
+            }
+            return Err(refusal);
+        }
         let batches = std::slice::from_ref(batch.batch());
         let appended = log.append(batches, origin, verification, leader.leader_epoch(), now.wall_ms)?;
         if !appended.duplicate {

@@ -9,6 +9,7 @@ pub mod flush;
 pub mod following;
 pub mod locking;
 pub mod maintenance;
+pub mod mirror;
 pub mod move_dirs;
 mod move_quota;
 pub mod partition;

@@ -46,6 +46,8 @@ pub struct ReplicaState {
     pub replicated: Replicated,
     /// The last leader epoch that is known to have begun with an unclean election.
     pub unclean_epoch: Option<LeaderEpoch>,
+    /// Present while only a mirror may write to the partition.
+    pub mirrored: Option<ottla_core::metadata::Mirrored>,
     /// Producers waiting for the high watermark.
     pub committed: OffsetWaiters,
     /// Coordinators waiting for the high watermark. Unlike producers, they keep waiting below min ISR.
@@ -143,6 +145,7 @@ impl Partition {
             role,
             replicated: Replicated { partition_epoch: -1, offset: 0 },
             unclean_epoch: None,
+            mirrored: None,
             committed: OffsetWaiters::default(),
             coordinated: OffsetWaiters::default(),
             flushed: OffsetWaiters::default(),

@@ -117,6 +117,7 @@ pub struct Quotas {
     pub follower: Quota,
     /// Limits copying between log directories (`replica.alter.log.dirs.io.max.bytes.per.second`).
     pub between_dirs: Quota,
+    pub mirrors: Quota,
     pub moves: MoveQuota,
 }
 

@@ -18,6 +18,7 @@ pub struct TopicSettings {
     pub log: Arc<LogConfig>,
     /// The cleaner skips the topic, and `log` has unlimited retention.
     pub is_cleanup_paused: bool,
+    pub is_read_only: bool,
     pub replication: replication::LeaderConfig,
     pub throttled_leaders: ThrottledReplicas,
     pub throttled_followers: ThrottledReplicas,
@@ -96,6 +97,7 @@ impl TopicSettings {
             delivery: delivery_rules(&settings, &log),
             log: Arc::new(log),
             is_cleanup_paused,
+            is_read_only: settings.get(topic_key!("ottla.read.only")) && !is_internal_topic(topic),
             replication,
             throttled_leaders: throttled(topic_key!("leader.replication.throttled.replicas")),
             throttled_followers: throttled(topic_key!("follower.replication.throttled.replicas")),

@@ -8,6 +8,7 @@
 //! - transaction markers;
 //! - the verification of transactions, which may wait for markers;
 //! - each kind of call for share groups;
+//! - the progress of mirrors;
 //! - replica fetches.
 //!
 //! Raft messages and controller requests use the controller listener if the quorum is on one.

@@ -24,6 +24,7 @@ pub enum Lane {
     ShareState,
     ShareProgress,
     DeadLetters,
+    Mirrors,
 }
 
 #[derive(Debug)]
@@ -32,7 +33,7 @@ pub struct Plane {
     pub connector: Arc<Connector>,
     pub(super) links: Mutex<BTreeMap<(Lane, BrokerId), Link>>,
     /// Indexed by [`Lane`], and shared by all peers.
-    pub(super) in_flight: [Semaphore; 8],
+    pub(super) in_flight: [Semaphore; 9],
 }
 
 impl Plane {

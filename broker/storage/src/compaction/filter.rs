@@ -6,7 +6,7 @@ use super::{CleanError, MAX_DECOMPRESSED_BYTES};
 use crate::log::marker_of;
 use crate::segment::index::AbortedEntry;
 use bytes::Bytes;
-use ottla_records::control::Marker;
+use ottla_records::control::{Marker, RESET_PRODUCER_ID};
 use ottla_records::{
     BatchError, BatchHeader, Compression, HEADER_BYTES, RecordBatch, RecordRef, RecordRefs, rewrite,
 };
@@ -95,7 +95,8 @@ impl Filter<'_> {
     fn is_empty_marker(&mut self, header: &BatchHeader, bytes: &[u8]) -> bool {
         let Some(marker) = read_marker(bytes) else { return false };
         match self.transactions.observe_marker(header, marker) {
-            TransactionEnd::Empty => true,
+            // A replica that is rebuilt from this log must forget the earlier producers too.
+            TransactionEnd::Empty => header.producer_id != RESET_PRODUCER_ID,
             TransactionEnd::Committed => {
                 fail_point!("drop-marker-before-its-records", return true);
                 false

@@ -139,25 +139,60 @@ impl Log {
             heads.push(head);
             headers.push(header);
         }
+        let bytes = headers.iter().map(|header| header.total_bytes() as u64).sum();
+        if bytes > self.config.segment_bytes {
+            return Err(AppendError::TooLarge { bytes, segment_bytes: self.config.segment_bytes });
+        }
+        self.write_with_heads(batches, &heads, &headers, claim, now)?;
+        Ok(AppendInfo { base_offset, last_offset: next_offset - 1, log_append_time, duplicate: false })
+    }
+
+    /// Writes the bodies of `batches` behind new `headers`, of which `heads` are the encodings.
+    fn write_with_heads(
+        &mut self,
+        batches: &[RecordBatch],
+        heads: &[[u8; ottla_records::HEADER_BYTES]],
+        headers: &[BatchHeader],
+        claim: SpaceClaim,
+        now: TimestampMs,
+    ) -> Result<(), AppendError> {
         let mut slices = Vec::with_capacity(batches.len() * 2);
         for (head, batch) in heads.iter().zip(batches) {
             slices.push(IoSlice::new(head));
             slices.push(IoSlice::new(batch.body()));
         }
         let bytes = headers.iter().map(|header| header.total_bytes() as u64).sum();
-        if bytes > self.config.segment_bytes {
-            return Err(AppendError::TooLarge { bytes, segment_bytes: self.config.segment_bytes });
-        }
-        self.write(Write { slices: &slices, bytes, batches: &headers, claim }, now)?;
+        self.write(Write { slices: &slices, bytes, batches: headers, claim }, now)?;
         let active = self.segments.active();
-        self.positions.recent.push(
-            &self.log_dir.recent_budget,
-            active.base_offset,
-            active.size_bytes - bytes,
-            &slices,
-        );
-        self.track_appended(batches, &headers, now);
-        Ok(AppendInfo { base_offset, last_offset: next_offset - 1, log_append_time, duplicate: false })
+        self.positions.recent.push(&self.log_dir.recent_budget, active.base_offset, active.size_bytes - bytes, &slices);
+        self.track_appended(batches, headers, now);
+        Ok(())
+    }
+
+    /// Appends verified batches of another cluster at their own offsets, but in this leader's epoch. On error a
+    /// prefix of them may have been appended.
+    pub fn append_mirrored(
+        &mut self,
+        mut batches: &[RecordBatch],
+        leader_epoch: LeaderEpoch,
+        now: TimestampMs,
+    ) -> Result<(), AppendError> {
+        self.check_leader_append(leader_epoch)?;
+        let claim = self.space_claim(batches);
+        self.check_space(claim)?;
+        batches.iter().try_fold(self.offsets.end(), |log_end_offset, RecordBatch { header, .. }| {
+            let base_offset = header.base_offset;
+            (base_offset >= log_end_offset).then_some(header.next_offset()).ok_or(AppendError::OutOfOrder { base_offset, log_end_offset })
+        })?;
+        while !batches.is_empty() {
+            let (group, following) = batches.split_at(self.count_fitting(batches));
+            let headers: Vec<_> = group.iter().map(|it| BatchHeader { leader_epoch: leader_epoch.0, ..it.header }).collect();
+            let heads: Vec<_> = headers.iter().map(BatchHeader::encode).collect();
+            self.write_with_heads(group, &heads, &headers, claim, now)?;
+            batches = following;
+        }
+        self.debug_check();
+        Ok(())
     }
 
     /// Appends fetched batches unchanged. Offsets must increase from the log end offset; gaps left by

@@ -14,7 +14,7 @@ use crate::segment::lookup::next_batch;
 use crate::segment::scan::BatchScan;
 use crate::segment::{BatchPosition, Segment, SegmentDir};
 use ottla_records::BatchHeader;
-use ottla_records::control::Marker;
+use ottla_records::control::{Marker, RESET_PRODUCER_ID};
 use ottla_types::{Offset, ProducerId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -136,6 +136,9 @@ impl OpenTransactions {
     /// Ends the transaction of `marker`, if it is open, and returns the entry that an abort needs.
     fn end(&mut self, marker: &BatchHeader) -> Option<AbortedEntry> {
         let (producer_id, last_offset) = (ProducerId(marker.producer_id), marker.last_offset());
+        if producer_id.0 == RESET_PRODUCER_ID {
+ *self = Self::default();
+ }
         let first_offset = self.by_producer.remove(&producer_id)?;
         self.first_offsets.remove(&first_offset);
         let last_stable_offset = self.first_offsets.first().copied().unwrap_or(last_offset + 1);

@@ -21,6 +21,7 @@ pub use transactions::OpenTransaction;
 pub(crate) use verification::VerificationGuards;
 pub use verification::{Verification, VerificationGuard};
 
+use ottla_records::control::RESET_PRODUCER_ID;
 use ottla_records::BatchSummary;
 use ottla_types::{Offset, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs};
 use std::collections::BTreeMap;
@@ -268,6 +269,12 @@ impl ProducerStates {
         aborted: bool,
         coordinator_epoch: i32,
     ) -> Option<CompletedTransaction> {
+        if batch.producer_id.0 == RESET_PRODUCER_ID {
+            ottla_types::fail_point!("mirror-keeps-producers", return None);
+            self.producers.clear();
+            self.ongoing.clear();
+            return None;
+        }
         let producer =
             self.producers.entry(batch.producer_id).or_insert_with(|| Producer::new(batch.producer_epoch));
         producer.raise_epoch(batch.producer_epoch);

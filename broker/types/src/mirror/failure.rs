@@ -30,7 +30,9 @@ pub enum FailureCause {
 impl FailureCause {
     #[must_use]
     pub fn from_code(code: i32) -> Self {
-        use FailureCause::{Corrupt, Diverged, MissedTombstone, OldFormat, OtherCluster, TopicDeleted, TopicRecreated};
+        use FailureCause::{
+            Corrupt, Diverged, MissedTombstone, OldFormat, OtherCluster, TopicDeleted, TopicRecreated,
+        };
         let all = [Diverged, TopicDeleted, TopicRecreated, OtherCluster, MissedTombstone, OldFormat, Corrupt];
         all.into_iter().find(|cause| *cause as i32 == code).unwrap_or(Self::Other)
     }
@@ -49,7 +51,8 @@ impl Failure {
     /// The commands with which an administrator can continue.
     #[must_use]
     pub fn remedy(&self, mirror: &str, topic: &str) -> String {
-        let topic = if topic.contains('.') { format!("'{}'", topic.replace('.', "[.]")) } else { topic.to_owned() };
+        let topic =
+            if topic.contains('.') { format!("'{}'", topic.replace('.', "[.]")) } else { topic.to_owned() };
         let recover = format!("ottla mirror recover {mirror} --topics {topic}");
         let first = match (self.truncate_to, self.cause) {
             (Some(0), _) => format!("`{recover} --truncate` discards the copy and begins again"),
@@ -59,7 +62,9 @@ impl Failure {
             }
             (_, FailureCause::OtherCluster) => format!("correct the source's address, then run `{recover}`"),
             (_, FailureCause::OldFormat) => {
-                format!("delete those records at the source or set ottla.mirror.start after them, then run `{recover}`")
+                format!(
+                    "delete those records at the source or set ottla.mirror.start after them, then run `{recover}`"
+                )
             }
             _ => format!("repair the source, then run `{recover}`"),
         };

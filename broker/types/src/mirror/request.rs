@@ -25,7 +25,10 @@ pub enum MirrorRequest {
     },
     /// Lists the topics that are or were mirrored into this cluster.
     DescribeOrigins {},
-    Alter { name: String, action: MirrorAction },
+    Alter {
+        name: String,
+        action: MirrorAction,
+    },
 }
 
 /// A change of a mirror. Repeating one has no further effect.
@@ -33,9 +36,13 @@ pub enum MirrorRequest {
 #[serde(rename_all = "snake_case")]
 pub enum MirrorAction {
     /// Connects to the source and stores the mirror. Nothing is copied before `Start`.
-    Create { config: Properties },
+    Create {
+        config: Properties,
+    },
     /// Replaces all settings. The source must be reachable, and be the same cluster.
-    Update { config: Properties },
+    Update {
+        config: Properties,
+    },
     /// Copies the matching topics, including those that the source creates later.
     Start {
         topics: Vec<String>,
@@ -43,16 +50,30 @@ pub enum MirrorAction {
         existing: ExistingTopics,
     },
     /// Without `topics`, this also suspends the copying of new topics, settings, offsets and ACLs.
-    Pause { topics: Vec<String> },
+    Pause {
+        topics: Vec<String>,
+    },
     /// Without `topics`, this resumes everything.
-    Resume { topics: Vec<String> },
+    Resume {
+        topics: Vec<String>,
+    },
     /// Retries the failed partitions. With `truncate`, they first discard what differs from the source.
-    Recover { topics: Vec<String>, truncate: bool },
+    Recover {
+        topics: Vec<String>,
+        truncate: bool,
+    },
     /// Makes the topics writable together, once they are complete and the source is quiet.
-    Promote { topics: Vec<String>, quiet_period_ms: u64 },
-    CancelPromotion { topics: Vec<String> },
+    Promote {
+        topics: Vec<String>,
+        quiet_period_ms: u64,
+    },
+    CancelPromotion {
+        topics: Vec<String>,
+    },
     /// Makes the topics writable without contacting the source.
-    Stop { topics: Vec<String> },
+    Stop {
+        topics: Vec<String>,
+    },
     /// Fails while a topic is not stopped.
     Delete {},
 }
@@ -77,5 +98,8 @@ pub enum MirrorResponse {
     Mirrors(Vec<MirrorStatus>),
     Origins(Vec<TopicOrigin>),
     /// The topics that an action matched, and what it had to leave out.
-    Altered { topics: Vec<String>, warnings: Vec<String> },
+    Altered {
+        topics: Vec<String>,
+        warnings: Vec<String>,
+    },
 }

@@ -1,7 +1,7 @@
 //! The state and progress of mirrors.
 
 use super::Failure;
-use crate::{Offset, TopicId};
+use crate::{Offset, TimestampMs, TopicId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,8 +24,15 @@ pub enum MirrorState {
 }
 
 impl MirrorState {
-    pub const ALL: [Self; 7] =
-        [Self::Failed, Self::LogAlignment, Self::Paused, Self::Mirroring, Self::Draining, Self::Stopping, Self::Stopped];
+    pub const ALL: [Self; 7] = [
+        Self::Failed,
+        Self::LogAlignment,
+        Self::Paused,
+        Self::Mirroring,
+        Self::Draining,
+        Self::Stopping,
+        Self::Stopped,
+    ];
 
     #[must_use]
     pub const fn is_copying(self) -> bool {
@@ -134,6 +141,7 @@ pub struct TopicOrigin {
     pub source_topic_id: TopicId,
     /// Increases with each reversal, so the higher of two origins that name each other is the current one.
     pub generation: u32,
+    pub stopped_ms: TimestampMs,
     /// One entry for each mirrored partition, once all have stopped.
     pub stops: Option<Vec<StopPoint>>,
 }

@@ -35,7 +35,7 @@ impl Controller {
         self.finish(draft, Reply::CreateTopics(results))
     }
 
-    fn create_topic(
+    pub(in super::super) fn create_topic(
         &mut self,
         draft: &mut Draft,
         topic: &CreateTopic,
@@ -51,6 +51,7 @@ impl Controller {
             let value = value.as_ref().ok_or_else(|| null_value(key))?;
             validate_configs::check(ConfigResourceKind::Topic, &topic.name, key, value)?;
             crate::controller::share_configs::check(&self.image, &self.config.file, key, value)?;
+            self.check_mirror_setting(key)?;
         }
         let sets = self.replica_sets(&draft.image, topic, *remaining)?;
         if !ottla_types::is_internal_topic(&topic.name) {

@@ -29,7 +29,10 @@ impl Controller {
         let results = for_each_topic(
             topics,
             |topic| &topic.name,
-            |topic, remaining| self.expand_topic(&mut draft, &topic, remaining),
+            |topic, remaining| {
+                self.check_not_mirrored(&topic.name, |_| Some("partition count"))?;
+                self.expand_topic(&mut draft, &topic, remaining)
+            },
         );
         if validate_only {
             return ControllerResult::reply(Reply::CreatePartitions(results));
@@ -37,7 +40,7 @@ impl Controller {
         self.finish(draft, Reply::CreatePartitions(results))
     }
 
-    fn expand_topic(
+    pub(in super::super) fn expand_topic(
         &mut self,
         draft: &mut Draft,
         wanted: &NewPartitions,

@@ -33,6 +33,7 @@ mod consumer;
 mod group;
 mod invariants;
 mod memory;
+mod mirror;
 mod observe;
 mod offsets;
 mod replay;
@@ -45,6 +46,7 @@ mod timeouts;
 pub use admin::{DescribeError, GroupListing, GroupType, ListFilter};
 pub(in crate::group) use group::Group;
 pub use memory::MemoryQuota;
+pub use mirror::{CopiedOffsets, MirroredGroup};
 pub use observe::{GroupSummary, Stats};
 pub use stall::{PROGRESS_INTERVAL_MS, Progress};
 

@@ -39,6 +39,7 @@ pub fn commit(
                 commit_timestamp_ms,
                 expire_timestamp_ms,
                 topic_id: topic.topic_id,
+                is_mirrored: false,
             };
             ctx.records.push(Record::Offset(key, Some(value)));
             errors.push(ErrorCode::None);

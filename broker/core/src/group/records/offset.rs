@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 /// The key type that is written. Legacy type 0 has the same layout.
 pub const KEY_TYPE: i16 = 1;
+/// An empty tagged field, far from the tags that Kafka assigns.
+const MIRRORED_TAG: u32 = 10_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetKey {
@@ -28,6 +30,8 @@ pub struct OffsetValue {
     pub expire_timestamp_ms: Option<TimestampMs>,
     /// Zero if the id is unknown.
     pub topic_id: TopicId,
+    /// A mirror has copied the offset, and no client has committed it here.
+    pub is_mirrored: bool,
 }
 
 impl OffsetValue {
@@ -74,7 +78,8 @@ impl OffsetValue {
             writer.i64(expire_timestamp_ms);
         }
         if version >= 4 {
-            writer.tag(0, Some(|tag: &mut Writer| tag.uuid(self.topic_id.0)));
+            let mirrored = self.is_mirrored.then_some((MIRRORED_TAG, &[][..]));
+            writer.tags([(0, &self.topic_id.0.as_bytes()[..])].into_iter().chain(mirrored));
         }
         writer.finish()
     }
@@ -91,14 +96,23 @@ impl OffsetValue {
         let metadata = Some(reader.str("metadata")?).filter(|text| !text.is_empty());
         let commit_timestamp_ms = reader.i64("commit timestamp")?;
         let expire = if version == 1 { reader.i64("expire timestamp")? } else { -1 };
-        let mut topic_id = TopicId::ZERO;
+        let (mut topic_id, mut is_mirrored) = (TopicId::ZERO, false);
         reader.tags(|tag, body| {
+            is_mirrored |= tag == MIRRORED_TAG;
             if tag == 0 {
                 topic_id = TopicId(body.uuid("topic id")?);
             }
             Ok(())
         })?;
         let expire_timestamp_ms = (expire != -1).then_some(expire);
-        Ok(Self { offset, leader_epoch, metadata, commit_timestamp_ms, expire_timestamp_ms, topic_id })
+        Ok(Self {
+            offset,
+            leader_epoch,
+            metadata,
+            commit_timestamp_ms,
+            expire_timestamp_ms,
+            topic_id,
+            is_mirrored,
+        })
     }
 }

@@ -57,6 +57,9 @@ async fn heartbeat(
     }
     let shard = context.broker.groups.shard_of(&context.image(), &request.group_id);
     let shard = shard.map_err(|error| (error, None))?;
+    if request.member_epoch == 0 {
+        context.broker.mirrors.admit_member(&request.group_id).await.map_err(|error| (error, None))?;
+    }
     let host = context.client_host();
     let topics = request.subscribed_topic_names.as_ref();
     let may_describe = |topic: &str| context.may_describe_topic(topic);

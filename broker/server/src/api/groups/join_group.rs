@@ -37,6 +37,7 @@ async fn begin(
 ) -> Result<(Arc<Shard>, RebalanceReply<JoinReply>), ErrorCode> {
     context.authorize(Operation::Read, Resource::group(&request.group_id))?;
     let shard = context.broker.groups.shard_of(&context.image(), &request.group_id)?;
+    context.broker.mirrors.admit_member(&request.group_id).await?;
     let host = context.client_host();
     let begun = shard
         .join(&request.group_id, |machine, call, token| {

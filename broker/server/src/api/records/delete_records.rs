@@ -87,7 +87,7 @@ fn delete(
     let state = &mut *guard;
     let Role::Leader(leader) = &mut state.role else { return Err(ErrorCode::NotLeaderOrFollower) };
     let mut log = lock_log(&state.log)?;
-    if !log.config().delete || is_internal_topic(topic) {
+    if !log.config().delete || is_internal_topic(topic) || state.mirrored.is_some() {
         // As in Kafka, deleting by offset requires `delete` in `cleanup.policy`.
         return Err(ErrorCode::PolicyViolation);
     }

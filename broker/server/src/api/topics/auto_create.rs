@@ -10,10 +10,13 @@ use std::collections::BTreeMap;
 /// success.
 pub async fn topics(context: &Context, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
     let may_create_any = context.has_cluster_permission(Operation::Create);
-    let (allowed, denied): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| {
+    let (mut allowed, denied): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| {
         may_create_any || context.authorize(Operation::Create, Resource::topic(name)).is_ok()
     });
+    let reserved = context.broker.mirrors.reserved_topics(&allowed).await;
+    allowed.retain(|name| !reserved.contains_key(name));
     let mut failed = if allowed.is_empty() { BTreeMap::new() } else { create(context, allowed).await };
+    failed.extend(reserved.into_keys().map(|name| (name, ErrorCode::LeaderNotAvailable)));
     failed.extend(denied.into_iter().map(|name| (name, ErrorCode::TopicAuthorizationFailed)));
     failed
 }

@@ -16,12 +16,19 @@ const TOPIC_IDS_FROM: i16 = 7;
 
 /// Responds once the topics are in this broker's metadata.
 pub async fn handle(context: &Context, mut request: CreateTopicsRequest) -> CreateTopicsResponse {
-    let denied = if context.has_cluster_permission(Operation::Create) {
+    let mut denied = if context.has_cluster_permission(Operation::Create) {
         Vec::new()
     } else {
         super::take_unauthorized(context, Operation::Create, &mut request.topics, |topic| &topic.name)
     };
-    let names: Vec<String> = request.topics.iter().map(|topic| topic.name.to_string()).collect();
+    let mut names: Vec<String> = request.topics.iter().map(|topic| topic.name.to_string()).collect();
+    let reserved = context.broker.mirrors.reserved_topics(&names).await;
+    names.retain(|name| !reserved.contains_key(name));
+    request.topics.retain(|topic| !reserved.contains_key(topic.name.as_str()));
+    denied.extend(reserved.into_iter().map(|(name, mirror)| {
+        let message = format!("The source of mirror {mirror} has this topic, and the mirror will create it.");
+        (name, Err(ApiError::new(ErrorCode::PolicyViolation, message)))
+    }));
     let topics = request
         .topics
         .iter()

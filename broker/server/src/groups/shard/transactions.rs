@@ -114,6 +114,7 @@ mod tests {
     fn replay_pending(machine: &mut machine::Shard, partition: i32) {
         let key = OffsetKey { group: "g".into(), topic: "t".into(), partition };
         let value = OffsetValue {
+            is_mirrored: false,
             offset: 1,
             leader_epoch: -1,
             metadata: None,

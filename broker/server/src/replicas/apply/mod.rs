@@ -4,6 +4,7 @@
 //! opened stays registered without a log and returns `KAFKA_STORAGE_ERROR`; it is never silently recreated
 //! empty.
 
+mod mirror;
 mod open;
 mod reconcile;
 
@@ -261,6 +262,9 @@ impl ReplicaApplier {
         let now_ms = self.clock.now_ms();
         let Some(mut guard) = self.lock_or_postpone(replica) else { return };
         probe!(ReplicaLog { id: replica.id, log: guard.log.as_ref().ok() });
+        if !self.apply_mirror(image, replica, &mut guard) {
+            return;
+        }
         if let Role::Leader(leader) = &mut guard.role {
             let config = topic.settings.load().replication;
             match leader.handle_metadata_change(now_ms, config, partition, image) {
@@ -375,6 +379,7 @@ impl ReplicaApplier {
         let (now_ms, quotas) = (self.clock.now_ms(), &self.replicas.quotas);
         quotas.leader.set(now_ms, rate(broker_key!("leader.replication.throttled.rate")));
         quotas.follower.set(now_ms, rate(broker_key!("follower.replication.throttled.rate")));
+        quotas.mirrors.set(now_ms, rate(broker_key!("mirror.replication.throttled.rate")));
         quotas.between_dirs.set(now_ms, rate(broker_key!("replica.alter.log.dirs.io.max.bytes.per.second")));
     }
 

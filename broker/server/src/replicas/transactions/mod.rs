@@ -69,6 +69,10 @@ impl Partition {
         let mut log = lock_log(&state.log)?;
         let leader = writable_leader(&mut state.role, -1)?;
         let first_offset = log.log_end_offset();
+        // An aligned mirror has no transaction of this cluster, and its offsets belong to the source.
+        if state.mirrored.as_ref().is_some_and(|it| it.partition.shared_end.is_none()) {
+            return Ok(markers.iter().map(|_| Ok(first_offset)).collect());
+        }
         let appended = log.append_markers(markers, leader.leader_epoch(), now.wall_ms);
         #[cfg(feature = "simulation")]
         for (marker, result) in markers.iter().zip(appended.iter().flatten()) {

@@ -152,14 +152,25 @@ fn the_binary_bodies_are_those_of_released_builds() {
 
 #[test]
 fn the_inter_broker_apis_keep_their_keys_and_headers() {
-    use ApiKey::{PeerForward, PeerHandshake, PeerPoll, PeerProgress, PeerQuorum, PeerShare, PeerWakeFetch};
+    use ApiKey::{
+        PeerForward, PeerHandshake, PeerMirror, PeerPoll, PeerProgress, PeerQuorum, PeerShare, PeerWakeFetch,
+    };
     let keys: Vec<_> =
         (0..=i16::MAX).filter_map(ApiKey::from_code).filter(|key| key.is_inter_broker()).collect();
     assert_eq!(
         keys,
-        [PeerHandshake, PeerQuorum, PeerForward, PeerWakeFetch, PeerProgress, PeerPoll, PeerShare]
+        [
+            PeerHandshake,
+            PeerQuorum,
+            PeerForward,
+            PeerWakeFetch,
+            PeerProgress,
+            PeerPoll,
+            PeerShare,
+            PeerMirror
+        ]
     );
-    for (key, code) in keys.into_iter().zip((10_000..10_005).chain([10_006, 10_007])) {
+    for (key, code) in keys.into_iter().zip((10_000..10_005).chain(10_006..10_009)) {
         assert_eq!((key.code(), key.api().min), (code, 0));
         assert_eq!((key.request_header_version(0), key.response_header_version(0)), (1, 0));
     }

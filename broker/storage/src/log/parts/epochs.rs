@@ -16,6 +16,8 @@ pub(crate) struct EpochFile {
     dirty: bool,
     /// True if this process has synced the file's current content.
     synced: bool,
+    /// True if the latest epoch awaits its first batch, which in a mirror may follow a gap.
+    is_begun: bool,
 }
 
 impl EpochFile {
@@ -53,12 +55,12 @@ impl EpochFile {
 
     /// Starts an epoch in memory only; its first batch makes the file stale.
     pub fn begin(&mut self, epoch: LeaderEpoch, start_offset: Offset) {
-        self.cache.assign(epoch, start_offset);
+        self.is_begun |= self.cache.assign(epoch, start_offset);
     }
 
     pub fn record_append(&mut self, epoch: LeaderEpoch, base_offset: Offset) {
         self.cache.assign(epoch, base_offset);
-        self.dirty |= self.cache.latest_begins_at(base_offset);
+        self.dirty |= std::mem::take(&mut self.is_begun) || self.cache.latest_begins_at(base_offset);
     }
 
     /// Accounts for a batch that was already in the log, and whose epoch the file may already list.

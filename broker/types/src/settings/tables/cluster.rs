@@ -85,6 +85,17 @@ pub const ROWS: &[Setting] = &[
         ClusterWide,
     )
     .applied("Maximum bytes per second that this broker sends for throttled leaders."),
+    row("mirror.metadata.refresh.interval.ms", Kind::Long, "60000", at_least(100), Medium, ClusterWide)
+        .applied("Interval at which mirrors copy topic settings and ACLs."),
+    row(
+        "mirror.replication.throttled.rate",
+        Kind::Long,
+        "9223372036854775807",
+        at_least(1),
+        Medium,
+        ClusterWide,
+    )
+    .applied("Bytes per second that this broker copies from the sources of all mirrors."),
     row("node.id", Kind::Int, NONE, at_least(0), High, ReadOnly)
         .applied("Id of this broker, which must be unique in the cluster."),
     row("num.replica.alter.log.dirs.threads", Kind::Int, NONE, ANY, High, ReadOnly)

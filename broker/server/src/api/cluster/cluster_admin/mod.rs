@@ -6,6 +6,7 @@
 mod availability;
 mod backup;
 mod disconnect;
+mod mirrors;
 mod move_plans;
 mod status;
 
@@ -22,6 +23,7 @@ use ottla_protocol::cluster_admin::{
     ReasonKind, Reasons,
 };
 use ottla_types::acl::{Operation, Resource};
+use ottla_types::mirror::MirrorRequest;
 use ottla_types::move_plan::NewMovePlan;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, TopicIdPartition};
 use std::time::Duration;
@@ -69,7 +71,10 @@ fn decode(context: &Context, body: &Bytes) -> Result<AdminRequest, (ErrorCode, S
 fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (ErrorCode, String)> {
     let operations = match &request {
         AdminRequest::BackUpMetadata {} => backup::PERMISSIONS,
+        // The response has only the topics that the client may describe.
+        AdminRequest::Mirror(MirrorRequest::DescribeOrigins {}) => &[],
         AdminRequest::CheckMetadata {}
+        | AdminRequest::Mirror(MirrorRequest::Describe { .. })
         | AdminRequest::DescribeBroker {}
         | AdminRequest::DescribeCluster {}
         | AdminRequest::DescribeMovePlans {}
@@ -80,6 +85,7 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         | AdminRequest::Disconnect { .. }
         | AdminRequest::Cordon { .. }
         | AdminRequest::SubmitMovePlan(_)
+        | AdminRequest::Mirror(MirrorRequest::Alter { .. })
         | AdminRequest::AlterMovePlan { .. }
         | AdminRequest::Unregister { .. } => &[Operation::Alter],
     };
@@ -135,6 +141,7 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
         AdminRequest::AlterMovePlan { name, action } => {
             return move_plans::forward(context, Request::AlterMovePlan { name, action }).await;
         }
+        AdminRequest::Mirror(request) => return mirrors::handle(context, request).await,
         AdminRequest::DescribeCluster {} => Request::DescribeSessions,
         AdminRequest::AskPermit(ref request) => Request::AskPermit(acquire_command(request)),
         AdminRequest::PermitAll { duration_ms, ref reason } => {

@@ -226,6 +226,9 @@ fn validate(
         return Err(ProduceFailed::Refused(ErrorCode::InvalidTxnState));
     }
     let settings = topic.settings.load();
+    if settings.is_read_only {
+        return Err(ProduceFailed::ReadOnly);
+    }
     let validated = validation::check(
         context,
         &batch,

@@ -188,6 +188,8 @@ fn failed(index: i32, code: ErrorCode, error: Option<&ProduceFailed>) -> Partiti
         Some(
             other @ (ProduceFailed::Append(_)
             | ProduceFailed::InternalTopic(_)
+            | ProduceFailed::Mirrored { .. }
+            | ProduceFailed::ReadOnly
             | ProduceFailed::Unverified { .. }),
         ) => {
             entry.error_message = Some(StrBytes::from_string(other.to_string()));

@@ -1,0 +1,116 @@
+//! The transitions that the leader of a mirror partition reports.
+
+use crate::controller::draft::Draft;
+use crate::metadata::record::{EpochOffset, MirrorFailure, MirrorPartition, PartitionChange};
+use ottla_types::mirror::{AbortedTransaction, Failure, FailureCause, MirrorState};
+use ottla_types::{LeaderEpoch, Offset, TimestampMs, TopicIdPartition};
+
+/// A replica that misses more alignments is out of sync, and is truncated by its leader's epochs instead.
+const MAX_ALIGNMENTS: usize = 8;
+const MAX_ABORTED: usize = 16;
+
+/// Ignored unless the leader epoch and the version are current.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct PartitionReport {
+    pub id: TopicIdPartition,
+    pub leader_epoch: LeaderEpoch,
+    pub version: u64,
+    pub event: PartitionEvent,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum PartitionEvent {
+    Checkpoint {
+        source_epochs: Vec<EpochOffset>,
+        complete_ms: TimestampMs,
+    },
+    Failed(Failure),
+    /// The source has truncated its log to this offset, and the mirror is configured to follow.
+    Truncated(Offset),
+    /// The source lacks the offsets from `shared` to `end` of a formerly writable log.
+    Compared {
+        shared: Offset,
+        end: Offset,
+    },
+    /// The reset marker is committed.
+    Stopped {
+        offset: Offset,
+        aborted: Vec<AbortedTransaction>,
+    },
+}
+
+pub(super) fn apply(draft: &mut Draft, report: PartitionReport, at: TimestampMs) {
+    let is_leader = draft.image.partition(report.id).is_some_and(|it| it.leader_epoch == report.leader_epoch);
+    let mirrored =
+        draft.image.mirrored(report.id).filter(|it| is_leader && it.partition.version == report.version);
+    let Some(mirrored) = mirrored else { return };
+    let state = mirrored.state();
+    update(draft, &mirrored.partition, |draft, record| match report.event {
+        PartitionEvent::Checkpoint { source_epochs, complete_ms } if state.is_copying() => {
+            (record.source_epochs, record.complete_ms) = (source_epochs, complete_ms);
+        }
+        PartitionEvent::Failed(failure) if state.is_copying() => fail(record, &failure),
+        PartitionEvent::Truncated(offset) if state.is_copying() => align(draft, record, offset, Some(at)),
+        PartitionEvent::Compared { shared, end } if state == MirrorState::LogAlignment => {
+            if shared < end && !record.may_truncate {
+                let message = format!("offsets {shared} to {} exist only in this cluster", end - 1);
+                fail(record, &Failure::new(FailureCause::Diverged, message).truncating_to(shared));
+            } else {
+                align(draft, record, shared, Some(at));
+            }
+        }
+        PartitionEvent::Stopped { offset, aborted } if state == MirrorState::Stopping => {
+            record.stop_offset = Some(offset);
+            record.aborted =
+                aborted.iter().take(MAX_ABORTED).map(|it| (it.first_offset, it.producer_id)).collect();
+            record.alignments.clear();
+        }
+        _ => {}
+    });
+}
+
+pub(super) fn update(
+    draft: &mut Draft,
+    before: &MirrorPartition,
+    change: impl FnOnce(&mut Draft, &mut MirrorPartition),
+) {
+    let mut record = before.clone();
+    change(draft, &mut record);
+    if record != *before {
+        draft.push(MirrorPartition { version: before.version + 1, ..record });
+    }
+}
+
+pub(super) fn fail(record: &mut MirrorPartition, failure: &Failure) {
+    let Failure { cause, message, truncate_to } = failure.clone();
+    record.failure = Some(MirrorFailure { cause: cause as i32, message, truncate_to });
+}
+
+/// Voids the records from `offset` on. With `diverged_ms`, their offsets will name other records.
+pub(super) fn align(
+    draft: &mut Draft,
+    record: &mut MirrorPartition,
+    offset: Offset,
+    diverged_ms: Option<TimestampMs>,
+) {
+    let epoch = raise_leader_epoch(draft, record.id());
+    record.alignments.retain(|it| it.offset < offset);
+    record.alignments.push(EpochOffset { epoch, offset });
+    record.alignments.drain(..record.alignments.len().saturating_sub(MAX_ALIGNMENTS));
+    record.source_epochs.retain(|it| it.offset < offset);
+    (record.shared_end, record.may_truncate) = (None, false);
+    if let Some(at) = diverged_ms {
+        (record.diverged_offset, record.diverged_ms) = (offset, at);
+    }
+}
+
+pub(super) fn raise_leader_epoch(draft: &mut Draft, id: TopicIdPartition) -> i32 {
+    let Some(before) = draft.image.partition(id).cloned() else {
+        unreachable!("{id:?} is mirrored, so it exists")
+    };
+    draft.change_partition(
+        id,
+        PartitionChange { leader: Some(before.leader.0), ..PartitionChange::epoch_bump(id.partition) },
+    );
+    before.leader_epoch.next().0
+}

@@ -1,0 +1,192 @@
+//! Creates mirror topics, and gives them the partitions and settings of their source.
+
+use super::refuse;
+use crate::controller::draft::Draft;
+use crate::controller::{ApiError, Controller, CreateTopic, NewPartitions, share_configs};
+use crate::metadata::record::{EpochOffset, Mirror, MirrorPartition, MirrorTopic};
+use crate::metadata::{ConfigResource, Image, MirrorImage};
+use ottla_types::mirror::StopPoint;
+use ottla_types::mirror::settings::{READ_ONLY, is_copied};
+use ottla_types::{TimestampMs, TopicId, TopicIdPartition};
+use std::collections::BTreeMap;
+
+/// The most partitions that one request creates.
+const MAX_NEW_PARTITIONS: usize = 10_000;
+
+/// A topic as its source has it.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct SyncedTopic {
+    pub name: String,
+    pub source_topic_id: TopicId,
+    pub partitions: i32,
+    pub replication_factor: i16,
+    pub settings: BTreeMap<String, String>,
+    pub tombstone_retention_ms: Option<i64>,
+    /// Turns a writable topic into a mirror topic.
+    pub shared: Option<SharedHistory>,
+}
+
+/// The part of a local topic that the source has too.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct SharedHistory {
+    pub topic_id: TopicId,
+    pub generation: u32,
+    /// The epochs are this cluster's. Further partitions share nothing.
+    pub ends: Vec<StopPoint>,
+    /// The time at which the two topics parted.
+    pub until_ms: TimestampMs,
+    pub may_truncate: bool,
+}
+
+impl SyncedTopic {
+    /// True if submitting this would change nothing.
+    #[must_use]
+    pub fn is_applied(&self, image: &Image) -> bool {
+        let Some(topic) = image.topic_id(&self.name).and_then(|id| image.mirror_topic(id)) else {
+            return false;
+        };
+        let overrides = image.config(&ConfigResource::topic(&self.name));
+        self.shared.is_none()
+            && topic.partitions.len() as i32 >= self.partitions
+            && self.updated(&topic.record) == *topic.record
+            && self.settings.iter().all(|(key, value)| overrides.and_then(|it| it.get(key)) == Some(value))
+    }
+
+    fn updated(&self, record: &MirrorTopic) -> MirrorTopic {
+        let source_id = if record.source_id().is_zero() { self.source_topic_id } else { record.source_id() };
+        MirrorTopic {
+            source_topic_id: source_id.0.into(),
+            settings: self.settings.keys().cloned().collect(),
+            tombstone_retention_ms: self.tombstone_retention_ms,
+            ..record.clone()
+        }
+    }
+}
+
+impl Controller {
+    pub(super) fn sync_topics(
+        &mut self,
+        draft: &mut Draft,
+        mirror: &MirrorImage,
+        topics: &[SyncedTopic],
+        at: TimestampMs,
+    ) -> Vec<String> {
+        let (mut warnings, mut remaining) = (Vec::new(), MAX_NEW_PARTITIONS);
+        for topic in
+            topics.iter().filter(|topic| !mirror.retired.contains(&topic.name) && !mirror.record.is_paused)
+        {
+            let mut warn = |error: ApiError| {
+                warnings.push(format!("topic {}: {}", topic.name, error.message.unwrap_or_default()))
+            };
+            let (mut topic, mut own) = (topic.clone(), Draft::new(draft.image.clone()));
+            let check =
+                |key: &str, value: &str| share_configs::check(&self.image, &self.config.file, key, value);
+            topic.settings.retain(|key, value| check(key, value).map_err(&mut warn).is_ok());
+            match self.sync_topic(&mut own, &mirror.record, &topic, &mut remaining, at) {
+                Ok(()) => {
+                    draft.image = own.image;
+                    draft.records.append(&mut own.records);
+                }
+                Err(error) => warn(error),
+            }
+        }
+        warnings
+    }
+
+    fn sync_topic(
+        &mut self,
+        draft: &mut Draft,
+        mirror: &Mirror,
+        topic: &SyncedTopic,
+        remaining: &mut usize,
+        at: TimestampMs,
+    ) -> Result<(), ApiError> {
+        let new = |id: TopicId| MirrorTopic {
+            topic_id: id.0.into(),
+            mirror: mirror.name.clone(),
+            source_cluster_id: mirror.source_cluster_id.clone(),
+            generation: 1,
+            ..MirrorTopic::default()
+        };
+        let id = draft.image.topic_id(&topic.name);
+        let known = id.and_then(|id| draft.image.mirror_topic(id)).filter(|it| !it.is_writable());
+        let record = match (id, known.map(|it| MirrorTopic::clone(&it.record)), &topic.shared) {
+            (None, ..) => {
+                let (partitions, replication_factor) = (topic.partitions, topic.replication_factor);
+                let create =
+                    CreateTopic { partitions, replication_factor, ..CreateTopic::with_defaults(&topic.name) };
+                new(self.create_topic(draft, &create, remaining)?.topic_id)
+            }
+            (_, Some(it), _)
+                if it.mirror == mirror.name
+                    && !it.has_ended()
+                    && it.may_have_source(topic.source_topic_id) =>
+            {
+                it
+            }
+            (Some(id), None, Some(shared)) if shared.topic_id == id => {
+                let record = MirrorTopic { generation: shared.generation, since_ms: at, ..new(id) };
+                draft.push(record.clone());
+                demote(draft, topic, shared)?;
+                record
+            }
+            _ => return refuse("It exists in this cluster, and is not copied.".to_owned()),
+        };
+        draft.push(topic.updated(&record));
+        self.copy_settings(draft, &record, topic)?;
+        if draft.image.topic(record.id()).is_some_and(|it| (it.partitions.len() as i32) < topic.partitions) {
+            let more = NewPartitions { name: topic.name.clone(), count: topic.partitions, assignments: None };
+            self.expand_topic(draft, &more, remaining)?;
+        }
+        let mirrored = draft.image.mirror_topic(record.id()).map_or(0, |it| it.partitions.len() as i32);
+        for partition in mirrored..topic.partitions {
+            let topic_id = record.topic_id.clone();
+            draft.push(MirrorPartition {
+                topic_id,
+                partition,
+                complete_ms: at,
+                ..MirrorPartition::default()
+            });
+        }
+        Ok(())
+    }
+
+    fn copy_settings(
+        &self,
+        draft: &mut Draft,
+        before: &MirrorTopic,
+        topic: &SyncedTopic,
+    ) -> Result<(), ApiError> {
+        let resource = ConfigResource::topic(&topic.name);
+        let mut overrides = draft.image.config(&resource).cloned().unwrap_or_default();
+        // A retention that is no longer copied keeps its value, because the default could delete records.
+        overrides
+            .retain(|key, value| !before.settings.contains(key) || is_copied(key, value, false) == Ok(true));
+        overrides.retain(|key, _| key != READ_ONLY || topic.shared.is_none());
+        overrides.extend(topic.settings.clone());
+        self.store(draft, &resource, &overrides)
+    }
+}
+
+/// Makes the partitions read-only. Only then can their leaders tell which records the source lacks.
+fn demote(draft: &mut Draft, topic: &SyncedTopic, shared: &SharedHistory) -> Result<(), ApiError> {
+    let topic_id = shared.topic_id;
+    let count = draft.image.topic(topic_id).map_or(0, |it| it.partitions.len() as i32);
+    if count > topic.partitions {
+        return refuse(format!("It has {count} partitions here; add the missing ones at the source first."));
+    }
+    for partition in 0..count {
+        let end = shared.ends.get(partition as usize).unwrap_or(&StopPoint { offset: 0, source_epoch: -1 });
+        let before = draft.image.mirrored(TopicIdPartition { topic_id, partition });
+        draft.push(MirrorPartition {
+            topic_id: topic_id.0.into(),
+            partition,
+            version: before.map_or(0, |it| it.partition.version + 1),
+            shared_end: Some(EpochOffset { epoch: end.source_epoch, offset: end.offset }),
+            may_truncate: shared.may_truncate,
+            complete_ms: shared.until_ms,
+            ..MirrorPartition::default()
+        });
+    }
+    Ok(())
+}

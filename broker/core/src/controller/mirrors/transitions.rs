@@ -1,0 +1,141 @@
+//! The transitions that apply to whole topics.
+
+use super::refuse;
+use super::reports::{align, fail, raise_leader_epoch, update};
+use crate::controller::ApiError;
+use crate::controller::draft::Draft;
+use crate::metadata::MirrorTopicImage;
+use crate::metadata::record::{MirrorPhase, MirrorTopic};
+use crate::mirror::{drain_version, draining};
+use ottla_types::mirror::{Failure, FailureCause};
+use ottla_types::{TimestampMs, TopicId};
+
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum Transition {
+    Pause,
+    Resume,
+    Recover {
+        truncate: bool,
+    },
+    Promote {
+        quiet_period_ms: u64,
+    },
+    CancelPromotion,
+    Stop,
+    /// The source no longer has this topic.
+    Fail(Failure),
+}
+
+/// `promotion` is a new id, which only `Promote` uses.
+pub(super) fn apply(
+    draft: &mut Draft,
+    mirror: &str,
+    topics: &[TopicId],
+    transition: &Transition,
+    promotion: u64,
+    at: TimestampMs,
+) -> Result<Vec<String>, ApiError> {
+    let mut warnings = Vec::new();
+    for &id in topics {
+        let topic = draft.image.mirror_topic(id).filter(|it| it.record.mirror == mirror).cloned();
+        let Some((topic, name)) = topic.zip(draft.image.topic(id).map(|it| it.name.clone())) else {
+            continue;
+        };
+        let enter =
+            |phase| MirrorTopic { phase: phase as i32, promotion: None, ..MirrorTopic::clone(&topic.record) };
+        match (transition, topic.record.phase()) {
+            (Transition::CancelPromotion, MirrorPhase::Stopped) => {
+                warnings.push(format!("topic {name} has already stopped"))
+            }
+            (_, MirrorPhase::Stopped) => {}
+            (Transition::Pause, MirrorPhase::Draining) => {
+                warnings.push(format!("the promotion of topic {name} is cancelled"));
+                cancel(draft, topic.record.promotion);
+                draft.push(enter(MirrorPhase::Paused));
+            }
+            (Transition::Pause, MirrorPhase::Mirroring) => draft.push(enter(MirrorPhase::Paused)),
+            (Transition::Resume, MirrorPhase::Paused) => draft.push(enter(MirrorPhase::Mirroring)),
+            (Transition::CancelPromotion, _) => cancel(draft, topic.record.promotion),
+            (Transition::Pause | Transition::Resume, _) => {}
+            (&Transition::Promote { quiet_period_ms }, _) => {
+                promote(draft, &name, &topic, promotion, quiet_period_ms)?
+            }
+            (Transition::Stop, _) => stop(draft, &topic, None, at),
+            (&Transition::Recover { truncate }, _) => recover(draft, &topic, truncate, at),
+            (Transition::Fail(failure), _) => {
+                topic.partitions.values().for_each(|it| update(draft, it, |_, record| fail(record, failure)));
+            }
+        }
+    }
+    Ok(warnings)
+}
+
+/// The topics of a promotion may share transactions, so none continues without the others.
+fn cancel(draft: &mut Draft, promotion: Option<u64>) {
+    for topic in promotion.map(|id| draining(&draft.image, id)).unwrap_or_default() {
+        let phase = MirrorPhase::Mirroring as i32;
+        draft.push(MirrorTopic { phase, promotion: None, ..MirrorTopic::clone(&topic.record) });
+    }
+}
+
+/// A topic that already drains brings the other topics of its promotion along.
+fn promote(
+    draft: &mut Draft,
+    name: &str,
+    topic: &MirrorTopicImage,
+    promotion: u64,
+    quiet_period_ms: u64,
+) -> Result<(), ApiError> {
+    if let Some(stuck) = topic.mirrored().find(|it| !it.state().is_copying()) {
+        let (partition, state) = (stuck.partition.partition, stuck.state());
+        return refuse(format!(
+            "{name}-{partition} is {state}; resume or recover it first, or accept a loss with `stop`."
+        ));
+    }
+    let together = match topic.record.promotion {
+        Some(id) if id == promotion => Vec::new(),
+        Some(id) => draining(&draft.image, id),
+        None => vec![topic.clone()],
+    };
+    for topic in together {
+        let (phase, promotion) = (MirrorPhase::Draining as i32, Some(promotion));
+        draft.push(MirrorTopic { phase, promotion, quiet_period_ms, ..MirrorTopic::clone(&topic.record) });
+    }
+    Ok(())
+}
+
+pub(super) fn end_drain(draft: &mut Draft, promotion: u64, version: u64, at: TimestampMs) {
+    let topics = draining(&draft.image, promotion);
+    if drain_version(&topics) == Some(version) {
+        topics.iter().for_each(|topic| stop(draft, topic, Some(promotion), at));
+    }
+}
+
+fn stop(draft: &mut Draft, topic: &MirrorTopicImage, promotion: Option<u64>, stopped_ms: TimestampMs) {
+    let phase = MirrorPhase::Stopped as i32;
+    draft.push(MirrorTopic {
+        phase,
+        promotion,
+        stopped_ms,
+        settings: Vec::new(),
+        ..MirrorTopic::clone(&topic.record)
+    });
+    for partition in topic.partitions.values() {
+        update(draft, partition, |draft, record| {
+            (record.failure, record.shared_end) = (None, None);
+            record.stop_epoch = raise_leader_epoch(draft, record.id());
+        });
+    }
+}
+
+fn recover(draft: &mut Draft, topic: &MirrorTopicImage, truncate: bool, at: TimestampMs) {
+    for partition in topic.partitions.values() {
+        let Some(failure) = partition.to_failure() else { continue };
+        update(draft, partition, |draft, record| {
+            record.failure = None;
+            if let Some(offset) = failure.truncate_to.filter(|_| truncate) {
+                align(draft, record, offset, (failure.cause == FailureCause::Diverged).then_some(at));
+            }
+        });
+    }
+}

@@ -1,0 +1,170 @@
+//! Stores the offsets that a mirror copies, without replacing those of a group that has moved here.
+
+use super::{Group, RequestContext, Shard};
+use crate::group::context::CoordinatorResult;
+use crate::group::offsets::{CommitPartition, CommitRequest, CommitTopic, Committer};
+use crate::group::records::{OffsetKey, OffsetValue, Record};
+use crate::metadata::{Image, Mirrored};
+use ottla_types::{ErrorCode, Offset, TimestampMs, TopicIdPartition};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The source's offsets with their metadata, already lowered to the ends of the copies.
+pub type CopiedOffsets = BTreeMap<TopicIdPartition, (Offset, String)>;
+
+/// The relation of a group to the topics of one mirror.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MirroredGroup {
+    Unknown,
+    /// All its offsets are the source's.
+    Copied,
+    /// It has members here, has committed here, or its topics have failed over.
+    Moved,
+}
+
+fn is_local(value: &OffsetValue, mirrored: &Mirrored) -> bool {
+    crate::fail_point!("mirror-overwrites-commits", return false);
+    !value.is_mirrored && value.commit_timestamp_ms >= mirrored.topic.since_ms
+}
+
+/// The value that replaces `stored`. A copy from before `renew_before` is written again, so that it does not expire.
+fn decide(
+    mirrored: &Mirrored,
+    stored: Option<&OffsetValue>,
+    source: Option<(Offset, &str)>,
+    renew_before: TimestampMs,
+    now: TimestampMs,
+) -> Option<OffsetValue> {
+    let value = |offset, metadata: &str, is_mirrored| OffsetValue {
+        offset,
+        leader_epoch: -1,
+        metadata: Some(metadata).filter(|text| !text.is_empty()).map(Arc::from),
+        commit_timestamp_ms: now.max(mirrored.partition.diverged_ms),
+        expire_timestamp_ms: None,
+        topic_id: mirrored.topic.id(),
+        is_mirrored,
+    };
+    let Some(stored) = stored else { return source.map(|(offset, metadata)| value(offset, metadata, true)) };
+    let (is_local, limit) = (is_local(stored, mirrored), mirrored.partition.diverged_offset);
+    if stored.commit_timestamp_ms < mirrored.partition.diverged_ms && stored.offset > limit {
+        return Some(value(limit, stored.metadata(), !is_local));
+    }
+    let (offset, metadata) = source.filter(|_| !is_local)?;
+    // A source that mirrors the topic back returns these offsets late.
+    let offset = if mirrored.topic.has_ended() { offset.max(stored.offset) } else { offset };
+    let is_current = (offset, metadata) == (stored.offset, stored.metadata())
+        && stored.commit_timestamp_ms >= renew_before;
+    (!is_current).then(|| value(offset, metadata, true))
+}
+
+impl Shard {
+    fn offsets_in_mirror(
+        &self,
+        image: &Image,
+        mirror: &str,
+        group: &str,
+    ) -> impl Iterator<Item = (Mirrored, &OffsetValue)> {
+        let stored = self.offsets.group(group).into_iter().flatten();
+        let stored = stored
+            .flat_map(|(topic, partitions)| partitions.iter().map(move |it| (topic, *it.0, &it.1.value)));
+        stored.filter_map(move |(topic, partition, value)| {
+            let topic_id =
+                image.topic_id(topic).filter(|id| value.topic_id.is_zero() || value.topic_id == *id)?;
+            Some((
+                image
+                    .mirrored(TopicIdPartition { topic_id, partition })
+                    .filter(|it| it.topic.mirror == mirror)?,
+                value,
+            ))
+        })
+    }
+
+    /// The groups that have offsets in a mirror's topics.
+    #[must_use]
+    pub fn groups_in_mirror(&self, image: &Image, mirror: &str) -> BTreeSet<Arc<str>> {
+        let topics = image.topics_of_mirror(mirror);
+        self.offsets.groups_with_topics(&topics.iter().map(|(topic, _)| (&*topic.name, topic.id)).collect())
+    }
+
+    pub fn mirrored_group(
+        &self,
+        image: &Image,
+        mirror: &str,
+        group: &str,
+    ) -> Result<MirroredGroup, ErrorCode> {
+        self.check_active()?;
+        let has_moved = |(mirrored, value): (Mirrored, &OffsetValue)| {
+            is_local(value, &mirrored) || mirrored.topic.has_ended() && mirrored.topic.promotion.is_none()
+        };
+        let offsets = || self.offsets_in_mirror(image, mirror, group);
+        Ok(if self.groups.get(group).is_some_and(|it| it.member_count() > 0) || offsets().any(has_moved) {
+            MirroredGroup::Moved
+        } else if offsets().next().is_some() {
+            MirroredGroup::Copied
+        } else {
+            MirroredGroup::Unknown
+        })
+    }
+
+    /// `source` is `None` if it could not be read, which keeps the stored copies from expiring.
+    pub fn copy_offsets(
+        &mut self,
+        request_ctx: RequestContext<'_>,
+        image: &Image,
+        mirror: &str,
+        group: &str,
+        source: Option<&CopiedOffsets>,
+    ) -> Result<CoordinatorResult<()>, ErrorCode> {
+        self.check_active()?;
+        if matches!(self.groups.get(group), Some(Group::Share(_))) {
+            return Err(ErrorCode::InconsistentGroupProtocol);
+        }
+        let (now, name) = (request_ctx.at.wall_ms, Arc::<str>::from(group));
+        let renew_before = now - self.settings.broker.offsets_retention_ms / 2;
+        let stored: BTreeMap<_, _> =
+            self.offsets_in_mirror(image, mirror, group).map(|it| (it.0.partition.id(), it.1)).collect();
+        let ids: BTreeSet<_> = stored.keys().chain(source.into_iter().flat_map(BTreeMap::keys)).collect();
+        let change = |id: &TopicIdPartition| {
+            let (topic, stored) = (&image.topic(id.topic_id)?.name, stored.get(id).copied());
+            let wanted = match source {
+                Some(source) => source.get(id).map(|(offset, metadata)| (*offset, metadata.as_str())),
+                None => stored.map(|it| (it.offset, it.metadata())),
+            };
+            let value = decide(&image.mirrored(*id)?, stored, wanted, renew_before, now)?;
+            let key = OffsetKey { group: name.clone(), topic: topic.clone(), partition: id.partition };
+            (!self.offsets.is_pending(group, topic, id.partition)).then_some((key, value))
+        };
+        let changes: Vec<_> = ids.into_iter().filter_map(change).collect();
+        if changes.is_empty() {
+            return Ok(CoordinatorResult::without_records(()));
+        }
+        self.reserve_commit(&as_commit(group, &changes))?;
+        let (_, mut ctx) = self.begin(request_ctx);
+        ctx.atomic = false;
+        ctx.records.extend(changes.into_iter().map(|(key, value)| Record::Offset(key, Some(value))));
+        Ok(ctx.finish(()).checked(self, Some(group)))
+    }
+}
+
+/// The commit that would need as much memory as `changes`.
+fn as_commit<'a>(group_id: &'a str, changes: &'a [(OffsetKey, OffsetValue)]) -> CommitRequest<'a> {
+    let partition = |(key, value): &'a (OffsetKey, OffsetValue)| CommitPartition {
+        partition: key.partition,
+        offset: value.offset,
+        leader_epoch: value.leader_epoch,
+        metadata: value.metadata(),
+    };
+    let topics = changes.chunk_by(|a, b| a.1.topic_id == b.1.topic_id).map(|topic| CommitTopic {
+        name: &topic[0].0.topic,
+        topic_id: topic[0].1.topic_id,
+        partitions: topic.iter().map(partition).collect(),
+    });
+    let from = Committer {
+        member_id: "",
+        group_instance_id: None,
+        generation_id_or_member_epoch: -1,
+        transactional: false,
+        knows_member_epochs: true,
+    };
+    CommitRequest { group_id, from, retention_ms: None, topics: topics.collect() }
+}

@@ -1,0 +1,82 @@
+//! Describes and changes mirrors.
+
+use super::refused;
+use crate::api::Context;
+use ottla_core::controller::ApiError;
+use ottla_core::metadata::feature::{METADATA_VERSION, MIRRORS};
+use ottla_core::mirror::not_found;
+use ottla_protocol::cluster_admin::AdminResponse;
+use ottla_types::ErrorCode;
+use ottla_types::acl::Operation;
+use ottla_types::mirror::{MirrorAction, MirrorRequest, MirrorResponse};
+
+pub(super) async fn handle(context: &Context, request: MirrorRequest) -> AdminResponse {
+    // An administrator acts on all topics of a mirror, and so must see them.
+    let sees_all = context.has_cluster_permission(Operation::Alter);
+    let response = match request {
+        MirrorRequest::Describe { name } => describe(context, name, sees_all).await,
+        MirrorRequest::DescribeOrigins {} => {
+            let image = context.image();
+            let visible = image.mirror_topics().filter(|(topic, _)| context.may_describe_topic(&topic.name));
+            Ok(MirrorResponse::Origins(visible.map(|(topic, copy)| copy.origin(&topic.name)).collect()))
+        }
+        MirrorRequest::Alter { name, action } => alter(context, &name, action).await,
+    };
+    response.map_or_else(refused, AdminResponse::Mirror)
+}
+
+async fn describe(
+    context: &Context,
+    name: Option<String>,
+    sees_all: bool,
+) -> Result<MirrorResponse, ApiError> {
+    let (image, mut mirrors) = (context.image(), Vec::new());
+    let selected: Vec<_> = match name {
+        Some(name) => vec![image.mirrors().get(&name).ok_or_else(not_found)?],
+        None => image.mirrors().values().collect(),
+    };
+    for mirror in selected {
+        let mut status = context.broker.mirrors.describe(&mirror.record).await;
+        if !sees_all {
+            status.topics.retain(|topic| context.may_describe_topic(&topic.name));
+            // These name topics, groups and principals.
+            status.started.clear();
+            status.warnings.truncate(1);
+            status
+                .warnings
+                .fill("the mirror has warnings, which need Alter on the cluster to be shown".to_owned());
+        }
+        mirrors.push(status);
+    }
+    Ok(MirrorResponse::Mirrors(mirrors))
+}
+
+async fn alter(context: &Context, name: &str, action: MirrorAction) -> Result<MirrorResponse, ApiError> {
+    // Below the level, the controller may run a build that cannot decode the request.
+    let level = context.image().feature(METADATA_VERSION);
+    if level < MIRRORS {
+        let message = format!(
+            "the cluster runs at {METADATA_VERSION} {level}; a mirror requires level {MIRRORS}. Once all brokers are \
+             upgraded, run `ottla cluster features --set {METADATA_VERSION}={MIRRORS}`, which cannot be undone."
+        );
+        return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
+    }
+    let audit = context.begin_audit_of("alter mirror", || match &action {
+        MirrorAction::Create { config } | MirrorAction::Update { config } => {
+            format!(
+                "{name}: {action:?} from {}",
+                config.0.get("bootstrap.servers").map_or("", String::as_str)
+            )
+        }
+        _ => format!("{name}: {action:?}"),
+    });
+    let altered = Box::pin(context.broker.mirrors.alter(name, action)).await;
+    // After a retriable error, a part of the action may have taken effect.
+    if !altered
+        .as_ref()
+        .is_err_and(|error| error.code.is_retriable() && error.code != ErrorCode::UnknownTopicOrPartition)
+    {
+        audit.conclude(altered.is_ok());
+    }
+    altered.map(|it| MirrorResponse::Altered { topics: it.topics, warnings: it.warnings })
+}

@@ -1,0 +1,45 @@
+//! Copies the ACLs of a source.
+
+use super::link::{Link, source_error};
+use super::topics::Survey;
+use ottla_core::controller::{ApiError, MirrorCommand};
+use ottla_core::mirror::AclChanges;
+use std::collections::BTreeSet;
+
+impl Link {
+    /// Returns warnings about the ACLs that were left out.
+    pub async fn sync_acls(&self, survey: &Survey) -> Result<Vec<String>, ApiError> {
+        if !self.copies_acls() {
+            return Ok(Vec::new());
+        }
+        let selects = |acl: &_| self.config.acl_exclusion(acl).is_none();
+        let source: BTreeSet<_> = match survey.source.acls().await {
+            Ok(Some(acls)) => acls.into_iter().filter(selects).collect(),
+            Ok(None) => return Ok(Vec::new()),
+            Err(error) if error.is_retriable() => return Err(source_error(error)),
+            Err(error) => return Ok(vec![format!("ACLs are not copied: {error}")]),
+        };
+        if self.broker.config.authorizer.is_none() {
+            let warning = || "ACLs are not copied, because this cluster has no authorizer".to_owned();
+            return Ok((!source.is_empty()).then(warning).into_iter().collect());
+        }
+        let (mut previous, mut warnings) = (AclChanges::default(), Vec::new());
+        loop {
+            let image = self.broker.metadata.image();
+            let changes =
+                image.mirrors().get(&self.name).map(|it| AclChanges::between(&image, it, &source, selects));
+            let Some(changes) = changes.filter(|it| *it != previous && *it != AclChanges::default()) else {
+                return Ok(warnings);
+            };
+            warnings = self.submit(MirrorCommand::Acls(changes.clone())).await?;
+            previous = changes;
+        }
+    }
+
+    fn copies_acls(&self) -> bool {
+        let image = self.broker.metadata.image();
+        let topics = image.topics_of_mirror(&self.name);
+        let is_over = !topics.is_empty() && topics.iter().all(|it| it.1.record.has_ended());
+        !is_over && image.mirrors().get(&self.name).is_some_and(|it| !it.record.started.is_empty())
+    }
+}

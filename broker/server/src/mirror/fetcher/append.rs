@@ -1,0 +1,184 @@
+//! Appends a response, after the metadata has recorded the source's new leader epochs.
+
+use super::{MAX_BACKOFF, PARTITION_FETCH_BYTES, SourceFetcher, Stream};
+use crate::mirror::link::Link;
+use bytes::Bytes;
+use ottla_core::controller::PartitionEvent;
+use ottla_core::mirror::{Append, Objection};
+use ottla_core::replication::FetchResult;
+use ottla_types::{ErrorCode, TimestampMs, TopicIdPartition};
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
+use tokio::time::Instant;
+
+/// A follower stays in the ISR only if it reaches the end of the log now and then.
+const MAX_UNREPLICATED_BYTES: usize = 8 << 20;
+
+impl SourceFetcher {
+    pub(super) async fn apply(
+        &mut self,
+        partitions: BTreeMap<TopicIdPartition, (FetchResult, Bytes)>,
+        sent_ms: TimestampMs,
+    ) {
+        let mut postponed = Vec::new();
+        for (id, (fetched, records)) in partitions {
+            let is_large = records.len() > PARTITION_FETCH_BYTES as usize / 8;
+            if let Some(append) =
+                self.attempt(id, |link, stream| stream.plan(link, &fetched, records, sent_ms))
+            {
+                postponed.extend(self.append_or_report(id, append).map(|append| (id, append)));
+            }
+            if is_large {
+                tokio::task::yield_now().await;
+            }
+        }
+        self.append_reported(postponed).await;
+    }
+
+    /// Runs a step of a stream, and ends the stream if it objects.
+    pub(super) fn attempt<R>(
+        &mut self,
+        id: TopicIdPartition,
+        step: impl FnOnce(&Link, &mut Stream) -> Result<R, Objection>,
+    ) -> Option<R> {
+        let stream = self.streams.get_mut(&id)?;
+        let result = step(&self.link, stream).map_err(|objection| (stream.copy.clone(), objection));
+        result.map_err(|(copy, objection)| self.object(&copy, objection)).ok()
+    }
+
+    /// Returns `append` if it has to wait for a report.
+    pub(super) fn append_or_report(&mut self, id: TopicIdPartition, mut append: Append) -> Option<Append> {
+        self.attempt(id, |link, stream| stream.check_tombstones(link, &append))?;
+        let copy = &self.streams.get(&id)?.copy;
+        let Some(source_epochs) = append.new_epochs(&copy.mirrored.partition, copy.end) else {
+            self.append(id, &append);
+            return None;
+        };
+        let complete_ms = self.link.with_progress(copy, |progress| progress.complete_ms());
+        self.reports.push(copy.report(PartitionEvent::Checkpoint { source_epochs, complete_ms }));
+        Some(append)
+    }
+
+    pub(super) async fn append_reported(&mut self, postponed: Vec<(TopicIdPartition, Append)>) {
+        self.send_reports().await;
+        for (id, mut append) in postponed {
+            let recorded = self.attempt(id, |_, stream| {
+                stream.refresh()?;
+                let missing = append.new_epochs(&stream.copy.mirrored.partition, stream.copy.end);
+                missing.map_or(Ok(()), |_| Err(Objection::Wait("the controller of this cluster".to_owned())))
+            });
+            if recorded.is_some() {
+                self.append(id, &append);
+            }
+        }
+    }
+
+    fn append(&mut self, id: TopicIdPartition, append: &Append) {
+        if append.batches.is_empty() || self.attempt(id, |link, stream| stream.append(link, append)).is_none()
+        {
+            return;
+        }
+        self.troubles.remove(&id);
+        let stream = &self.streams[&id];
+        if stream.unreplicated_bytes >= MAX_UNREPLICATED_BYTES {
+            self.session.remove(&id);
+            self.held.insert(id, Instant::now());
+        } else {
+            self.session.set(id, stream.fetch_at(stream.position, PARTITION_FETCH_BYTES).1);
+        }
+    }
+
+    pub(super) fn release_held(&mut self) {
+        for (id, since) in self.held.clone() {
+            let position = self.attempt(id, |_, stream| {
+                stream.refresh()?;
+                if since.elapsed() > MAX_BACKOFF {
+                    return Err(Objection::Wait("the replicas in this cluster".to_owned()));
+                }
+                let is_replicated = stream.copy.high_watermark == stream.copy.end;
+                Ok(is_replicated.then(|| stream.fetch_at(stream.position, PARTITION_FETCH_BYTES).1))
+            });
+            if let Some(position) = position.flatten() {
+                self.held.remove(&id);
+                self.session.set(id, position);
+            }
+        }
+    }
+}
+
+impl Stream {
+    fn plan(
+        &mut self,
+        link: &Link,
+        fetched: &FetchResult,
+        records: Bytes,
+        sent_ms: TimestampMs,
+    ) -> Result<Append, Objection> {
+        link.broker.replicas.quotas.mirrors.record(link.broker.clock.now_ms(), records.len() as u64);
+        self.refresh()?;
+        if fetched.error != ErrorCode::None {
+            return Err(fetched.error.into());
+        }
+        if fetched.diverging.is_some() {
+            return Err(Objection::Wait("a comparison with the source's log".to_owned()));
+        }
+        self.source_start = self.source_start.max(fetched.log_start_offset.min(self.position));
+        self.source_end = fetched.high_watermark;
+        self.observe(link, sent_ms);
+        Append::of_records(
+            records,
+            self.copy.end,
+            self.position,
+            self.source_end,
+            link.broker.clock.wall_ms(),
+        )
+    }
+
+    /// Notes that the source had the known offsets at that time.
+    pub(super) fn observe(&self, link: &Link, at: TimestampMs) {
+        self.replica.follow_log_start(&self.copy, self.source_start);
+        link.with_progress(&self.copy, |progress| {
+            progress.waiting_for = None;
+            progress.observe(self.source_end, self.copy.high_watermark, at);
+        });
+    }
+
+    fn check_tombstones(&self, link: &Link, append: &Append) -> Result<(), Objection> {
+        let now = link.broker.clock.wall_ms();
+        link.with_progress(&self.copy, |progress| {
+            if self.copy.start.max(self.source_start) >= self.copy.end {
+                progress.begin_empty(now);
+            }
+            let gap = append.first_gap.zip(self.copy.mirrored.topic.tombstone_retention_ms);
+            gap.map_or(Ok(()), |(offset, retention_ms)| {
+                progress.check_gap(offset, retention_ms, now).map_err(Objection::Fail)
+            })
+        })
+    }
+
+    fn append(&mut self, link: &Link, append: &Append) -> Result<(), Objection> {
+        let after = self
+            .replica
+            .append_mirrored(&self.copy, &append.batches, link.broker.clock.now())
+            .map_err(|error| {
+                if error.code() == ErrorCode::KafkaStorageError && self.replica.is_on_full_disk() {
+                    link.broker.registration.report_disk_full();
+                }
+                Objection::Wait(format!("the local log ({error})"))
+            })?;
+        let before = std::mem::replace(&mut self.copy, after);
+        if before.end > 0 && self.position > before.end {
+            let (offsets, count) = (before.end..self.position, self.position.abs_diff(before.end));
+            tracing::warn!(mirror = link.name, partition = %self.replica, ?offsets, "the source deleted records before they were copied");
+            link.observed.skipped_offsets.fetch_add(count, Relaxed);
+            link.with_progress(&self.copy, |progress| progress.skipped_offsets += count);
+        }
+        let bytes: usize = append.batches.iter().map(|batch| batch.bytes.len()).sum();
+        link.observed.copied_bytes.fetch_add(bytes as u64, Relaxed);
+        self.unreplicated_bytes =
+            bytes + if before.high_watermark < before.end { self.unreplicated_bytes } else { 0 };
+        (self.position, self.stalls) = (self.copy.end, 0);
+        self.replica.follow_log_start(&self.copy, self.source_start);
+        Ok(())
+    }
+}

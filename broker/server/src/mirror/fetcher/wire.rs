@@ -1,0 +1,116 @@
+//! Sends the Fetch requests of one connection to a source, as a `read_uncommitted` consumer.
+
+use crate::fetcher::wire::{fetch_result, session_request};
+use bytes::Bytes;
+use kafka_protocol::messages::TopicName;
+use ottla_client::{ClientError, Connection};
+use ottla_core::fetch_session::{FetchPartition, SessionHeader, SessionRequest};
+use ottla_core::replication::FetchResult;
+use ottla_protocol::{ApiKey, StrBytes};
+use ottla_types::{ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+
+const LAST_FETCHED_EPOCH_FROM: i16 = 12;
+const TOPIC_IDS_FROM: i16 = 13;
+const MAX_THROTTLE: Duration = Duration::from_secs(60);
+
+#[derive(Debug)]
+pub(super) struct Wire {
+    pub connection: Connection,
+    /// The name and the source's id of each local topic.
+    topics: BTreeMap<TopicId, (TopicName, TopicId)>,
+    /// The reverse, with an empty name or a zero id as in a response.
+    local_ids: BTreeMap<(TopicName, TopicId), TopicId>,
+    max_version: i16,
+    pub max_bytes: i32,
+    pub throttled_until: Instant,
+}
+
+#[derive(Debug)]
+pub(super) struct Response {
+    pub error: ErrorCode,
+    pub session_id: i32,
+    /// A throttled response omits partitions that have changed.
+    pub is_throttled: bool,
+    pub partitions: BTreeMap<TopicIdPartition, (FetchResult, Bytes)>,
+}
+
+impl Wire {
+    pub fn new(connection: Connection) -> Self {
+        let (topics, local_ids) = Default::default();
+        Self {
+            connection,
+            topics,
+            local_ids,
+            max_version: TOPIC_IDS_FROM,
+            max_bytes: 0,
+            throttled_until: Instant::now(),
+        }
+    }
+
+    /// A topic without an id switches all requests to names, at which the source ends the session.
+    pub fn introduce(&mut self, local: TopicId, name: &str, source: TopicId) {
+        let name = TopicName(StrBytes::from_string(name.to_owned()));
+        self.local_ids
+            .extend([((name.clone(), TopicId::ZERO), local), ((TopicName::default(), source), local)]);
+        self.topics.insert(local, (name, source));
+        if source.is_zero() {
+            self.max_version = TOPIC_IDS_FROM - 1;
+        }
+    }
+
+    /// Fetches outside the session, and without waiting for records.
+    pub async fn probe(
+        &mut self,
+        partitions: Vec<(TopicIdPartition, FetchPartition)>,
+    ) -> Result<Response, ClientError> {
+        self.fetch(
+            SessionRequest { header: SessionHeader::LEGACY, partitions, forgotten: Vec::new() },
+            Duration::ZERO,
+        )
+        .await
+    }
+
+    pub async fn fetch(
+        &mut self,
+        mut request: SessionRequest<TopicIdPartition>,
+        wait: Duration,
+    ) -> Result<Response, ClientError> {
+        if Instant::now() < self.throttled_until {
+            tokio::time::sleep_until(self.throttled_until).await;
+        }
+        let version = self.connection.version(ApiKey::Fetch, self.max_version)?;
+        if version < LAST_FETCHED_EPOCH_FROM {
+            request
+                .partitions
+                .iter_mut()
+                .for_each(|(_, position)| position.last_fetched_epoch = LeaderEpoch::NONE);
+        }
+        let request = session_request(&request, |id| self.topics[&id].clone())
+            .with_max_wait_ms(wait.as_millis() as i32)
+            .with_min_bytes(1)
+            .with_max_bytes(self.max_bytes);
+        let response = self.connection.send_with(request, version, wait).await?;
+        let throttle = Duration::from_millis(response.throttle_time_ms.max(0).unsigned_abs().into());
+        self.throttled_until = Instant::now() + throttle.min(MAX_THROTTLE);
+        let mut partitions = BTreeMap::new();
+        for topic in response.responses {
+            let Some(&topic_id) = self.local_ids.get(&(topic.topic, TopicId(topic.topic_id))) else {
+                continue;
+            };
+            for data in topic.partitions {
+                let mut result = fetch_result(&data);
+                // A referral to a follower has no records, and must not be taken for a gap.
+                if data.preferred_read_replica.0 >= 0 {
+                    result.error = ErrorCode::ReplicaNotAvailable;
+                }
+                let id = TopicIdPartition { topic_id, partition: data.partition_index };
+                partitions.insert(id, (result, data.records.unwrap_or_default()));
+            }
+        }
+        let error = ErrorCode::from_code(response.error_code);
+        Ok(Response { error, session_id: response.session_id, is_throttled: !throttle.is_zero(), partitions })
+    }
+}

@@ -1,0 +1,214 @@
+//! The work that one broker does for a whole mirror: topics, settings, ACLs, the source's identity and drains.
+//!
+//! Two supervisors may overlap for a moment, because the controller checks each command against its own state.
+
+use super::link::{Link, text};
+use super::source_ends::SourceEnds;
+use super::topics::Survey;
+use ottla_core::controller::{ApiError, MirrorCommand, Transition};
+use ottla_core::metadata::record::MirrorPhase;
+use ottla_core::metadata::{Image, MirrorTopicImage};
+use ottla_core::mirror::{Drain, Objection, check_topic};
+use ottla_types::mirror::{Failure, FailureCause, MirrorState};
+use ottla_types::{ErrorCode, TopicId, broker_key};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+const INTERVAL: Duration = Duration::from_secs(2);
+const DRAIN_INTERVAL: Duration = Duration::from_millis(150);
+/// The source lists all its topics no more often than this, unless settings are copied more often.
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(3);
+const MAX_WARNINGS: usize = 200;
+
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    pub source_error: Option<String>,
+    pub warnings: BTreeSet<String>,
+    pub ends: SourceEnds,
+}
+
+pub(super) struct Supervisor {
+    pub link: Arc<Link>,
+    pub drains: BTreeMap<u64, Drain>,
+    suspected_since: BTreeMap<TopicId, Instant>,
+    logged: BTreeMap<TopicId, MirrorState>,
+    discovered: Option<Instant>,
+    /// The last copy of settings and ACLs, and the number of topics and patterns at that time.
+    refreshed: Option<(Instant, usize)>,
+    lasting_warnings: Vec<String>,
+}
+
+pub(super) async fn run(link: Arc<Link>) {
+    let (metadata, me) = (&link.broker.metadata, link.broker.config.node_id);
+    let is_mine =
+        |image: &Image| image.data_brokers().find(|it| it.is_active()).is_some_and(|it| it.id == me);
+    let is_draining = |image: &Image| {
+        image.topics_of_mirror(&link.name).iter().any(|it| it.1.record.phase() == MirrorPhase::Draining)
+    };
+    loop {
+        metadata.wait_until(is_mine).await;
+        let (drains, suspected_since, logged, discovered, refreshed, lasting_warnings) = Default::default();
+        let mut supervisor = Supervisor {
+            link: link.clone(),
+            drains,
+            suspected_since,
+            logged,
+            discovered,
+            refreshed,
+            lasting_warnings,
+        };
+        while is_mine(&metadata.image()) {
+            supervisor.log_states();
+            let result = supervisor.round().await;
+            supervisor.conclude(result).await;
+            tokio::time::sleep(DRAIN_INTERVAL).await;
+            let pause = supervisor.refresh_interval().min(INTERVAL).saturating_sub(DRAIN_INTERVAL);
+            _ = tokio::time::timeout(pause, metadata.wait_until(is_draining)).await;
+        }
+        *link.observed.findings.lock() = None;
+    }
+}
+
+impl Supervisor {
+    pub fn note<R>(&self, change: impl FnOnce(&mut Findings) -> R) -> R {
+        change(self.link.observed.findings.lock().get_or_insert_default())
+    }
+
+    fn refresh_interval(&self) -> Duration {
+        let (config, key) = (&self.link.broker.config, broker_key!("mirror.metadata.refresh.interval.ms"));
+        Duration::from_millis(self.link.broker.metadata.image().broker_config(
+            key,
+            config.node_id,
+            &config.static_settings,
+        ))
+    }
+
+    async fn round(&mut self) -> Result<(), ApiError> {
+        let image = self.link.broker.metadata.image();
+        let Some(mirror) = image.mirrors().get(&self.link.name).map(|it| &it.record) else { return Ok(()) };
+        let names: Vec<_> =
+            image.topics_of_mirror(&mirror.name).iter().map(|it| it.0.name.to_string()).collect();
+        let survey = self.link.survey(Some(&names)).await?;
+        self.check_topics(&image, &survey).await?;
+        let size = names.len() + mirror.started.len();
+        let is_stale =
+            self.refreshed.is_none_or(|(at, known)| known != size || at.elapsed() >= self.refresh_interval());
+        let complete = self.watch_ends(&image, &survey).await;
+        // A promotion takes the last partitions, settings and ACLs along.
+        let is_full = is_stale || !complete.is_empty();
+        if !mirror.is_paused
+            && (is_full || self.discovered.is_none_or(|at| at.elapsed() >= DISCOVERY_INTERVAL))
+        {
+            self.discover(is_full).await?;
+            self.refreshed = is_full.then(|| (Instant::now(), size)).or(self.refreshed);
+        }
+        for (promotion, version) in complete {
+            self.link.submit(MirrorCommand::EndDrain { promotion, version }).await?;
+        }
+        Ok(())
+    }
+
+    async fn conclude(&self, result: Result<(), ApiError>) {
+        if let Some(error) = result.clone().err().filter(|it| it.code == ErrorCode::InconsistentClusterId) {
+            let image = self.link.broker.metadata.image();
+            let topics: Vec<_> = image.topics_of_mirror(&self.link.name).into_iter().map(|it| it.1).collect();
+            _ = self.fail(&topics, Failure::new(FailureCause::OtherCluster, text(error))).await;
+        }
+        let (mirror, error) = (&self.link.name, result.err().map(text));
+        match (self.note(|it| std::mem::replace(&mut it.source_error, error.clone())), error) {
+            (None, Some(error)) => {
+                tracing::warn!(mirror, error, "a mirror cannot follow its source, and will retry")
+            }
+            (Some(_), None) => tracing::info!(mirror, "a mirror follows its source again"),
+            _ => {}
+        }
+    }
+
+    async fn check_topics(&mut self, image: &Image, survey: &Survey) -> Result<(), ApiError> {
+        let before = std::mem::take(&mut self.suspected_since);
+        for (topic, copy) in image.topics_of_mirror(&self.link.name) {
+            let found = survey.metadata.topic(&topic.name).map(|it| (it.id, it.leaders.len()));
+            match check_topic(&copy.record, copy.partitions.len(), found) {
+                Err(Objection::Fail(failure)) => self.fail(&[copy], failure).await?,
+                Err(Objection::Suspect(failure)) => {
+                    let since = before.get(&topic.id).copied().unwrap_or_else(Instant::now);
+                    self.suspected_since.insert(topic.id, since);
+                    if since.elapsed() >= Duration::from_millis(Objection::PATIENCE_MS) {
+                        self.fail(&[copy], failure).await?;
+                    }
+                }
+                Ok(()) | Err(Objection::Wait(_)) => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn fail(&self, topics: &[&MirrorTopicImage], failure: Failure) -> Result<(), ApiError> {
+        let is_new = |it: &MirrorTopicImage| {
+            it.partitions.values().any(|it| it.to_failure().as_ref() != Some(&failure))
+        };
+        let topics: Vec<_> = topics
+            .iter()
+            .filter(|it| !it.record.has_ended() && is_new(it))
+            .map(|it| it.record.id())
+            .collect();
+        if !topics.is_empty() {
+            self.link
+                .submit(MirrorCommand::Transition { topics, transition: Transition::Fail(failure) })
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn discover(&mut self, is_full: bool) -> Result<(), ApiError> {
+        let survey = self.link.survey(None).await?;
+        let (selection, mut warnings) = self.link.select(&survey, is_full);
+        if is_full {
+            // Records must not become readable before the ACLs that protect them.
+            let mut lasting = self.link.sync_acls(&survey).await?;
+            lasting.extend(self.link.sync(&survey, selection).await?);
+            self.lasting_warnings = lasting;
+        } else if !selection.is_empty() {
+            warnings.extend(self.link.sync_acls(&survey).await?);
+            warnings.extend(self.link.sync(&survey, selection).await?);
+        }
+        let warnings: BTreeSet<_> =
+            warnings.into_iter().chain(self.lasting_warnings.clone()).take(MAX_WARNINGS).collect();
+        let before = self.note(|it| std::mem::replace(&mut it.warnings, warnings.clone()));
+        for warning in warnings.difference(&before) {
+            tracing::warn!(mirror = self.link.name, warning, "a mirror leaves something out");
+        }
+        self.discovered = Some(Instant::now());
+        Ok(())
+    }
+
+    fn log_states(&mut self) {
+        let (image, mirror, before) =
+            (self.link.broker.metadata.image(), &self.link.name, std::mem::take(&mut self.logged));
+        for (topic, copy) in image.topics_of_mirror(mirror) {
+            let Some(worst) = copy.mirrored().min_by_key(|it| it.state()) else { continue };
+            let (state, name) = (worst.state(), &*topic.name);
+            self.logged.insert(topic.id, state);
+            match (before.get(&topic.id), worst.partition.to_failure()) {
+                (Some(known), _) if *known == state => {}
+                (_, Some(failure)) => {
+                    let (partition, remedy) = (worst.partition.partition, failure.remedy(mirror, name));
+                    tracing::error!(
+                        mirror,
+                        topic = name,
+                        partition,
+                        cause = failure.message,
+                        remedy,
+                        "a mirror partition has failed"
+                    );
+                }
+                (Some(_), None) => {
+                    tracing::info!(mirror, topic = name, %state, "a mirror topic has changed its state")
+                }
+                (None, None) => {}
+            }
+        }
+    }
+}

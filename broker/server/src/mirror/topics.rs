@@ -1,0 +1,141 @@
+//! Finds the source's topics that a mirror selects, and has the controller create or update their copies.
+
+use super::link::{Link, source_error};
+use ottla_client::mirror::{Patterns, Source, SourceMetadata, SourceTopic, TopicOrigin};
+use ottla_core::controller::{ApiError, CreateTopic, MirrorCommand, SharedHistory, SyncedTopic};
+use ottla_core::metadata::Image;
+use std::collections::BTreeMap;
+
+const TOPICS_PER_REQUEST: usize = 100;
+
+/// The source at one moment.
+#[derive(Debug)]
+pub(super) struct Survey {
+    pub source: Source,
+    pub metadata: SourceMetadata,
+    /// The topics that the source has mirrored from this cluster.
+    pub origins: BTreeMap<String, TopicOrigin>,
+}
+
+/// The topics to submit, each with the history that it shares if it is writable here.
+pub(super) type Selection = BTreeMap<String, Option<SharedHistory>>;
+
+impl Survey {
+    pub fn topics(&self) -> impl Iterator<Item = (&String, &SourceTopic)> {
+        self.metadata.topics.iter().filter_map(|(name, topic)| Some((name, topic.as_ref().ok()?)))
+    }
+
+    pub fn is_mirrored_back(&self, topic: &str) -> bool {
+        self.origins.get(topic).is_some_and(|origin| origin.stops.is_none())
+    }
+}
+
+impl Link {
+    pub async fn survey(&self, topics: Option<&[String]>) -> Result<Survey, ApiError> {
+        let (source, metadata) = self.open(topics).await?;
+        let mut origins = source.origins().await.map_err(source_error)?;
+        origins.retain(|it| it.source_cluster_id == self.broker.metadata.image().cluster_id());
+        Ok(Survey {
+            source,
+            metadata,
+            origins: origins.into_iter().map(|it| (it.name.clone(), it)).collect(),
+        })
+    }
+
+    /// Those of `names` that the mirror would create if the source had them.
+    pub fn selected<'a>(&self, image: &Image, names: impl Iterator<Item = &'a String>) -> Vec<&'a String> {
+        let Some(mirror) = image.mirrors().get(&self.name) else { return Vec::new() };
+        let started = self.started(&mirror.record.started);
+        names
+            .filter(|name| {
+                started.matches(name) && self.config.selects_topic(name) && !mirror.retired.contains(*name)
+            })
+            .collect()
+    }
+
+    fn started(&self, patterns: &[String]) -> Patterns {
+        let mut compiled = self.patterns.lock();
+        if compiled.0 != patterns {
+            // The request that added a pattern has compiled them all.
+            *compiled = (patterns.to_vec(), Patterns::new(patterns).unwrap_or_default());
+        }
+        compiled.1.clone()
+    }
+
+    /// The topics that are new or have grown, or `with_settings` all that are copied, and warnings about others.
+    pub fn select(&self, survey: &Survey, with_settings: bool) -> (Selection, Vec<String>) {
+        let (image, mut selection, mut warnings) =
+            (self.broker.metadata.image(), Selection::new(), Vec::new());
+        for (topic, copy) in image.topics_of_mirror(&self.name) {
+            let Some(theirs) =
+                survey.metadata.topic(&topic.name).ok().filter(|it| copy.record.may_have_source(it.id))
+            else {
+                continue;
+            };
+            let has_grown = theirs.leaders.len() > copy.partitions.len();
+            if !copy.record.has_ended() && (with_settings || has_grown) {
+                selection.insert(topic.name.to_string(), None);
+            } else if has_grown && !survey.origins.contains_key(&*topic.name) {
+                warnings
+                    .push(format!("topic {}: the source has partitions that were never copied", topic.name));
+            }
+        }
+        let names = survey.topics().map(|(name, _)| name).filter(|name| !survey.is_mirrored_back(name));
+        for name in self.selected(&image, names) {
+            match image.topic_id(name).map(|id| image.mirror_topic(id)) {
+                None => _ = selection.insert(name.clone(), None),
+                Some(Some(copy)) if copy.record.mirror == self.name => {}
+                Some(_) if survey.origins.contains_key(name) => {
+                    warnings.push(format!(
+                        "topic {name} is writable in both clusters; name it in `start --topics` to fail back"
+                    ));
+                }
+                Some(_) => {
+                    warnings.push(format!("topic {name} is not copied, because it exists in this cluster"))
+                }
+            }
+        }
+        (selection, warnings)
+    }
+
+    /// Returns warnings about the topics and settings that were left out.
+    pub async fn sync(&self, survey: &Survey, mut selection: Selection) -> Result<Vec<String>, ApiError> {
+        let (names, mut warnings) = (selection.keys().cloned().collect::<Vec<_>>(), Vec::new());
+        let template = CreateTopic {
+            replication_factor: self.config.replication_factor,
+            ..CreateTopic::with_defaults("")
+        };
+        let replication_factor = self.broker.metadata.topic_defaults.apply(template).replication_factor;
+        for chunk in names.chunks(TOPICS_PER_REQUEST) {
+            let mut topics = Vec::new();
+            for (name, settings) in survey.source.settings(&self.config, chunk).await.map_err(source_error)? {
+                let Some((theirs, shared)) = survey.metadata.topic(&name).ok().zip(selection.remove(&name))
+                else {
+                    continue;
+                };
+                let unreadable = |error| {
+                    warnings.push(format!("topic {name} needs its settings from the source: {error}"))
+                };
+                let Ok(settings) = settings.map_err(unreadable) else { continue };
+                warnings.extend(settings.refused.iter().map(|reason| format!("topic {name}: {reason}")));
+                topics.push(SyncedTopic {
+                    name,
+                    source_topic_id: theirs.id,
+                    partitions: theirs.leaders.len() as i32,
+                    replication_factor,
+                    settings: settings.copied,
+                    tombstone_retention_ms: settings.tombstone_retention_ms,
+                    shared,
+                });
+            }
+            topics.retain(|topic| !topic.is_applied(&self.broker.metadata.image()));
+            if !topics.is_empty() {
+                warnings.extend(
+                    self.submit(MirrorCommand::Sync { source_cluster_id: self.cluster_id.clone(), topics })
+                        .await?,
+                );
+            }
+        }
+        Ok(warnings)
+    }
+}

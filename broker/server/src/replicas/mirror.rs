@@ -1,0 +1,194 @@
+//! The operations of a leader on the log of a mirror partition. Each checks the state under the replica's lock.
+
+use super::append::writable_leader;
+use super::partition::ReplicaState;
+use super::{Partition, ProduceFailed, Role, lock_log};
+use ottla_core::controller::{PartitionEvent, PartitionReport};
+use ottla_core::fail_point;
+use ottla_core::group::Timestamps;
+use ottla_core::metadata::Mirrored;
+use ottla_records::control::{Marker, MarkerOptions, RESET_PRODUCER_ID, marker_batch, reset_marker};
+use ottla_records::{BatchError, BatchHeader, RecordBatch};
+use ottla_storage::{Log, cache_only};
+use ottla_types::mirror::{AbortedTransaction, MirrorState};
+use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
+use std::sync::Arc;
+
+/// A mirror partition that this broker leads, at one moment.
+#[derive(Debug, Clone)]
+pub struct LocalCopy {
+    pub mirrored: Mirrored,
+    pub leader_epoch: LeaderEpoch,
+    pub since_epoch: LeaderEpoch,
+    pub start: Offset,
+    pub end: Offset,
+    pub high_watermark: Offset,
+}
+
+impl LocalCopy {
+    fn of(state: &ReplicaState) -> Option<Self> {
+        let (mirrored, leader, log) = (state.mirrored.clone()?, state.leader().ok()?, state.log().ok()?);
+        Some(Self {
+            mirrored,
+            leader_epoch: leader.leader_epoch(),
+            since_epoch: leader.since_epoch(),
+            start: log.log_start_offset(),
+            end: log.log_end_offset(),
+            high_watermark: leader.high_watermark(),
+        })
+    }
+
+    /// True if the partition still copies, and its log has not changed since `earlier`.
+    pub fn continues(&self, earlier: &Self) -> bool {
+        self.mirrored.state().is_copying()
+            && (self.leader_epoch, self.end) == (earlier.leader_epoch, earlier.end)
+    }
+
+    pub fn report(&self, event: PartitionEvent) -> PartitionReport {
+        let partition = &self.mirrored.partition;
+        PartitionReport {
+            id: partition.id(),
+            leader_epoch: self.leader_epoch,
+            version: partition.version,
+            event,
+        }
+    }
+}
+
+impl Partition {
+    pub fn local_copy(&self) -> Option<LocalCopy> {
+        LocalCopy::of(&*self.lock_unless_hung()?)
+    }
+
+    pub fn last_batch(&self) -> Result<Option<BatchHeader>, ErrorCode> {
+        cache_only::retry(|| {
+            let state = self.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?;
+            state.log()?.last_batch().map_err(|error| error.code())
+        })
+    }
+
+    /// Appends the source's batches to the log that `copy` describes, and describes the result.
+    pub fn append_mirrored(
+        self: &Arc<Self>,
+        copy: &LocalCopy,
+        batches: &[RecordBatch],
+        now: Timestamps,
+    ) -> Result<LocalCopy, ProduceFailed> {
+        let changed = || ProduceFailed::Refused(ErrorCode::NotLeaderOrFollower);
+        let mut state =
+            self.lock_unless_hung().ok_or(ProduceFailed::Refused(ErrorCode::KafkaStorageError))?;
+        LocalCopy::of(&state).filter(|it| it.continues(copy)).ok_or_else(changed)?;
+        self.write_mirrored(&mut state, batches, now)?;
+        LocalCopy::of(&state).ok_or_else(changed)
+    }
+
+    fn write_mirrored(
+        self: &Arc<Self>,
+        state: &mut ReplicaState,
+        batches: &[RecordBatch],
+        now: Timestamps,
+    ) -> Result<(), ProduceFailed> {
+        let mut log = lock_log(&state.log).map_err(ProduceFailed::Refused)?;
+        let leader = writable_leader(&mut state.role, -1).map_err(ProduceFailed::Refused)?;
+        let appended = log.append_mirrored(batches, leader.leader_epoch(), now.wall_ms);
+        #[cfg(feature = "simulation")]
+        for batch in batches.iter().filter(|it| it.header.base_offset < log.log_end_offset()) {
+            probe!(Appended {
+                id: self.id,
+                epoch: leader.leader_epoch(),
+                base_offset: batch.header.base_offset,
+                batch
+            });
+        }
+        leader.handle_append(now.now_ms, log.log_end_offset());
+        if log.reached_flush_messages() {
+            self.request_flush();
+        }
+        drop(log);
+        self.run_effects(state);
+        state.followers.records_available(self.id);
+        Ok(appended?)
+    }
+
+    /// Deletes the committed records below the source's log start offset.
+    pub fn follow_log_start(self: &Arc<Self>, copy: &LocalCopy, offset: Offset) {
+        let offset = offset.min(copy.high_watermark);
+        let Some(mut guard) = (offset > copy.start).then(|| self.lock_unless_hung()).flatten() else {
+            return;
+        };
+        let state = &mut *guard;
+        if LocalCopy::of(state).is_some_and(|it| it.continues(copy))
+            && let (Role::Leader(leader), Ok(mut log)) = (&mut state.role, lock_log(&state.log))
+            && let Ok(start) = log.delete_records_before(offset)
+        {
+            probe!(RecordsDeleted { id: self.id, log: &log, high_watermark: leader.high_watermark() });
+            leader.handle_log_start_change(start);
+        }
+        self.run_effects(state);
+        state.data.wake_all();
+        state.followers.records_available(self.id);
+    }
+
+    /// Takes the next step of an alignment or a stop, and returns its result once there is one. It may read the disk.
+    pub fn advance_mirror(self: &Arc<Self>, now: Timestamps) -> Option<PartitionReport> {
+        let mut state = self.lock_unless_hung()?;
+        let copy = LocalCopy::of(&state)?;
+        let event = match copy.mirrored.state() {
+            MirrorState::LogAlignment => {
+                let theirs = copy.mirrored.partition.shared_end?;
+                let epoch_end = state.log().ok()?.end_offset_for_epoch(LeaderEpoch(theirs.epoch));
+                PartitionEvent::Compared {
+                    shared: epoch_end.map_or(copy.end, |it| it.1).min(theirs.offset),
+                    end: copy.end,
+                }
+            }
+            MirrorState::Stopping => self.stop_mirror(&mut state, &copy, now)?,
+            _ => return None,
+        };
+        Some(copy.report(event))
+    }
+
+    fn stop_mirror(
+        self: &Arc<Self>,
+        state: &mut ReplicaState,
+        copy: &LocalCopy,
+        now: Timestamps,
+    ) -> Option<PartitionEvent> {
+        let stop_epoch = copy.mirrored.partition.stop_epoch;
+        let is_reset =
+            |last: BatchHeader| last.producer_id == RESET_PRODUCER_ID && last.leader_epoch >= stop_epoch;
+        if !state.log().ok()?.last_batch().ok()?.is_some_and(is_reset) {
+            let markers = final_markers(&*state.log().ok()?, now.wall_ms).ok()?;
+            self.write_mirrored(state, &markers, now).ok()?;
+        }
+        let mut log = state.log().ok()?;
+        let (end, high_watermark) = (log.log_end_offset(), state.high_watermark());
+        fail_point!("mirror-stops-before-commit", let high_watermark = end);
+        let offset = log.epochs().iter().find(|it| it.0.0 >= stop_epoch).filter(|_| high_watermark == end)?.1;
+        let aborted = log.aborted_transactions(offset, end).ok()?.into_iter();
+        let aborted = aborted
+            .map(|it| AbortedTransaction { producer_id: it.producer_id.0, first_offset: it.first_offset });
+        Some(PartitionEvent::Stopped { offset, aborted: aborted.collect() })
+    }
+}
+
+/// An abort marker for each open transaction, and then the reset marker.
+fn final_markers(log: &Log, timestamp: TimestampMs) -> Result<Vec<RecordBatch>, BatchError> {
+    let (mut markers, mut base_offset) = (Vec::new(), log.log_end_offset());
+    for open in log.producers().filter(|it| it.transaction_start_offset >= 0) {
+        fail_point!("mirror-leaves-transactions-open", continue);
+        let (producer_id, producer_epoch) = (open.producer_id.0, open.producer_epoch.0);
+        let options = MarkerOptions {
+            base_offset,
+            leader_epoch: -1,
+            timestamp,
+            producer_id,
+            producer_epoch,
+            coordinator_epoch: 0,
+        };
+        markers.push(RecordBatch::new(&marker_batch(Marker::Abort, &options)?)?);
+        base_offset += 1;
+    }
+    markers.push(reset_marker(base_offset, timestamp)?);
+    Ok(markers)
+}
