@@ -43,6 +43,24 @@ pub enum Path {
     DeadLetterRejected,
     DeadLetterAtLimit,
     CompactedShareState,
+    /// The leader of a mirror partition lost its process or its power in this state.
+    MirrorCrashedFailed,
+    MirrorCrashedAligning,
+    MirrorCrashedPaused,
+    MirrorCrashedMirroring,
+    MirrorCrashedDraining,
+    MirrorCrashedStopping,
+    MirrorCrashedStopped,
+    MirrorPromoted,
+    MirrorPromotionCancelled,
+    MirrorStopAbortedTransaction,
+    MirrorFailbackTruncated,
+    MirrorRecoveryTruncated,
+    /// The copy continued after offsets that the source had deleted.
+    MirrorOvertaken,
+    MirrorRefusedWrite,
+    MirrorCopiedOffset,
+    MirrorKeptLocalOffset,
 }
 
 #[derive(Debug, Default)]

@@ -97,8 +97,15 @@ fn simulate(seed: u64, args: Args) -> ! {
         scenario.faults.clear();
     }
     tracing::info!(?scenario);
-    let mut world = world::World::new(scenario, levels);
-    println!("seed {seed} passed: {}", world.run());
+    if scenario.profile == Profile::Mirror {
+        pass(seed, &world::Pair::new(&scenario, &levels).run());
+    }
+    pass(seed, &world::World::new(scenario, levels).run())
+}
+
+/// Exits without running the destructors of the brokers.
+fn pass(seed: u64, summary: &str) -> ! {
+    println!("seed {seed} passed: {summary}");
     std::process::exit(0)
 }
 

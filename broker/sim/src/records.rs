@@ -132,8 +132,13 @@ pub struct NewBatch {
 
 impl NewBatch {
     pub fn encode(&self) -> Bytes {
+        self.encode_as(self.producer)
+    }
+
+    /// Uses the producer id of the producer with this index.
+    pub fn encode_as(&self, index: u32) -> Bytes {
         // The ids are far above those that the cluster assigns to transactional producers.
-        let id = i64::from(self.producer) + (1 << 40);
+        let id = i64::from(index) + (1 << 40);
         let producer = self.is_idempotent.then_some((id, 0, self.sequences.start as i32));
         let options = BuilderOptions { producer, ..BuilderOptions::default() };
         encode(options, self.producer, self.sequences.clone(), &self.updates, self.record_bytes, self.timing)

@@ -1,5 +1,6 @@
 //! Derives the cluster, the workload and the faults of a run from its seed.
 
+use crate::network::Site;
 use crate::system::now_ms;
 use clap::ValueEnum;
 use rand::{random_bool, random_range};
@@ -168,6 +169,7 @@ pub enum Profile {
     LogDirs,
     Disasters,
     Queues,
+    Mirror,
 }
 
 impl Profile {
@@ -245,6 +247,13 @@ impl Profile {
                 subset(&[StrandCoordinator], 0.2),
                 subset(&mixed, 0.2).into_iter().filter(|fault| *fault != StepClock).collect(),
             ].concat(), seldom),
+            Self::Mirror => ([
+                vec![KillLeader, PowerLoss, Partition],
+                subset(&[
+                    KillController, KillDuringWrite, Restart, Pause, PowerLossOfAll, SlowDisk, FullDisk, Isolate,
+                    PartitionFromLeader, DelayMetadata, DelayControllerRequests, JitterAndResets,
+                ], 0.4),
+            ].concat(), 500..4_000),
             Self::LogDirs => ([
                 vec![FailingDirectory, CrashDuringMaintenance, PowerLoss], subset(&mixed, 0.3),
             ].concat(), seldom),
@@ -280,7 +289,13 @@ impl Profile {
             Self::LogDirs => {
                 [subset(&routine, 0.4), vec![MoveReplicas, MoveReplicas, DeleteRecords]].concat()
             }
-            Self::Power | Self::Network | Self::Groups | Self::Disks | Self::Blackout | Self::Overload => {
+            Self::Power
+            | Self::Network
+            | Self::Groups
+            | Self::Disks
+            | Self::Blackout
+            | Self::Overload
+            | Self::Mirror => {
                 vec![]
             }
         }
@@ -334,6 +349,7 @@ pub struct RetentionLimits {
 #[derive(Debug, Clone)]
 pub struct Scenario {
     pub profile: Profile,
+    pub site: Site,
     pub brokers: i32,
     /// Each broker starts at a random time before this one.
     pub max_start_ms: u64,
@@ -379,10 +395,12 @@ impl Scenario {
             .extend((has_transactions && random_bool(0.5)).then_some(Operation::ChangeTransactionVersion));
         Self {
             profile,
-            brokers: if profile == Scaling || random_bool(0.25) { 5 } else { 3 },
+            site: Site::East,
+            brokers: if profile == Scaling || profile != Mirror && random_bool(0.25) { 5 } else { 3 },
             max_start_ms: if profile == Scaling && random_bool(0.5) { 8_000 } else { 50 },
             partitions: match profile {
                 Overload => 1,
+                Mirror => 2,
                 // The flush journal is used only if several logs are flushed together.
                 Power => random_range(4..12),
                 Retention | Compaction | LogDirs | Disasters | Queues => 1 + i32::from(has_transactions),
@@ -392,7 +410,8 @@ impl Scenario {
             min_insync_replicas: if profile == Blackout { random_range(1..4) } else { 2 },
             max_replica_lag_ms: if profile == Isr { 800 } else { 3_000 },
             is_flushed: matches!(profile, MixedFlushed | Power)
-                || matches!(profile, Disks | Retention | Compaction | LogDirs | Queues) && random_bool(0.5),
+                || matches!(profile, Disks | Retention | Compaction | LogDirs | Queues | Mirror)
+                    && random_bool(0.5),
             producers: profile.producers(),
             has_consumers: profile != Blackout,
             has_groups: profile == Groups || !matches!(profile, Blackout | Overload) && random_bool(0.3),

@@ -28,11 +28,13 @@ fn the_first_seeds_pass_and_reach_every_profile_and_path() {
     let count = std::env::var("OTTLA_SIM_SEEDS").unwrap_or_else(|_| round().to_string());
     // In many runs, records expire before the log reaches its size limit, or no crash meets a cleaning.
     let mut further = (1..20).flat_map(|n| ["retention", "compaction"].map(|profile| (profile, n * round())));
+    // A mirror run has only some of the operations, and crashes in only some states.
+    let mut further_mirrors = (1..40).map(|n| ("mirror", n * round()));
     let mut report = simulate(&format!("--seeds {count}")).0;
     for expected in simulate("--list").0.lines() {
         while !report.contains(&format!(" {expected}")) {
-            let (profile, from) =
-                further.next().unwrap_or_else(|| panic!("no seed has {expected}\n{report}"));
+            let next = if expected.starts_with("Mirror") { further_mirrors.next() } else { further.next() };
+            let (profile, from) = next.unwrap_or_else(|| panic!("no seed has {expected}\n{report}"));
             report += &simulate(&format!("--profile {profile} --from {from} --seeds 1")).0;
         }
     }
@@ -54,7 +56,7 @@ fn new_seeds_pass() {
 #[test]
 #[ignore = "needs --profile sim"]
 fn the_same_seed_gives_the_same_trace_at_any_log_level() {
-    let traces = [6, 15, 18].map(|seed| {
+    let traces = [6, 15, 18, 21].map(|seed| {
         let [first, second] = [(); 2].map(|()| simulate(&format!("--seed {seed} --log debug")));
         assert!(first.1.len() > 10_000, "the log has only {} bytes", first.1.len());
         assert!(first == second, "seed {seed} gives two traces");

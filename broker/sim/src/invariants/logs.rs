@@ -15,11 +15,11 @@ use std::error::Error;
 use std::ops::Range;
 
 /// The content of one replica's log.
-struct Stored {
+pub(super) struct Stored {
     replica: String,
-    start: Offset,
-    records: BTreeMap<Offset, Record>,
-    aborted: AbortedFilter,
+    pub start: Offset,
+    pub records: BTreeMap<Offset, Record>,
+    pub aborted: AbortedFilter,
 }
 
 /// Checks a replica at any moment, up to its last committed record. A log that cannot be read is skipped.
@@ -50,7 +50,7 @@ pub fn all_are_complete(history: &mut History) {
 }
 
 impl Stored {
-    fn read(
+    pub fn read(
         history: &History,
         broker: BrokerId,
         id: TopicIdPartition,

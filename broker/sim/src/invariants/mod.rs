@@ -13,6 +13,7 @@ pub mod groups;
 mod leadership;
 pub mod logs;
 mod metadata;
+pub mod mirrors;
 mod permits;
 pub mod queues;
 pub mod recovery;

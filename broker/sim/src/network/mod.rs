@@ -8,6 +8,7 @@ mod socket;
 use crate::system::now_ms;
 use bytes::BytesMut;
 use ottla_protocol::ApiKey;
+use ottla_types::BrokerId;
 use parking_lot::Mutex;
 use rand::{random_bool, random_range};
 use std::collections::{BTreeMap, VecDeque};
@@ -20,9 +21,29 @@ use std::task::Waker;
 
 pub use socket::{connect, listen};
 
-/// A broker id, or [`CLIENTS`].
+/// The machine of a broker, or [`CLIENTS`].
 pub type HostId = i32;
 pub const CLIENTS: HostId = 100;
+
+/// The location of a cluster. Only the `mirror` profile has a second one, whose brokers have the same ids.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Site {
+    #[default]
+    East,
+    West,
+}
+
+impl Site {
+    pub const BOTH: [Self; 2] = [Self::East, Self::West];
+
+    pub fn other(self) -> Self {
+        Self::BOTH[1 - self as usize]
+    }
+
+    pub fn host(self, broker: BrokerId) -> HostId {
+        self as HostId * 10 + broker.0
+    }
+}
 
 /// The bytes that a sender may have in flight or unread at the receiver.
 const WINDOW_BYTES: usize = 64 << 10;

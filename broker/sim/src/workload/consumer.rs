@@ -9,6 +9,7 @@ use crate::records::{next_offset, parse};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
+use ottla_client::Connection;
 use ottla_types::{ErrorCode, Offset, ProducerId};
 use rand::{random_bool, random_range};
 
@@ -27,24 +28,7 @@ pub async fn fetch(
     max_wait_ms: i32,
 ) {
     let Some((connection, epoch)) = session.leader(target).await else { return };
-    // A small limit ends the response within a transaction.
-    let is_small = isolation == Isolation::ReadCommitted && random_bool(0.3);
-    let partition = FetchPartition::default()
-        .with_partition(target.id.partition)
-        .with_current_leader_epoch(epoch)
-        .with_fetch_offset(*position)
-        .with_partition_max_bytes(if is_small { random_range(1..1_000) } else { 1 << 20 });
-    let topic = FetchTopic::default().with_topic_id(target.id.topic_id.0).with_partitions(vec![partition]);
-    let request = FetchRequest::default()
-        .with_max_wait_ms(max_wait_ms)
-        .with_min_bytes(1)
-        .with_isolation_level(isolation as i8)
-        .with_topics(vec![topic]);
-    let response = connection
-        .send(request)
-        .await
-        .ok()
-        .and_then(|mut response| response.responses.pop()?.partitions.pop());
+    let response = request(&connection, epoch, target, *position, isolation, max_wait_ms).await;
     let error = response.as_ref().map(|response| ErrorCode::from_code(response.error_code));
     if error == Some(ErrorCode::OffsetOutOfRange) {
         let mut history = session.history.lock();
@@ -58,6 +42,30 @@ pub async fn fetch(
         Some(response) => consume(&mut session.history.lock(), target, position, isolation, response),
         None => session.forget_leader(target),
     }
+}
+
+pub async fn request(
+    connection: &Connection,
+    epoch: i32,
+    target: &Target,
+    position: Offset,
+    isolation: Isolation,
+    max_wait_ms: i32,
+) -> Option<PartitionData> {
+    // A small limit ends the response within a transaction.
+    let is_small = isolation == Isolation::ReadCommitted && random_bool(0.3);
+    let partition = FetchPartition::default()
+        .with_partition(target.id.partition)
+        .with_current_leader_epoch(epoch)
+        .with_fetch_offset(position)
+        .with_partition_max_bytes(if is_small { random_range(1..1_000) } else { 1 << 20 });
+    let topic = FetchTopic::default().with_topic_id(target.id.topic_id.0).with_partitions(vec![partition]);
+    let request = FetchRequest::default()
+        .with_max_wait_ms(max_wait_ms)
+        .with_min_bytes(1)
+        .with_isolation_level(isolation as i8)
+        .with_topics(vec![topic]);
+    connection.send(request).await.ok().and_then(|mut response| response.responses.pop()?.partitions.pop())
 }
 
 fn consume(

@@ -9,9 +9,10 @@ use crate::scenario::LOG_DIRS;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DeleteRecordsRequest, TopicName};
+use ottla_client::Connection;
 use ottla_core::metadata::PartitionImage;
 use ottla_storage::LogHandle;
-use ottla_types::{BrokerId, ErrorCode, TopicIdPartition};
+use ottla_types::{BrokerId, ErrorCode, Offset, TopicIdPartition};
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand::{random_bool, random_range, rng};
 use std::sync::Arc;
@@ -32,11 +33,7 @@ pub async fn delete_records(mut session: Session) -> Option<()> {
         partition.requested_starts.insert(offset);
         (offset, in_sync_logs(&history, target.id)?)
     };
-    let partition =
-        DeleteRecordsPartition::default().with_partition_index(target.id.partition).with_offset(offset);
-    let topic = DeleteRecordsTopic::default().with_name(target.topic).with_partitions(vec![partition]);
-    let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(900);
-    let error = ErrorCode::from_code(leader.send(request).await.ok()?.topics[0].partitions[0].error_code);
+    let error = request_deletion(&leader, &target, offset).await?;
     let mut history = history.lock();
     let (after, still_in_sync) = in_sync_logs(&history, target.id)?;
     if error == ErrorCode::OffsetOutOfRange {
@@ -48,6 +45,15 @@ pub async fn delete_records(mut session: Session) -> Option<()> {
         history.coverage.count(Path::DeletionAcknowledged);
     }
     Some(())
+}
+
+pub async fn request_deletion(leader: &Connection, target: &Target, offset: Offset) -> Option<ErrorCode> {
+    let partition =
+        DeleteRecordsPartition::default().with_partition_index(target.id.partition).with_offset(offset);
+    let topic =
+        DeleteRecordsTopic::default().with_name(target.topic.clone()).with_partitions(vec![partition]);
+    let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(900);
+    Some(ErrorCode::from_code(leader.send(request).await.ok()?.topics[0].partitions[0].error_code))
 }
 
 /// The state of the partition, and the logs of its running ISR members if its leader has begun the epoch.

@@ -4,6 +4,7 @@ mod admin;
 mod consumer;
 mod group;
 mod maintenance;
+pub mod mirror;
 mod move_plans;
 mod producer;
 mod queue;

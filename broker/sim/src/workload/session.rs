@@ -1,7 +1,7 @@
 //! The connections of one client, and the leaders and coordinators that it has found.
 
 use crate::history::{SharedHistory, topic_setting};
-use crate::network::address;
+use crate::network::{Site, address};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest, OffsetFetchRequest, TopicName};
@@ -9,7 +9,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_client::{ClientOptions, Connection};
 use ottla_core::coordinator::partition_for;
 use ottla_core::metadata::{Image, TopicImage};
-use ottla_types::{ErrorCode, OFFSETS_TOPIC, Offset, TopicIdPartition, is_internal_topic};
+use ottla_types::{BrokerId, ErrorCode, OFFSETS_TOPIC, Offset, TopicIdPartition, is_internal_topic};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -81,7 +81,7 @@ impl Target {
         self.topic.as_str() == COMPACTED_TOPIC
     }
 
-    fn all_of(topic: &TopicImage) -> Vec<Self> {
+    pub fn all_of(topic: &TopicImage) -> Vec<Self> {
         let name = TopicName(topic.name.to_string().into());
         let ids = (0..topic.partitions.len() as i32)
             .map(|partition| TopicIdPartition { topic_id: topic.id, partition });
@@ -122,6 +122,7 @@ impl Target {
 
 pub struct Session {
     pub history: SharedHistory,
+    pub site: Site,
     brokers: i32,
     connections: BTreeMap<i32, Connection>,
     leaders: BTreeMap<TopicIdPartition, i32>,
@@ -135,6 +136,7 @@ impl Session {
     pub fn new(brokers: i32, history: SharedHistory) -> Self {
         Self {
             history,
+            site: Site::East,
             brokers,
             connections: BTreeMap::new(),
             leaders: BTreeMap::new(),
@@ -145,13 +147,16 @@ impl Session {
 
     /// A session for another client of the same cluster.
     pub fn fork(&self) -> Self {
-        Self::new(self.brokers, self.history.clone())
+        Self { site: self.site, ..Self::new(self.brokers, self.history.clone()) }
+    }
+
+    pub fn address(&self, broker: i32) -> String {
+        address(self.site.host(BrokerId(broker))).to_string()
     }
 
     pub async fn broker(&mut self, id: i32) -> Option<Connection> {
         if self.connections.get(&id).is_none_or(Connection::is_closed) {
-            self.connections
-                .insert(id, Connection::open(&address(id).to_string(), &client_options()).await.ok()?);
+            self.connections.insert(id, Connection::open(&self.address(id), &client_options()).await.ok()?);
         }
         self.connections.get(&id).cloned()
     }
@@ -218,7 +223,7 @@ impl Session {
             partition: partition_for(group, topic.partitions.len() as i32),
         };
         let newest = history.partition(id).leaders.values().last();
-        newest.is_some_and(|leader| address(leader.0).to_string() == coordinator.address())
+        newest.is_some_and(|leader| self.address(leader.0) == coordinator.address())
     }
 
     /// The longest delay that the topic allows a record to ask for.

@@ -62,7 +62,7 @@ impl World {
 
     /// Unsynced records may be destroyed only while the other replicas have them. After a wipe, even flushed
     /// topics stay offline if the other replicas also stop uncleanly, because none is known to be complete.
-    fn is_survivable(&mut self, fault: Fault) -> bool {
+    pub(super) fn is_survivable(&mut self, fault: Fault) -> bool {
         use Fault::*;
         let is_healthy = self.check_health().is_ok();
         self.is_rebuilding &= !is_healthy;
@@ -79,7 +79,7 @@ impl World {
     }
 
     /// Returns `None` if the fault needs a leader, a controller or a running broker and there is none.
-    fn inject(&mut self, fault: Fault, broker: BrokerId, ms: u64) -> Option<()> {
+    pub(super) fn inject(&mut self, fault: Fault, broker: BrokerId, ms: u64) -> Option<()> {
         let (host, until_ms) = (self.hosts.get_mut(&broker)?, now_ms() + ms);
         match fault {
             Fault::Kill => self.kill(broker, ms),
@@ -137,7 +137,7 @@ impl World {
         Some(())
     }
 
-    fn random_broker(&self) -> BrokerId {
+    pub(super) fn random_broker(&self) -> BrokerId {
         *self.hosts.keys().choose(&mut rng()).expect("three brokers always remain")
     }
 
@@ -154,9 +154,9 @@ impl World {
     fn partition(&self, from: BrokerId, to: BrokerId, is_symmetric: bool, ms: u64) {
         if from != to {
             tracing::debug!(%from, %to, is_symmetric, ms, "partition");
-            self.network.lock().partition(from.0, to.0, ms);
+            self.network.lock().partition(self.machine(from), self.machine(to), ms);
             if is_symmetric {
-                self.network.lock().partition(to.0, from.0, ms);
+                self.network.lock().partition(self.machine(to), self.machine(from), ms);
             }
         }
     }
@@ -175,7 +175,7 @@ impl World {
     }
 
     fn delay_metadata(&mut self, broker: BrokerId, ms: u64) {
-        self.network.lock().faults.metadata_delays.insert(broker.0, now_ms() + ms);
+        self.network.lock().faults.metadata_delays.insert(self.machine(broker), now_ms() + ms);
     }
 
     fn delay_leader_metadata(&mut self, ms: u64) {
@@ -267,10 +267,10 @@ impl World {
         self.kill(broker, down_ms);
         self.hosts.entry(broker).and_modify(|host| host.reboot());
         let mut network = self.network.lock();
-        network.discard_sent_by(broker.0);
+        network.discard_sent_by(self.machine(broker));
         // The peers receive their resets only after the machine has booted.
-        for peer in self.hosts.keys().map(|peer| peer.0).chain([CLIENTS]) {
-            network.partition(broker.0, peer, down_ms);
+        for peer in self.hosts.keys().map(|peer| self.machine(*peer)).chain([CLIENTS]) {
+            network.partition(self.machine(broker), peer, down_ms);
         }
     }
 
@@ -294,7 +294,7 @@ impl World {
                 world.partition(follower, leader, false, 2_000);
                 let faults = &mut world.network.lock().faults;
                 faults.controller_delays = now_ms() + 100;
-                faults.metadata_delays.insert(leader.0, now_ms() + 2_000);
+                faults.metadata_delays.insert(world.machine(leader), now_ms() + 2_000);
             },
         );
     }

@@ -196,7 +196,7 @@ impl Host {
 
 fn configuration(id: BrokerId, machine: HostId, scenario: &Scenario) -> BrokerConfig {
     // Brokers beyond the third join the running cluster, which then grows its quorum.
-    let voters = [1, 2, 3].map(|voter| format!("{voter}@{}", address(voter)));
+    let voters = [1, 2, 3].map(|voter| format!("{voter}@{}", address(scenario.site.host(BrokerId(voter)))));
     let mut flags = vec![
         format!("node.id={id}"),
         format!("listeners=PLAINTEXT://{}", address(machine)),

@@ -3,10 +3,13 @@
 mod disasters;
 mod faults;
 mod host;
+mod pair;
+
+pub use pair::Pair;
 
 use crate::history::SharedHistory;
 use crate::invariants::{self, availability, clients, directories, logs, recovery, retention, transactions};
-use crate::network::{CLIENTS, NetworkFaults, SharedNetwork};
+use crate::network::{CLIENTS, HostId, NetworkFaults, SharedNetwork};
 use crate::process::{Process, Volume};
 use crate::scenario::{DEADLINE_MS, FAULT_PHASE_MS, Profile, Scenario};
 use crate::system::{self, HostClock, now_ms};
@@ -46,31 +49,31 @@ pub struct World {
 
 impl World {
     pub fn new(scenario: Scenario, levels: Levels) -> Self {
-        let (history, network) = (SharedHistory::default(), SharedNetwork::default());
-        let current = Rc::new(Cell::new(BrokerId::NONE));
-        let ambush = Rc::new(RefCell::new(Ambush::default()));
-        ottla_server::probe::subscribe({
-            let (history, current, ambush, scenario) =
-                (history.clone(), current.clone(), ambush.clone(), scenario.clone());
-            move |event| {
-                ambush.borrow_mut().observe(current.get(), &event);
-                invariants::observe(&mut history.lock(), &scenario, current.get(), event)
-            }
+        let mut world = Self::without_clients(scenario.clone(), levels, SharedNetwork::default());
+        let workload = workload::run(scenario.clone(), world.history.clone());
+        world.clients = Some(Process::spawn(CLIENTS, world.network.clone(), Volume::empty(), workload));
+        let (history, current, ambush) = (world.history.clone(), world.current.clone(), world.ambush.clone());
+        ottla_server::probe::subscribe(move |event| {
+            ambush.borrow_mut().observe(current.get(), &event);
+            invariants::observe(&mut history.lock(), &scenario, current.get(), event)
         });
-        let workload = workload::run(scenario.clone(), history.clone());
+        world
+    }
+
+    fn without_clients(scenario: Scenario, levels: Levels, network: SharedNetwork) -> Self {
         Self {
+            history: SharedHistory::default(),
             hosts: (1..=scenario.brokers)
                 .map(BrokerId)
-                .map(|id| (id, Host::new(id, id.0, &scenario)))
+                .map(|id| (id, Host::new(id, scenario.site.host(id), &scenario)))
                 .collect(),
-            clients: Some(Process::spawn(CLIENTS, network.clone(), Volume::empty(), workload)),
+            clients: None,
             scenario,
             levels,
-            history,
             network,
-            current,
+            current: Rc::new(Cell::new(BrokerId::NONE)),
             triggers: Vec::new(),
-            ambush,
+            ambush: Rc::default(),
             is_rebuilding: false,
             injected_faults: 0,
         }
@@ -108,9 +111,7 @@ impl World {
             (1..=self.scenario.brokers).for_each(|id| self.step_broker(BrokerId(id)));
             HostClock::default().enter();
             self.clients.take_if(|clients| clients.step().is_some());
-            while let Some(index) = self.triggers.iter().position(|trigger| (trigger.is_due)(self)) {
-                (self.triggers.remove(index).action)(self);
-            }
+            self.fire_triggers();
             if self.scenario.profile == Profile::LargeTopics && now_ms().is_multiple_of(100) {
                 availability::elections_take_effect(&mut self.history.lock());
             }
@@ -120,6 +121,16 @@ impl World {
                 self.hosts.remove(&id);
             }
         }
+    }
+
+    fn fire_triggers(&mut self) {
+        while let Some(index) = self.triggers.iter().position(|trigger| (trigger.is_due)(self)) {
+            (self.triggers.remove(index).action)(self);
+        }
+    }
+
+    fn machine(&self, broker: BrokerId) -> HostId {
+        self.scenario.site.host(broker)
     }
 
     fn step_broker(&mut self, id: BrokerId) {

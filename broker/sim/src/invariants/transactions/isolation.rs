@@ -56,6 +56,10 @@ impl PartitionTransactions {
         records
     }
 
+    pub fn forget_open(&mut self) {
+        self.open.clear();
+    }
+
     /// The marker that ends the record at `offset`, if the record is transactional and has one.
     pub fn ending(&self, offset: Offset) -> Option<Ending> {
         self.endings.get(&offset).copied()

@@ -1,0 +1,52 @@
+//! A copy has the source's records at the source's offsets and nothing else, or it fails with a cause.
+
+use super::ledger::{Ledger, contains, is_marker, is_reset};
+use crate::records::Record;
+use ottla_types::mirror::{Failure, FailureCause};
+
+/// Until a partition is `STOPPED`, its leader appends only what the source has committed, and its own markers.
+pub fn append_is_allowed(copy: &Ledger, source: &Ledger, record: &Record) {
+    let is_allowed = if copy.copying_epochs.contains(&record.epoch) {
+        is_deleted_marker(source, record) || source.versions().any(|records| contains(records, record))
+    } else {
+        copy.writable_epochs.contains(&record.epoch) || is_marker(record)
+    };
+    assert!(is_allowed, "{} is not writable, and appends what it has not copied: {record:?}", copy.name);
+}
+
+/// A copied record follows the same record as at the source, so a copy never joins two histories. Only
+/// offsets that the source has deleted are skipped.
+pub fn continues_source(copy: &Ledger, source: &Ledger, record: &Record) {
+    let (name, end) = (&copy.name, copy.end());
+    if record.offset <= source.log_start_offset {
+        return;
+    }
+    assert!(record.offset == end, "{name} skips the offsets from {end} to {record:?}");
+    if let Some(previous) = copy.committed.get(&(end - 1))
+        && copy.copying_epochs.contains(&record.epoch)
+    {
+        assert!(
+            source.versions().any(|records| contains(records, previous) && contains(records, record)),
+            "{name} has diverged in silence: at the source, {record:?} never followed {previous:?}"
+        );
+    }
+}
+
+/// The only cause in a run is the source's loss of a record that a leader here has appended.
+pub fn failure_has_cause(copy: &Ledger, source: &Ledger, failure: Option<&Failure>) {
+    let mut kept = copy.appended.values().filter(|record| record.offset < copy.superseded_from(record.epoch));
+    let is_lost =
+        |record| !contains(&source.committed, record) && source.versions().any(|it| contains(it, record));
+    let has_cause = failure.is_some_and(|it| it.cause == FailureCause::Diverged) && kept.any(is_lost);
+    assert!(has_cause, "{} has failed without a cause: {failure:?}", copy.name);
+}
+
+/// Whether the source has all committed records of the copy that it has not deleted.
+pub fn is_prefix(copy: &Ledger, source: &Ledger) -> bool {
+    let start = source.log_start_offset.max(copy.log_start_offset);
+    copy.committed.range(start..).rev().all(|(_, record)| contains(&source.committed, record))
+}
+
+fn is_deleted_marker(source: &Ledger, record: &Record) -> bool {
+    is_reset(record) && record.offset < source.log_start_offset
+}

@@ -1,0 +1,51 @@
+//! A stop leaves no transaction open. A promotion also loses nothing, and keeps transactions atomic.
+
+use super::ledger::{Ledger, contains, is_reset};
+use crate::coverage::Path;
+use crate::records::{Record, RecordId, TransactionNumber};
+use ottla_records::control::Marker;
+use std::collections::BTreeMap;
+
+/// Checks a partition at the moment at which it becomes `STOPPED`. Returns the counted path of the stop.
+pub fn check(copy: &Ledger, source: &Ledger) -> Option<Path> {
+    let (name, copied_in) = (&copy.name, copy.copying_epochs.last());
+    let markers: Vec<_> =
+        copy.committed.values().rev().take_while(|it| Some(&it.epoch) > copied_in).collect();
+    assert!(markers.iter().any(|it| is_reset(it)), "{name} is writable before its reset marker is committed");
+    let (transactions, start) = (copy.transactions(), source.log_start_offset.max(copy.log_start_offset));
+    let mut records = copy.committed.range(start..).map(|(_, record)| record);
+    let open = records.find(|it| it.transaction.is_some() && transactions.ending(it.offset).is_none());
+    assert!(open.is_none(), "{name} has stopped with an open transaction: {open:?}");
+    let commits = |record: &&Record| matches!(record.id, RecordId::Marker { outcome: Marker::Commit, .. });
+    assert!(!markers.iter().any(commits), "the stop of {name} has committed a transaction");
+    let has_aborted = !markers.iter().all(|it| is_reset(it));
+    let Some(promised) = copy.promised_end else {
+        return has_aborted.then_some(Path::MirrorStopAbortedTransaction);
+    };
+    let copied = markers[markers.len() - 1].offset;
+    assert!(copied >= promised, "{name} is promoted with {copied} of {promised} records");
+    assert!(!has_aborted, "the promotion of {name} has aborted a transaction");
+    Some(Path::MirrorPromoted)
+}
+
+/// Of each transaction that the source has committed since it became writable, the promoted partitions have
+/// committed all records or none. The latter happens to producers that outlast the quiet period.
+#[derive(Debug, Default)]
+pub struct Atomicity(BTreeMap<TransactionNumber, bool>);
+
+impl Atomicity {
+    pub fn check(&mut self, copy: &Ledger, source: &Ledger) {
+        let (here, there) = (copy.transactions(), source.transactions());
+        for (&offset, record) in source.committed.range(source.log_start_offset..) {
+            if let RecordId::Transactional { transaction, .. } = record.id
+                && Some(&record.epoch) > source.copying_epochs.last()
+                && there.ending(offset).is_some_and(|it| it.outcome == Marker::Commit)
+            {
+                let is_kept = contains(&copy.committed, record)
+                    && here.ending(offset).is_some_and(|it| it.outcome == Marker::Commit);
+                let are_others_kept = *self.0.entry(transaction).or_insert(is_kept);
+                assert!(is_kept == are_others_kept, "{} is promoted with a part of {record:?}", copy.name);
+            }
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! The workload of two clusters. The applications of the main topic move to the other cluster and back, once
+//! by a promotion and once by a failover. Meanwhile, the source of a second topic loses records.
+
+mod applications;
+mod consumer;
+mod fragile;
+mod link;
+mod offsets;
+mod operations;
+mod producer;
+mod stage;
+mod transactions;
+
+pub use stage::{RECOVERY_MS, Stage};
+
+use super::session::{MAIN_TOPIC, sleep_ms};
+use crate::network::Site;
+use applications::Applications;
+use link::Link;
+use rand::random_bool;
+use tokio::task::JoinSet;
+
+pub async fn run(stage: Stage) {
+    let mut link = Link { stage: stage.clone(), site: Site::West, topic: MAIN_TOPIC };
+    link.create_source_topic(stage.partitions, 3, Vec::new()).await;
+    let mut applications = Applications::start(&stage, Site::East, 0);
+    link.create_mirror().await;
+    link.start(&[MAIN_TOPIC, fragile::TOPIC]).await;
+    let fragile = tokio::spawn(fragile::run(Link { topic: fragile::TOPIC, ..link.clone() }));
+    let mut bystanders = JoinSet::new();
+    for site in Site::BOTH {
+        for target in stage.targets(site, MAIN_TOPIC) {
+            bystanders.spawn(consumer::run(stage.clone(), site, target.clone()));
+            bystanders.spawn(producer::intrude(stage.clone(), site, target));
+        }
+    }
+    let mut is_planned = random_bool(0.5);
+    for generation in 1..=if random_bool(0.2) { 3 } else { 2 } {
+        if generation > 1 {
+            link.site = link.site.other();
+            link.create_mirror().await;
+            link.fail_back().await;
+        }
+        link.catch_up().await;
+        let _groups = offsets::watch(&link, generation - 1).await;
+        link.disturb().await;
+        let successors = Applications::start(&stage, link.site, generation);
+        let predecessors = std::mem::replace(&mut applications, successors);
+        if is_planned {
+            link.promote(predecessors).await;
+        } else {
+            link.fail_over(predecessors).await;
+        }
+        is_planned = !is_planned;
+        sleep_ms(500).await;
+    }
+    applications.finish(&stage).await;
+    fragile.await.expect("a panic ends the run");
+}

@@ -1,0 +1,92 @@
+//! The procedures that an administrator follows with the main topic.
+
+use super::applications::Applications;
+use super::link::Link;
+use crate::coverage::Path;
+use crate::invariants::mirrors::copy::is_prefix;
+use crate::invariants::mirrors::stop::Atomicity;
+use crate::workload::maintenance::request_deletion;
+use crate::workload::session::sleep_ms;
+use ottla_types::mirror::MirrorState::{Draining, Mirroring, Paused, Stopped, Stopping};
+use ottla_types::mirror::{ExistingTopics, MirrorAction};
+use rand::{random_bool, random_range};
+
+impl Link {
+    /// Interrupts the copy in some ways, after which it must catch up again.
+    pub async fn disturb(&self) {
+        if random_bool(0.7) {
+            self.alter(MirrorAction::Pause { topics: self.topics() }, &[Paused]).await;
+            sleep_ms(random_range(200..2_500)).await;
+            if random_bool(0.6) {
+                self.delete_source_records().await;
+            }
+            self.alter(MirrorAction::Resume { topics: self.topics() }, &[Mirroring]).await;
+        }
+        if random_bool(0.4) {
+            self.alter(MirrorAction::Promote { topics: self.topics(), quiet_period_ms: 60_000 }, &[Draining])
+                .await;
+            sleep_ms(random_range(0..1_000)).await;
+            self.alter(MirrorAction::CancelPromotion { topics: self.topics() }, &[Mirroring]).await;
+            self.stage.count(Path::MirrorPromotionCancelled);
+        }
+        self.catch_up().await;
+    }
+
+    /// The new log start offset is mostly beyond the copy, and may be within a batch or a transaction.
+    async fn delete_source_records(&self) {
+        let offsets = self.map(|copy, source| random_range((copy.end() - 3).max(0)..=source.end()));
+        let mut session = self.stage.session(self.site.other());
+        for (target, offset) in self.stage.targets(session.site, self.topic).iter().zip(offsets) {
+            let Some((leader, _)) = session.leader(target).await else { continue };
+            let error = request_deletion(&leader, target, offset).await;
+            tracing::info!(target.id.partition, offset, ?error, "deleted records at the source");
+        }
+    }
+
+    /// Promotes a copy that lags behind applications that have finished, or one whose source is still written.
+    pub async fn promote(&self, mut applications: Applications) {
+        let action =
+            MirrorAction::Promote { topics: self.topics(), quiet_period_ms: random_range(100..1_000) };
+        if random_bool(0.6) {
+            self.separate_sites(true);
+            sleep_ms(random_range(100..800)).await;
+            applications.finish(&self.stage).await;
+        }
+        self.alter(action.clone(), &[Draining, Stopping, Stopped]).await;
+        sleep_ms(random_range(0..1_500)).await;
+        self.separate_sites(false);
+        applications.finish(&self.stage).await;
+        self.alter(action, &[Stopped]).await;
+        let mut atomicity = Atomicity::default();
+        self.map(|copy, source| atomicity.check(copy, source));
+    }
+
+    /// Stops the copy while the source is out of reach and still written, mostly within a transaction.
+    pub async fn fail_over(&self, mut applications: Applications) {
+        if random_bool(0.8) {
+            let is_open = || !self.all(|copy, _| copy.transactions().first_open().is_none());
+            self.stage.until("an open transaction in the copy", is_open).await;
+        }
+        self.separate_sites(random_bool(0.8));
+        self.map(|copy, _| copy.promised_end = None);
+        self.alter(MirrorAction::Stop { topics: self.topics() }, &[Stopped]).await;
+        sleep_ms(random_range(0..800)).await;
+        applications.finish(&self.stage).await;
+        self.separate_sites(false);
+    }
+
+    /// Turns the former source into the copy. The administrator agrees to a truncation only if one is needed.
+    pub async fn fail_back(&self) {
+        let start = |existing| MirrorAction::Start { topics: self.topics(), existing };
+        if self.all(|copy, source| is_prefix(copy, source)) {
+            self.send(start(ExistingTopics::Align)).await;
+        }
+        self.map(|copy, _| copy.may_truncate = true);
+        self.alter(start(ExistingTopics::Truncate), &[Mirroring]).await;
+    }
+
+    fn separate_sites(&self, are_separated: bool) {
+        tracing::info!(are_separated, "the link between the sites changes");
+        self.stage.requests.lock().are_sites_separated = are_separated;
+    }
+}
