@@ -41,6 +41,7 @@ pub struct Connection {
     /// An empty client id is sent as null.
     client_id: Option<StrBytes>,
     request_timeout: Duration,
+    max_response_elements: usize,
     on_delay: crate::DelayListener,
     peer_certificate: Option<Bytes>,
     /// `None` unless the connection has to re-authenticate.
@@ -97,6 +98,11 @@ impl Connection {
             versions: Arc::default(),
             client_id: Some(options.client_id.clone()).filter(|id| !id.is_empty()).map(StrBytes::from_string),
             request_timeout: options.request_timeout,
+            // A decoded element takes far more memory than its bytes, which matters where the limit was lowered.
+            max_response_elements: match options.max_response_bytes {
+                bytes @ ..ottla_types::limits::RESPONSE_BYTES => bytes / 64 + 4_096,
+                bytes => bytes,
+            },
             on_delay: options.on_delay,
             peer_certificate: transport.peer_certificate,
             session: None,
@@ -168,13 +174,11 @@ impl Connection {
         version: i16,
     ) -> Result<ApiVersionsResponse, ClientError> {
         let body = self.exchange(&RequestBody::ApiVersions(request), version, self.request_timeout).await?;
-        let first = ApiVersionsResponse::decode(&mut body.clone(), version);
+        let first = self.decode(ApiKey::ApiVersions, version, body.clone());
         // A broker that does not know the version answers in version 0 (KIP-511).
-        first.or_else(|_| ApiVersionsResponse::decode(&mut body.clone(), 0)).map_err(|error| {
-            ClientError::Protocol {
-                what: format!("{} is not a Kafka broker", self.address()),
-                reason: error.to_string(),
-            }
+        first.or_else(|_| self.decode(ApiKey::ApiVersions, 0, body)).map_err(|error| ClientError::Protocol {
+            what: format!("{} is not a Kafka broker", self.address()),
+            reason: error.to_string(),
         })
     }
 
@@ -224,9 +228,15 @@ impl Connection {
         let body: RequestBody = request.into();
         let key = body.key();
         let version = self.version(key, max_version)?;
-        let mut response = self.exchange(&body, version, self.request_timeout + broker_wait).await?;
-        R::Response::decode(&mut response, api::generated_version(key, version))
-            .map_err(|error| self.in_flight.malformed(key, error))
+        let response = self.exchange(&body, version, self.request_timeout + broker_wait).await?;
+        self.decode(key, version, response).map_err(|error| self.in_flight.malformed(key, error))
+    }
+
+    /// The codec allocates whatever an array declares, so the lengths are validated first.
+    fn decode<R: Decodable>(&self, key: ApiKey, version: i16, mut body: Bytes) -> Result<R, String> {
+        ottla_protocol::check_response(key, version, &body, self.max_response_elements)
+            .map_err(|error| error.to_string())?;
+        R::decode(&mut body, api::generated_version(key, version)).map_err(|error| error.to_string())
     }
 
     /// Sends a Produce request by topic name. Returns `None` for `acks=0`, which has no response.

@@ -6,7 +6,7 @@
 use super::Connection;
 use crate::error::{ApiError, ClientError};
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
-use kafka_protocol::protocol::{Decodable, Request};
+use kafka_protocol::protocol::Request;
 use ottla_protocol::{RequestBody, StrBytes};
 use ottla_security::sasl::{ClientExchange, ClientStep, Login};
 use ottla_types::ErrorCode;
@@ -97,8 +97,8 @@ impl Connection {
 
     async fn call<R: Request + Into<RequestBody>>(&self, request: R) -> Result<R::Response, ClientError> {
         let body: RequestBody = request.into();
-        let mut response = self.exchange(&body, VERSION, self.request_timeout).await?;
-        R::Response::decode(&mut response, VERSION)
+        let response = self.exchange(&body, VERSION, self.request_timeout).await?;
+        self.decode(body.key(), VERSION, response)
             .map_err(|error| self.in_flight.malformed(body.key(), error))
     }
 

@@ -4,6 +4,7 @@
 pub mod messages;
 #[rustfmt::skip]
 pub(crate) mod response_schemas;
+#[rustfmt::skip]
 mod responses;
 #[rustfmt::skip]
 pub mod schemas;

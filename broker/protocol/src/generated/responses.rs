@@ -11,9 +11,7 @@ impl ResponseBody for m::produce_response::ProduceResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::produce_response::PartitionProduceResponse);
 
@@ -26,9 +24,7 @@ impl ResponseBody for m::fetch_response::FetchResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::list_offsets_response::ListOffsetsResponse {
@@ -39,9 +35,7 @@ impl ResponseBody for m::list_offsets_response::ListOffsetsResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::metadata_response::MetadataResponse {
@@ -54,9 +48,7 @@ impl ResponseBody for m::metadata_response::MetadataResponse {
         }
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::offset_commit_response::OffsetCommitResponse {
@@ -67,9 +59,7 @@ impl ResponseBody for m::offset_commit_response::OffsetCommitResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::offset_fetch_response::OffsetFetchResponse {
@@ -89,9 +79,7 @@ impl ResponseBody for m::offset_fetch_response::OffsetFetchResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::find_coordinator_response::FindCoordinatorResponse {
@@ -101,9 +89,7 @@ impl ResponseBody for m::find_coordinator_response::FindCoordinatorResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::find_coordinator_response::FindCoordinatorResponse);
 error_fields!(m::find_coordinator_response::Coordinator);
@@ -112,18 +98,14 @@ impl ResponseBody for m::join_group_response::JoinGroupResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::heartbeat_response::HeartbeatResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::leave_group_response::LeaveGroupResponse {
@@ -133,18 +115,14 @@ impl ResponseBody for m::leave_group_response::LeaveGroupResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::sync_group_response::SyncGroupResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::describe_groups_response::DescribeGroupsResponse {
@@ -153,9 +131,7 @@ impl ResponseBody for m::describe_groups_response::DescribeGroupsResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::describe_groups_response::DescribedGroup);
 
@@ -163,9 +139,7 @@ impl ResponseBody for m::list_groups_response::ListGroupsResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::sasl_handshake_response::SaslHandshakeResponse {
@@ -178,9 +152,7 @@ impl ResponseBody for m::api_versions_response::ApiVersionsResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::create_topics_response::CreateTopicsResponse {
@@ -190,9 +162,7 @@ impl ResponseBody for m::create_topics_response::CreateTopicsResponse {
             visit(it.topic_config_error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::create_topics_response::CreatableTopicResult);
 
@@ -202,9 +172,7 @@ impl ResponseBody for m::delete_topics_response::DeleteTopicsResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::delete_topics_response::DeletableTopicResult);
 
@@ -216,18 +184,14 @@ impl ResponseBody for m::delete_records_response::DeleteRecordsResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::init_producer_id_response::InitProducerIdResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::offset_for_leader_epoch_response::OffsetForLeaderEpochResponse {
@@ -238,9 +202,7 @@ impl ResponseBody for m::offset_for_leader_epoch_response::OffsetForLeaderEpochR
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::add_partitions_to_txn_response::AddPartitionsToTxnResponse {
@@ -259,27 +221,21 @@ impl ResponseBody for m::add_partitions_to_txn_response::AddPartitionsToTxnRespo
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::add_offsets_to_txn_response::AddOffsetsToTxnResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::end_txn_response::EndTxnResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::write_txn_markers_response::WriteTxnMarkersResponse {
@@ -302,18 +258,14 @@ impl ResponseBody for m::txn_offset_commit_response::TxnOffsetCommitResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::describe_acls_response::DescribeAclsResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::describe_acls_response::DescribeAclsResponse);
 
@@ -323,9 +275,7 @@ impl ResponseBody for m::create_acls_response::CreateAclsResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::create_acls_response::AclCreationResult);
 
@@ -338,9 +288,7 @@ impl ResponseBody for m::delete_acls_response::DeleteAclsResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::delete_acls_response::DeleteAclsFilterResult);
 error_fields!(m::delete_acls_response::DeleteAclsMatchingAcl);
@@ -351,9 +299,7 @@ impl ResponseBody for m::describe_configs_response::DescribeConfigsResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::describe_configs_response::DescribeConfigsResult);
 
@@ -363,9 +309,7 @@ impl ResponseBody for m::alter_configs_response::AlterConfigsResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::alter_configs_response::AlterConfigsResourceResponse);
 
@@ -377,9 +321,7 @@ impl ResponseBody for m::alter_replica_log_dirs_response::AlterReplicaLogDirsRes
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for crate::newer_messages::describe_log_dirs_response::DescribeLogDirsResponse {
@@ -389,9 +331,7 @@ impl ResponseBody for crate::newer_messages::describe_log_dirs_response::Describ
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::sasl_authenticate_response::SaslAuthenticateResponse {
@@ -407,9 +347,7 @@ impl ResponseBody for m::create_partitions_response::CreatePartitionsResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::create_partitions_response::CreatePartitionsTopicResult);
 
@@ -419,9 +357,7 @@ impl ResponseBody for m::delete_groups_response::DeleteGroupsResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::elect_leaders_response::ElectLeadersResponse {
@@ -433,9 +369,7 @@ impl ResponseBody for m::elect_leaders_response::ElectLeadersResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::elect_leaders_response::PartitionResult);
 
@@ -445,9 +379,7 @@ impl ResponseBody for m::incremental_alter_configs_response::IncrementalAlterCon
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::incremental_alter_configs_response::AlterConfigsResourceResponse);
 
@@ -460,9 +392,7 @@ impl ResponseBody for m::alter_partition_reassignments_response::AlterPartitionR
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::alter_partition_reassignments_response::AlterPartitionReassignmentsResponse);
 error_fields!(m::alter_partition_reassignments_response::ReassignablePartitionResponse);
@@ -471,9 +401,7 @@ impl ResponseBody for m::list_partition_reassignments_response::ListPartitionRea
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::list_partition_reassignments_response::ListPartitionReassignmentsResponse);
 
@@ -486,18 +414,14 @@ impl ResponseBody for m::offset_delete_response::OffsetDeleteResponse {
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::describe_client_quotas_response::DescribeClientQuotasResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::describe_client_quotas_response::DescribeClientQuotasResponse);
 
@@ -507,9 +431,7 @@ impl ResponseBody for m::alter_client_quotas_response::AlterClientQuotasResponse
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::alter_client_quotas_response::EntryData);
 
@@ -520,9 +442,7 @@ impl ResponseBody for m::describe_user_scram_credentials_response::DescribeUserS
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::describe_user_scram_credentials_response::DescribeUserScramCredentialsResponse);
 error_fields!(m::describe_user_scram_credentials_response::DescribeUserScramCredentialsResult);
@@ -533,9 +453,7 @@ impl ResponseBody for m::alter_user_scram_credentials_response::AlterUserScramCr
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::alter_user_scram_credentials_response::AlterUserScramCredentialsResult);
 
@@ -559,9 +477,7 @@ impl ResponseBody for m::update_features_response::UpdateFeaturesResponse {
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::update_features_response::UpdateFeaturesResponse);
 error_fields!(m::update_features_response::UpdatableFeatureResult);
@@ -570,9 +486,7 @@ impl ResponseBody for m::describe_cluster_response::DescribeClusterResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::describe_cluster_response::DescribeClusterResponse);
 
@@ -584,9 +498,7 @@ impl ResponseBody for m::describe_producers_response::DescribeProducersResponse 
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::describe_producers_response::PartitionResponse);
 
@@ -594,9 +506,7 @@ impl ResponseBody for m::unregister_broker_response::UnregisterBrokerResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::unregister_broker_response::UnregisterBrokerResponse);
 
@@ -606,27 +516,21 @@ impl ResponseBody for m::describe_transactions_response::DescribeTransactionsRes
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::list_transactions_response::ListTransactionsResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse);
 
@@ -636,9 +540,7 @@ impl ResponseBody for m::consumer_group_describe_response::ConsumerGroupDescribe
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::consumer_group_describe_response::DescribedGroup);
 
@@ -646,9 +548,7 @@ impl ResponseBody for m::list_config_resources_response::ListConfigResourcesResp
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::describe_topic_partitions_response::DescribeTopicPartitionsResponse {
@@ -660,18 +560,14 @@ impl ResponseBody for m::describe_topic_partitions_response::DescribeTopicPartit
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 
 impl ResponseBody for m::share_group_heartbeat_response::ShareGroupHeartbeatResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::share_group_heartbeat_response::ShareGroupHeartbeatResponse);
 
@@ -681,9 +577,7 @@ impl ResponseBody for m::share_group_describe_response::ShareGroupDescribeRespon
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::share_group_describe_response::DescribedGroup);
 
@@ -697,9 +591,7 @@ impl ResponseBody for crate::newer_messages::share_fetch_response::ShareFetchRes
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(crate::newer_messages::share_fetch_response::ShareFetchResponse);
 error_fields!(crate::newer_messages::share_fetch_response::PartitionData);
@@ -713,9 +605,7 @@ impl ResponseBody for crate::newer_messages::share_acknowledge_response::ShareAc
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(crate::newer_messages::share_acknowledge_response::ShareAcknowledgeResponse);
 error_fields!(crate::newer_messages::share_acknowledge_response::PartitionData);
@@ -724,9 +614,7 @@ impl ResponseBody for m::add_raft_voter_response::AddRaftVoterResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::add_raft_voter_response::AddRaftVoterResponse);
 
@@ -734,15 +622,11 @@ impl ResponseBody for m::remove_raft_voter_response::RemoveRaftVoterResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         visit(self.error_code);
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::remove_raft_voter_response::RemoveRaftVoterResponse);
 
-impl ResponseBody
-    for crate::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponse
-{
+impl ResponseBody for crate::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
         for it in &self.groups {
             for it in &it.topics {
@@ -753,16 +637,10 @@ impl ResponseBody
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
-error_fields!(
-    crate::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup
-);
-error_fields!(
-    crate::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponsePartition
-);
+error_fields!(crate::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup);
+error_fields!(crate::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponsePartition);
 
 impl ResponseBody for m::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse {
     fn each_code(&self, visit: &mut dyn FnMut(i16)) {
@@ -773,9 +651,7 @@ impl ResponseBody for m::alter_share_group_offsets_response::AlterShareGroupOffs
             }
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse);
 error_fields!(m::alter_share_group_offsets_response::AlterShareGroupOffsetsResponsePartition);
@@ -787,9 +663,7 @@ impl ResponseBody for m::delete_share_group_offsets_response::DeleteShareGroupOf
             visit(it.error_code);
         }
     }
-    fn set_throttle_time_ms(&mut self, ms: i32) {
-        self.throttle_time_ms = ms;
-    }
+    fn set_throttle_time_ms(&mut self, ms: i32) { self.throttle_time_ms = ms; }
 }
 error_fields!(m::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponse);
 error_fields!(m::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic);
