@@ -46,6 +46,10 @@ impl Topics for Image {
         self.topic_ids().keys().cloned().collect()
     }
 
+    fn mirror_era(&self, topic: TopicId, partition: i32) -> u32 {
+        self.mirror_topic(topic).and_then(|it| it.partitions.get(&partition)).map_or(0, |it| it.era)
+    }
+
     fn version(&self) -> i64 {
         i64::try_from(self.offset()).unwrap_or(i64::MAX)
     }

@@ -22,6 +22,10 @@ pub trait Topics {
     fn names(&self) -> Vec<Arc<str>>;
     /// Increases with every change of topics, partitions or racks. The metadata log offset is sufficient.
     fn version(&self) -> i64;
+    /// The era that a commit must name; see [`crate::metadata::record::MirrorPartition::era`].
+    fn mirror_era(&self, _: TopicId, _partition: i32) -> u32 {
+        0
+    }
 }
 
 /// A cluster without any topics.

@@ -1,4 +1,4 @@
-//! Pins the records of metadata versions 3 and 4 and the snapshot, and requires a fixture for every kind of record.
+//! Pins the records of metadata versions 3 to 5 and the snapshot, and requires a fixture for every kind of record.
 //!
 //! The fixtures never change. Up to level 3, they have the bytes of the released build 4633718.
 
@@ -16,6 +16,7 @@ const LEVELS: [&[u8]; METADATA_VERSION_MAX as usize] = [
     include_bytes!("fixtures/level-2.bin"),
     include_bytes!("fixtures/level-3.bin"),
     include_bytes!("fixtures/level-4.bin"),
+    include_bytes!("fixtures/level-5.bin"),
 ];
 
 fn level_3() -> Vec<MetadataRecord> {
@@ -87,6 +88,63 @@ fn the_bytes_of_level_4_are_still_read_and_written() {
     let records = [&plans[..], &moves, &[RemoveMovePlan { plan_id: 7 }.into()]].concat();
     assert_eq!(decode(Bytes::from_static(LEVELS[3])).unwrap(), records);
     assert_eq!(encode(&records), LEVELS[3]);
+}
+
+#[test]
+fn the_bytes_of_level_5_are_still_read_and_written() {
+    let topics = [MirrorPhase::Mirroring, MirrorPhase::Paused, MirrorPhase::Draining, MirrorPhase::Stopped]
+        .map(|phase| {
+            MetadataRecord::from(MirrorTopic {
+                topic_id: vec![9; 16],
+                mirror: "m".into(),
+                source_cluster_id: "s".into(),
+                source_topic_id: vec![8; 16],
+                generation: 2,
+                phase: phase as i32,
+                promotion: Some(3),
+                quiet_period_ms: 4,
+                settings: vec!["k".into()],
+                tombstone_retention_ms: Some(5),
+                stopped_ms: 7,
+            })
+        });
+    let at = |epoch| EpochOffset { epoch, offset: 20 };
+    let partition = MirrorPartition {
+        topic_id: vec![9; 16],
+        partition: 1,
+        version: 2,
+        source_epochs: vec![at(-1)],
+        complete_ms: 3,
+        alignments: vec![at(4)],
+        shared_end: Some(at(5)),
+        may_truncate: true,
+        diverged_offset: 6,
+        era: 7,
+        first_era: 4,
+        failure: Some(MirrorFailure { cause: 1, message: "why".into(), truncate_to: Some(8) }),
+        stop_epoch: 9,
+        stop_offset: Some(10),
+        aborted: [(11, 12)].into(),
+    };
+    let mirror = Mirror {
+        name: "m".into(),
+        config: [("k".into(), "v".into())].into(),
+        source_cluster_id: "s".into(),
+        started: vec![".*".into()],
+        started_ms: 1,
+        is_paused: true,
+    };
+    let item = MirrorItem {
+        mirror: "m".into(),
+        is_removed: true,
+        acl: Some(Default::default()),
+        retired_topic: Some("t".into()),
+    };
+    let records =
+        [topics, [partition.into(), mirror.into(), item.into(), RemoveMirror { name: "m".into() }.into()]]
+            .concat();
+    assert_eq!(decode(Bytes::from_static(LEVELS[4])).unwrap(), records);
+    assert_eq!(encode(&records), LEVELS[4]);
 }
 
 #[test]

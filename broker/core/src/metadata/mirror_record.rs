@@ -80,10 +80,7 @@ pub struct MirrorTopic {
     /// Present if the source compacts the topic.
     #[prost(int64, optional, tag = "10")]
     pub tombstone_retention_ms: Option<i64>,
-    /// Offsets that were committed before this time belong to the topic's former, writable life.
     #[prost(int64, tag = "11")]
-    pub since_ms: i64,
-    #[prost(int64, tag = "12")]
     pub stopped_ms: i64,
 }
 
@@ -120,11 +117,12 @@ pub struct MirrorPartition {
     pub shared_end: Option<EpochOffset>,
     #[prost(bool, tag = "8")]
     pub may_truncate: bool,
-    /// Offsets that were committed before `diverged_ms` must not exceed this one.
+    /// Offsets that were committed in an earlier era must not exceed this one.
     #[prost(int64, tag = "9")]
     pub diverged_offset: i64,
-    #[prost(int64, tag = "10")]
-    pub diverged_ms: i64,
+    /// Increases when the partition becomes a mirror again, or diverges. Each committed offset names its era.
+    #[prost(uint32, tag = "10")]
+    pub era: u32,
     #[prost(message, optional, tag = "11")]
     pub failure: Option<MirrorFailure>,
     /// The first leader epoch that copies nothing.
@@ -135,6 +133,9 @@ pub struct MirrorPartition {
     /// The producer ids of the transactions that the stop aborted, by first offset.
     #[prost(btree_map = "int64, int64", tag = "14")]
     pub aborted: BTreeMap<i64, i64>,
+    /// The offsets of earlier eras were committed while the partition was writable, and the source's replace them.
+    #[prost(uint32, tag = "15")]
+    pub first_era: u32,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message, serde::Serialize, serde::Deserialize)]

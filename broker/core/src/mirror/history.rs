@@ -16,7 +16,7 @@ pub fn shared_history(
     existing: ExistingTopics,
 ) -> Option<SharedHistory> {
     let ours = image.mirror_topic(local.id);
-    let generation = ours.map_or(0, |it| it.record.generation);
+    let (generation, stopped_ms) = ours.map_or((0, 0), |it| (it.record.generation, it.record.stopped_ms));
     let ours = ours.filter(|it| {
         it.record.source_cluster_id == source_cluster_id && it.record.may_have_source(source_topic_id)
     });
@@ -27,13 +27,20 @@ pub fn shared_history(
         _ if existing == ExistingTopics::Keep => None,
         (Some(theirs), _) => {
             let (generation, ends) = (theirs.generation.saturating_add(1), theirs.stops.clone()?);
-            Some(SharedHistory { topic_id, generation, ends, until_ms: theirs.stopped_ms, may_truncate })
+            Some(SharedHistory {
+                topic_id,
+                stopped_ms,
+                generation,
+                ends,
+                until_ms: theirs.stopped_ms,
+                may_truncate,
+            })
         }
         (None, Some(ours)) if may_truncate => {
             let stops = ours.origin(&local.name).stops?;
             let ends = stops.into_iter().map(|stop| StopPoint { source_epoch: -1, ..stop }).collect();
             let until_ms = ours.partitions.values().map(|it| it.complete_ms).min()?;
-            Some(SharedHistory { topic_id, generation, ends, until_ms, may_truncate })
+            Some(SharedHistory { topic_id, stopped_ms, generation, ends, until_ms, may_truncate })
         }
         _ => None,
     }

@@ -6,6 +6,8 @@ mod batches;
 mod drain;
 mod history;
 mod progress;
+#[cfg(test)]
+mod tests;
 mod validation;
 
 pub use acls::AclChanges;

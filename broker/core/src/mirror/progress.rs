@@ -78,10 +78,12 @@ impl Progress {
             end_offset: Some(local_end),
             source_end_offset: self.source_end.map(|it| it.0),
             source_age_ms: self.source_end.map(|it| age(it.1)),
-            lag_ms: self.source_end.map(|(end, at)| match end <= local_end {
-                true if now - at <= FRESH_MS => 0,
-                true => age(at),
-                false => age(self.complete_ms),
+            lag_ms: self.source_end.filter(|it| !self.is_first_copy || it.0 <= local_end).map(|(end, at)| {
+                match end <= local_end {
+                    true if now - at <= FRESH_MS => 0,
+                    true => age(at),
+                    false => age(self.complete_ms),
+                }
             }),
             skipped_offsets: self.skipped_offsets,
             waiting_for: self.waiting_for.clone(),

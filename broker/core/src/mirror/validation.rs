@@ -114,6 +114,10 @@ pub fn check_last_batch(
     let identity =
         |it: &BatchHeader| (it.last_offset(), it.producer_id, it.producer_epoch, it.last_sequence());
     let agrees = match theirs.filter(|it| it.base_offset <= ours.last_offset()) {
+        // A source responds without records and without an error while its disk or remote storage is slow.
+        None if theirs.is_none() && !is_compacted => {
+            return Err(Objection::Wait(format!("the source to return offset {}", ours.last_offset())));
+        }
         None => is_compacted,
         Some(theirs) if theirs.record_count == 0 => true,
         Some(theirs) if is_original(ours) && is_original(theirs) => {
@@ -122,7 +126,5 @@ pub fn check_last_batch(
         Some(theirs) => identity(ours) == identity(theirs),
     };
     let message = || format!("the source has other records than the copy at offset {}", ours.last_offset());
-    // A source whose disk is slow may respond without records.
-    let objection = if theirs.is_some() { Objection::Fail } else { Objection::Suspect };
-    if agrees { Ok(()) } else { Err(objection(diverged(message(), 0))) }
+    if agrees { Ok(()) } else { Err(Objection::Fail(diverged(message(), 0))) }
 }

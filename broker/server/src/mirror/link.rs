@@ -20,6 +20,7 @@ use tokio::sync::Notify;
 
 /// A response may take this fraction of the memory limit, which bounds the size of a batch.
 const RESPONSE_SHARE: u64 = 8;
+const MAX_RESPONSE_BYTES: usize = 128 << 20;
 
 #[derive(Debug)]
 pub(super) struct Link {
@@ -73,7 +74,8 @@ impl Link {
         let client = &mut config.client;
         (client.retry_timeout, client.silence_timeout) = (Duration::ZERO, Some(SILENCE_TIMEOUT * 2));
         client.max_response_bytes =
-            client.max_response_bytes.min((broker.config.memory.limit_bytes / RESPONSE_SHARE) as usize);
+            MAX_RESPONSE_BYTES.min((broker.config.memory.limit_bytes / RESPONSE_SHARE) as usize);
+        client.write_timeout = Some(client.request_timeout);
         let (name, cluster_id) = (mirror.name.clone(), mirror.source_cluster_id.clone());
         Ok(Self {
             broker,

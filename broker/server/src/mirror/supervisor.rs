@@ -104,6 +104,8 @@ impl Supervisor {
             self.discover(is_full).await?;
             self.refreshed = is_full.then(|| (Instant::now(), size)).or(self.refreshed);
         }
+        // A producer may have woken up meanwhile.
+        let complete = if complete.is_empty() { complete } else { self.watch_ends(&image, &survey).await };
         for (promotion, version) in complete {
             self.link.submit(MirrorCommand::EndDrain { promotion, version }).await?;
         }

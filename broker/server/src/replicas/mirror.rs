@@ -78,6 +78,11 @@ impl Partition {
         let mut state =
             self.lock_unless_hung().ok_or(ProduceFailed::Refused(ErrorCode::KafkaStorageError))?;
         LocalCopy::of(&state).filter(|it| it.continues(copy)).ok_or_else(changed)?;
+        if batches.first().is_some_and(|it| it.header.producer_id == RESET_PRODUCER_ID)
+            && has_undecided_records(&state)
+        {
+            return Err(ProduceFailed::Refused(ErrorCode::NotEnoughReplicas));
+        }
         self.write_mirrored(&mut state, batches, now)?;
         LocalCopy::of(&state).ok_or_else(changed)
     }
@@ -170,6 +175,13 @@ impl Partition {
             .map(|it| AbortedTransaction { producer_id: it.producer_id.0, first_offset: it.first_offset });
         Some(PartitionEvent::Stopped { offset, aborted: aborted.collect() })
     }
+}
+
+/// A reset marker would expose the records of open transactions, so all replicas must delete those first.
+fn has_undecided_records(state: &ReplicaState) -> bool {
+    let (Ok(leader), Ok(log)) = (state.leader(), state.log()) else { return false };
+    leader.low_watermark() < log.log_end_offset()
+        && log.producers().any(|it| it.transaction_start_offset >= 0)
 }
 
 /// An abort marker for each open transaction, and then the reset marker.

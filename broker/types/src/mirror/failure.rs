@@ -56,7 +56,9 @@ impl Failure {
         let recover = format!("ottla mirror recover {mirror} --topics {topic}");
         let first = match (self.truncate_to, self.cause) {
             (Some(0), _) => format!("`{recover} --truncate` discards the copy and begins again"),
-            (Some(offset), _) => format!("`{recover} --truncate` discards the records from offset {offset}"),
+            (Some(offset), _) => format!(
+                "`{recover} --truncate` discards the records from offset {offset}, or all of a compacted topic"
+            ),
             (_, FailureCause::TopicDeleted | FailureCause::TopicRecreated) => {
                 "delete the topic here to follow the source".to_owned()
             }

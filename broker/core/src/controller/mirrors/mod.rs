@@ -118,9 +118,7 @@ impl Controller {
             MirrorCommand::EndDrain { promotion, version } => {
                 transitions::end_drain(draft, promotion, version, at)
             }
-            MirrorCommand::Report(reports) => {
-                reports.into_iter().for_each(|it| reports::apply(draft, it, at))
-            }
+            MirrorCommand::Report(reports) => reports.into_iter().for_each(|it| reports::apply(draft, it)),
             MirrorCommand::Acls(changes) => return Ok(self.sync_acls(draft, &mirror, &changes)),
             MirrorCommand::Delete => {
                 match self.image.topics_of_mirror(name).iter().find(|it| !it.1.is_writable()) {

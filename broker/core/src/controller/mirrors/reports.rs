@@ -39,7 +39,7 @@ pub enum PartitionEvent {
     },
 }
 
-pub(super) fn apply(draft: &mut Draft, report: PartitionReport, at: TimestampMs) {
+pub(super) fn apply(draft: &mut Draft, report: PartitionReport) {
     let is_leader = draft.image.partition(report.id).is_some_and(|it| it.leader_epoch == report.leader_epoch);
     let mirrored =
         draft.image.mirrored(report.id).filter(|it| is_leader && it.partition.version == report.version);
@@ -50,13 +50,16 @@ pub(super) fn apply(draft: &mut Draft, report: PartitionReport, at: TimestampMs)
             (record.source_epochs, record.complete_ms) = (source_epochs, complete_ms);
         }
         PartitionEvent::Failed(failure) if state.is_copying() => fail(record, &failure),
-        PartitionEvent::Truncated(offset) if state.is_copying() => align(draft, record, offset, Some(at)),
+        PartitionEvent::Truncated(offset) if state.is_copying() => diverge(draft, record, offset),
         PartitionEvent::Compared { shared, end } if state == MirrorState::LogAlignment => {
-            if shared < end && !record.may_truncate {
+            if shared >= end {
+                align(draft, record, shared);
+                (record.diverged_offset, record.era) = (shared, record.era + 1);
+            } else if !record.may_truncate {
                 let message = format!("offsets {shared} to {} exist only in this cluster", end - 1);
                 fail(record, &Failure::new(FailureCause::Diverged, message).truncating_to(shared));
             } else {
-                align(draft, record, shared, Some(at));
+                diverge(draft, record, shared);
             }
         }
         PartitionEvent::Stopped { offset, aborted } if state == MirrorState::Stopping => {
@@ -86,22 +89,23 @@ pub(super) fn fail(record: &mut MirrorPartition, failure: &Failure) {
     record.failure = Some(MirrorFailure { cause: cause as i32, message, truncate_to });
 }
 
-/// Voids the records from `offset` on. With `diverged_ms`, their offsets will name other records.
-pub(super) fn align(
-    draft: &mut Draft,
-    record: &mut MirrorPartition,
-    offset: Offset,
-    diverged_ms: Option<TimestampMs>,
-) {
+/// Discards the records from `offset` on, whose offsets will name other records.
+pub(super) fn diverge(draft: &mut Draft, record: &mut MirrorPartition, offset: Offset) {
+    // Compaction may have removed earlier values in favour of the discarded ones.
+    let is_compacted =
+        draft.image.mirrored(record.id()).is_some_and(|it| it.topic.tombstone_retention_ms.is_some());
+    align(draft, record, if is_compacted { 0 } else { offset });
+    (record.diverged_offset, record.era) = (offset, record.era + 1);
+}
+
+/// Voids the records from `offset` on, in every replica.
+pub(super) fn align(draft: &mut Draft, record: &mut MirrorPartition, offset: Offset) {
     let epoch = raise_leader_epoch(draft, record.id());
     record.alignments.retain(|it| it.offset < offset);
     record.alignments.push(EpochOffset { epoch, offset });
     record.alignments.drain(..record.alignments.len().saturating_sub(MAX_ALIGNMENTS));
     record.source_epochs.retain(|it| it.offset < offset);
     (record.shared_end, record.may_truncate) = (None, false);
-    if let Some(at) = diverged_ms {
-        (record.diverged_offset, record.diverged_ms) = (offset, at);
-    }
 }
 
 pub(super) fn raise_leader_epoch(draft: &mut Draft, id: TopicIdPartition) -> i32 {

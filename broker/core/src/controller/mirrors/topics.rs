@@ -30,6 +30,8 @@ pub struct SyncedTopic {
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct SharedHistory {
     pub topic_id: TopicId,
+    /// The time of the local topic's last stop, or 0. A delayed request must not undo a later one.
+    pub stopped_ms: TimestampMs,
     pub generation: u32,
     /// The epochs are this cluster's. Further partitions share nothing.
     pub ends: Vec<StopPoint>,
@@ -110,6 +112,7 @@ impl Controller {
         };
         let id = draft.image.topic_id(&topic.name);
         let known = id.and_then(|id| draft.image.mirror_topic(id)).filter(|it| !it.is_writable());
+        let stopped_ms = id.and_then(|id| draft.image.mirror_topic(id)).map_or(0, |it| it.record.stopped_ms);
         let record = match (id, known.map(|it| MirrorTopic::clone(&it.record)), &topic.shared) {
             (None, ..) => {
                 let (partitions, replication_factor) = (topic.partitions, topic.replication_factor);
@@ -124,8 +127,8 @@ impl Controller {
             {
                 it
             }
-            (Some(id), None, Some(shared)) if shared.topic_id == id => {
-                let record = MirrorTopic { generation: shared.generation, since_ms: at, ..new(id) };
+            (Some(id), None, Some(shared)) if (shared.topic_id, shared.stopped_ms) == (id, stopped_ms) => {
+                let record = MirrorTopic { generation: shared.generation, ..new(id) };
                 draft.push(record.clone());
                 demote(draft, topic, shared)?;
                 record
@@ -178,9 +181,13 @@ fn demote(draft: &mut Draft, topic: &SyncedTopic, shared: &SharedHistory) -> Res
     for partition in 0..count {
         let end = shared.ends.get(partition as usize).unwrap_or(&StopPoint { offset: 0, source_epoch: -1 });
         let before = draft.image.mirrored(TopicIdPartition { topic_id, partition });
+        let era = before.as_ref().map_or(0, |it| it.partition.era) + 1;
         draft.push(MirrorPartition {
             topic_id: topic_id.0.into(),
             partition,
+            era,
+            first_era: era,
+            diverged_offset: i64::MAX,
             version: before.map_or(0, |it| it.partition.version + 1),
             shared_end: Some(EpochOffset { epoch: end.source_epoch, offset: end.offset }),
             may_truncate: shared.may_truncate,

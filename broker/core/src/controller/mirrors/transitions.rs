@@ -1,7 +1,7 @@
 //! The transitions that apply to whole topics.
 
 use super::refuse;
-use super::reports::{align, fail, raise_leader_epoch, update};
+use super::reports::{align, diverge, fail, raise_leader_epoch, update};
 use crate::controller::ApiError;
 use crate::controller::draft::Draft;
 use crate::metadata::MirrorTopicImage;
@@ -35,7 +35,11 @@ pub(super) fn apply(
     promotion: u64,
     at: TimestampMs,
 ) -> Result<Vec<String>, ApiError> {
-    let mut warnings = Vec::new();
+    // Repeating a promotion must not restart its quiet period.
+    let running = topics
+        .iter()
+        .find_map(|id| draft.image.mirror_topic(*id).filter(|it| !it.record.has_ended())?.record.promotion);
+    let (promotion, mut warnings) = (running.unwrap_or(promotion), Vec::new());
     for &id in topics {
         let topic = draft.image.mirror_topic(id).filter(|it| it.record.mirror == mirror).cloned();
         let Some((topic, name)) = topic.zip(draft.image.topic(id).map(|it| it.name.clone())) else {
@@ -61,7 +65,7 @@ pub(super) fn apply(
                 promote(draft, &name, &topic, promotion, quiet_period_ms)?
             }
             (Transition::Stop, _) => stop(draft, &topic, None, at),
-            (&Transition::Recover { truncate }, _) => recover(draft, &topic, truncate, at),
+            (&Transition::Recover { truncate }, _) => recover(draft, &topic, truncate),
             (Transition::Fail(failure), _) => {
                 topic.partitions.values().for_each(|it| update(draft, it, |_, record| fail(record, failure)));
             }
@@ -93,7 +97,7 @@ fn promote(
         ));
     }
     let together = match topic.record.promotion {
-        Some(id) if id == promotion => Vec::new(),
+        Some(id) if id == promotion && topic.record.quiet_period_ms == quiet_period_ms => Vec::new(),
         Some(id) => draining(&draft.image, id),
         None => vec![topic.clone()],
     };
@@ -128,13 +132,16 @@ fn stop(draft: &mut Draft, topic: &MirrorTopicImage, promotion: Option<u64>, sto
     }
 }
 
-fn recover(draft: &mut Draft, topic: &MirrorTopicImage, truncate: bool, at: TimestampMs) {
+fn recover(draft: &mut Draft, topic: &MirrorTopicImage, truncate: bool) {
     for partition in topic.partitions.values() {
         let Some(failure) = partition.to_failure() else { continue };
         update(draft, partition, |draft, record| {
             record.failure = None;
             if let Some(offset) = failure.truncate_to.filter(|_| truncate) {
-                align(draft, record, offset, (failure.cause == FailureCause::Diverged).then_some(at));
+                match failure.cause {
+                    FailureCause::Diverged => diverge(draft, record, offset),
+                    _ => align(draft, record, offset),
+                }
             }
         });
     }

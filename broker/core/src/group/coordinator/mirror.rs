@@ -24,7 +24,7 @@ pub enum MirroredGroup {
 
 fn is_local(value: &OffsetValue, mirrored: &Mirrored) -> bool {
     crate::fail_point!("mirror-overwrites-commits", return false);
-    !value.is_mirrored && value.commit_timestamp_ms >= mirrored.topic.since_ms
+    !value.is_mirrored && value.mirror_era >= mirrored.partition.first_era
 }
 
 /// The value that replaces `stored`. A copy from before `renew_before` is written again, so that it does not expire.
@@ -39,14 +39,15 @@ fn decide(
         offset,
         leader_epoch: -1,
         metadata: Some(metadata).filter(|text| !text.is_empty()).map(Arc::from),
-        commit_timestamp_ms: now.max(mirrored.partition.diverged_ms),
+        commit_timestamp_ms: now,
+        mirror_era: mirrored.partition.era,
         expire_timestamp_ms: None,
         topic_id: mirrored.topic.id(),
         is_mirrored,
     };
     let Some(stored) = stored else { return source.map(|(offset, metadata)| value(offset, metadata, true)) };
     let (is_local, limit) = (is_local(stored, mirrored), mirrored.partition.diverged_offset);
-    if stored.commit_timestamp_ms < mirrored.partition.diverged_ms && stored.offset > limit {
+    if stored.mirror_era < mirrored.partition.era && stored.offset > limit {
         return Some(value(limit, stored.metadata(), !is_local));
     }
     let (offset, metadata) = source.filter(|_| !is_local)?;

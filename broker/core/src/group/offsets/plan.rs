@@ -40,6 +40,7 @@ pub fn commit(
                 expire_timestamp_ms,
                 topic_id: topic.topic_id,
                 is_mirrored: false,
+                mirror_era: ctx.topics.mirror_era(topic.topic_id, partition.partition),
             };
             ctx.records.push(Record::Offset(key, Some(value)));
             errors.push(ErrorCode::None);

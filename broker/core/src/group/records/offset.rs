@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 /// The key type that is written. Legacy type 0 has the same layout.
 pub const KEY_TYPE: i16 = 1;
-/// An empty tagged field, far from the tags that Kafka assigns.
+/// An empty tagged field and a number, far from the tags that Kafka assigns.
 const MIRRORED_TAG: u32 = 10_000;
+const MIRROR_ERA_TAG: u32 = 10_001;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetKey {
@@ -32,6 +33,8 @@ pub struct OffsetValue {
     pub topic_id: TopicId,
     /// A mirror has copied the offset, and no client has committed it here.
     pub is_mirrored: bool,
+    /// Zero unless a mirror has replaced records of the partition.
+    pub mirror_era: u32,
 }
 
 impl OffsetValue {
@@ -62,7 +65,9 @@ impl OffsetKey {
 impl OffsetValue {
     /// Like Kafka, writes version 1 if there is an expiry time, 4 if the topic id is known and 3 otherwise.
     pub(super) fn encode(&self) -> Bytes {
-        let version = match self.expire_timestamp_ms {
+        // Version 1 has no room for the era, whose loss would rewind the group.
+        let expiry = self.expire_timestamp_ms.filter(|_| self.mirror_era == 0);
+        let version = match expiry {
             Some(_) => 1,
             None if !self.topic_id.is_zero() => 4,
             None => 3,
@@ -74,12 +79,14 @@ impl OffsetValue {
         }
         writer.str(self.metadata());
         writer.i64(self.commit_timestamp_ms);
-        if let Some(expire_timestamp_ms) = self.expire_timestamp_ms {
+        if let Some(expire_timestamp_ms) = expiry {
             writer.i64(expire_timestamp_ms);
         }
         if version >= 4 {
+            let era = self.mirror_era.to_be_bytes();
+            let era = (self.mirror_era > 0).then_some((MIRROR_ERA_TAG, &era[..]));
             let mirrored = self.is_mirrored.then_some((MIRRORED_TAG, &[][..]));
-            writer.tags([(0, &self.topic_id.0.as_bytes()[..])].into_iter().chain(mirrored));
+            writer.tags([(0, &self.topic_id.0.as_bytes()[..])].into_iter().chain(mirrored).chain(era));
         }
         writer.finish()
     }
@@ -96,10 +103,12 @@ impl OffsetValue {
         let metadata = Some(reader.str("metadata")?).filter(|text| !text.is_empty());
         let commit_timestamp_ms = reader.i64("commit timestamp")?;
         let expire = if version == 1 { reader.i64("expire timestamp")? } else { -1 };
-        let (mut topic_id, mut is_mirrored) = (TopicId::ZERO, false);
+        let (mut topic_id, mut is_mirrored, mut mirror_era) = (TopicId::ZERO, false, 0);
         reader.tags(|tag, body| {
             is_mirrored |= tag == MIRRORED_TAG;
-            if tag == 0 {
+            if tag == MIRROR_ERA_TAG {
+                mirror_era = body.i32("mirror era")?.cast_unsigned();
+            } else if tag == 0 {
                 topic_id = TopicId(body.uuid("topic id")?);
             }
             Ok(())
@@ -112,6 +121,7 @@ impl OffsetValue {
             commit_timestamp_ms,
             expire_timestamp_ms,
             topic_id,
+            mirror_era,
             is_mirrored,
         })
     }

@@ -158,6 +158,7 @@ fn record() -> impl Strategy<Value = Record> {
     let offset = (any::<i64>(), any::<i32>(), prop::option::of(text()), 0..2_i64, any::<bool>()).prop_map(
         |(offset, epoch, metadata, commit_timestamp_ms, expires)| OffsetValue {
             is_mirrored: false,
+            mirror_era: 0,
             offset,
             // Version 1, the one with an expiry, has no leader epoch.
             leader_epoch: if expires { -1 } else { epoch },

@@ -115,6 +115,7 @@ mod tests {
         let key = OffsetKey { group: "g".into(), topic: "t".into(), partition };
         let value = OffsetValue {
             is_mirrored: false,
+            mirror_era: 0,
             offset: 1,
             leader_epoch: -1,
             metadata: None,

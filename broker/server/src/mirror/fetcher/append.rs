@@ -149,7 +149,7 @@ impl Stream {
             if self.copy.start.max(self.source_start) >= self.copy.end {
                 progress.begin_empty(now);
             }
-            let gap = append.first_gap.zip(self.copy.mirrored.topic.tombstone_retention_ms);
+            let gap = append.first_gap.zip(self.tombstone_retention_ms());
             gap.map_or(Ok(()), |(offset, retention_ms)| {
                 progress.check_gap(offset, retention_ms, now).map_err(Objection::Fail)
             })

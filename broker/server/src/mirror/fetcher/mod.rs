@@ -18,7 +18,7 @@ use ottla_core::controller::{MirrorCommand, PartitionEvent, PartitionReport};
 use ottla_core::fetch_session::{ClientSession, FetchPartition};
 use ottla_core::mirror::Objection;
 use ottla_types::mirror::FailureCause;
-use ottla_types::{LeaderEpoch, Offset, TopicIdPartition};
+use ottla_types::{LeaderEpoch, Offset, TimestampMs, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,12 +34,13 @@ const MAX_WAIT: Duration = Duration::from_millis(500);
 /// The wait while a partition is held for its followers.
 const HELD_WAIT: Duration = Duration::from_millis(1);
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
+const SESSION_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 /// Other partitions wait no longer than this for the controller.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A partition whose copy is known to be a prefix of the source's log.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Stream {
     replica: Arc<Partition>,
     copy: LocalCopy,
@@ -52,6 +53,10 @@ struct Stream {
     unreplicated_bytes: usize,
     /// The rounds of upkeep for which the source has had later offsets, and returned no records.
     stalls: u32,
+    /// When a request was last sent that would have failed if the source had deleted the topic.
+    confirmed_ms: TimestampMs,
+    /// The source's value at the validation, which the metadata may not have yet.
+    tombstone_retention_ms: Option<i64>,
 }
 
 impl Stream {
@@ -71,6 +76,11 @@ impl Stream {
                 last_fetched_epoch,
             },
         )
+    }
+
+    /// `None` unless the source compacts the topic.
+    fn tombstone_retention_ms(&self) -> Option<i64> {
+        self.tombstone_retention_ms.into_iter().chain(self.copy.mirrored.topic.tombstone_retention_ms).min()
     }
 
     /// Rereads the local state, and fails if anything but this stream has changed the log.
@@ -133,7 +143,10 @@ impl SourceFetcher {
             let Err(error) = self.serve(&address).await;
             let reason = text(source_error(error));
             tracing::debug!(mirror = self.link.name, address, reason, "a mirror's fetch failed");
-            (self.streams, self.held, self.session) = Default::default();
+            // The session keeps its id, so that the next request frees its slot at the source.
+            std::mem::take(&mut self.streams).keys().for_each(|id| self.session.remove(id));
+            self.session.handle_error();
+            self.held.clear();
             self.apply_assignment();
             self.waiting.keys().for_each(|id| self.link.set_waiting(*id, &reason));
             self.link.reroute.notify_one();
@@ -186,17 +199,26 @@ impl SourceFetcher {
         request.partitions.rotate_left(served);
         let response = wire.fetch(request, wait).await?;
         if self.session.handle_response(response.error, response.session_id).is_err() {
-            sleep(FIRST_BACKOFF).await;
+            self.explain_delay(&format!("a new fetch session ({})", response.error));
+            sleep(SESSION_BACKOFF).await;
             return Ok(());
+        }
+        if response.is_throttled && response.partitions.is_empty() {
+            self.explain_delay("the source's quota");
         }
         let with_records = response.partitions.iter().filter(|(_, (_, records))| !records.is_empty());
         let last = with_records.map(|(id, _)| *id).max_by_key(|id| (Some(*id) <= self.served, *id));
         self.served = last.or(self.served);
+        self.confirm(wire, &response, sent_ms).await?;
         self.apply(response.partitions, sent_ms).await;
         if !response.is_throttled && Instant::now() >= self.upkeep_at {
             self.upkeep(wire, sent_ms).await?;
         }
         Ok(())
+    }
+
+    fn explain_delay(&self, reason: &str) {
+        self.streams.keys().for_each(|id| self.link.set_waiting(*id, reason));
     }
 
     /// Ends a partition's stream. `copy` is the state to which the objection refers.

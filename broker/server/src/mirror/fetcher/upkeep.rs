@@ -1,5 +1,6 @@
 //! The periodic visit of all streams, including those that a session's responses omit as unchanged.
 
+use super::validate::UNWATCHED_MS;
 use super::wire::Wire;
 use super::{PARTITION_FETCH_BYTES, SourceFetcher};
 use ottla_client::ClientError;
@@ -20,11 +21,14 @@ const PROMPT_RESPONSE: Duration = Duration::from_secs(2);
 
 impl SourceFetcher {
     pub(super) async fn upkeep(&mut self, wire: &mut Wire, sent_ms: TimestampMs) -> Result<(), ClientError> {
-        let mut stalled = Vec::new();
+        let (mut stalled, now) = (Vec::new(), self.link.broker.clock.wall_ms());
         for id in self.session.wanted().map(|(id, _)| *id).collect::<Vec<_>>() {
             self.attempt(id, |_, stream| stream.refresh());
             let Some(stream) = self.streams.get_mut(&id) else { continue };
             stream.observe(&self.link, sent_ms);
+            if now - stream.confirmed_ms <= UNWATCHED_MS {
+                stream.confirmed_ms = sent_ms;
+            }
             if stream.position >= stream.source_end {
                 self.troubles.remove(&id);
             } else if stream.stalls < STALLS_BEFORE_PROBE {
@@ -64,10 +68,11 @@ impl SourceFetcher {
             records.is_empty()
                 && (it.error, it.diverging, it.high_watermark) == (ErrorCode::None, None, source_end)
         });
-        let is_compacted = stream.copy.mirrored.topic.tombstone_retention_ms.is_some();
+        let is_compacted = stream.tombstone_retention_ms().is_some();
         let is_gap = is_empty && is_compacted && !response.is_throttled && sent.elapsed() < PROMPT_RESPONSE;
         stream.stalls = if is_gap { stream.stalls + 1 } else { 0 };
         if stream.stalls < STALLS_BEFORE_GAP {
+            self.confirm(wire, &response, now).await?;
             self.apply(response.partitions, now).await;
         } else if let Some(append) = self.attempt(id, |_, it| {
             it.refresh().and_then(|()| Append::of_gap(it.copy.end, it.position, source_end, now))

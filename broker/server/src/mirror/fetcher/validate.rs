@@ -1,6 +1,6 @@
 //! Collects the evidence with which waiting partitions may stream, in a few requests for all of them.
 
-use super::wire::Wire;
+use super::wire::{Response, Wire};
 use super::{MAX_BACKOFF, PARTITION_FETCH_BYTES, SourceFetcher, Stream};
 use crate::mirror::link::text;
 use ottla_client::mirror::{SourceMetadata, SourceOffsets, StartPosition, list_offsets};
@@ -9,12 +9,16 @@ use ottla_core::mirror::{EndProbe, Objection, check_end, check_last_batch};
 use ottla_records::BatchHeader;
 use ottla_records::control::RESET_PRODUCER_ID;
 use ottla_types::mirror::{Failure, FailureCause};
-use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
+use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use std::collections::BTreeMap;
-use tokio::time::Instant;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
 
 /// Streaming partitions get a fetch after this many have been validated.
 const PARTITIONS_PER_ROUND: usize = 1_000;
+const SETTINGS_TIMEOUT: Duration = Duration::from_secs(2);
+/// A topic could be deleted, created and refilled between two fetches that are further apart.
+pub(super) const UNWATCHED_MS: i64 = 2_000;
 
 impl Stream {
     fn name(&self) -> TopicPartition {
@@ -45,6 +49,7 @@ impl SourceFetcher {
             return Ok(());
         }
         self.probe_ends(wire, &mut streams).await?;
+        _ = timeout(SETTINGS_TIMEOUT, self.read_compaction(&mut streams)).await;
         self.compare_last_batches(wire, &mut streams).await?;
         self.find_start(wire, &mut streams).await?;
         for stream in streams {
@@ -61,8 +66,45 @@ impl SourceFetcher {
         Ok(())
     }
 
+    /// Ends the streams whose records in `response` may be those of another topic with the same name.
+    pub(super) async fn confirm(
+        &mut self,
+        wire: &mut Wire,
+        response: &Response,
+        sent_ms: TimestampMs,
+    ) -> Result<(), ClientError> {
+        let (now, mut doubted) = (self.link.broker.clock.wall_ms(), Vec::new());
+        for (id, _) in response.partitions.iter().filter(|(_, it)| !it.1.is_empty() && wire.uses_names()) {
+            let Some(stream) = self.streams.get_mut(id) else { continue };
+            if now - std::mem::replace(&mut stream.confirmed_ms, sent_ms) > UNWATCHED_MS {
+                doubted.push(stream.clone());
+            }
+        }
+        if !doubted.is_empty() {
+            self.identify(wire, &mut doubted).await?;
+            self.compare_last_batches(wire, &mut doubted).await?;
+        }
+        Ok(())
+    }
+
+    /// The source may have begun to compact a topic while its copy was interrupted.
+    async fn read_compaction(&self, streams: &mut [Stream]) -> Option<()> {
+        let behind = streams.iter().filter(|it| (1..it.source_end).contains(&it.copy.end));
+        let mut names: Vec<_> = behind.map(|it| it.replica.topic.to_string()).collect();
+        names.dedup();
+        names.first()?;
+        let (source, _) = self.link.open(Some(&[])).await.ok()?;
+        let settings = source.settings(&self.link.config, &names).await.ok()?;
+        for stream in streams {
+            stream.tombstone_retention_ms =
+                settings.get(&*stream.replica.topic).and_then(|it| it.as_ref().ok()?.tombstone_retention_ms);
+        }
+        Some(())
+    }
+
     fn take_due(&mut self) -> Vec<Stream> {
         let (now, replicas) = (Instant::now(), &self.link.broker.replicas);
+        let confirmed_ms = self.link.broker.clock.wall_ms();
         let due = self.waiting.iter_mut().filter(|(_, at)| **at <= now).filter_map(|(id, at)| {
             *at = now + MAX_BACKOFF;
             let replica = replicas.get(*id)?;
@@ -77,6 +119,8 @@ impl SourceFetcher {
                 source_end: 0,
                 unreplicated_bytes: 0,
                 stalls: 0,
+                confirmed_ms,
+                tombstone_retention_ms: None,
             })
         });
         let mut streams = due.take(PARTITIONS_PER_ROUND).collect();
@@ -101,6 +145,7 @@ impl SourceFetcher {
     async fn identify(&mut self, wire: &mut Wire, streams: &mut Vec<Stream>) -> Result<(), ClientError> {
         let mut names: Vec<_> = streams.iter().map(|it| it.replica.topic.to_string()).collect();
         names.dedup();
+        wire.until_unthrottled().await;
         let metadata = SourceMetadata::read(&wire.connection, &names).await?;
         let cluster = self.link.check_cluster(&metadata).map_err(|error| match error.code {
             ErrorCode::InconsistentClusterId => {
@@ -167,7 +212,7 @@ impl SourceFetcher {
                 .collect();
             let response = wire.probe(last).await?;
             open.retain(|id, (stream, ours)| {
-                let is_compacted = stream.copy.mirrored.topic.tombstone_retention_ms.is_some();
+                let is_compacted = stream.tombstone_retention_ms().is_some();
                 let verdict =
                     match response.partitions.get(id).map(|it| (it.0.error, BatchHeader::parse(&it.1))) {
                         Some((ErrorCode::None, Ok(theirs))) => {

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 const LAST_FETCHED_EPOCH_FROM: i16 = 12;
 const TOPIC_IDS_FROM: i16 = 13;
+const THROTTLED_PROBES: usize = 20;
 const MAX_THROTTLE: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
@@ -61,16 +62,33 @@ impl Wire {
         }
     }
 
-    /// Fetches outside the session, and without waiting for records.
+    /// True if the source cannot tell that a topic was created again, because requests have only its name.
+    pub fn uses_names(&self) -> bool {
+        self.connection.version(ApiKey::Fetch, self.max_version) != Ok(TOPIC_IDS_FROM)
+    }
+
+    /// Fetches outside the session and without waiting for records, and sits out the source's throttling.
     pub async fn probe(
         &mut self,
         partitions: Vec<(TopicIdPartition, FetchPartition)>,
     ) -> Result<Response, ClientError> {
-        self.fetch(
-            SessionRequest { header: SessionHeader::LEGACY, partitions, forgotten: Vec::new() },
-            Duration::ZERO,
-        )
-        .await
+        let (request, mut attempts) =
+            (SessionRequest { header: SessionHeader::LEGACY, partitions, forgotten: Vec::new() }, 0);
+        loop {
+            let response = self.fetch(request.clone(), Duration::ZERO).await?;
+            self.until_unthrottled().await;
+            attempts += 1;
+            if !response.is_throttled || !response.partitions.is_empty() || attempts == THROTTLED_PROBES {
+                return Ok(response);
+            }
+        }
+    }
+
+    /// The source reads no request of any kind until then.
+    pub async fn until_unthrottled(&self) {
+        if Instant::now() < self.throttled_until {
+            tokio::time::sleep_until(self.throttled_until).await;
+        }
     }
 
     pub async fn fetch(
@@ -78,9 +96,7 @@ impl Wire {
         mut request: SessionRequest<TopicIdPartition>,
         wait: Duration,
     ) -> Result<Response, ClientError> {
-        if Instant::now() < self.throttled_until {
-            tokio::time::sleep_until(self.throttled_until).await;
-        }
+        self.until_unthrottled().await;
         let version = self.connection.version(ApiKey::Fetch, self.max_version)?;
         if version < LAST_FETCHED_EPOCH_FROM {
             request

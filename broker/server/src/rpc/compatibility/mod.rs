@@ -5,6 +5,7 @@
 //! new message gets a sample and a line in a new file, and a new field needs `#[serde(default)]`.
 
 mod envelopes;
+mod mirrors;
 mod move_plans;
 mod recovery;
 mod replies;
@@ -67,6 +68,7 @@ fn pinned() -> Vec<(Sample, String)> {
         replies::samples(),
         recovery::samples(),
         move_plans::samples(),
+        mirrors::samples(),
     ]
     .into_iter()
     .flatten()

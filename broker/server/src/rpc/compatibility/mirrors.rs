@@ -1,0 +1,77 @@
+//! A sample of each controller message about mirrors.
+
+use super::{PARTITION, Sample, TOPIC_ID, sample};
+use ottla_core::controller::{
+    MirrorCommand, PartitionEvent, PartitionReport, Reply, Request, SharedHistory, SyncedTopic, Transition,
+};
+use ottla_core::metadata::record::EpochOffset;
+use ottla_types::LeaderEpoch;
+use ottla_types::mirror::{AbortedTransaction, Failure, FailureCause, Properties, StopPoint};
+
+pub(super) fn samples() -> Vec<Sample> {
+    let (failure, config) = (
+        Failure::new(FailureCause::Diverged, "why").truncating_to(3),
+        Properties([("k".into(), "v".into())].into()),
+    );
+    let ends = vec![StopPoint { offset: 5, source_epoch: 1 }];
+    let topic = SyncedTopic {
+        name: "t".into(),
+        source_topic_id: TOPIC_ID,
+        partitions: 1,
+        replication_factor: 3,
+        settings: config.0.clone(),
+        tombstone_retention_ms: Some(9),
+        shared: Some(SharedHistory {
+            topic_id: TOPIC_ID,
+            stopped_ms: 4,
+            generation: 2,
+            ends,
+            until_ms: 7,
+            may_truncate: true,
+        }),
+    };
+    let report = PartitionReport {
+        id: PARTITION,
+        leader_epoch: LeaderEpoch(2),
+        version: 6,
+        event: PartitionEvent::Truncated(3),
+    };
+    let commands = [
+        MirrorCommand::Store { config, source_cluster_id: "s".into(), is_update: true },
+        MirrorCommand::Start { patterns: vec![".*".into()], readmitted: vec!["t".into()] },
+        MirrorCommand::SetPaused(true),
+        MirrorCommand::Sync { source_cluster_id: "s".into(), topics: vec![topic] },
+        MirrorCommand::Transition { topics: vec![TOPIC_ID], transition: Transition::Pause },
+        MirrorCommand::EndDrain { promotion: 8, version: 6 },
+        MirrorCommand::Report(vec![report]),
+        MirrorCommand::Acls(Default::default()),
+    ];
+    let transitions = [
+        Transition::Resume,
+        Transition::Recover { truncate: true },
+        Transition::Promote { quiet_period_ms: 5 },
+        Transition::CancelPromotion,
+        Transition::Stop,
+        Transition::Fail(failure.clone()),
+    ];
+    let events = [
+        PartitionEvent::Checkpoint {
+            source_epochs: vec![EpochOffset { epoch: 1, offset: 2 }],
+            complete_ms: 7,
+        },
+        PartitionEvent::Failed(failure),
+        PartitionEvent::Compared { shared: 3, end: 5 },
+        PartitionEvent::Stopped {
+            offset: 5,
+            aborted: vec![AbortedTransaction { producer_id: 8, first_offset: 2 }],
+        },
+    ];
+    vec![
+        sample("request.mirror", Request::Mirror { name: "m".into(), at: 7, command: MirrorCommand::Delete }),
+        sample("reply.mirror", Reply::Mirror(Ok(vec!["why".into()]))),
+        sample("mirror.commands", commands),
+        sample("mirror.transitions", transitions),
+        sample("mirror.events", events),
+        sample("mirror.causes", [1, 2, 3, 4, 5, 6, 7].map(FailureCause::from_code)),
+    ]
+}
