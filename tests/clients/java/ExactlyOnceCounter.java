@@ -7,7 +7,8 @@ import org.apache.kafka.streams.errors.StreamsUncaughtExceptionHandler.StreamThr
 
 /**
  * Counts words with Kafka Streams and {@code exactly_once_v2} until it is killed, and writes every count:
- * {@code ExactlyOnceCounter BOOTSTRAP NAME INSTANCE STATE_DIRECTORY}. A fatal error ends the process.
+ * {@code ExactlyOnceCounter BOOTSTRAP NAME INSTANCE STATE_DIRECTORY}. A fatal error ends the process,
+ * and SIGTERM closes the application cleanly.
  */
 public final class ExactlyOnceCounter {
     public static void main(String[] arguments) {
@@ -35,6 +36,7 @@ public final class ExactlyOnceCounter {
             Runtime.getRuntime().halt(1);
             return StreamThreadExceptionResponse.SHUTDOWN_CLIENT;
         });
+        Runtime.getRuntime().addShutdownHook(new Thread(streams::close));
         streams.start();
     }
 }

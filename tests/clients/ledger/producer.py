@@ -51,6 +51,10 @@ class LedgerProducer:
                 self.producer.poll(0)
             except BufferError:
                 self.producer.poll(0.05)
+            except KafkaException as error:
+                # The client refuses further sends after a fatal error or a denied write.
+                self.failed.append((number, error.args[0]))
+                return
             if self.pause:
                 time.sleep(self.pause)
 
