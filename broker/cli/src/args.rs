@@ -18,13 +18,13 @@ pub(crate) struct ConnectArgs {
         value_name = "HOST:PORT",
         help_heading = "Connection"
     )]
-    bootstrap: String,
+    pub(crate) bootstrap: String,
     /// Seconds to wait for a response from a broker.
     #[arg(long, default_value_t = 30, value_name = "SECONDS", value_parser = time_span(), help_heading = "Connection")]
     request_timeout: u64,
     /// File with Kafka client properties: security.protocol, ssl.* and sasl.*.
     #[arg(long, env = "OTTLA_COMMAND_CONFIG", value_name = "FILE", help_heading = "Connection")]
-    command_config: Option<PathBuf>,
+    pub(crate) command_config: Option<PathBuf>,
 }
 
 impl ConnectArgs {

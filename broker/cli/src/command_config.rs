@@ -18,15 +18,24 @@ pub(crate) fn load(path: &Path) -> anyhow::Result<ClientOptions> {
     load().with_context(|| format!("--command-config {}", path.display()))
 }
 
-fn options(text: &str) -> anyhow::Result<ClientOptions> {
+/// Parses a file, and resolves the placeholders in the values of the keys that are used.
+pub(crate) fn resolve(text: &str, is_used: fn(&str) -> bool) -> anyhow::Result<(Properties, Providers)> {
     let mut properties: Properties =
         parse_properties(text)?.into_iter().map(|property| (property.key, property.value)).collect();
     let providers = Providers::new(&properties, &Sources::of_process(None, Vec::new()).variables);
     let providers = providers.map_err(|(key, reason)| anyhow!("{key}: {reason}"))?;
-    let is_used = |key: &str| ["security.", "ssl.", "sasl."].iter().any(|start| key.starts_with(start));
     for (key, value) in properties.iter_mut().filter(|(key, _)| is_used(key)) {
         *value = providers.resolve(value, false).map_err(|reason| anyhow!("{key}: {reason}"))?;
     }
+    Ok((properties, providers))
+}
+
+pub(crate) fn is_security_key(key: &str) -> bool {
+    ["security.", "ssl.", "sasl."].iter().any(|start| key.starts_with(start))
+}
+
+fn options(text: &str) -> anyhow::Result<ClientOptions> {
+    let (properties, providers) = resolve(text, is_security_key)?;
     let protocol = properties.get("security.protocol").map_or("PLAINTEXT", |name| name.trim());
     let protocol = SecurityProtocol::from_name(protocol)
         .ok_or_else(|| anyhow!("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"))?;

@@ -67,6 +67,9 @@ enum Command {
     Log(commands::log_dump::LogArgs),
     /// Inspect and administer the cluster.
     Cluster(commands::cluster::ClusterArgs),
+    /// Copy topics from another cluster with their offsets, for a migration or a standby.
+    #[command(visible_alias = "mirrors")]
+    Mirror(commands::mirror::MirrorArgs),
     /// Bring a cluster or a log back from the data of a stopped broker. Only prints the plan unless --execute is set.
     Recover(commands::recover::RecoverArgs),
     /// Report cluster problems (same as `cluster health`).
@@ -75,6 +78,8 @@ enum Command {
     Ready(commands::ready::ReadyArgs),
     /// Produce at a steady rate, then verify that no acknowledged record was lost.
     Soak(commands::soak::SoakArgs),
+    /// Convert the Kubernetes manifests of another operator.
+    Import(commands::import::ImportArgs),
     /// Print a completion script for your shell.
     Completions(commands::completions::CompletionsArgs),
 }
@@ -86,6 +91,7 @@ fn main() -> ExitCode {
         Command::Broker(args) => commands::broker::run(args),
         Command::Completions(args) => commands::completions::run(&args, Cli::command()),
         Command::Recover(args) => commands::recover::run(args),
+        Command::Import(args) => commands::import::run(args),
         Command::Log(args) => commands::log_dump::run(args),
         Command::Config(args) => client(commands::config::run(args)),
         Command::Acl(args) => client(commands::acl::run(args)),
@@ -100,6 +106,7 @@ fn main() -> ExitCode {
         Command::Soak(args) => block_on(commands::soak::run(args)),
         Command::Status(args) => client(commands::cluster::health::run(args)),
         Command::Ready(args) => client(commands::ready::run(args)),
+        Command::Mirror(args) => client(commands::mirror::run(args)),
         Command::Cluster(args) => client(commands::cluster::run(args)),
     };
     exit::code_of(done)

@@ -91,7 +91,10 @@ impl Admin {
 
     /// Describes a group of any type. Fails with `GROUP_ID_NOT_FOUND` if it does not exist.
     pub async fn describe_group(&self, group: &str) -> Result<GroupDescription, ClientError> {
-        self.with_coordinator(Group(group), async |connection, broker| describe(&connection, broker, group).await).await
+        self.with_coordinator(Group(group), async |connection, broker| {
+            describe(&connection, broker, group).await
+        })
+        .await
     }
 
     /// Returns all committed offsets of a group.
@@ -99,7 +102,10 @@ impl Admin {
         &self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
-        self.with_coordinator(Group(group), async |connection, _| fetch_offsets(&connection, group, false).await).await
+        self.with_coordinator(Group(group), async |connection, _| {
+            fetch_offsets(&connection, group, false).await
+        })
+        .await
     }
 
     /// Commits offsets on behalf of a group. Fails if the group has members.
@@ -108,14 +114,25 @@ impl Admin {
         group: &str,
         offsets: &BTreeMap<TopicPartition, i64>,
     ) -> Result<(), ClientError> {
+        let plain = |offset| CommittedOffset { offset, leader_epoch: -1, metadata: String::new() };
+        let offsets = offsets.iter().map(|(at, offset)| (at.clone(), plain(*offset))).collect();
+        self.commit_with_metadata(group, &offsets).await
+    }
+
+    /// Leaves out the leader epochs, which may be those of another cluster.
+    pub(crate) async fn commit_with_metadata(
+        &self,
+        group: &str,
+        offsets: &BTreeMap<TopicPartition, CommittedOffset>,
+    ) -> Result<(), ClientError> {
         let what = || format!("committing offsets of group {group:?}");
         self.with_coordinator(Group(group), async |connection, _| {
             let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-            for (at, offset) in offsets {
+            for (at, committed) in offsets {
                 let partition = OffsetCommitRequestPartition::default()
                     .with_partition_index(at.partition)
-                    .with_committed_offset(*offset)
-                    .with_committed_metadata(Some(text("")));
+                    .with_committed_offset(committed.offset)
+                    .with_committed_metadata(Some(text(&committed.metadata)));
                 topics.entry(&at.topic).or_default().push(partition);
             }
             let topics = topics.into_iter().map(|(topic, partitions)| {
@@ -197,7 +214,8 @@ pub(crate) async fn fetch_offsets(
     /// Kafka 2.5 added this version, and Kafka 3.0 the next, which has a list of groups.
     const STABLE_FROM: i16 = 7;
     let check = |code| {
-        ApiError::check_code(code).map_err(|error| ClientError::refused(format!("offsets of group {group:?}"), error))
+        ApiError::check_code(code)
+            .map_err(|error| ClientError::refused(format!("offsets of group {group:?}"), error))
     };
     let version = connection.version(ApiKey::OffsetFetch, STABLE_FROM)?;
     let request = OffsetFetchRequest::default()
@@ -222,11 +240,19 @@ pub(crate) async fn fetch_offsets(
     Ok(offsets)
 }
 
-pub(crate) async fn describe(connection: &Connection, broker: i32, group: &str) -> Result<GroupDescription, ClientError> {
+pub(crate) async fn describe(
+    connection: &Connection,
+    broker: i32,
+    group: &str,
+) -> Result<GroupDescription, ClientError> {
     if connection.offered(ApiKey::ConsumerGroupDescribe).is_some() {
         match describe_consumer(connection, broker, group).await {
             // Kafka 3.7 to 3.9 offer the API even if the protocol is disabled.
-            Err(error) if matches!(error.code(), Some(ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion)) => {}
+            Err(error)
+                if matches!(
+                    error.code(),
+                    Some(ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion)
+                ) => {}
             described => return described,
         }
     }

@@ -1,8 +1,14 @@
 //! The settings of a mirror and the access to its source, which brokers, the CLI and the operator share.
 
+pub mod check;
 mod config;
+pub mod copy_back;
+mod fence;
+pub mod groups;
+mod reader;
 mod selection;
 mod source;
+pub mod verify;
 
 pub use config::{MirrorConfig, StartPosition, is_secret};
 pub use ottla_types::mirror::*;

@@ -207,7 +207,7 @@ impl Producer {
     }
 }
 
-async fn init_producer_id(client: &Client) -> Result<(i64, i16), ClientError> {
+pub(crate) async fn init_producer_id(client: &Client) -> Result<(i64, i16), ClientError> {
     let deadline = tokio::time::Instant::now() + client.options().retry_timeout;
     let mut backoff = crate::client::Backoff::default();
     loop {

@@ -6,6 +6,7 @@
 
 mod ber;
 mod client;
+mod inline;
 mod java_pattern;
 mod jks;
 mod name_constraints;
@@ -20,6 +21,7 @@ mod stores;
 mod verifier;
 
 pub use client::ClientTls;
+pub use inline::inline_stores;
 pub use principal::PrincipalMapper;
 pub use refusal::explain;
 pub use server::{ClientAuth, ClientVerifier, client_verifier, server_config};

@@ -11,9 +11,9 @@ use std::sync::Arc;
 
 pub(super) const KEYSTORE: &str = "ssl.keystore.location";
 pub(super) const TRUSTSTORE: &str = "ssl.truststore.location";
-const INLINE_KEY: &str = "ssl.keystore.key";
-const INLINE_CHAIN: &str = "ssl.keystore.certificate.chain";
-const INLINE_TRUSTED: &str = "ssl.truststore.certificates";
+pub(super) const INLINE_KEY: &str = "ssl.keystore.key";
+pub(super) const INLINE_CHAIN: &str = "ssl.keystore.certificate.chain";
+pub(super) const INLINE_TRUSTED: &str = "ssl.truststore.certificates";
 
 /// The largest store that is read. A bundle of all public CAs has 200 KiB.
 const STORE_BYTES_MAX: u64 = 16 << 20;

@@ -89,7 +89,11 @@ fn describe<'a>(certificates: impl Iterator<Item = &'a CertificateDer<'static>>)
     certificates.filter_map(|der| CertificateInfo::from_der(der).ok()).collect()
 }
 
-fn identity(settings: &TlsSettings, store: &Store, bytes: &[u8]) -> Result<Arc<CertifiedKey>, String> {
+pub(super) fn key_and_chain(
+    settings: &TlsSettings,
+    store: &Store,
+    bytes: &[u8],
+) -> Result<(Vec<u8>, Certificates), String> {
     let (key, chain) = if pem::is_pem(bytes) {
         let pem = Pem::parse(bytes)?;
         (pem.private_key(settings.key_password.as_deref())?, pem.into_certificates())
@@ -102,7 +106,11 @@ fn identity(settings: &TlsSettings, store: &Store, bytes: &[u8]) -> Result<Arc<C
         })?;
         (key, chain)
     };
-    let chain = checked(chain)?;
+    Ok((key, checked(chain)?))
+}
+
+fn identity(settings: &TlsSettings, store: &Store, bytes: &[u8]) -> Result<Arc<CertifiedKey>, String> {
+    let (key, chain) = key_and_chain(settings, store, bytes)?;
     let key = PrivateKeyDer::try_from(key)
         .ok()
         .and_then(|key| settings.provider.key_provider.load_private_key(key).ok())

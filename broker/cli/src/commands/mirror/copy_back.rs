@@ -1,0 +1,67 @@
+//! `ottla mirror copy-back` returns promoted topics and their groups to the source.
+
+use super::config::{self, SourceArgs};
+use super::offsets;
+use super::target::{Selection, abbreviate, topic_names};
+use crate::output::{self, count, note};
+use crate::progress::Progress;
+use anyhow::{Context, ensure};
+use clap::Args;
+use ottla_client::mirror::MirrorState;
+use ottla_client::mirror::copy_back::{Copied, CopyBack};
+use serde_json::{Value, json};
+
+#[derive(Debug, Args)]
+pub(super) struct CopyBackArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+pub(super) async fn run(CopyBackArgs { source, selection }: CopyBackArgs) -> anyhow::Result<()> {
+    let admin = selection.target.admin().await?;
+    let mut status = selection.status(&admin).await?;
+    // A draining topic remains, and is refused, because it is about to become writable.
+    status.topics.retain(|topic| topic.state() >= MirrorState::Draining);
+    ensure!(
+        !status.topics.is_empty(),
+        "no selected topic is promoted; see `ottla mirror offsets --to-source`"
+    );
+    let (source, filters) = (source.connect(&status).await?, config::filters(&status)?);
+    let plan =
+        CopyBack::prepare(&admin, &source, &status, &filters.groups).await.context("nothing was changed")?;
+    note!(
+        "setting ottla.read.only here, and lifting the source's fence: {}",
+        abbreviate(&topic_names(&status))
+    );
+    let mut progress = Progress::new(false);
+    let copy = plan.run(|at, remaining| progress.show(|| format!("{at}: {remaining} offsets remain")));
+    let (copied, groups) =
+        copy.await.context("the copy is incomplete; remove the cause and run the command again")?;
+    let is_json = selection.target.output.is_json();
+    for Copied { at, written, found, deleted } in &copied {
+        if *deleted > 0 {
+            note!(
+                "warning: {at}: this cluster had already deleted {} after the stop",
+                count(*deleted as usize, "offset")
+            );
+        }
+        if !is_json {
+            let records = count((written.end - written.start) as usize, "record");
+            let earlier =
+                if *found > 0 { format!(" after {found} of an earlier run") } else { String::new() };
+            output::line(&format!(
+                "{at}: copied {records}{earlier}; the source ends at offset {}",
+                written.end
+            ))?;
+        }
+    }
+    let report = is_json.then(|| json!({"partitions": copied.iter().map(to_json).collect::<Value>()}));
+    offsets::commit(&source, &groups, report).await.context("the records are copied, but not all offsets")
+}
+
+fn to_json(Copied { at, written, found, deleted }: &Copied) -> Value {
+    json!({"topic": at.topic, "partition": at.partition, "copied": written.end - written.start,
+        "copied_earlier": found, "deleted_offsets": deleted, "source_end_offset": written.end})
+}

@@ -1,0 +1,96 @@
+//! `ottla mirror offsets --to-source` lets groups that have moved continue at the source.
+
+use super::config::{self, SourceArgs};
+use super::target::{Selection, abbreviate, partitions, pattern_list, topic_names};
+use crate::output::{self, count, note};
+use anyhow::ensure;
+use clap::Args;
+use ottla_client::mirror::groups::{self, Group, Returned};
+use ottla_client::mirror::{Patterns, Source};
+use ottla_types::TopicPartition;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+#[derive(Debug, Args)]
+pub(super) struct OffsetsArgs {
+    /// Commit the offsets at the source, where they are higher than its own.
+    #[arg(long, required = true)]
+    to_source: bool,
+    /// Comma-separated regular expressions that select groups.
+    #[arg(long, default_value = ".*", value_name = "PATTERNS", value_parser = pattern_list)]
+    groups: String,
+    #[command(flatten)]
+    source: SourceArgs,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+pub(super) async fn run(args: OffsetsArgs) -> anyhow::Result<()> {
+    let admin = args.selection.target.admin().await?;
+    let status = args.selection.status(&admin).await?;
+    let source = args.source.connect(&status).await?;
+    let patterns = Patterns::new(&Patterns::split(&args.groups)).map_err(anyhow::Error::msg)?;
+    let mut groups =
+        groups::of_topics(&admin, &config::filters(&status)?.groups, &topic_names(&status)).await?;
+    groups.retain(|group| patterns.matches(&group.id));
+    // Beyond these offsets, the two logs may have different records.
+    let shared_ends = partitions(&status).map(|(topic, partition)| {
+        let diverged = partition.failure.as_ref().map(|failure| failure.truncate_to.unwrap_or(0));
+        (TopicPartition::new(topic, partition.partition), partition.stop_offset.or(diverged))
+    });
+    let shared_ends: BTreeMap<_, _> = shared_ends.collect();
+    for group in &mut groups {
+        group.offsets.retain(|at, _| shared_ends.contains_key(at));
+        for (at, committed) in &mut group.offsets {
+            if let Some(end) = shared_ends[at].filter(|end| *end < committed.offset) {
+                note!(
+                    "warning: group {}: {at} is lowered to offset {end}, where the shared records end",
+                    group.id
+                );
+                committed.offset = end;
+            }
+        }
+    }
+    commit(&source, &groups, args.selection.target.output.is_json().then(|| json!({}))).await
+}
+
+/// Continues after a group that fails. The results are added to `report`, or without one printed as text.
+pub(super) async fn commit(source: &Source, groups: &[Group], report: Option<Value>) -> anyhow::Result<()> {
+    let (mut results, mut errors) = (Vec::new(), Vec::new());
+    for group in groups {
+        if group.has_members {
+            errors.push(format!("group {} has members here; stop them first", group.id));
+            continue;
+        }
+        match source.advance_group(group).await {
+            Ok(returned) if report.is_some() => results.push(to_json(&group.id, &returned)),
+            Ok(returned) => output::line(&summary(&group.id, &returned))?,
+            Err(error) => errors.push(format!("at the source: {error}")),
+        }
+    }
+    if let Some(mut report) = report {
+        report["groups"] = results.into();
+        output::json(&report)?;
+    } else if groups.is_empty() {
+        note!("no selected group has offsets in these topics");
+    }
+    ensure!(errors.is_empty(), errors.join("\n"));
+    Ok(())
+}
+
+fn to_json(group: &str, Returned { advanced, kept }: &Returned) -> Value {
+    let committed = advanced
+        .iter()
+        .map(|(at, offset)| json!({"topic": at.topic, "partition": at.partition, "offset": offset}));
+    json!({"group": group, "committed": committed.collect::<Value>(), "ahead_at_source": kept})
+}
+
+fn summary(group: &str, Returned { advanced, kept }: &Returned) -> String {
+    let committed = format!("group {group}: advanced {} at the source", count(advanced.len(), "offset"));
+    let kept: Vec<_> = kept.iter().map(ToString::to_string).collect();
+    if kept.is_empty() {
+        committed
+    } else {
+        format!("{committed}, which is further ahead in {}", abbreviate(&kept))
+    }
+}

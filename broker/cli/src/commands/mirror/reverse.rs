@@ -1,0 +1,175 @@
+//! The steps of `ottla mirror promote --reverse` before and after the promotion.
+//!
+//! Everything that can be refused precedes the fence. The progress is read from both clusters, and not stored.
+
+use super::config;
+use super::target::{abbreviate, topic_names};
+use crate::args::ConnectArgs;
+use crate::output::note;
+use anyhow::{Context, bail, ensure};
+use ottla_client::Admin;
+use ottla_client::mirror::groups::{self, Group};
+use ottla_client::mirror::{
+    ExistingTopics, Filter, MirrorAction, MirrorConfig, MirrorState, MirrorStatus, Properties, Source,
+};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// Several rounds of copying offsets, or of replicating metadata, fit into this time.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+pub(super) struct Reversal<'a> {
+    admin: &'a Admin,
+    source: &'a Source,
+    /// The name of the source's mirror of this cluster.
+    opposite: String,
+    groups: Filter,
+    /// The topics that the source does not mirror yet.
+    pub(super) pending: Vec<String>,
+}
+
+impl<'a> Reversal<'a> {
+    /// Checks the preconditions. Creating the opposite mirror proves that the source can reach this cluster.
+    pub(super) async fn prepare(
+        admin: &'a Admin,
+        source: &'a Source,
+        status: &MirrorStatus,
+        connect: &ConnectArgs,
+        file: Option<&Path>,
+    ) -> anyhow::Result<Self> {
+        ensure!(
+            source.has_mirrors().await?,
+            "--reverse needs an Ottla source with ottla.metadata.version 5; use --fence-source instead"
+        );
+        let cluster_id = admin.describe_cluster().await?.cluster_id;
+        let mut mirrors = source.admin().mirrors().await?;
+        mirrors.retain(|mirror| mirror.source_cluster_id == cluster_id);
+        let mut pending = topic_names(status);
+        pending.retain(|topic| !mirrors.iter().any(|mirror| is_mirroring(mirror, topic)));
+        let existing = mirrors.iter().find(|mirror| mirror.name == status.name).or(mirrors.first());
+        let opposite = existing.unwrap_or(status).name.clone();
+        let reversal = Self { admin, source, opposite, groups: config::filters(status)?.groups, pending };
+        reversal.check_direction(&cluster_id).await?;
+        reversal.idle_groups().await?;
+        if let Some(mirror) = existing {
+            ensure!(!mirror.is_paused, "mirror {} at the source is paused; resume it first", mirror.name);
+            reversal.check_selection(&config::filters(mirror)?)?;
+        } else {
+            let mut settings = file.map_or_else(|| default_settings(status, connect), config::load)?;
+            settings.0.insert("source.cluster.id".to_owned(), cluster_id);
+            reversal
+                .create(settings)
+                .await
+                .context("cannot create the opposite mirror (see --reverse-config)")?;
+        }
+        Ok(reversal)
+    }
+
+    /// After a failover in the other direction, a fence would stop the cluster that is in use.
+    async fn check_direction(&self, cluster_id: &str) -> anyhow::Result<()> {
+        let ours = self.admin.topic_origins().await?;
+        for theirs in self.source.origins().await? {
+            let is_newer = ours.iter().any(|it| it.name == theirs.name && it.generation < theirs.generation);
+            ensure!(
+                !(is_newer && theirs.source_cluster_id == cluster_id && self.pending.contains(&theirs.name)),
+                "the source has taken over topic {} since it was promoted here; mirror it first",
+                theirs.name
+            );
+        }
+        Ok(())
+    }
+
+    fn check_selection(&self, config: &MirrorConfig) -> anyhow::Result<()> {
+        match self.pending.iter().find(|topic| !config.selects_topic(topic)) {
+            Some(topic) => {
+                bail!("topics.include and topics.exclude of the opposite mirror do not select {topic}")
+            }
+            None => Ok(()),
+        }
+    }
+
+    async fn create(&self, config: Properties) -> anyhow::Result<()> {
+        let parsed = config::parse(&config)?;
+        self.check_selection(&parsed)?;
+        self.source.admin().alter_mirror(&self.opposite, MirrorAction::Create { config }).await?;
+        note!(
+            "created mirror {} at the source, which connects to {}",
+            self.opposite,
+            parsed.bootstrap_servers
+        );
+        Ok(())
+    }
+
+    /// Returns the source's groups, and fails if one has members.
+    async fn idle_groups(&self) -> anyhow::Result<Vec<Group>> {
+        let groups = groups::of_topics(self.source.admin(), &self.groups, &self.pending).await?;
+        let active: Vec<_> =
+            groups.iter().filter(|group| group.has_members).map(|group| group.id.clone()).collect();
+        ensure!(
+            active.is_empty(),
+            "groups have members at the source: {}; move or stop them first, because the opposite mirror would \
+             never replace the offsets that they commit there",
+            abbreviate(&active)
+        );
+        Ok(groups)
+    }
+
+    /// The opposite mirror replaces the source's offsets, so their last values must arrive here first.
+    async fn await_offsets(&self) -> anyhow::Result<()> {
+        let deadline = Instant::now() + SETTLE_TIMEOUT;
+        for group in self.idle_groups().await? {
+            loop {
+                let here = self.admin.group_offsets(&group.id).await?;
+                if group
+                    .offsets
+                    .iter()
+                    .all(|(at, there)| here.get(at).is_some_and(|it| it.offset >= there.offset))
+                {
+                    break;
+                }
+                if Instant::now() >= deadline {
+                    note!(
+                        "warning: group {} has lower offsets here than at the source, and may repeat records",
+                        group.id
+                    );
+                    break;
+                }
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts the opposite mirror, which also clears the fence.
+    pub(super) async fn finish(self, topics: Vec<String>) -> anyhow::Result<()> {
+        self.await_offsets().await?;
+        let (remote, deadline) = (self.source.admin(), Instant::now() + SETTLE_TIMEOUT);
+        let start = MirrorAction::Start { topics, existing: ExistingTopics::Align };
+        // The source may ask a broker that has not applied the stop yet, and then leaves the topic out.
+        loop {
+            let warnings = remote.alter_mirror(&self.opposite, start.clone()).await?.warnings;
+            let status = remote.mirror(&self.opposite).await?;
+            let Some(missing) = self.pending.iter().find(|topic| !is_mirroring(&status, topic)) else {
+                warnings.iter().for_each(|warning| note!("warning: at the source: {warning}"));
+                note!("mirror {} at the former source now copies from this cluster", self.opposite);
+                return Ok(());
+            };
+            ensure!(Instant::now() < deadline, "topic {missing} was left out: {}", warnings.join("; "));
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+fn is_mirroring(mirror: &MirrorStatus, name: &str) -> bool {
+    mirror.topics.iter().any(|topic| topic.name == name && topic.state() < MirrorState::Stopping)
+}
+
+/// The opposite mirror selects the same topics, settings, groups and ACLs.
+fn default_settings(status: &MirrorStatus, connect: &ConnectArgs) -> anyhow::Result<Properties> {
+    let mut settings = config::of_command(connect)?;
+    settings
+        .0
+        .extend(config::stored(status, |key| key.ends_with(".include") || key.ends_with(".exclude"))?.0);
+    Ok(settings)
+}

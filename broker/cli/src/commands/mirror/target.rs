@@ -1,0 +1,105 @@
+//! The arguments that name a mirror and some of its topics.
+
+use crate::args::{ConnectArgs, OutputArgs};
+use crate::output::note;
+use anyhow::ensure;
+use clap::{Arg, Args};
+use ottla_client::mirror::{Altered, MirrorAction, MirrorStatus, PartitionStatus, Patterns};
+use ottla_client::{Admin, ClientError};
+
+/// A longer list of names is abbreviated in messages.
+const MAX_NAMES: usize = 10;
+
+#[derive(Debug, Args)]
+pub(super) struct Target {
+    /// Name of the mirror.
+    #[arg(value_name = "MIRROR")]
+    pub(super) name: String,
+    #[command(flatten)]
+    pub(super) output: OutputArgs,
+    #[command(flatten)]
+    pub(super) connect: ConnectArgs,
+}
+
+impl Target {
+    /// Connects to a broker whose metadata is current.
+    pub(super) async fn admin(&self) -> Result<Admin, ClientError> {
+        Admin::confirmed(self.connect.connect().await?).await
+    }
+
+    /// Applies `action`, and prints its warnings.
+    pub(super) async fn alter(&self, admin: &Admin, action: MirrorAction) -> Result<Altered, ClientError> {
+        let altered = admin.alter_mirror(&self.name, action).await?;
+        altered.warnings.iter().for_each(|warning| note!("warning: {warning}"));
+        Ok(altered)
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Selection {
+    /// Comma-separated regular expressions, each of which must match a whole name. The default is all topics.
+    #[arg(long, value_name = "PATTERNS", value_parser = pattern_list)]
+    topics: Vec<String>,
+    #[command(flatten)]
+    pub(super) target: Target,
+}
+
+/// Changes `--topics` for a command that cannot be undone.
+pub(super) fn required(topics: Arg) -> Arg {
+    topics.required(true).help("Comma-separated regular expressions, each of which must match a whole name")
+}
+
+pub(super) fn pattern_list(text: &str) -> Result<String, String> {
+    let patterns = Patterns::split(text);
+    if patterns.is_empty() {
+        return Err("must not be empty; '.*' matches every name".to_owned());
+    }
+    Patterns::new(&patterns).map(|_| text.to_owned())
+}
+
+impl Selection {
+    /// The patterns on the command line, if any.
+    pub(super) fn given(&self) -> Vec<String> {
+        self.topics.iter().flat_map(|list| Patterns::split(list)).collect()
+    }
+
+    pub(super) fn patterns(&self) -> Vec<String> {
+        if self.topics.is_empty() { vec![".*".to_owned()] } else { self.given() }
+    }
+
+    /// Describes the mirror with only the selected topics. Each given pattern must match one, because a typing error
+    /// would otherwise separate topics that belong together.
+    pub(super) async fn status(&self, admin: &Admin) -> anyhow::Result<MirrorStatus> {
+        let mut status = admin.mirror(&self.target.name).await?;
+        for pattern in self.given() {
+            let compiled = Patterns::new(std::slice::from_ref(&pattern)).map_err(anyhow::Error::msg)?;
+            ensure!(
+                status.topics.iter().any(|topic| compiled.matches(&topic.name)),
+                "mirror {}: no topic matches {pattern} (UNKNOWN_TOPIC_OR_PARTITION)",
+                status.name
+            );
+        }
+        let patterns = Patterns::new(&self.patterns()).map_err(anyhow::Error::msg)?;
+        status.topics.retain(|topic| patterns.matches(&topic.name));
+        Ok(status)
+    }
+}
+
+pub(super) fn topic_names(status: &MirrorStatus) -> Vec<String> {
+    status.topics.iter().map(|topic| topic.name.clone()).collect()
+}
+
+/// Yields each partition with the name of its topic.
+pub(super) fn partitions(status: &MirrorStatus) -> impl Iterator<Item = (&str, &PartitionStatus)> {
+    status
+        .topics
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.name.as_str(), partition)))
+}
+
+pub(super) fn abbreviate(names: &[String]) -> String {
+    match names.split_at_checked(MAX_NAMES) {
+        Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
+}

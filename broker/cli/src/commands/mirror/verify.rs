@@ -1,0 +1,98 @@
+//! `ottla mirror verify` prints the comparison of each partition with its source.
+
+use super::config::SourceArgs;
+use super::target::{Selection, abbreviate, partitions};
+use crate::output::{self, count, note};
+use anyhow::ensure;
+use clap::Args;
+use ottla_client::ClientError;
+use ottla_client::mirror::verify::{self, Comparison};
+use ottla_client::mirror::{MirrorStatus, Patterns, Source};
+use ottla_types::{TopicPartition, is_internal_topic};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+#[derive(Debug, Args)]
+pub(super) struct VerifyArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+pub(super) async fn run(VerifyArgs { source, selection }: VerifyArgs) -> anyhow::Result<()> {
+    let (admin, is_json) = (selection.target.admin().await?, selection.target.output.is_json());
+    let status = selection.status(&admin).await?;
+    ensure!(!status.topics.is_empty(), "mirror {} has no topics", status.name);
+    let source = source.connect(&status).await?;
+    let not_mirrored = not_mirrored(&source, &status, &selection).await?;
+    let (mut reports, mut different, mut unreadable, mut printed) = (Vec::new(), 0, 0, Ok(()));
+    let report = |at, result: Result<Comparison, _>| {
+        different += usize::from(result.as_ref().is_ok_and(|comparison| comparison.difference.is_some()));
+        unreadable += usize::from(result.is_err());
+        if is_json {
+            reports.push(to_json(&at, &result));
+        } else if printed.is_ok() {
+            printed = print(&at, &result);
+        }
+    };
+    verify::compare(&admin, &source, &status, report).await;
+    printed?;
+    if is_json {
+        output::json(&json!({"partitions": reports, "not_mirrored": not_mirrored}))?;
+    } else if !not_mirrored.is_empty() {
+        output::line(&format!("not mirrored, and so not compared: {}", abbreviate(&not_mirrored)))?;
+    }
+    let all = count(partitions(&status).count(), "partition");
+    ensure!(different + unreadable == 0, "{all}: {different} different, {unreadable} unreadable");
+    note!("no difference in {all}");
+    Ok(())
+}
+
+/// The selected topics and partitions that only the source has.
+async fn not_mirrored(
+    source: &Source,
+    status: &MirrorStatus,
+    selection: &Selection,
+) -> anyhow::Result<Vec<String>> {
+    let patterns = Patterns::new(&selection.patterns()).map_err(anyhow::Error::msg)?;
+    let mirrored: BTreeMap<_, _> =
+        status.topics.iter().map(|topic| (&topic.name, topic.partitions.len())).collect();
+    let mut names = Vec::new();
+    for (name, topic) in source.metadata(None).await?.topics {
+        let at_source = topic.map_or(0, |topic| topic.leaders.len());
+        match mirrored.get(&name) {
+            Some(&here) => names.extend((here..at_source).map(|index| format!("{name}-{index}"))),
+            None if patterns.matches(&name) && !is_internal_topic(&name) => names.push(name),
+            None => {}
+        }
+    }
+    Ok(names)
+}
+
+fn to_json(at: &TopicPartition, result: &Result<Comparison, ClientError>) -> Value {
+    match result {
+        Ok(Comparison { offsets, is_by_key, records, difference, not_compared }) => {
+            json!({"topic": at.topic, "partition": at.partition, "start_offset": offsets.start,
+                "end_offset": offsets.end, "by_key": is_by_key, "records": records, "difference": difference,
+                "not_compared": not_compared})
+        }
+        Err(error) => json!({"topic": at.topic, "partition": at.partition, "error": error.to_string()}),
+    }
+}
+
+fn print(at: &TopicPartition, result: &Result<Comparison, ClientError>) -> std::io::Result<()> {
+    let verdict = match result {
+        Err(error) => format!("UNREADABLE: {error}"),
+        Ok(Comparison { difference: Some(difference), .. }) => format!("DIFFERENT: {difference}"),
+        Ok(Comparison { offsets, .. }) if offsets.is_empty() => "no offsets to compare".to_owned(),
+        Ok(Comparison { offsets, records, is_by_key, .. }) => {
+            let (what, records) =
+                (if *is_by_key { "last values" } else { "batches" }, count(*records as usize, "record"));
+            format!("equal {what} at offsets {} to {} ({records})", offsets.start, offsets.end - 1)
+        }
+    };
+    output::line(&format!("{at}: {verdict}"))?;
+    let mut omitted = result.iter().flat_map(|comparison| &comparison.not_compared);
+    omitted.try_for_each(|part| output::line(&format!("  not compared: {part}")))
+}

@@ -1,0 +1,131 @@
+//! Finds the records of one partition that the source lacks, and the offsets that they get there.
+
+use super::writer::Writer;
+use super::{Copied, CopyBackError};
+use crate::mirror::reader::{Records, log_range};
+use crate::{Admin, Isolation};
+use ottla_records::{BatchHeader, Record, TimestampType};
+use ottla_types::{Offset, TopicPartition};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+pub(super) struct Partition<'a> {
+    pub(super) here: &'a Admin,
+    pub(super) source: &'a Admin,
+    pub(super) at: TopicPartition,
+    pub(super) stop_offset: Offset,
+}
+
+/// Maps offsets of this cluster to those of the source, once a cursor has passed them.
+type Translations = BTreeMap<Offset, Option<Offset>>;
+
+/// Reads the committed records after the stop offset, and gives them their offsets at the source.
+pub(super) struct Cursor<'a> {
+    partition: &'a Partition<'a>,
+    records: Records<'a>,
+    pub(super) range: Range<Offset>,
+    next_here: Offset,
+    next_at_source: Offset,
+    translations: Translations,
+}
+
+impl Cursor<'_> {
+    async fn next(&mut self) -> Result<Option<Record>, CopyBackError> {
+        let Some(record) = self.records.next().await? else {
+            let is_complete = self.records.has_reached_end();
+            return if is_complete {
+                Ok(None)
+            } else {
+                Err(CopyBackError::Incomplete(self.partition.at.clone()))
+            };
+        };
+        let offset = self.next_at_source;
+        let passed =
+            self.translations.range_mut(self.next_here..).take_while(|(here, _)| **here <= record.offset);
+        passed.for_each(|(_, translated)| *translated = Some(offset));
+        (self.next_here, self.next_at_source) = (record.offset + 1, offset + 1);
+        Ok(Some(Record { offset, ..record }))
+    }
+
+    /// The cursor must have reached its end.
+    pub(super) fn translate(&self, offset: Offset) -> Offset {
+        if offset <= self.partition.stop_offset {
+            return offset;
+        }
+        self.translations.get(&offset).copied().flatten().unwrap_or(self.next_at_source)
+    }
+}
+
+impl Partition<'_> {
+    pub(super) async fn stable_range(
+        &self,
+        admin: &Admin,
+        place: &'static str,
+    ) -> Result<Range<Offset>, CopyBackError> {
+        let end = log_range(admin, &self.at, Isolation::ReadUncommitted).await?.end;
+        let stable = log_range(admin, &self.at, Isolation::ReadCommitted).await?;
+        if stable.end < end {
+            return Err(CopyBackError::OpenTransaction { at: self.at.clone(), place });
+        }
+        Ok(stable.start.max(self.stop_offset)..stable.end)
+    }
+
+    /// Returns a cursor after the records that earlier runs have copied. Fails if the source has any other.
+    pub(super) async fn resume(&self, translations: Translations) -> Result<Cursor<'_>, CopyBackError> {
+        let range = self.stable_range(self.here, "here").await?;
+        let written = self.stable_range(self.source, "at the source").await?;
+        let (records, stop) = (Records::new(self.here, &self.at, range.clone()), self.stop_offset);
+        let mut cursor =
+            Cursor { partition: self, records, range, next_here: stop, next_at_source: stop, translations };
+        let changed = |offset| CopyBackError::SourceChanged { at: self.at.clone(), offset };
+        let mut at_source = Records::new(self.source, &self.at, written.clone());
+        while let Some(found) = at_source.next().await? {
+            // The source may have compacted or deleted the records in between.
+            let mut expected = cursor.next().await?;
+            while expected.as_ref().is_some_and(|record| record.offset < found.offset) {
+                expected = cursor.next().await?;
+            }
+            if !expected
+                .zip(at_source.header())
+                .is_some_and(|(expected, header)| is_copy(expected, &found, header))
+            {
+                return Err(changed(found.offset));
+            }
+        }
+        if cursor.next_at_source == written.end {
+            Ok(cursor)
+        } else {
+            Err(changed(cursor.next_at_source.min(written.end)))
+        }
+    }
+
+    pub(super) async fn copy(
+        &self,
+        cursor: &mut Cursor<'_>,
+        producer: (i64, i16),
+        progress: &mut impl FnMut(&TopicPartition, i64),
+    ) -> Result<Copied, CopyBackError> {
+        let first = cursor.next_at_source;
+        let mut writer = Writer::new(self.source.client(), &self.at, producer);
+        while let Some(record) = cursor.next().await? {
+            writer
+                .push(record, cursor.records.header().map(BatchHeader::compression).unwrap_or_default())
+                .await?;
+            progress(&self.at, cursor.range.end - cursor.next_here);
+        }
+        writer.flush().await?;
+        Ok(Copied {
+            at: self.at.clone(),
+            written: first..cursor.next_at_source,
+            found: first - self.stop_offset,
+            deleted: cursor.range.start - self.stop_offset,
+        })
+    }
+}
+
+fn is_copy(mut expected: Record, found: &Record, header: &BatchHeader) -> bool {
+    if header.timestamp_type() == TimestampType::LogAppendTime {
+        expected.timestamp = found.timestamp;
+    }
+    !header.is_transactional() && expected == *found
+}

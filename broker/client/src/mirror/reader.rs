@@ -1,0 +1,215 @@
+//! Reads a range of one partition in order, and holds one fetch response at a time.
+
+use crate::admin::text;
+use crate::client::Backoff;
+use crate::{Admin, ApiError, Client, ClientError, Connection, Isolation, OffsetSpec};
+use bytes::Bytes;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::{BrokerId, FetchRequest, TopicName};
+use ottla_records::{BatchError, BatchHeader, Record, RecordBatch, RecordIter, Split, split};
+use ottla_types::{ErrorCode, Offset, TopicPartition, limits};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+/// The last Fetch version that identifies topics by name.
+const FETCH_VERSION: i16 = 12;
+const FETCH_BYTES: i32 = 2 << 20;
+/// Compaction can leave a gap at the end of a log. This many empty responses in a row are taken for one.
+const EMPTY_FETCHES: usize = 6;
+
+/// The offsets that a consumer with this isolation level can read.
+pub(super) async fn log_range(
+    admin: &Admin,
+    at: &TopicPartition,
+    isolation: Isolation,
+) -> Result<Range<Offset>, ClientError> {
+    let find = |spec| admin.offset(&at.topic, at.partition, spec, isolation);
+    Ok(find(OffsetSpec::Earliest).await?.offset..find(OffsetSpec::Latest).await?.offset)
+}
+
+/// Repeats `call` with the current leader while it fails with a retriable error.
+pub(super) async fn with_leader<T>(
+    client: &Client,
+    at: &TopicPartition,
+    call: impl AsyncFn(Connection) -> Result<T, ClientError>,
+) -> Result<T, ClientError> {
+    let deadline = Instant::now() + client.options().retry_timeout;
+    let (mut backoff, mut is_retry) = (Backoff::default(), false);
+    loop {
+        let attempt = async {
+            let leader = client.leader(&at.topic, at.partition, is_retry).await?;
+            let leader = leader.ok_or_else(|| refused(at, ErrorCode::LeaderNotAvailable))?;
+            call(client.broker(leader.broker).await?).await
+        };
+        match attempt.await {
+            Err(error) if error.is_retriable() && Instant::now() < deadline => {
+                backoff.wait(client, error).await
+            }
+            result => return result,
+        }
+        is_retry = true;
+    }
+}
+
+pub(super) fn refused(at: &TopicPartition, code: ErrorCode) -> ClientError {
+    ClientError::refused(format!("partition {at}"), ApiError { code, message: None })
+}
+
+pub(super) fn malformed(at: &TopicPartition, error: &BatchError) -> ClientError {
+    ClientError::Protocol { what: format!("a batch of {at}"), reason: error.to_string() }
+}
+
+/// Fetches from the start of `range`, from a leader that has reached its end. The first batch may exceed `max_bytes`.
+pub(super) async fn fetch(
+    client: &Client,
+    at: &TopicPartition,
+    range: &Range<Offset>,
+    isolation: Isolation,
+    max_bytes: i32,
+) -> Result<PartitionData, ClientError> {
+    let partition = FetchPartition::default()
+        .with_partition(at.partition)
+        .with_fetch_offset(range.start)
+        .with_partition_max_bytes(max_bytes);
+    let request = FetchRequest::default()
+        .with_replica_id(BrokerId(-1))
+        .with_max_bytes(max_bytes)
+        .with_isolation_level(i8::from(isolation == Isolation::ReadCommitted))
+        .with_session_epoch(-1)
+        .with_topics(vec![
+            FetchTopic::default().with_topic(TopicName(text(&at.topic))).with_partitions(vec![partition]),
+        ]);
+    with_leader(client, at, async |leader| {
+        let response = leader.send_with(request.clone(), FETCH_VERSION, Duration::ZERO).await?;
+        ApiError::check_code(response.error_code).map_err(|error| refused(at, error.code))?;
+        // Kafka returns no partitions while it throttles a client.
+        let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
+        let data = data.ok_or_else(|| refused(at, ErrorCode::ThrottlingQuotaExceeded))?;
+        ApiError::check_code(data.error_code).map_err(|error| refused(at, error.code))?;
+        if data.high_watermark < range.end {
+            Err(refused(at, ErrorCode::OffsetNotAvailable))
+        } else {
+            Ok(data)
+        }
+    })
+    .await
+}
+
+/// The batches that overlap a range. `ReadCommitted` leaves out those of aborted transactions.
+pub(super) struct Batches<'a> {
+    client: &'a Client,
+    at: &'a TopicPartition,
+    unread: Range<Offset>,
+    isolation: Isolation,
+    fetched: Split,
+    /// The first offsets and producers of the aborted transactions in `fetched`, the earliest last.
+    aborted: Vec<(Offset, i64)>,
+    /// The producers that are within an aborted transaction.
+    hidden: BTreeSet<i64>,
+}
+
+impl<'a> Batches<'a> {
+    pub(super) fn new(
+        admin: &'a Admin,
+        at: &'a TopicPartition,
+        unread: Range<Offset>,
+        isolation: Isolation,
+    ) -> Self {
+        let (client, fetched) = (admin.client(), split(Bytes::new()));
+        Self { client, at, unread, isolation, fetched, aborted: Vec::new(), hidden: BTreeSet::new() }
+    }
+
+    pub(super) async fn next(&mut self) -> Result<Option<RecordBatch>, ClientError> {
+        let (mut fetches, mut backoff) = (0, Backoff::default());
+        while !self.unread.is_empty() {
+            match self.fetched.next() {
+                Some(Ok(batch)) if batch.header.next_offset() <= self.unread.start => {}
+                Some(Ok(batch)) => {
+                    (self.unread.start, fetches) = (batch.header.next_offset(), 0);
+                    if batch.header.base_offset < self.unread.end && !self.is_aborted(&batch.header) {
+                        return Ok(Some(batch));
+                    }
+                }
+                Some(Err(BatchError::Truncated { .. })) => {}
+                Some(Err(error)) => return Err(malformed(self.at, &error)),
+                None if fetches == EMPTY_FETCHES => break,
+                None => {
+                    if fetches > 0 {
+                        backoff.wait(self.client, "the leader returns no records").await;
+                    }
+                    fetches += 1;
+                    self.refill().await?;
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    async fn refill(&mut self) -> Result<(), ClientError> {
+        let data = fetch(self.client, self.at, &self.unread, self.isolation, FETCH_BYTES).await?;
+        self.aborted =
+            data.aborted_transactions.iter().flatten().map(|it| (it.first_offset, *it.producer_id)).collect();
+        self.aborted.sort_by_key(|transaction| Reverse(*transaction));
+        self.hidden.clear();
+        self.fetched = split(data.records.unwrap_or_default());
+        Ok(())
+    }
+
+    fn is_aborted(&mut self, header: &BatchHeader) -> bool {
+        while let Some((_, producer_id)) = self.aborted.pop_if(|(first, _)| *first <= header.last_offset()) {
+            self.hidden.insert(producer_id);
+        }
+        if header.is_control() {
+            self.hidden.remove(&header.producer_id);
+        }
+        header.is_transactional() && self.hidden.contains(&header.producer_id)
+    }
+}
+
+/// The committed records within a range.
+pub(super) struct Records<'a> {
+    batches: Batches<'a>,
+    range: Range<Offset>,
+    current: Option<(BatchHeader, RecordIter)>,
+}
+
+impl<'a> Records<'a> {
+    pub(super) fn new(admin: &'a Admin, at: &'a TopicPartition, range: Range<Offset>) -> Self {
+        Self {
+            batches: Batches::new(admin, at, range.clone(), Isolation::ReadCommitted),
+            range,
+            current: None,
+        }
+    }
+
+    /// The header of the last returned record's batch.
+    pub(super) fn header(&self) -> Option<&BatchHeader> {
+        self.current.as_ref().map(|(header, _)| header)
+    }
+
+    /// False if the leader has returned no batch for the end of the range.
+    pub(super) fn has_reached_end(&self) -> bool {
+        self.batches.unread.is_empty()
+    }
+
+    pub(super) async fn next(&mut self) -> Result<Option<Record>, ClientError> {
+        let at = self.batches.at;
+        loop {
+            if let Some(record) = self.current.as_mut().and_then(|(_, records)| records.next()) {
+                let record = record.map_err(|error| malformed(at, &error))?;
+                if self.range.contains(&record.offset) {
+                    return Ok(Some(record));
+                }
+                continue;
+            }
+            let Some(batch) = self.batches.next().await? else { return Ok(None) };
+            if !batch.header.is_control() && batch.header.record_count > 0 {
+                let records = batch.verify_crc().and_then(|()| batch.records(limits::DECODED_RECORD_BYTES));
+                self.current = Some((batch.header, records.map_err(|error| malformed(at, &error))?));
+            }
+        }
+    }
+}

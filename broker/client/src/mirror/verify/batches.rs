@@ -1,0 +1,50 @@
+//! Compares two logs byte for byte, except for the leader epochs.
+
+use super::{Comparison, Pair};
+use crate::mirror::reader::Batches;
+use crate::{ClientError, Isolation};
+use ottla_records::control::RESET_PRODUCER_ID;
+use ottla_records::{BatchHeader, RecordBatch};
+
+/// Returns the first difference.
+pub(super) async fn compare(
+    pair: &Pair<'_>,
+    comparison: &mut Comparison,
+) -> Result<Option<String>, ClientError> {
+    let [mut source, mut copy] = [pair.source, pair.copy]
+        .map(|admin| Batches::new(admin, &pair.at, comparison.offsets.clone(), Isolation::ReadUncommitted));
+    loop {
+        let (original, copied) = futures::try_join!(next_copied(&mut source), next_copied(&mut copy))?;
+        if let Some((original, _)) = original.as_ref().zip(copied.as_ref()).filter(|(a, b)| are_equal(a, b)) {
+            if !original.header.is_control() {
+                comparison.records += u64::from(original.header.record_count.unsigned_abs());
+            }
+            continue;
+        }
+        return Ok(match [original, copied].map(|batch| Some(batch?.header.base_offset)) {
+            [Some(offset), other] if other == Some(offset) => {
+                Some(format!("the batches at offset {offset} differ"))
+            }
+            [Some(offset), other] if other.is_none_or(|other| other > offset) => {
+                Some(format!("the copy lacks the batch at offset {offset}"))
+            }
+            [_, offset] => offset.map(|offset| format!("the source lacks the batch at offset {offset}")),
+        });
+    }
+}
+
+/// Skips the batches that a mirror or a cleaner adds by itself.
+async fn next_copied(batches: &mut Batches<'_>) -> Result<Option<RecordBatch>, ClientError> {
+    let is_reset = |header: &BatchHeader| header.is_control() && header.producer_id == RESET_PRODUCER_ID;
+    loop {
+        match batches.next().await? {
+            Some(batch) if batch.header.record_count == 0 || is_reset(&batch.header) => {}
+            next => return Ok(next),
+        }
+    }
+}
+
+fn are_equal(original: &RecordBatch, copied: &RecordBatch) -> bool {
+    BatchHeader { leader_epoch: copied.header.leader_epoch, ..original.header } == copied.header
+        && original.body() == copied.body()
+}
