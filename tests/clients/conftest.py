@@ -1,13 +1,16 @@
 """Fixtures: one broker for the whole run, others on demand, names that are new each time."""
 
+import contextlib
 import itertools
 import os
 
 import pytest
 
-pytest.register_assert_rewrite("harness.mirror", "harness.transactions")
+pytest.register_assert_rewrite("harness.mirror", "harness.partitions", "harness.transactions")
 
 from harness import brokers, class_archive, secure_suite
+from harness.kafka_source import Source
+from harness.mirror import Mirror
 from harness.tools import KafkaTools
 from harness.transactions import TV1, TV2, Client
 from harness.waiting import eventually
@@ -85,6 +88,25 @@ def start_broker(request):
 
     yield start
     brokers.for_each(started, lambda item: item.destroy())
+
+
+@pytest.fixture
+def start_source():
+    """Starts a `Source`, by default of Ottla, and destroys it after the test."""
+    with contextlib.ExitStack() as stack:
+        yield lambda version="ottla", **options: stack.enter_context(Source(version, **options))
+
+
+@pytest.fixture
+def start_mirror(start_source):
+    """Mirrors topics of a source into a new cluster, the mirror's `target`. Without topics, nothing is started."""
+
+    def start(source, *topics, settings=None, target_settings=None, **options):
+        target_settings = {"mirror.metadata.refresh.interval.ms": 1000, **(target_settings or {})}
+        mirror = Mirror(start_source(settings=target_settings, **options), source, settings).create()
+        return mirror.start(*topics) if topics else mirror
+
+    return start
 
 
 @pytest.fixture

@@ -1,6 +1,8 @@
 """Drives a mirror through the ClusterAdmin API, and compares its copy with the source."""
 
 import random
+import re
+import urllib.request
 from pathlib import Path
 
 from . import batches, sasl
@@ -43,6 +45,19 @@ def login_settings(profile):
         login = sasl.jaas(profile.mechanism, username=profile.user, password=profile.password)
         settings |= {"sasl.mechanism": profile.mechanism, "sasl.jaas.config": login}
     return settings
+
+
+def metrics_text(broker):
+    with urllib.request.urlopen(f"{broker.http}/metrics", timeout=TIMEOUT) as response:
+        return response.read().decode()
+
+
+def metric(cluster, name):
+    """The sum of a metric's series on all brokers, of which there must be one."""
+    pages = "".join(map(metrics_text, cluster.brokers.values()))
+    values = re.findall(rf"^{name}\b.* (\S+)$", pages, re.MULTILINE)
+    assert values, name
+    return sum(map(float, values))
 
 
 def offset_range(cluster, topic, partition=0):

@@ -303,3 +303,11 @@ def decode_response(key, version, data):
     if reader.at != len(data):
         raise ValueError(f"{len(data) - reader.at} bytes left after {schema['name']} v{version}")
     return correlation_id, body
+
+
+def encode_response(key, version, body, correlation_id):
+    """Header and body of a response, without the length in front."""
+    schema = response_schema(key)
+    flexible = is_flexible(schema, version)
+    header = struct.pack(">i", correlation_id) + (b"\x00" if flexible and key != 18 else b"")
+    return header + _Writer(schema, version, flexible).struct(schema["fields"], body)

@@ -1,0 +1,92 @@
+"""Copied offsets never rewind a group, exceed the copy or expire."""
+
+import pytest
+from confluent_kafka import Consumer
+from world import clock
+
+from harness import partitions as at
+from harness.kafka_source import Source
+from harness.mirror import Mirror
+from harness.transactions import COMMIT, Client
+
+pytestmark = pytest.mark.ottla_only("Kafka has no mirrors")
+
+EXPIRY = {"offsets.retention.minutes": 1, "offsets.retention.check.interval.ms": 100, "offsets.topic.num.partitions": 1}
+
+
+@pytest.fixture
+def source(start_source):
+    cluster = start_source()
+    cluster.create("t")
+    at.write(cluster, "t", "abcdef")
+    at.commit(cluster, "g", "t", 1)
+    return cluster
+
+
+def member(cluster, protocol="classic"):
+    settings = {"group.id": "g", "group.protocol": protocol, "enable.auto.commit": False, "auto.offset.reset": "error"}
+    consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "fetch.wait.max.ms": 50, **settings})
+    consumer.subscribe(["t"])
+    return consumer
+
+
+def take_one_and_leave(consumer):
+    message = consumer.poll(60)
+    consumer.commit(message, asynchronous=False)
+    consumer.close()
+    return message.value()
+
+
+def wait_for_a_copy_of_offsets(mirror):
+    at.commit(mirror.source, "witness", "t", 1)
+    at.wait_committed(mirror.target, "witness", "t", 1)
+
+
+@pytest.mark.parametrize("group_protocol", ["classic", "consumer"])
+def test_a_moved_group_does_not_rewind_while_it_is_empty(source, start_mirror, group_protocol):
+    mirror = start_mirror(source, "t")
+    mirror.wait_copied("t")
+    assert take_one_and_leave(member(mirror.target, group_protocol)) == b"b"
+    mirror.target.brokers[1].kill()
+    at.commit(source, "g", "t", 0)
+    mirror.target.brokers[1].restart()
+    wait_for_a_copy_of_offsets(mirror)
+    assert take_one_and_leave(member(mirror.target, group_protocol)) == b"c"
+
+
+def test_a_group_waits_for_an_offset_in_an_open_transaction(source, start_mirror):
+    mirror = start_mirror(source, "t")
+    at.wait_committed(mirror.target, "g", "t", 1)
+    with Client(source.bootstrap) as client:
+        producer = client.producer("id")
+        producer.send_offset("g", "t", 4)
+        consumer = member(mirror.target)
+        assert consumer.poll(2) is None
+        producer.finish(COMMIT)
+    assert take_one_and_leave(consumer) == b"e"
+
+
+def test_an_offset_beyond_the_copy_is_lowered_until_its_records_arrive(source, start_mirror):
+    mirror = start_mirror(source, "t")
+    mirror.wait_copied("t")
+    mirror.pause("t")
+    mirror.wait_state("t", "PAUSED")
+    at.write(source, "t", "gh")
+    at.commit(source, "g", "t", 8)
+    at.wait_committed(mirror.target, "g", "t", 6)
+    mirror.resume("t")
+    at.wait_committed(mirror.target, "g", "t", 8)
+
+
+def test_copied_offsets_outlive_the_retention_of_offsets(source, tmp_path):
+    target, wall = Source("ottla", settings=EXPIRY), clock.Clock(clock.build(tmp_path), tmp_path / "clock")
+    target.brokers[1].environment |= wall.environment()
+    with target:
+        Mirror(target, source).create().start("t")
+        at.wait_committed(target, "g", "t", 1)
+        at.commit(target, "local", "t", 1)
+        # An offset that expired now could not be copied again, and a failover would miss it.
+        source.brokers[1].kill()
+        wall.set(3600)
+        at.wait_committed(target, "local", "t", -1)
+        assert at.committed(target, "g", "t") == 1
