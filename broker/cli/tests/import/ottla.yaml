@@ -1,0 +1,156 @@
+---
+apiVersion: ottla.dev/v1
+kind: Cluster
+metadata:
+  name: shop-ottla
+spec:
+  authorization:
+    allowEveryoneIfNoAclFound: true
+    superUsers:
+    - User:CN=audit
+  config:
+    auto.create.topics.enable: "false"
+    log.retention.hours: "720"
+    num.partitions: "6"
+  listeners:
+  - authentication:
+      type: scram
+    name: cleartext
+    port: 9096
+    tls: false
+    type: Internal
+  - authentication:
+      caSecretName: shop-clients-ca-cert
+      type: tls
+    externalTrafficPolicy: Local
+    name: mutual
+    networkPolicyPeers:
+    - podSelector: {}
+    port: 9093
+    tls: true
+    type: NodePort
+  - loadBalancerSourceRanges:
+    - 192.0.2.0/24
+    name: public
+    port: 9094
+    tls: true
+    type: LoadBalancer
+  - name: private
+    port: 9095
+    tls: true
+    type: Internal
+  podTemplate:
+    tolerations:
+    - key: kafka
+      operator: Exists
+  rack:
+    topologyKey: topology.kubernetes.io/zone
+  replicas: 4
+  resources:
+    requests:
+      cpu: "0.5"
+      memory: 4Gi
+  storage:
+    class: fast
+    retention:
+      whenDeleted: Delete
+      whenScaled: Delete
+    size: 200Gi
+---
+apiVersion: ottla.dev/v1
+kind: Cluster
+metadata:
+  name: legacy-ottla
+spec:
+  authorization:
+    allowEveryoneIfNoAclFound: false
+  listeners:
+  - name: plain
+    port: 9092
+    tls: false
+    type: Internal
+  replicas: 1
+  storage:
+    ephemeral: true
+---
+apiVersion: ottla.dev/v1
+kind: Topic
+metadata:
+  labels:
+    audited: "yes"
+  name: orders
+spec:
+  clusterRef:
+    name: shop-ottla
+  config:
+    cleanup.policy: compact,delete
+    max.compaction.lag.ms: "9223372036854775807"
+    retention.ms: "604800000"
+  deletionPolicy: Retain
+  partitions: 6
+  replicationFactor: 3
+  topicName: Shop_Orders
+---
+apiVersion: ottla.dev/v1
+kind: User
+metadata:
+  name: billing
+spec:
+  acls:
+  - name: Shop_
+    operations:
+    - Read
+    patternType: Prefixed
+    resource: Topic
+  - name: "*"
+    operations:
+    - Read
+    resource: Group
+  - host: "192.0.2.1"
+    name: pay
+    operations:
+    - All
+    resource: TransactionalId
+    type: Deny
+  - operations:
+    - IdempotentWrite
+    resource: Cluster
+  authentication:
+    passwordFrom:
+      key: password
+      name: kafka-billing
+    type: scram-sha-512
+  clusterRef:
+    name: shop-ottla
+  quotas:
+    controllerMutationRate: 0.5
+    producerByteRate: 1048576
+  secretName: billing-ottla
+  secretTemplate:
+    labels:
+      team: billing
+---
+apiVersion: ottla.dev/v1
+kind: User
+metadata:
+  name: audit
+spec:
+  authentication:
+    type: tls-external
+  clusterRef:
+    name: shop-ottla
+  secretName: audit-ottla
+---
+apiVersion: ottla.dev/v1
+kind: User
+metadata:
+  name: web
+spec:
+  authentication:
+    passwordFrom:
+      key: web
+      name: logins
+    type: scram-sha-512
+  clusterRef:
+    name: shop-ottla
+  secretName: web-ottla
