@@ -198,6 +198,37 @@ QUEUES = [
     ]),
 ]
 
+MIRROR = ', mirror=~"$mirror"'
+MIRROR_TOPIC = "{{mirror}}: {{topic}}"
+MIRRORS = [
+    ("Health", [
+        stat("Sources reachable", "This is 0 if any selected mirror cannot read its source.",
+             gauge("ottla_mirror_source_up", "", MIRROR, "min"), ("red", "green")),
+        stat("Failed partitions", "`ottla mirror describe` prints the causes and remedies.",
+             gauge("ottla_mirror_partitions", "", f'{MIRROR}, state="FAILED"')),
+        stat("Warnings", "Topics, settings, offsets and ACLs that cannot be copied.",
+             gauge("ottla_mirror_warnings", "", MIRROR), ("green", "orange")),
+    ]),
+    ("Copy", [
+        graph("Lag in time", "s", "A failover would lose the records of this period.",
+              {MIRROR_TOPIC: top(gauge("ottla_mirror_lag_seconds", "mirror, topic", MIRROR, "max"))}),
+        graph("Lag in records", "short", "The offsets that only the source has.",
+              {MIRROR_TOPIC: top(gauge("ottla_mirror_lag_records", "mirror, topic", MIRROR))}),
+        graph("Throughput", "Bps", "mirror.replication.throttled.rate limits each broker.",
+              {BROKER: rate("ottla_mirror_bytes_total", "broker", MIRROR)}),
+        graph("Age of committed offsets", "s", "After a failover, consumers would repeat the records of this period.",
+              {"{{mirror}}": gauge("ottla_mirror_offsets_age_seconds", "mirror", MIRROR, "max")}),
+        graph("Skipped offsets", "ops", "The source deleted these records before they were copied.",
+              {"{{mirror}}": rate("ottla_mirror_skipped_offsets_total", "mirror", MIRROR)}),
+    ]),
+    ("Promotion", [
+        graph("Partitions by state", "none", "Only STOPPED partitions are writable.",
+              {"{{state}}": gauge("ottla_mirror_partitions", "state", MIRROR)}),
+        graph("Late records", "short", "Offsets that were written to the source after a promotion, or lost in a failover.",
+              {MIRROR_TOPIC: top(gauge("ottla_mirror_late_records", "mirror, topic", MIRROR, "max"))}),
+    ]),
+]
+
 NS = 'namespace="$namespace"'
 OPERATOR = [
     ("Health", [
@@ -238,6 +269,7 @@ DASHBOARDS = {
     "topics": (TOPICS, [*CLUSTER_VARIABLES, variable("topic", f"ottla_topic_bytes_in_total{{{OF}}}", **ANY)]),
     "groups": (GROUPS, [*CLUSTER_VARIABLES, variable("group", f"ottla_group_members{{{OF}}}", **ANY)]),
     "queues": (QUEUES, [*CLUSTER_VARIABLES, variable("group", f'ottla_group_state{{{OF}, type="share"}}', **ANY)]),
+    "mirrors": (MIRRORS, [*CLUSTER_VARIABLES, variable("mirror", f"ottla_mirror_partitions{{{OF}}}", **ANY)]),
     "operator": (OPERATOR, [variable("namespace", "ottla_operator_leader")]),
 }
 

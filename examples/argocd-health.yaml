@@ -20,8 +20,9 @@ data:
     end
     local ready = conditions.Ready or {}
     local waiting = {ClusterMissing = "Progressing", ClusterUnreachable = "Progressing", Paused = "Suspended",
-      Changing = "Progressing", Deleting = "Progressing"}
+      Changing = "Progressing", Deleting = "Progressing", Mirrored = "Healthy"}
     return {status = waiting[ready.reason or ""] or "Degraded", message = ready.message}
   resource.customizations.health.ottla.dev_Topic: *health
   resource.customizations.health.ottla.dev_User: *health
   resource.customizations.health.ottla.dev_Group: *health
+  resource.customizations.health.ottla.dev_Mirror: *health

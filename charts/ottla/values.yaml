@@ -122,6 +122,12 @@ users: {}
 #   workers: {remove: true}
 groups: {}
 
+# Mirrors into that cluster, by name; as in `kubectl explain ottlamirror.spec` without clusterRef.
+#   old: {source: {bootstrapServers: ["old-kafka-bootstrap:9092"]}}
+# A Mirror that is left out keeps copying. To delete one:
+#   old: {remove: true}
+mirrors: {}
+
 monitoring:
   # The monitors and rules require the Prometheus Operator (monitoring.coreos.com).
   podMonitor:

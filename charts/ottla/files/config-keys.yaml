@@ -330,6 +330,8 @@ Cluster:
 - inter.broker.listener.name
 - leader.imbalance.check.interval.seconds
 - leader.replication.throttled.rate
+- mirror.metadata.refresh.interval.ms
+- mirror.replication.throttled.rate
 - node.id
 - num.replica.alter.log.dirs.threads
 - num.replica.fetchers
@@ -397,6 +399,7 @@ Topic:
 - min.insync.replicas
 - ottla.delivery.max.delay.ms
 - ottla.delivery.ttl.enable
+- ottla.read.only
 - preallocate
 - remote.log.copy.disable
 - remote.log.delete.on.disable

@@ -143,6 +143,73 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueuememorylow
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its memory for share groups'
+      - alert: OttlaMirrorFailed
+        expr: sum by (namespace, cluster, mirror) (ottla_mirror_partitions{state="FAILED"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrorfailed
+          summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} has {{ $value }} failed partitions'
+      - alert: OttlaMirrorLateRecords
+        expr: max by (namespace, cluster, mirror, topic) (ottla_mirror_late_records) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrorlaterecords
+          summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} has left {{ $value }} offsets of {{ $labels.topic }} at its source'
+      - alert: OttlaMirrorSourceDown
+        # A mirror that is paused or promoted does not need its source.
+        expr: >-
+          max by (namespace, cluster, mirror) (ottla_mirror_source_up) == 0
+          and on (namespace, cluster, mirror) ottla_mirror_partitions{state=~"MIRRORING|DRAINING|LOG_ALIGNMENT"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrorsourcedown
+          summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} cannot reach its source'
+      - alert: OttlaMirrorLag
+        expr: >-
+          max by (namespace, cluster, mirror) (ottla_mirror_lag_seconds) > 300
+          and on (namespace, cluster, mirror) ottla_mirror_partitions{state=~"MIRRORING|DRAINING|LOG_ALIGNMENT"} > 0
+          unless on (namespace, cluster, mirror) ottla_mirror_source_up == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrorlag
+          summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind'
+      - alert: OttlaMirrorOffsetsStale
+        expr: >-
+          max by (namespace, cluster, mirror) (ottla_mirror_offsets_age_seconds) > 120
+          and on (namespace, cluster, mirror) ottla_mirror_partitions{state=~"MIRRORING|DRAINING|LOG_ALIGNMENT"} > 0
+          unless on (namespace, cluster, mirror) ottla_mirror_source_up == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirroroffsetsstale
+          summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} does not copy committed offsets'
+      - alert: OttlaMirrorSkipsRecords
+        expr: sum by (namespace, cluster, mirror) (increase(ottla_mirror_skipped_offsets_total[15m])) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrorskipsrecords
+          summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} has missed records that its source deleted'
+      - alert: OttlaMirrorPromotionStuck
+        expr: sum by (namespace, cluster, mirror) (ottla_mirror_partitions{state=~"DRAINING|STOPPING"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrorpromotionstuck
+          summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} does not finish promoting {{ $value }} partitions'
+      - alert: OttlaMirrorIncomplete
+        expr: >-
+          max by (namespace, cluster, mirror) (ottla_mirror_warnings) > 0
+          and on (namespace, cluster, mirror) ottla_mirror_partitions{state=~"MIRRORING|DRAINING|LOG_ALIGNMENT"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrorincomplete
+          summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} cannot copy some topics, settings, offsets or ACLs'
       - alert: OttlaTransactionHangs
         expr: max by (namespace, cluster, topic, partition, producer_id, start_offset) (ottla_late_transaction_idle_seconds)
         for: 1m
@@ -342,6 +409,13 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlagroupnotready
           summary: '{{ $value }} Groups of cluster {{ $labels.cluster }} are not Ready'
+      - alert: OttlaMirrorNotReady
+        expr: max by (namespace, cluster) (ottla_operator_mirrors_not_ready) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrornotready
+          summary: '{{ $value }} Mirrors of cluster {{ $labels.cluster }} are not Ready'
       - alert: OttlaRollWaits
         expr: >-
           max by (namespace, cluster, reason) (ottla_operator_roll_waiting) > 0

@@ -5,7 +5,12 @@
 {{- $schema := (first .definition.spec.versions).schema.openAPIV3Schema.properties.spec -}}
 {{- include "ottla.validateField" (dict "subject" $subject "path" "spec" "value" .resource.spec "schema" $schema) -}}
 {{- range $key, $_ := .resource.spec.config -}}
-  {{- if not (or (has $key (get $.configKeys $.resource.kind)) (hasPrefix "ottla." $key)) -}}
+  {{- if eq $.resource.kind "Mirror" -}}
+    {{- $rule := first (get $schema.properties.config "x-kubernetes-validations") -}}
+    {{- if not (or (contains (squote $key) $rule.rule) (regexMatch "^(ottla[.])?mirror[.]" $key)) -}}
+      {{- fail (printf "%s: spec.config[%s]: %s" $subject $key $rule.message) -}}
+    {{- end -}}
+  {{- else if not (or (has $key (get $.configKeys $.resource.kind)) (hasPrefix "ottla." $key)) -}}
     {{- fail (printf "%s: spec.config[%s]: there is no such setting" $subject $key) -}}
   {{- end -}}
 {{- end -}}

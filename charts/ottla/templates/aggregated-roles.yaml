@@ -12,7 +12,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [ottla.dev]
-    resources: [clusters, topics, users, groups, clusters/scale, clusters/status, topics/status, users/status, groups/status]
+    resources: [clusters, topics, users, groups, mirrors, clusters/scale, clusters/status, topics/status, users/status, groups/status, mirrors/status]
     verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -24,6 +24,6 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [ottla.dev]
-    resources: [clusters, topics, users, groups, clusters/scale]
+    resources: [clusters, topics, users, groups, mirrors, clusters/scale]
     verbs: [create, update, patch, delete, deletecollection]
 {{- end }}

@@ -1,4 +1,4 @@
-{{- /* The Cluster, Topics, Users and Groups of the values. Helm cannot create a custom resource in the release that installs its CRD, so they are kept
+{{- /* The Cluster, Topics, Users, Groups and Mirrors of the values. Helm cannot create a custom resource in the release that installs its CRD, so they are kept
    in a ConfigMap and a Job applies them. They are not objects of the release, so leaving one out of the values does not delete it. */}}
 {{- $name := printf "%s-resources" (include "ottla.fullname" .) }}
 {{- $labels := dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/managed-by" .Release.Service "app.kubernetes.io/part-of" "ottla" }}
@@ -18,7 +18,7 @@
 {{- include "ottla.validate" (dict "resource" $resource "definition" (.Files.Get "files/crds/clusters.ottla.dev.yaml" | fromYaml) "configKeys" $configKeys) }}
 {{- $_ := set $data (ternary "cluster.json" "remove-cluster.json" (empty .Values.cluster.remove)) (toPrettyJson $resource) }}
 {{- end }}
-{{- range $kind, $all := dict "Topic" .Values.topics "Group" .Values.groups "User" (include "ottla.users" . | fromJson) }}
+{{- range $kind, $all := dict "Topic" .Values.topics "Group" .Values.groups "Mirror" .Values.mirrors "User" (include "ottla.users" . | fromJson) }}
 {{- $definition := $.Files.Get (printf "files/crds/%ss.ottla.dev.yaml" (lower $kind)) | fromYaml }}
 {{- range $resourceName, $values := $all }}
 {{- $spec := merge (omit $values "remove") (dict "clusterRef" (dict "name" (include "ottla.cluster" $))) }}
@@ -27,7 +27,11 @@
 {{- if and $spec.acls (not (hasKey (get ($.Values.users | default dict) $resourceName | default dict) "acls")) }}
 {{- $_ := set $resource.metadata "annotations" (dict "ottla.dev/default-acls" "true") }}
 {{- end }}
+{{- /* The removal of a Mirror needs no source. */}}
+{{- if not (and $values.remove (eq $kind "Mirror")) }}
 {{- include "ottla.validate" (dict "resource" $resource "definition" $definition "configKeys" $configKeys) }}
+{{- end }}
+{{- /* The Job applies the keys in alphabetical order, so a Mirror precedes the Topics that it holds back. */}}
 {{- $_ := set $data (printf "%s%s-%s.json" (ternary "" "remove-" (empty $values.remove)) (lower $kind) $resourceName) (toPrettyJson $resource) }}
 {{- end }}
 {{- end }}
@@ -66,7 +70,7 @@ metadata:
   labels: {{- toYaml $labels | nindent 4 }}
 rules:
   - apiGroups: [ottla.dev]
-    resources: [clusters, topics, users, groups]
+    resources: [clusters, topics, users, groups, mirrors]
     verbs: [get, list, create, patch, delete]
   - apiGroups: [""]
     resources: [configmaps]

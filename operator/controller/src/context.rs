@@ -82,6 +82,7 @@ impl Context {
         self.connector.forget(&format!("{key}/topics"));
         self.connector.forget(&format!("{key}/users"));
         self.connector.forget(&format!("{key}/groups"));
+        self.connector.forget(&format!("{key}/mirrors"));
         self.connector.forget(&format!("{key}/cleanup"));
         self.metrics.forget(key);
     }
@@ -191,9 +192,10 @@ pub(crate) fn ignore_not_found<T>(written: Result<T, ReconcileError>) -> Result<
 }
 
 /// True if a list of `kind` failed because its CRD or the right to read it is missing, and the kind is optional.
-/// Groups are, so that the operator runs with the definitions and roles of chart 0.3.
+/// Groups and Mirrors are, so that the operator runs with the definitions and roles of chart 0.3.
 pub(crate) fn is_optional_kind_missing(kind: &str, error: &kube::Error) -> bool {
-    kind == "Group" && matches!(error, kube::Error::Api(status) if matches!(status.code, 403 | 404))
+    matches!(kind, "Group" | "Mirror")
+        && matches!(error, kube::Error::Api(status) if matches!(status.code, 403 | 404))
 }
 
 pub(crate) fn kube_message(error: &kube::Error) -> String {

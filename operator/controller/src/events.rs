@@ -1,4 +1,4 @@
-//! Publishes Kubernetes Events on Clusters and Groups.
+//! Publishes Kubernetes Events on Clusters, Groups and Mirrors.
 
 use kube::Resource;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};

@@ -1,4 +1,4 @@
-//! The operator's controllers, which watch Clusters, Topics, Users and Groups and apply the plans of
+//! The operator's controllers, which watch Clusters, Topics, Users, Groups and Mirrors and apply the plans of
 //! `ottla-operator-core`.
 //!
 //! A reconciliation has five phases: observe, validate, plan, apply, and write the status. Decisions about
@@ -19,6 +19,7 @@ pub mod health;
 pub mod http;
 pub mod lease;
 pub mod metrics;
+mod mirrors;
 pub mod recovery;
 pub mod release;
 mod results;

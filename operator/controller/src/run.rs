@@ -10,6 +10,7 @@ use crate::groups::{self, GroupContext};
 use crate::http;
 use crate::lease::{Candidate, Leadership};
 use crate::metrics::Metrics;
+use crate::mirrors::{self, MirrorContext};
 use crate::release::guard::{self, Guard};
 use crate::results::{drive, retry};
 use crate::topics::{self, TopicContext};
@@ -31,6 +32,7 @@ use kube::{Client, ResourceExt};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::dependent::{Dependent, is_plain_name};
 use ottla_operator_core::group::Group;
+use ottla_operator_core::mirror::Mirror;
 use ottla_operator_core::names;
 use ottla_operator_core::topic::Topic;
 use ottla_operator_core::user::User;
@@ -186,10 +188,12 @@ async fn run_controllers(context: &Arc<Context>, namespaces: &[String], stop: &S
         scopes.push(None);
     }
     let clusters = futures::future::join_all(scopes.iter().map(|scope| clusters(context, *scope, stop)));
-    let all = futures::future::join4(
+    let (known_users, changed_users) = watch_dependents::<User>(context, &scopes);
+    let all = futures::future::join5(
         clusters,
         topics(context, &scopes, stop),
-        users(context, &scopes, stop),
+        users(known_users.clone(), changed_users, &scopes, stop),
+        mirrors(known_users, &scopes, stop),
         groups(context, &scopes, stop),
     );
     let deadline = async {
@@ -248,7 +252,7 @@ fn watch_children<K: Object + Send + 'static>(
     })
 }
 
-/// The Clusters whose Topics, Users or Groups have to be reconciled.
+/// The Clusters whose Topics, Users, Groups or Mirrors have to be reconciled.
 type Triggers = BoxStream<'static, ObjectRef<Cluster>>;
 
 async fn topics(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
@@ -256,7 +260,7 @@ async fn topics(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
     let reconcile = |shared: Arc<TopicContext>, namespace: String, name: String| {
         async move { topics::reconcile_all(&shared, &namespace, &name).await }.boxed()
     };
-    run_dependents(shared, scopes, changed, stop, reconcile).await;
+    run_dependents(shared, scopes, changed, stop, &reconcile).await;
 }
 
 async fn groups(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
@@ -264,11 +268,20 @@ async fn groups(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
     let reconcile = |shared: Arc<GroupContext>, namespace: String, name: String| {
         async move { groups::reconcile_all(&shared, &namespace, &name).await }.boxed()
     };
-    run_dependents(shared, scopes, changed, stop, reconcile).await;
+    run_dependents(shared, scopes, changed, stop, &reconcile).await;
 }
 
-async fn users(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
-    let (shared, mut changed) = watch_dependents::<User>(context, scopes);
+async fn mirrors(users: Arc<UserContext>, scopes: &[Scope<'_>], stop: &Stop) {
+    let (shared, changed) = watch_dependents::<Mirror>(&users.context, scopes);
+    let reconcile = move |shared: Arc<MirrorContext>, namespace: String, name: String| {
+        let users = users.clone();
+        async move { mirrors::reconcile_all(&shared, &users, &namespace, &name).await }.boxed()
+    };
+    run_dependents(shared, scopes, changed, stop, &reconcile).await;
+}
+
+async fn users(shared: Arc<UserContext>, mut changed: Vec<Triggers>, scopes: &[Scope<'_>], stop: &Stop) {
+    let context = &shared.context;
     for scope in scopes {
         let known = shared.clone();
         let secrets =
@@ -282,7 +295,7 @@ async fn users(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
     let reconcile = |shared: Arc<UserContext>, namespace: String, name: String| {
         async move { users::reconcile_all(&shared, &namespace, &name).await }.boxed()
     };
-    run_dependents(shared, scopes, changed, stop, reconcile).await;
+    run_dependents(shared, scopes, changed, stop, &reconcile).await;
 }
 
 /// Caches all resources of a kind, and yields the Cluster of each that is deleted or whose spec changes.
@@ -299,8 +312,8 @@ fn watch_dependents<K: Object + Dependent + Send + Sync + 'static>(
 }
 
 /// Reconciles the resources of the Cluster with the given namespace and name.
-type ReconcileAll<K> =
-    fn(Arc<DependentContext<K>>, String, String) -> BoxFuture<'static, Result<Action, ReconcileError>>;
+type ReconcileAll<K> = dyn Fn(Arc<DependentContext<K>>, String, String) -> BoxFuture<'static, Result<Action, ReconcileError>>
+    + Sync;
 
 /// Runs `reconcile` for each Cluster that changes or that `changed` yields. Each scope has a controller for its
 /// Clusters, and the first also takes those in namespaces that are not watched.
@@ -309,7 +322,7 @@ async fn run_dependents<K: Object + Dependent + Send + Sync + 'static>(
     scopes: &[Scope<'_>],
     changed: Vec<Triggers>,
     stop: &Stop,
-    reconcile: ReconcileAll<K>,
+    reconcile: &ReconcileAll<K>,
 ) {
     let (mut queues, mut controllers) = (Vec::new(), Vec::new());
     for scope in scopes {

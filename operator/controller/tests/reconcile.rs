@@ -6,6 +6,7 @@ mod any_resource;
 mod api_faults;
 mod fake;
 mod groups;
+mod mirrors;
 mod secrets;
 mod termination;
 mod users;

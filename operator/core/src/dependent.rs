@@ -1,4 +1,4 @@
-//! The behaviour that Topics, Users and Groups share: all are applied to the brokers of a Cluster.
+//! The behaviour that Topics, Users, Groups and Mirrors share: all are applied to the brokers of a Cluster.
 
 use kube::{KubeSchema, Resource, ResourceExt};
 use serde::{Deserialize, Serialize};

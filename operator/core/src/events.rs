@@ -16,7 +16,7 @@ const NOTABLE_WAITS: [WaitReason; 5] = [
     WaitReason::ReplicationFactor,
 ];
 
-/// An Event on a Cluster.
+/// An Event on a Cluster or a Mirror.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
     /// The type is `Warning` instead of `Normal`.

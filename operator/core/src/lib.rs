@@ -13,6 +13,8 @@ pub mod events;
 pub mod group;
 pub mod groups;
 pub mod listeners;
+pub mod mirror;
+pub mod mirrors;
 pub mod names;
 pub mod objects;
 pub mod observed;

@@ -2,6 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::group::Group;
+use crate::mirror::Mirror;
 use crate::topic::Topic;
 use crate::user::User;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
@@ -11,12 +12,13 @@ use kube::CustomResourceExt;
 
 /// Returns each CRD with its file name in `crds/`.
 #[must_use]
-pub fn definitions() -> [(&'static str, CustomResourceDefinition); 4] {
+pub fn definitions() -> [(&'static str, CustomResourceDefinition); 5] {
     let mut all = [
         ("clusters.ottla.dev.yaml", Cluster::crd()),
         ("topics.ottla.dev.yaml", Topic::crd()),
         ("users.ottla.dev.yaml", User::crd()),
         ("groups.ottla.dev.yaml", Group::crd()),
+        ("mirrors.ottla.dev.yaml", Mirror::crd()),
     ];
     let versions = all.iter_mut().flat_map(|(_, definition)| &mut definition.spec.versions);
     for schema in versions.filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut()) {
@@ -93,6 +95,7 @@ mod tests {
                 let checked = match kind {
                     "Cluster" => kube::core::cel::validate_cel(&read::<Cluster>(document)),
                     "Group" => kube::core::cel::validate_cel(&read::<Group>(document)),
+                    "Mirror" => kube::core::cel::validate_cel(&read::<Mirror>(document)),
                     "User" => kube::core::cel::validate_cel(&read::<User>(document)),
                     _ => kube::core::cel::validate_cel(&read::<Topic>(document)),
                 };
@@ -101,6 +104,17 @@ mod tests {
             }
         }
         assert!(seen >= 5);
+    }
+
+    #[test]
+    fn clusters_that_are_imported_from_strimzi_are_valid() {
+        let imported = include_str!("../../../broker/cli/tests/import/ottla.yaml").split("---\n");
+        let clusters: Vec<Cluster> = imported.filter(|it| it.contains("kind: Cluster")).map(read).collect();
+        assert_eq!(clusters.len(), 2);
+        for cluster in clusters {
+            kube::core::cel::validate_cel(&cluster).unwrap();
+            assert_eq!(crate::validate::cluster(&cluster), []);
+        }
     }
 
     fn read<T: serde::de::DeserializeOwned>(document: &str) -> T {

@@ -58,7 +58,25 @@ WORKERS = series("ottla_group_members", group="workers")
 GIVEN_UP = series("ottla_share_group_dead_records_total", **QUEUE)
 LETTER_FAILURES, STATE_FAILURES, QUEUE_MEMORY = (
     series(f"ottla_share_{name}", broker=1) for name in ("dead_letter_failures_total", "state_failures_total", "memory_bytes"))
+OLD = {"mirror": "old"}
+
+
+def mirror(name, **labels):
+    """A series of the mirror old."""
+    return series(f"ottla_mirror_{name}", **OLD, **labels)
+
+
 HEALTHY = {
+    # The mirror catches up, is paused for a maintenance of its source, is promoted, and then loses its source.
+    mirror("partitions", state="MIRRORING"): lambda minute: 6 * (minute < 300 or 400 <= minute < 800),
+    mirror("partitions", state="DRAINING"): lambda minute: 6 * (800 <= minute < 802),
+    mirror("partitions", state="FAILED"): 0,
+    mirror("source_up"): lambda minute: not (minute == 200 or 350 <= minute < 390 or minute > 900),
+    mirror("lag_seconds", topic="orders"): lambda minute: 900 * (minute < 10 or 305 <= minute < 405),
+    mirror("offsets_age_seconds"): lambda minute: 900 if 305 <= minute < 400 or minute > 810 else 2,
+    mirror("skipped_offsets_total"): 0,
+    mirror("late_records", topic="orders"): 0,
+    mirror("warnings"): lambda minute: minute == 200,
     **{name: value for broker in range(BROKERS) for name, value in healthy_broker(broker).items()},
     series("ottla_active_controller", broker=0): lambda minute: minute < ROLL.start,
     series("ottla_active_controller", broker=1): lambda minute: minute > ROLL.start,
@@ -143,6 +161,17 @@ INCIDENTS = [
     ("DeadLettersFail", 12, {LETTER_FAILURES: counter}, {"broker": "1"}, "Broker 1 of cluster prod cannot write dead letters"),
     ("QueueStateFails", 12, {STATE_FAILURES: counter}, {"broker": "1"}, "Broker 1 of cluster prod cannot store the state of share groups"),
     ("QueueMemoryLow", 5, {QUEUE_MEMORY: 750}, {"broker": "1"}, "Broker 1 of cluster prod uses 75% of its memory for share groups"),
+    *((f"Mirror{name}", minutes, changed, OLD, f"Mirror old of cluster prod {summary}") for name, minutes, changed, summary in (
+        ("Failed", 1, {mirror("partitions", state="FAILED"): 2}, "has 2 failed partitions"),
+        ("SourceDown", 20, {mirror("source_up"): 0, mirror("lag_seconds", topic="orders"): 900, mirror("offsets_age_seconds"): 900},
+         "cannot reach its source"),
+        ("Lag", 15, {mirror("lag_seconds", topic="orders"): 900}, "is 15m 0s behind"),
+        ("OffsetsStale", 10, {mirror("offsets_age_seconds"): 900}, "does not copy committed offsets"),
+        ("SkipsRecords", 7, {mirror("skipped_offsets_total"): lambda minute: minute > 5}, "has missed records that its source deleted"),
+        ("PromotionStuck", 5, {mirror("partitions", state="DRAINING"): 6}, "does not finish promoting 6 partitions"),
+        ("Incomplete", 30, {mirror("warnings"): 1}, "cannot copy some topics, settings, offsets or ACLs"))),
+    ("MirrorLateRecords", 1, {mirror("late_records", topic="orders"): 3}, {**OLD, "topic": "orders"},
+     "Mirror old of cluster prod has left 3 offsets of orders at its source"),
     ("TransactionHangs", 1, {series("ottla_late_transaction_idle_seconds", **TRANSACTION): 1300}, TRANSACTION,
      "A transaction of producer 7 blocks invoices-3 of cluster prod at offset 120"),
     ("NoController", 1, {series("ottla_active_controller", broker=0): 0}, {}, "Cluster prod has 0 active controllers"),
@@ -175,6 +204,7 @@ INCIDENTS = [
     ("TopicNotReady", 15, {series("ottla_operator_topics_not_ready"): 5}, {}, "5 Topics of cluster prod are not Ready"),
     ("UserNotReady", 15, {series("ottla_operator_users_not_ready"): 5}, {}, "5 Users of cluster prod are not Ready"),
     ("GroupNotReady", 15, {series("ottla_operator_groups_not_ready"): 5}, {}, "5 Groups of cluster prod are not Ready"),
+    ("MirrorNotReady", 15, {series("ottla_operator_mirrors_not_ready"): 2}, {}, "2 Mirrors of cluster prod are not Ready"),
     ("RollWaits", 30, {series("ottla_operator_roll_waiting", reason="Quorum"): 1}, {"reason": "Quorum"}, "The rolling restart of cluster prod is blocked: Quorum"),
 ]
 

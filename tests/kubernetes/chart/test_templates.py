@@ -157,6 +157,15 @@ def test_groups_and_the_queue_settings_of_topics_are_rendered():
     assert "there is no such setting" in refused(groups={"workers": {"config": {"retention.ms": "1"}}})
 
 
+def test_a_mirror_precedes_its_topics_and_takes_no_credentials():
+    old = {"source": {"bootstrapServers": ["old:9092"]}, "config": {"replication.factor": "2", "ottla.mirror.start": "latest"}}
+    data = render(mirrors={"old": old, "done": {"remove": True}}, topics={"a": {}})["ConfigMap", "ottla-resources"]["data"]
+    assert sorted(data) == ["mirror-old.json", "remove-mirror-done.json", "topic-a.json"]
+    assert json.loads(data["mirror-old.json"])["spec"] == {"clusterRef": {"name": "ottla"}, **old}
+    assert "spec.source: Required value" in refused(mirrors={"old": {}})
+    assert "belong in a Secret" in refused(mirrors={"old": {**old, "config": {"sasl.jaas.config": "x"}}})
+
+
 def test_topics_may_refer_to_a_cluster_outside_the_release():
     data = render(topics={"orders": {"clusterRef": {"name": "other"}}})["ConfigMap", "ottla-resources"]["data"]
     assert list(data) == ["topic-orders.json"]

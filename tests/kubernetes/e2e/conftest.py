@@ -195,8 +195,8 @@ def _diagnostics():
         pods = json.loads(kubectl("get", "pods", "-A", "-o", "json", *selector))["items"]
         return [["-n", pod["metadata"]["namespace"], "logs", pod["metadata"]["name"], "--tail=40"] for pod in pods]
 
-    yield ["get", "clusters,topics,users,groups.ottla.dev,pods,pvc", "-A", "-o", "wide"]
-    yield ["get", "clusters", "-A", "-o", "jsonpath={.items[*].status}"]
+    yield ["get", "clusters,topics,users,groups.ottla.dev,mirrors.ottla.dev,pods,pvc", "-A", "-o", "wide"]
+    yield ["get", "clusters,mirrors.ottla.dev", "-A", "-o", "jsonpath={.items[*].status}"]
     yield from logs("-l", "app.kubernetes.io/component=operator")
     yield from logs("--field-selector=status.phase=Failed")
 

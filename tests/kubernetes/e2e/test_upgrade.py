@@ -69,7 +69,7 @@ def test_an_upgrade_from_the_previous_chart_restarts_no_broker_and_uninstalling_
         before, operators = mine.uids(), {pod["metadata"]["uid"] for pod in release.operator_pods()}
         assert not any(field in fields(definition(kind)) for kind, field in NEW.items())
         release.chart = ROOT / "charts" / "ottla"
-        # The previous chart has no User or Group, so those definitions belong to the shared release.
+        # The previous chart has no User, Group or Mirror, so those definitions belong to the shared release.
         release.upgrade("--wait", "--take-ownership", **VALUES)
         for path in (ROOT / "crds").glob("*.yaml"):
             wanted = yaml.safe_load(path.read_text())

@@ -5,6 +5,7 @@ use super::{AdminFuture, Brokers, Connector, Credentials, Target};
 use crate::context::key;
 use futures::FutureExt;
 use ottla_client::{Admin, Client, ClientOptions, Connection};
+use ottla_operator_core::mirrors::Fence;
 use ottla_operator_core::names;
 use ottla_security::certificates::CertificateInfo;
 use std::collections::HashMap;
@@ -54,6 +55,10 @@ impl Connector for KafkaConnector {
             presented.map(|certificate| certificate.fingerprint).map_err(|error| error.to_string())
         }
         .boxed()
+    }
+
+    fn fence(&self, fence: Fence) -> AdminFuture<'_, ()> {
+        super::mirrors::fence(fence).boxed()
     }
 
     fn forget(&self, key: &str) {

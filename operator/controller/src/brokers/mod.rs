@@ -4,6 +4,7 @@ mod access;
 mod connector;
 pub(crate) mod credentials;
 mod kafka;
+mod mirrors;
 
 pub use connector::KafkaConnector;
 pub(crate) use credentials::connect;
@@ -13,11 +14,13 @@ use futures::future::BoxFuture;
 use ottla_client::{PermitDecision, PermitRequest};
 use ottla_operator_core::cluster::FeatureLevel;
 use ottla_operator_core::config::Properties;
+use ottla_operator_core::mirrors::Fence;
 use ottla_operator_core::observed::BrokersView;
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
+use ottla_types::mirror::{MirrorAction, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A restart permit expires after this time if its broker does not rejoin.
@@ -109,6 +112,12 @@ pub trait Brokers: Send + Sync {
     /// Returns the config overrides of these groups, which need not exist.
     fn group_configs(&self, ids: Vec<String>) -> AdminFuture<'_, BTreeMap<String, Properties>>;
     fn alter_groups(&self, changes: BTreeMap<String, ConfigChange>) -> AdminFuture<'_, Refusals>;
+    /// Describes all mirrors, or returns `None` if the brokers do not support them.
+    fn mirrors(&self) -> AdminFuture<'_, Option<Vec<MirrorStatus>>>;
+    /// Lists the mirror topics that have not been promoted.
+    fn mirrored_topics(&self) -> AdminFuture<'_, BTreeSet<String>>;
+    /// Changes a mirror, and returns the brokers' warnings.
+    fn alter_mirror(&self, name: String, action: MirrorAction) -> AdminFuture<'_, Vec<String>>;
     /// Describes the SCRAM credentials, ACLs and quotas of all users.
     fn describe_access(&self) -> AdminFuture<'_, AccessView>;
     /// Alters the credentials, ACLs and quotas of users. Errors are keyed by user.
@@ -132,6 +141,8 @@ pub trait Connector: Send + Sync {
     fn connect<'a>(&'a self, key: &'a str, target: Target) -> AdminFuture<'a, Arc<dyn Brokers>>;
     /// Opens a new connection to one broker, and returns the fingerprint of its certificate.
     fn probe(&self, address: String, credentials: Credentials) -> AdminFuture<'_, String>;
+    /// Connects to the source of a mirror, and makes topics read-only there.
+    fn fence(&self, fence: Fence) -> AdminFuture<'_, ()>;
     /// Drops the cached client, so that the next call of `connect` bootstraps again.
     fn forget(&self, key: &str);
 }

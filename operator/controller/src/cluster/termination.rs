@@ -15,6 +15,7 @@ use kube::ResourceExt;
 use kube::api::{Api, ListParams};
 use ottla_operator_core::cluster::{Cluster, TlsMode};
 use ottla_operator_core::group::Group;
+use ottla_operator_core::mirror::Mirror;
 use ottla_operator_core::names;
 use ottla_operator_core::topic::Topic;
 use ottla_operator_core::user::User;
@@ -78,8 +79,9 @@ pub(super) async fn cleanup_namespace(
     let topics = remove_finalizers::<Topic>(context, namespace).await;
     let users = remove_finalizers::<User>(context, namespace).await;
     let groups = remove_finalizers::<Group>(context, namespace).await;
+    let mirrors = remove_finalizers::<Mirror>(context, namespace).await;
     permit_all(context, namespace, name, &pods, "the namespace is being deleted").await?;
-    topics.and(users).and(groups)
+    topics.and(users).and(groups).and(mirrors)
 }
 
 /// Cleans up terminating namespaces before the operator exits, since it may be deleted along with them.

@@ -1,4 +1,4 @@
-//! The Topics, Users or Groups of all watched namespaces.
+//! The Topics, Users, Groups or Mirrors of all watched namespaces.
 
 use super::{concurrently, set_finalizer};
 use crate::cluster::terminating_namespaces;

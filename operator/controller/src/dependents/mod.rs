@@ -1,4 +1,5 @@
-//! The parts that the Topic, User and Group reconcilers share. Each handles all resources of a Cluster at once.
+//! The parts that the Topic, User, Group and Mirror reconcilers share.
+//! Each handles all resources of a Cluster at once.
 
 mod cache;
 

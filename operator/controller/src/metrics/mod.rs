@@ -27,6 +27,7 @@ pub struct Metrics {
     pub topics: Readiness,
     pub users: Readiness,
     pub groups: Readiness,
+    pub mirrors: Readiness,
     pub spec_to_applied: HistogramVec,
     pub restarts: IntCounterVec,
     roll_waiting: IntGaugeVec,
@@ -79,6 +80,7 @@ impl Metrics {
             topics: Readiness::register(&registry, "Topic")?,
             users: Readiness::register(&registry, "User")?,
             groups: Readiness::register(&registry, "Group")?,
+            mirrors: Readiness::register(&registry, "Mirror")?,
             spec_to_applied: histogram(
                 "ottla_operator_spec_to_applied_seconds",
                 "Time from a spec change until it is fully applied.",
@@ -153,7 +155,7 @@ impl Metrics {
         }
         // `increase()` misses the first error unless the series starts at zero.
         for reason in ReconcileError::REASONS {
-            for kind in ["Cluster", "Topic", "User", "Group"] {
+            for kind in ["Cluster", "Topic", "User", "Group", "Mirror"] {
                 self.reconcile_errors.with_label_values(&[kind, reason]).inc_by(0);
             }
         }
@@ -238,6 +240,7 @@ impl Metrics {
         self.topics.set(key, 0, 0);
         self.users.set(key, 0, 0);
         self.groups.set(key, 0, 0);
+        self.mirrors.set(key, 0, 0);
         self.update_totals(&counts);
         let Some((namespace, name)) = key.split_once('/') else { return };
         self.roll((namespace, name), 0, None);

@@ -1,4 +1,4 @@
-//! Counts the ready and unready Topics, Users or Groups of all clusters.
+//! Counts the ready and unready Topics, Users, Groups or Mirrors of all clusters.
 
 use prometheus::{IntGaugeVec, Opts, Registry};
 use std::collections::HashMap;

@@ -29,7 +29,7 @@ impl Change {
             resource.labels_mut().insert(RELEASE_LABEL.to_owned(), release_name(values).to_owned());
             let (name, resource) = (resource.name_any(), json!(resource));
             let Some(kind) = kinds().into_iter().find(|kind| resource["kind"] == kind.kind) else {
-                bail!("{name} is not a Cluster, Topic, User or Group");
+                bail!("{name} is not a Cluster, Topic, User, Group or Mirror");
             };
             let api = Api::namespaced_with(client.clone(), &values.namespace().unwrap_or_default(), &kind);
             Ok(Self { api, kind: kind.kind, name, resource, is_removal: key.starts_with(REMOVE_PREFIX) })

@@ -20,6 +20,7 @@ use kube::core::ApiResource;
 use kube::{Api, Client, Resource, ResourceExt};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::group::Group;
+use ottla_operator_core::mirror::Mirror;
 use ottla_operator_core::topic::Topic;
 use ottla_operator_core::user::User;
 use std::time::Duration;
@@ -49,12 +50,13 @@ impl Hook {
     }
 }
 
-fn kinds() -> [ApiResource; 4] {
+fn kinds() -> [ApiResource; 5] {
     [
         ApiResource::erase::<Cluster>(&()),
         ApiResource::erase::<Topic>(&()),
         ApiResource::erase::<User>(&()),
         ApiResource::erase::<Group>(&()),
+        ApiResource::erase::<Mirror>(&()),
     ]
 }
 

@@ -15,13 +15,14 @@ use kube::{Client, ResourceExt};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::dependent::Dependent;
 use ottla_operator_core::group::Group;
+use ottla_operator_core::mirror::Mirror;
 use ottla_operator_core::names;
 use ottla_operator_core::topic::Topic;
 use ottla_operator_core::user::User;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The time that the operator gets to remove the finalizers of Topics, Users and Groups.
+/// The time that the operator gets to remove the finalizers of Topics, Users, Groups and Mirrors.
 const FINALIZER_TIMEOUT: Duration = Duration::from_secs(15);
 /// The hook succeeds after this time even if brokers are still terminating.
 const UNINSTALL_TIMEOUT: Duration = Duration::from_secs(90);
@@ -46,18 +47,21 @@ pub async fn uninstall(client: Client, hook: &Hook) -> anyhow::Result<()> {
     let topics: Api<Topic> = Api::namespaced(client.clone(), &hook.namespace);
     let users: Api<User> = Api::namespaced(client.clone(), &hook.namespace);
     let groups: Api<Group> = Api::namespaced(client.clone(), &hook.namespace);
+    let mirrors: Api<Mirror> = Api::namespaced(client.clone(), &hook.namespace);
     let pods: Api<Pod> = Api::namespaced(client, &hook.namespace);
     let names = delete(&clusters, &values).await?;
     delete(&topics, &values).await?;
     delete(&users, &values).await?;
     delete(&groups, &values).await?;
+    delete(&mirrors, &values).await?;
 
     let started = Instant::now();
     let removal = Removal { values: &values, names: &names, started };
     loop {
         let held = removal.count_held(&topics).await?
             + removal.count_held(&users).await?
-            + removal.count_held(&groups).await?;
+            + removal.count_held(&groups).await?
+            + removal.count_held(&mirrors).await?;
         let mut running = 0;
         for name in &names {
             running +=

@@ -16,6 +16,8 @@ use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::conditions;
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::dependent::Dependent;
+use ottla_operator_core::mirror::Mirror;
+use ottla_operator_core::mirrors::MirroredTopics;
 use ottla_operator_core::plan;
 use ottla_operator_core::teams::{Admission, Team};
 use ottla_operator_core::topic::Topic;
@@ -66,13 +68,15 @@ async fn reconcile_inner(
     });
     let query = |cluster| query_brokers(context, cluster, &refs, check_drift);
     let observed = Observed::read(context, &snapshot, namespace, name, PURPOSE, query).await?;
-    let state = observed.state(|Observation { metadata, configs, teams, move_limits, .. }| TopicsView {
-        move_limits: *move_limits,
-        teams,
-        brokers: &metadata.view,
-        ids: &metadata.ids,
-        configs,
-    });
+    let state =
+        observed.state(|Observation { metadata, configs, teams, move_limits, mirrored, .. }| TopicsView {
+            mirrored,
+            move_limits: *move_limits,
+            teams,
+            brokers: &metadata.view,
+            ids: &metadata.ids,
+            configs,
+        });
     let plans = topics::plan(&ObservedTopics { resources: &refs, cluster: state });
     // A successor may have appeared while the brokers were queried.
     let teams = observed.response().map(|observation| observation.teams.as_slice()).unwrap_or_default();
@@ -153,6 +157,7 @@ struct Observation {
     configs: BTreeMap<String, Properties>,
     teams: Vec<Team>,
     move_limits: MoveLimits,
+    mirrored: MirroredTopics,
     admin: Arc<dyn Brokers>,
 }
 
@@ -169,13 +174,22 @@ async fn query_brokers(
         needed.into_iter().filter(|name| metadata.ids.contains_key(*name)).map(str::to_owned).collect();
     let configs = admin.topic_configs(existing).await?;
     let move_limits = plan::move_limits(&cluster.spec.rollout, None, None);
-    Ok(Observation { metadata, move_limits, configs, teams: cluster.spec.teams, admin })
+    let mut mirrors: Vec<Mirror> = Vec::new();
+    // A cache could lack a Mirror that was applied just before its Topics.
+    if resources.iter().any(|topic| !metadata.ids.contains_key(topic.topic_name())) {
+        mirrors = list(&context.api(&cluster)).await.map_err(|error| error.to_string())?;
+        mirrors.retain(|mirror| mirror.cluster_name() == cluster.name_any());
+    }
+    let mirrored = MirroredTopics::new(admin.mirrored_topics().await?, &mirrors);
+    Ok(Observation { metadata, mirrored, move_limits, configs, teams: cluster.spec.teams, admin })
 }
 
 /// Records the number of ready Topics, and the time that each took to become ready.
 fn record_metrics(context: &Context, key: &str, resources: &[&Topic], plans: &[TopicPlan]) {
     let ready = plans.iter().filter(|plan| is_ready(plan)).count();
-    context.metrics.topics.set(key, ready, plans.len() - ready);
+    // A standby mirrors its topics for ever, which must not raise an alert.
+    let mirrored = plans.iter().filter(|plan| topics::is_mirrored(&plan.status)).count();
+    context.metrics.topics.set(key, ready, plans.len() - ready - mirrored);
     let now = Timestamp::now();
     let elapsed = context.with_cache(key, |cache| {
         let mut elapsed: Vec<Duration> = Vec::new();

@@ -6,6 +6,7 @@ use super::*;
 use crate::fake::process::{Operator, put, reason, seconds};
 use kube::CustomResourceExt;
 use ottla_operator_core::group::Group;
+use ottla_operator_core::mirror::Mirror;
 use ottla_operator_core::user::User;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -97,7 +98,7 @@ fn resource<K: CustomResourceExt>() -> BoxedStrategy<Value> {
 }
 
 #[tokio::main(flavor = "current_thread", start_paused = true)]
-async fn check(cluster: Value, dependents: Vec<(Value, Value, Value)>) {
+async fn check(cluster: Value, dependents: Vec<(Value, Value, Value, Value)>) {
     let fixture = fixture();
     let team =
         json!({"namespace": "team", "topicPrefixes": ["a"], "userPrefixes": ["a"], "maxPartitions": 5});
@@ -110,8 +111,8 @@ async fn check(cluster: Value, dependents: Vec<(Value, Value, Value)>) {
         path
     };
     let mut paths = vec![store("Cluster", "team", "prod", &cluster)];
-    for (index, (topic, user, group)) in dependents.into_iter().enumerate() {
-        for (kind, mut drawn) in [("Topic", topic), ("User", user), ("Group", group)] {
+    for (index, (topic, user, group, mirror)) in dependents.into_iter().enumerate() {
+        for (kind, mut drawn) in [("Topic", topic), ("User", user), ("Group", group), ("Mirror", mirror)] {
             if index > 1 || drawn["status"].is_object() {
                 drawn["spec"]["clusterRef"] = json!({"name": "prod", "namespace": "shop"});
             }
@@ -140,7 +141,7 @@ proptest! {
     #[test]
     fn every_resource_is_reconciled_or_reported(
         cluster in resource::<Cluster>(),
-        dependents in collection::vec((resource::<Topic>(), resource::<User>(), resource::<Group>()), 0..8),
+        dependents in collection::vec((resource::<Topic>(), resource::<User>(), resource::<Group>(), resource::<Mirror>()), 0..8),
     ) {
         check(cluster, dependents);
     }

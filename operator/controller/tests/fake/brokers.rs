@@ -1,6 +1,7 @@
 //! Fake brokers that return scripted responses.
 
 use super::Log;
+use super::mirrors::FakeMirrors;
 use futures::FutureExt;
 use ottla_client::{PermitDecision, PermitRequest, Reasons};
 use ottla_operator::brokers::{
@@ -9,11 +10,13 @@ use ottla_operator::brokers::{
 };
 use ottla_operator_core::cluster::FeatureLevel;
 use ottla_operator_core::config::Properties;
+use ottla_operator_core::mirrors::Fence;
 use ottla_operator_core::observed::PartitionView;
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
+use ottla_types::mirror::{MirrorAction, MirrorState, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
@@ -35,6 +38,7 @@ pub struct FakeBrokers {
     pub describe_hangs: AtomicBool,
     pub access: Mutex<AccessView>,
     pub groups: Arc<Mutex<FakeGroups>>,
+    pub mirrors: Arc<Mutex<FakeMirrors>>,
     pub permit: Mutex<Result<PermitDecision, String>>,
     /// Runs during a permit request, to simulate a concurrent change.
     pub on_permit_request: Mutex<Option<Hook>>,
@@ -49,6 +53,7 @@ impl FakeBrokers {
             describe_hangs: false.into(),
             access: Mutex::default(),
             groups: Arc::default(),
+            mirrors: Arc::default(),
             permit: Mutex::new(Ok(PermitDecision::Granted {
                 epoch: 7,
                 expires_in_ms: 300_000,
@@ -74,6 +79,7 @@ impl Connector for FakeBrokers {
             describe_hangs: self.describe_hangs.load(Relaxed).into(),
             access: Mutex::new(self.access.lock().unwrap().clone()),
             groups: self.groups.clone(),
+            mirrors: self.mirrors.clone(),
             permit: Mutex::new(self.permit.lock().unwrap().clone()),
             on_permit_request: Mutex::new(self.on_permit_request.lock().unwrap().take()),
         };
@@ -86,6 +92,13 @@ impl Connector for FakeBrokers {
 
     fn probe(&self, _: String, _: Credentials) -> AdminFuture<'_, String> {
         async { Err("connection refused".to_owned()) }.boxed()
+    }
+
+    fn fence(&self, fence: Fence) -> AdminFuture<'_, ()> {
+        if self.mirrors.lock().unwrap().source_hangs {
+            return std::future::pending().boxed();
+        }
+        self.done(format!("mirror fence {}", fence.topics.join(",")), ())
     }
 
     fn forget(&self, _: &str) {}
@@ -198,6 +211,28 @@ impl Brokers for FakeAdmin {
             config.retain(|key, _| !change.delete.contains(key));
         }
         self.this.done(format!("alter {} groups", changes.len()), refusals.clone())
+    }
+
+    fn mirrors(&self) -> AdminFuture<'_, Option<Vec<MirrorStatus>>> {
+        async { Ok(Some(self.this.mirrors.lock().unwrap().all.values().cloned().collect())) }.boxed()
+    }
+
+    fn mirrored_topics(&self) -> AdminFuture<'_, BTreeSet<String>> {
+        let mut topics: Vec<_> =
+            self.this.mirrors.lock().unwrap().all.values().flat_map(|it| it.topics.clone()).collect();
+        topics.retain(|topic| topic.state() != MirrorState::Stopped);
+        async { Ok(topics.into_iter().map(|topic| topic.name).collect()) }.boxed()
+    }
+
+    fn alter_mirror(&self, name: String, action: MirrorAction) -> AdminFuture<'_, Vec<String>> {
+        let mut mirrors = self.this.mirrors.lock().unwrap();
+        if mirrors.source_hangs && matches!(action, MirrorAction::Create { .. } | MirrorAction::Update { .. })
+        {
+            return std::future::pending().boxed();
+        }
+        let verb = format!("{action:?}").split(' ').next().unwrap().to_lowercase();
+        mirrors.alter(name, action);
+        self.this.done(format!("mirror {verb}"), Vec::new())
     }
 
     fn describe_access(&self) -> AdminFuture<'_, AccessView> {

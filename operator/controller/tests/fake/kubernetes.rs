@@ -78,6 +78,7 @@ impl FakeKubernetes {
             "topics",
             "users",
             "groups",
+            "mirrors",
             "secrets",
             "clusters",
             "events",

@@ -2,6 +2,7 @@
 
 pub mod brokers;
 pub mod kubernetes;
+pub mod mirrors;
 pub mod process;
 
 use brokers::FakeBrokers;

@@ -41,7 +41,7 @@ impl Chart {
     /// Plans the rollback of `existing` to `resource`, for which the revision may have `remove: true`.
     ///
     /// # Errors
-    /// With the reason, if the rollback would delete a resource or bring back a deleted Cluster or User.
+    /// With the reason, if the rollback would delete a resource or bring back a deleted Cluster, User or Mirror.
     pub fn restore(
         self,
         mut resource: Value,
@@ -77,6 +77,9 @@ impl Chart {
         all.extend(self.unreadable_level(spec, &existing["status"]));
         let omitted = retain::omitted_retention(spec, current).into_iter();
         all.extend(omitted.map(|key| format!("removing {key} could delete records")));
+        if items(&spec["promote"]).iter().any(|entry| !items(&current["promote"]).contains(entry)) {
+            all.push("the revision's spec.promote would make topics writable".to_owned());
+        }
         let is_fixed = self == Self::V0_2;
         if shrinks_volumes(spec, existing) && (is_fixed || !is_storage_blocked(existing)) {
             all.push("spec.storage.size cannot shrink".to_owned());

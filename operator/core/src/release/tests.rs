@@ -156,6 +156,14 @@ fn fields_that_older_definitions_lack_count_unless_they_have_their_default() {
     assert!(found("Cluster", json!({"rollout": {"singleReplica": "Refuse"}})).contains("Refuse"));
     assert_eq!(found("User", json!({})), "the kind User");
     assert_eq!(found("Group", json!({})), "the kind Group");
+    assert_eq!(found("Mirror", json!({})), "the kind Mirror");
+}
+
+#[test]
+fn a_rollback_may_remove_a_promotion_but_not_add_one() {
+    let (with, without) = (json!({"promote": [{"topics": ["a"], "force": true}]}), json!({}));
+    let count = |from: &Value, to| Chart::Current.objections("Mirror", &json!({"spec": from}), to).len();
+    assert_eq!([count(&with, &without), count(&with, &with), count(&without, &with)], [0, 0, 1]);
 }
 
 #[test]

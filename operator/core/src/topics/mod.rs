@@ -11,10 +11,11 @@ mod status;
 mod tests;
 
 pub use admission::check_name;
-pub use status::{Reason, failed, is_up_to_date};
+pub use status::{Reason, failed, is_mirrored, is_up_to_date};
 
 use crate::config::Properties;
 use crate::dependent::{self, Dependent};
+use crate::mirrors::MirroredTopics;
 use crate::observed::{BrokersView, PartitionView};
 use crate::plan::{Move, placement_brokers};
 use crate::teams::Team;
@@ -45,6 +46,7 @@ pub struct TopicsView<'a> {
     pub ids: &'a BTreeMap<String, String>,
     /// The config overrides of the topics that [`configs_needed`] returned.
     pub configs: &'a BTreeMap<String, Properties>,
+    pub mirrored: &'a MirroredTopics,
 }
 
 /// The actions and the resulting status of one Topic.

@@ -48,8 +48,10 @@ pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision 
         return delete(view, cluster);
     }
     let cluster_name = &view.topic.spec.cluster_ref.name;
-    let (brokers, ids, configs) = match cluster {
-        ClusterState::Up(TopicsView { brokers, ids, configs, .. }) => (brokers, ids, configs),
+    let (brokers, ids, configs, mirrored) = match cluster {
+        ClusterState::Up(TopicsView { brokers, ids, configs, mirrored, .. }) => {
+            (brokers, ids, configs, mirrored)
+        }
         ClusterState::Missing => {
             let message = view.topic.missing_cluster_message();
             return view.decide(remove_finalizer(view), Reason::ClusterMissing, message);
@@ -87,8 +89,12 @@ pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision 
         let reasons: Vec<String> = invalid.iter().map(ToString::to_string).collect();
         return view.decide(vec![], Reason::InvalidConfig, reasons.join("; "));
     }
+    let name = view.topic.topic_name();
+    if let Some(message) = mirrored.wait_message(name, ids.contains_key(name)) {
+        return view.decide(vec![], Reason::Mirrored, message);
+    }
     let actions = sync_finalizer(view);
-    match (ids.get(view.topic.topic_name()), view.recorded_id()) {
+    match (ids.get(name), view.recorded_id()) {
         (None, None) => create(view, brokers, actions),
         (None, Some(_)) => {
             let message = "the topic was deleted outside the operator and is not recreated automatically; \
@@ -106,7 +112,7 @@ pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision 
             let message = "the topic already exists; set spec.adoptionPolicy to Adopt to manage it";
             view.decide(vec![], Reason::Exists, message)
         }
-        (Some(id), _) => update(view, brokers, configs.get(view.topic.topic_name()), actions, id),
+        (Some(id), _) => update(view, brokers, configs.get(name), actions, id),
     }
 }
 

@@ -28,6 +28,7 @@ pub enum Reason {
     Invalid,
     NotAllowed,
     LimitExceeded,
+    Mirrored,
 }
 
 impl Reason {
@@ -55,6 +56,7 @@ impl Reason {
             Self::Invalid => "Invalid",
             Self::NotAllowed => "NotAllowed",
             Self::LimitExceeded => "LimitExceeded",
+            Self::Mirrored => "Mirrored",
         }
     }
 
@@ -101,8 +103,16 @@ fn set(status: &mut TopicStatus, generation: Option<i64>, reason: Reason, messag
 pub fn failed(topic: &Topic, message: &str) -> TopicStatus {
     let mut status = topic.status.clone().unwrap_or_default();
     status.observed_generation = topic.metadata.generation;
-    set(&mut status, topic.metadata.generation, Reason::Refused, message);
+    let is_mirrored = message.contains("POLICY_VIOLATION") && message.contains("mirror ");
+    let reason = if is_mirrored { Reason::Mirrored } else { Reason::Refused };
+    set(&mut status, topic.metadata.generation, reason, message);
     status
+}
+
+/// True if the Topic waits for a mirror.
+#[must_use]
+pub fn is_mirrored(status: &TopicStatus) -> bool {
+    conditions::find(&status.conditions, "Ready").is_some_and(|it| it.reason == Reason::Mirrored.as_str())
 }
 
 /// True if the Topic was ready at its current generation when it was last reconciled.

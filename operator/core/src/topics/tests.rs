@@ -68,6 +68,7 @@ impl Metadata {
             move_limits: MoveLimits::default(),
             ids: &self.ids,
             configs: &self.configs,
+            mirrored: &MirroredTopics::default(),
         });
         plan(&ObservedTopics { resources: topics, cluster })
     }
@@ -80,6 +81,13 @@ impl Metadata {
 
 fn reason(status: &TopicStatus) -> String {
     status.conditions.iter().find(|condition| condition.type_ == "Ready").unwrap().reason.clone()
+}
+
+#[test]
+fn only_a_refusal_for_a_mirror_has_the_reason_mirrored() {
+    let messages =
+        ["POLICY_VIOLATION: mirror old copies it", "POLICY_VIOLATION: too many", "topic mirror is invalid"];
+    assert_eq!(messages.map(|it| is_mirrored(&failed(&topic("t", json!({})), it))), [true, false, false]);
 }
 
 #[test]

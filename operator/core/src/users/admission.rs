@@ -4,6 +4,7 @@ use super::UsersView;
 use super::access::acls_of;
 use super::record::{Record, Records};
 use super::status::{Reason, UserState};
+use crate::cluster::Cluster;
 use crate::dependent::Dependent;
 use crate::teams::{self, Admission};
 use crate::user::User;
@@ -17,6 +18,14 @@ pub(super) fn check_name<'a>(user: &User, view: &'a UsersView) -> Result<Option<
         }
         admission => Ok(admission),
     }
+}
+
+/// The principal of a User, unless it is privileged or outside the prefixes of the User's team.
+#[must_use]
+pub fn claimed_principal(user: &User, cluster: &Cluster) -> Option<String> {
+    let (principal, admission) = (user.principal(), Admission::of(&cluster.spec.teams, user).ok()?);
+    super::validate::check_principal(&principal, cluster).ok()?;
+    admission.is_none_or(|it| it.owns_principal(&principal)).then(|| principal.to_string())
 }
 
 pub(super) fn check_isolation(view: &UsersView) -> Result<(), UserState> {

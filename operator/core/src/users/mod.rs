@@ -24,11 +24,13 @@ mod tests;
 mod validate;
 
 pub use access::{AccessChanges, AccessView};
+pub use admission::claimed_principal;
 pub use record::{Record, RecordChange, Records, cluster_id};
 pub use revocation::{Revocation, revocations};
 pub use secret::MAX_PASSWORD_BYTES;
 pub use secret_metadata::{SECRET_SELECTOR, cluster_of_secret};
 pub use status::{Reason, refused};
+pub(crate) use validate::is_cluster_secret;
 
 use crate::certificates::Authority;
 use crate::cluster::Cluster;

@@ -36,7 +36,7 @@ pub(super) fn check_access(user: &User) -> Result<(), UserState> {
 }
 
 /// True for the Secrets of any Cluster, including one that does not exist yet. They hold the keys of the CAs.
-pub(super) fn is_cluster_secret(name: &str) -> bool {
+pub(crate) fn is_cluster_secret(name: &str) -> bool {
     let kinds = [names::cluster_ca, names::clients_ca, names::broker_tls, names::listener_tls];
     kinds.iter().any(|of_cluster| name.ends_with(&of_cluster("")))
 }

@@ -42,12 +42,12 @@ class Namespace:
 
     def wipe(self):
         """Deletes the namespace, by force after 20 seconds. Without an operator, brokers wait for each other
-        and Topics, Users and Groups keep their finalizers."""
+        and Topics, Users, Groups and Mirrors keep their finalizers."""
         try:
             self.destroy(20)
         except AssertionError:
             self.run("delete", "pods", "--all", "--force", "--grace-period=0", timeout=120)
-            kinds = ("topics", "users", "groups.ottla.dev")
+            kinds = ("topics", "users", "groups.ottla.dev", "mirrors.ottla.dev")
             held = [item for kind in kinds for item in self.find_all(kind) if item["metadata"].get("finalizers")]
             for item in held:
                 item["metadata"]["finalizers"] = []

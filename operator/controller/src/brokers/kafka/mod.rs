@@ -1,5 +1,8 @@
 //! Implements [`Brokers`] with the Kafka admin client.
 
+#[cfg(test)]
+mod tests;
+
 use super::{
     AdminFuture, Brokers, ClusterMetadata, ConfigChange, NewPartitions, NewTopic, PERMIT_DURATION_MS,
     PERMIT_PREFIX, Refusals,
@@ -14,9 +17,10 @@ use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::{BrokerView, BrokersView, PartitionView, PermitScope};
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
+use ottla_types::mirror::{MirrorAction, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
 use ottla_types::{ErrorCode, TopicPartition};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The maximum number of topics or groups in one request.
 const MAX_BATCH_TOPICS: usize = 200;
@@ -305,6 +309,18 @@ refused.extend(refusals(results));
         self.alter(ResourceKind::Group, changes).boxed()
     }
 
+    fn mirrors(&self) -> AdminFuture<'_, Option<Vec<MirrorStatus>>> {
+        super::mirrors::describe(&self.admin).boxed()
+    }
+
+    fn mirrored_topics(&self) -> AdminFuture<'_, BTreeSet<String>> {
+        super::mirrors::read_only_topics(&self.admin).boxed()
+    }
+
+    fn alter_mirror(&self, name: String, action: MirrorAction) -> AdminFuture<'_, Vec<String>> {
+        async move { Ok(self.admin.alter_mirror(&name, action).await.map_err(text)?.warnings) }.boxed()
+    }
+
     fn describe_access(&self) -> AdminFuture<'_, AccessView> {
         async move { super::access::describe(&self.admin).await.map_err(text) }.boxed()
     }
@@ -352,46 +368,5 @@ fn new_topic(topic: NewTopic) -> ottla_client::NewTopic {
         replication_factor: factor.filter(|_| !is_placed),
         assignments: topic.assignments,
         configs: topic.config.into_iter().collect(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn batches_respect_the_limits_of_create_topics() {
-        let topic = |partitions| NewTopic { partitions, ..NewTopic::default() };
-        let sizes = |topics| batches(topics).iter().map(Vec::len).collect::<Vec<_>>();
-        assert_eq!(sizes(vec![topic(6000), topic(4000), topic(1)]), [2, 1]);
-        assert_eq!(sizes(vec![topic(10_000), topic(10_000)]), [1, 1]);
-        assert_eq!(sizes(vec![topic(1); 450]), [200, 200, 50]);
-        assert!(batches(Vec::new()).is_empty());
-    }
-
-    #[test]
-    fn target_replicas_exclude_removing_replicas() {
-        let topic = TopicDescription {
-            name: "t".into(),
-            id: ottla_types::TopicId::ZERO,
-            is_internal: false,
-            partitions: vec![ottla_client::PartitionDescription {
-                index: 0,
-                leader: 1,
-                leader_epoch: 0,
-                replicas: vec![2, 3, 1],
-                isr: vec![1, 2],
-                offline: vec![],
-            }],
-        };
-        let moving = Reassignment {
-            partition: TopicPartition::new("t", 0),
-            replicas: vec![2, 3, 1],
-            adding: vec![3],
-            removing: vec![1],
-        };
-        let metadata = partitions(&[topic], &[moving]);
-        assert_eq!((metadata[0].replicas.clone(), metadata[0].is_moving), (vec![2, 3], true));
-        assert!(metadata[0].is_on(1));
     }
 }
