@@ -4,13 +4,14 @@ use super::Objection;
 use super::validation::diverged;
 use crate::metadata::record::{EpochOffset, MirrorPartition};
 use bytes::Bytes;
-use ottla_records::control::reset_marker;
+use ottla_records::control::{self, reset_marker};
 use ottla_records::{BatchError, RecordBatch, rewrite, split};
 use ottla_types::mirror::{Failure, FailureCause};
 use ottla_types::{Offset, TimestampMs};
 
 /// The metadata holds this many copied epochs of a partition, and as many that are about to be copied.
 const EPOCHS_KEPT: usize = 8;
+const MAX_CONTROL_BYTES: usize = 1 << 20;
 /// No arithmetic on a lower offset overflows.
 const MAX_OFFSET: Offset = 1 << 62;
 
@@ -114,7 +115,9 @@ fn check(
     expected: std::ops::Range<Offset>,
 ) -> Result<Option<RecordBatch>, Objection> {
     let position = expected.start;
-    let batch = match batch.and_then(|batch| batch.verify_crc().map(|()| batch)) {
+    let batch = match batch
+        .and_then(|batch| batch.verify_crc().and_then(|()| check_control(&batch)).map(|()| batch))
+    {
         Ok(batch) => batch,
         Err(BatchError::Truncated { .. }) => return Ok(None),
         Err(BatchError::OldFormat { magic }) => {
@@ -140,4 +143,12 @@ fn check(
         return Err(Objection::Fail(diverged(message, 0)));
     }
     Ok(Some(batch))
+}
+
+/// Consumers fail on a control record that they cannot parse, and a transaction would stay open.
+fn check_control(batch: &RecordBatch) -> Result<(), BatchError> {
+    if !batch.header.is_control() || batch.header.record_count == 0 {
+        return Ok(());
+    }
+    batch.records(MAX_CONTROL_BYTES)?.try_for_each(|record| control::parse(&record?).map(drop))
 }

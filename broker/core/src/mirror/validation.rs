@@ -82,6 +82,9 @@ pub fn check_end(partition: &MirrorPartition, end: Offset, source: &EndProbe) ->
         return Err(Objection::Suspect(diverged(message, 0)));
     }
     match (source.error, source.diverging) {
+        _ if !(0..=source_end).contains(&source.log_start_offset) => {
+            Err(Objection::Wait("valid offsets from the source".to_owned()))
+        }
         (ErrorCode::None, Some(shared)) => {
             let later = partition.source_epochs.iter().find(|it| it.epoch > shared.epoch.0);
             let offset = later.map_or(end, |it| it.offset).min(shared.end_offset).min(end);

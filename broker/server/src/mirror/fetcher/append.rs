@@ -119,10 +119,10 @@ impl Stream {
         if fetched.error != ErrorCode::None {
             return Err(fetched.error.into());
         }
-        if fetched.diverging.is_some() {
+        if fetched.diverging.is_some() || fetched.log_start_offset > self.position {
             return Err(Objection::Wait("a comparison with the source's log".to_owned()));
         }
-        self.source_start = self.source_start.max(fetched.log_start_offset.min(self.position));
+        self.source_start = self.source_start.max(fetched.log_start_offset);
         self.source_end = fetched.high_watermark;
         self.observe(link, sent_ms);
         Append::of_records(
