@@ -8,10 +8,15 @@ from harness import partitions as at
 from harness.kafka_source import Source
 from harness.mirror import Mirror
 from harness.transactions import COMMIT, Client
+from harness.waiting import eventually
 
 pytestmark = pytest.mark.ottla_only("Kafka has no mirrors")
 
-EXPIRY = {"offsets.retention.minutes": 1, "offsets.retention.check.interval.ms": 100, "offsets.topic.num.partitions": 1}
+EXPIRY = {
+    "offsets.retention.minutes": 60,
+    "offsets.retention.check.interval.ms": 100,
+    "offsets.topic.num.partitions": 1,
+}
 
 
 @pytest.fixture
@@ -87,6 +92,9 @@ def test_copied_offsets_outlive_the_retention_of_offsets(source, tmp_path):
         at.commit(target, "local", "t", 1)
         # An offset that expired now could not be copied again, and a failover would miss it.
         source.brokers[1].kill()
-        wall.set(3600)
+        end = at.stable_offset(target, "__consumer_offsets")
+        wall.set(40 * 60)
+        eventually(lambda: at.stable_offset(target, "__consumer_offsets") > end, 60)
+        wall.set(80 * 60)
         at.wait_committed(target, "local", "t", -1)
         assert at.committed(target, "g", "t") == 1

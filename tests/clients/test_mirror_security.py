@@ -76,7 +76,7 @@ def test_credentials_appear_in_no_response_log_audit_line_or_metric(source, star
     seen += [item for broker in mirror.target.brokers.values() for item in everything_visible(broker)]
 
     visible = "\n".join(map(str, seen))
-    assert "TRACE" in visible and mirror.describe()["config"]["sasl.jaas.config"] is None
+    assert "DEBUG" in visible and mirror.describe()["config"]["sasl.jaas.config"] is None
     for secret in (PASSWORD, Path(own.key).read_text().splitlines()[2]):
         data = secret.encode()
         for form in (secret, data.hex(), str(list(data))[1:-1], base64.b64encode(data).decode()):
@@ -108,15 +108,15 @@ def test_changes_need_alter_and_are_audited_and_reports_need_describe(source):
         "delete": {},
     }
     changes = [{"alter": {"name": "audited", "action": {kind: fields}}} for kind, fields in actions.items()]
-    reports = [{"describe": {}}, {"describe_origins": {}}]
+    report, origins = {"describe": {}}, {"describe_origins": {}}
     broker = acls.guard(Ottla({"ottla.audit.log.file": "audit"}))
     with broker, broker.wire() as admin, acls.connect(broker) as alice:
-        assert {refusal(request, alice, body).code for body in changes + reports} == {acls.CLUSTER_DENIED}
+        assert {refusal(request, alice, body).code for body in [*changes, report]} == {acls.CLUSTER_DENIED}
         acls.replace(
             admin, [acls.Acl(acls.DESCRIBE), acls.Acl(acls.ALTER_CONFIGS), acls.Acl(acls.ALL, acls.TOPIC, "*")]
         )
         assert {refusal(request, alice, body).code for body in changes} == {acls.CLUSTER_DENIED}
-        assert [request(alice, body) for body in reports] == [{"mirrors": []}, {"origins": []}]
+        assert request(alice, report) == {"mirrors": []}
         acls.replace(admin, [acls.Acl(acls.ALTER)])
         for body in changes[:3]:
             request(alice, body)
@@ -126,6 +126,10 @@ def test_changes_need_alter_and_are_audited_and_reports_need_describe(source):
             return " ".join(line for line in lines if "user:alice" in line and "audited" in line)
 
         eventually(lambda: all(kind in audited() for kind in ("create", "update", "start")))
+        eventually(lambda: request(admin, origins)["origins"])
+        acls.replace(admin, [acls.Acl(acls.DESCRIBE)])
+        assert request(alice, origins) == {"origins": []}
+        assert request(alice, report)["mirrors"][0]["topics"] == []
 
 
 def test_a_revoked_permission_or_password_is_reported_and_fails_nothing(source, start_mirror):

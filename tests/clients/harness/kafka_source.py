@@ -114,7 +114,7 @@ class Source(Cluster):
             "transaction.state.log.num.partitions": 3,
             "group.initial.rebalance.delay.ms": 0,
             "broker.session.timeout.ms": 6000,
-            "broker.heartbeat.interval.ms": 500,
+            "broker.heartbeat.interval.ms": 1000,
             "replica.lag.time.max.ms": 6000,
             "log.cleaner.backoff.ms": 200,
             "log.retention.check.interval.ms": 500,

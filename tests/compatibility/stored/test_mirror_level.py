@@ -20,7 +20,7 @@ def test_a_mirror_is_refused_below_metadata_version_5():
         with usage.cluster.anyone() as wire:
             updates = [{"Feature": METADATA_VERSION, "MaxVersionLevel": 4, "UpgradeType": 1}]
             succeed([wire.call("UpdateFeatures", {"FeatureUpdates": updates}, 2)])
-        with pytest.raises(Refused, match=f"{METADATA_VERSION} 5"):
+        with pytest.raises(Refused, match=f"{METADATA_VERSION}=5"):
             mirror.create()
         raise_levels(usage.cluster)
         mirror.create().start("copied").assert_equal("copied")
