@@ -14,9 +14,9 @@ from pathlib import Path
 
 from harness import schema
 
-from . import (acl_scenarios, clusters, disk_scenarios, failover_scenarios, group_scenarios, move_scenarios,
-               queue_scenarios, report, scenarios, steady_scenarios, tls_scenarios, transaction_scenarios,
-               transaction_throughput)
+from . import (acl_scenarios, clusters, disk_scenarios, failover_scenarios, group_scenarios, mirror_copy,
+               mirror_promote, mirror_steady, move_scenarios, queue_scenarios, report, scenarios, steady_scenarios,
+               tls_scenarios, transaction_scenarios, transaction_throughput)
 
 SCENARIOS = {
     **scenarios.SCENARIOS,
@@ -29,6 +29,7 @@ SCENARIOS = {
 CLUSTER_SCENARIOS = {**clusters.SCENARIOS, **transaction_scenarios.CLUSTER_SCENARIOS}
 PRODUCTION_SCENARIOS = {**steady_scenarios.SCENARIOS, **disk_scenarios.SCENARIOS, **failover_scenarios.SCENARIOS}
 ALL = {**SCENARIOS, **CLUSTER_SCENARIOS, **move_scenarios.SCENARIOS, **PRODUCTION_SCENARIOS, **queue_scenarios.SCENARIOS}
+ALL |= {"mirror-copy": mirror_copy.run, "mirror-steady": mirror_steady.run, "mirror-promote": mirror_promote.run}
 FLOORS = {**scenarios.FLOORS, **steady_scenarios.FLOORS}
 OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE | steady_scenarios.OURS_ALONE | set(move_scenarios.SCENARIOS)
 OURS_ALONE |= queue_scenarios.OURS_ALONE
@@ -62,6 +63,9 @@ def arguments():
     parser.add_argument("--transaction-turns", type=int, default=40, help="of one second for each kind of producer, at least 2")
     parser.add_argument("--transactional-ids", type=int, default=1_000_000, help="created before the restart")
     parser.add_argument("--waiting-messages", type=int, default=1_000_000, help="in the second load of queue-delay")
+    parser.add_argument("--mirror-gigabytes", type=float, default=1.0, help="copied in mirror-copy")
+    parser.add_argument("--mirror-partitions", type=int, default=1000, help="promoted, stopped and measured for memory")
+    parser.add_argument("--mirror-warmup-seconds", type=float, default=20.0, help="of MirrorMaker 2, once for each scenario")
     parser.add_argument("--tls-connections", type=int, default=5000)
     parser.add_argument("--idle-seconds", type=float, default=5.0)
     parser.add_argument("--kafka-everywhere", action="store_true", help="also the scenarios that are ours alone")
@@ -88,6 +92,8 @@ def plan(options):
                 if system == "kafka" and number > 0 and name in scenarios.ONCE:
                     continue
                 if system == "kafka" and name in OURS_ALONE and not options.kafka_everywhere:
+                    continue
+                if system == "kafka" and name == "mirror-promote":
                     continue
                 yield number, name, system
 

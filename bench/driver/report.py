@@ -4,7 +4,7 @@ import statistics
 import time
 
 from . import proc
-from .targets import CLUSTER, PRODUCTION, QUEUES, SINGLE
+from .targets import CLUSTER, MIRRORS, PRODUCTION, QUEUES, SINGLE
 
 
 def _values(rounds, system, key):
@@ -49,7 +49,7 @@ def markdown(rounds, command, commit):
         "|---|--:|--:|--:|--:|--:|--:|--:|---|---|",
     ]
     missed = judged = 0
-    for target in SINGLE + CLUSTER + PRODUCTION + QUEUES:
+    for target in SINGLE + CLUSTER + PRODUCTION + QUEUES + MIRRORS:
         ours, baseline, kafka, floor = (median(rounds, system, target.key) for system in ("ottla", "baseline", "kafka", "unavoidable"))
         if ours is None and kafka is None and baseline is None:
             continue
@@ -60,6 +60,8 @@ def markdown(rounds, command, commit):
         word = {None: "-", True: "**no**", False: "yes"}[verdict]
         unit = f" ({target.unit})" if target.unit else ""
         lines.append(f"| {target.title}{unit} | {cells} | {target.text()} | {word} |")
+    if any(_values(rounds, "kafka", target.key) for target in MIRRORS):
+        lines += ["", "In the rows of mirrors, Kafka stands for its MirrorMaker 2, with the same source and destination."]
     lines += ["", f"{judged - missed} of {judged} targets reached.", "", "## Rounds", "", "| what | values |", "|---|---|"]
     keys = list(dict.fromkeys(key for rows in rounds.values() for row in rows for key in row))
     lines += [f"| {key} | {_spread(rounds, key)} |" for key in keys]

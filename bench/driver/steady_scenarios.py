@@ -41,7 +41,7 @@ def measured_flags(cluster: Cluster, options: argparse.Namespace) -> dict[str, o
 
 
 @contextlib.contextmanager
-def _folder(system: str, options: argparse.Namespace) -> Iterator[Path]:
+def scratch_folder(system: str, options: argparse.Namespace) -> Iterator[Path]:
     folder = Path(systems.new_folder(system))
     if options.scratch_volume:
         with volume(folder / "scratch", SCRATCH_BYTES, journal=False) as scratch:
@@ -70,7 +70,7 @@ def _sparse(cluster: Cluster, partitions: int, options: argparse.Namespace) -> N
 def steady(system: str, options: argparse.Namespace) -> Numbers:
     """Runs the selected loads in turn. One that fails is counted in `failed_loads`, and the others are kept."""
     out: Numbers = {"failed_loads": 0}
-    with _folder(system, options) as folder, clusters.new(system, folder=folder) as cluster:
+    with scratch_folder(system, options) as folder, clusters.new(system, folder=folder) as cluster:
         warm_up(system, options, bootstrap=cluster.bootstrap)
         for name in selected(options):
             try:
@@ -84,14 +84,14 @@ def steady(system: str, options: argparse.Namespace) -> Numbers:
 
 
 def sparse_30000(system: str, options: argparse.Namespace) -> Numbers:
-    with _folder(system, options) as folder, clusters.new(system, folder=folder) as cluster:
+    with scratch_folder(system, options) as folder, clusters.new(system, folder=folder) as cluster:
         warm_up(system, options, bootstrap=cluster.bootstrap)
         return prefixed("sparse-30000", _sparse(cluster, 30_000, options))
 
 
 def lower_bounds(options: argparse.Namespace) -> Numbers:
     out: Numbers = {}
-    with _folder("unavoidable", options) as folder:
+    with scratch_folder("unavoidable", options) as folder:
         for name in selected(options):
             if shape := SHAPES.get(name):
                 out |= prefixed(name, traffic.lower_bound(shape.scaled(options.rate_scale), options.seconds, folder))

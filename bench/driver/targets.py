@@ -281,3 +281,27 @@ QUEUES = [
     *delay_targets("alone", "alone"),
     *delay_targets("beside", "beside waiting messages"),
 ]
+
+MIRRORS = [
+    production_target("mirror-copy", "mb_per_s", "rate, one replica", "MB/s", "higher"),
+    production_target("mirror-copy", "follower_mb_per_s", "rate of a new follower", "MB/s", "higher"),
+    production_target("mirror-copy", "follower_ratio", "rate to that of a new follower", better="higher", limit=0.8),
+    production_target("mirror-copy", "cpu_s_per_gb", "CPU of destination and worker", "s/GB", to_kafka=THIRD),
+    production_target("mirror-copy", "worker_cpu_s_per_gb", "CPU of the worker alone", "s/GB"),
+    production_target("mirror-copy", "source_cpu_s_per_gb", "CPU of the source", "s/GB"),
+    production_target("mirror-copy", "replicated_mb_per_s", "rate, three replicas and local load", "MB/s", "higher"),
+    production_target("mirror-copy", "replicated_cpu_s_per_gb", "CPU, three replicas and local load", "s/GB"),
+    production_target("mirror-copy", "alone_p99_ms", "local ack p99 before the copy", "ms"),
+    production_target("mirror-copy", "beside_p99_ms", "local ack p99 during the copy", "ms"),
+    production_target("mirror-copy", "p99_ratio", "local ack p99 to that before", limit=2),
+    production_target("mirror-steady", "sustained", "acknowledged rate to offered", better="higher"),
+    production_target("mirror-steady", "lag_p50_ms", "lag p50", "ms"),
+    production_target("mirror-steady", "lag_p99_ms", "lag p99", "ms", limit=100),
+    production_target("mirror-steady", "cores", "CPU of destination and worker", "cores"),
+    production_target("mirror-steady", "broker_mib", "largest growth of a broker's memory", "MiB", limit=32),
+    production_target("mirror-steady", "worker_mib", "memory of the worker", "MiB"),
+    production_target("mirror-steady", "partition_kib", "a broker's extra memory for a partition", "KiB", limit=2),
+    production_target("mirror-promote", "writable_s", "all partitions written after the drain", "s", limit=2),
+    production_target("mirror-promote", "failed", "failed sends", limit=0),
+    production_target("mirror-promote", "stop_writable_s", "all written after stop, source down", "s", limit=2),
+]

@@ -2,6 +2,7 @@
 package main
 
 import (
+	"bufio"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
@@ -16,8 +17,10 @@ import (
 )
 
 var (
-	mode        = flag.String("mode", "steady", "steady: produce at a rate and consume; fill: write -records; backfill: reread; queue, delay: a share group on an existing, empty topic")
+	mode        = flag.String("mode", "steady", "steady: produce at a rate and consume; fill: write -records; backfill: reread; touch: write to each partition once, after a line of input; queue, delay: a share group on an existing, empty topic")
 	bootstrap   = flag.String("bootstrap", "", "comma-separated addresses of brokers (required)")
+	copyAt      = flag.String("copy-at", "", "brokers with a copy of the topic, where steady consumes and measures the lag")
+	gated       = flag.Bool("gated", false, "steady measures from one line of input to the next, which must arrive within -seconds")
 	authority   = flag.String("ca", "", "PEM file of a certificate authority; enables TLS")
 	topic       = flag.String("topic", "live", "topic, which steady creates with three replicas if it is missing")
 	partitions  = flag.Int("partitions", 6, "partitions; beyond 5,000 they continue in TOPIC-1, TOPIC-2 and so on")
@@ -40,13 +43,15 @@ var (
 func main() {
 	log.SetFlags(0)
 	flag.Parse()
-	run := map[string]func(){"steady": steady, "fill": fill, "backfill": backfill, "queue": queue, "delay": delay}[*mode]
+	run := map[string]func(){"steady": steady, "fill": fill, "backfill": backfill, "touch": touch, "queue": queue, "delay": delay}[*mode]
 	switch {
 	case run == nil || *bootstrap == "" || flag.NArg() > 0:
 		flag.Usage()
 		os.Exit(2)
 	case min(*partitions, *producers, *consumers) < 1 || *recordBytes < 8:
 		log.Fatal("-partitions, -producers and -consumers must be at least 1, and -record-bytes at least 8")
+	case *copyAt != "" && *consumers != 1:
+		log.Fatal("-copy-at needs exactly one consumer")
 	case *work < 0 || *waiting < 0:
 		log.Fatal("-work and -waiting must not be negative")
 	case *rate <= 0 || *warmup < 0 || *seconds*(*rate) < 1:
@@ -70,6 +75,18 @@ func must[T any](value T, err error) T {
 
 func report(fields map[string]any) {
 	check(json.NewEncoder(os.Stdout).Encode(fields))
+}
+
+// inputLines signals each line of the standard input, and its end.
+func inputLines() <-chan struct{} {
+	lines := make(chan struct{})
+	go func() {
+		defer close(lines)
+		for scanner := bufio.NewScanner(os.Stdin); scanner.Scan(); {
+			lines <- struct{}{}
+		}
+	}()
+	return lines
 }
 
 func duration(seconds float64) time.Duration {

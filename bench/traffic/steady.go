@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"log"
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +25,8 @@ type load struct {
 	primingEnd, warmupEnd, end int
 	// The load starts when the first record after priming is due.
 	start time.Time
+	// With -gated, each line of input ends a phase.
+	gate <-chan struct{}
 
 	acknowledged, delivered, produceRequests, fetchRequests atomic.Int64
 
@@ -31,12 +35,28 @@ type load struct {
 	ackLatency, deliverLatency []time.Duration
 	lastAck                    []time.Time
 	longestGap                 time.Duration
+	lag                        lag
+}
+
+// A lag holds each record's time of delivery minus that of its acknowledgement. Without -copy-at it is nil.
+type lag []time.Duration
+
+func (l lag) add(number int, term time.Duration) {
+	if l != nil {
+		l[number] += term
+	}
 }
 
 func steady() {
 	l := &load{primingEnd: *producers * *partitions, lastAck: make([]time.Time, *partitions)}
 	l.warmupEnd = l.primingEnd + int(*warmup*(*rate))
 	l.end = l.warmupEnd + int(*seconds*(*rate))
+	if *gated {
+		l.gate, l.warmupEnd = inputLines(), l.end
+	}
+	if *copyAt != "" {
+		l.lag = make(lag, l.end)
+	}
 	clients := l.connect()
 	for number := range l.primingEnd {
 		l.produce(clients[number / *partitions], number, number%*partitions)
@@ -46,10 +66,13 @@ func steady() {
 	l.start = time.Now()
 	l.mutex.Unlock()
 
-	l.pace(clients, l.primingEnd, l.warmupEnd)
+	if *gated {
+		report(map[string]any{"event": "ready"})
+	}
+	l.pace(clients, l.primingEnd, &l.warmupEnd)
 	report(map[string]any{"event": "begin"})
 	before, begin := l.counters(), time.Now()
-	l.pace(clients, l.warmupEnd, l.end)
+	l.pace(clients, l.warmupEnd, &l.end)
 	result := map[string]any{}
 	for name, value := range l.counters() {
 		result[name] = (value - before[name]) / time.Since(begin).Seconds()
@@ -59,6 +82,10 @@ func steady() {
 	l.await(l.end)
 	result["ack_p50_ms"], result["ack_p99_ms"] = percentileMs(l.ackLatency, 50), percentileMs(l.ackLatency, 99)
 	result["e2e_p99_ms"], result["gap_s"] = percentileMs(l.deliverLatency, 99), l.longestGap.Seconds()
+	if l.lag != nil {
+		measured := l.lag[l.warmupEnd:l.end]
+		result["lag_p50_ms"], result["lag_p99_ms"] = percentileMs(measured, 50), percentileMs(measured, 99)
+	}
 	report(result)
 }
 
@@ -68,9 +95,12 @@ func (l *load) connect() (clients []*kgo.Client) {
 	defer admin.Close()
 	admin.SetTimeoutMillis(int32(timeout.Milliseconds()))
 	l.topics = createTopics(admin)
-	offsets := endOffsets(admin, l.topics)
+	seeds := kgo.SeedBrokers(strings.Split(cmp.Or(*copyAt, *bootstrap), ",")...)
+	consumed := kadm.NewClient(newClient(seeds))
+	defer consumed.Close()
+	offsets := endOffsets(consumed, l.topics)
 	for range *consumers {
-		go l.consume(newClient(kgo.ConsumePartitions(offsets), kgo.WithHooks(l)))
+		go l.consume(newClient(seeds, kgo.ConsumePartitions(offsets), kgo.WithHooks(l)))
 	}
 	for range *producers {
 		clients = append(clients, newClient(kgo.MaxBufferedRecords(l.end), kgo.WithHooks(l)))
@@ -82,14 +112,26 @@ func (l *load) due(number int) time.Time {
 	return l.start.Add(duration(float64(number-l.primingEnd) / *rate))
 }
 
-func (l *load) pace(clients []*kgo.Client, first, end int) {
+// pace sends the records of a phase, and lowers its end if the gate ends it.
+func (l *load) pace(clients []*kgo.Client, first int, end *int) {
 	timer := newTimer()
 	defer timer.file.Close()
-	for number := first; number < end; number++ {
+	for number := first; number < *end; number++ {
 		timer.sleepUntil(l.due(number))
 		l.produce(clients[number%len(clients)], number, rand.IntN(*partitions))
+		select {
+		case <-l.gate:
+			l.mutex.Lock()
+			*end = number + 1
+			l.mutex.Unlock()
+			return
+		default:
+		}
 	}
-	timer.sleepUntil(l.due(end))
+	if *gated {
+		log.Fatal("no line of input arrived within -seconds")
+	}
+	timer.sleepUntil(l.due(*end))
 }
 
 func (l *load) produce(client *kgo.Client, number, partition int) {
@@ -107,6 +149,7 @@ func (l *load) produce(client *kgo.Client, number, partition int) {
 		now := time.Now()
 		if number >= l.warmupEnd {
 			l.ackLatency = append(l.ackLatency, now.Sub(l.due(number)))
+			l.lag.add(number, -now.Sub(l.due(number)))
 			l.longestGap = max(l.longestGap, now.Sub(l.lastAck[partition]))
 		}
 		l.lastAck[partition] = now
@@ -139,6 +182,7 @@ func (l *load) consume(client *kgo.Client) {
 			seen[number] = true
 			if number >= l.warmupEnd {
 				l.deliverLatency = append(l.deliverLatency, now.Sub(l.due(number)))
+				l.lag.add(number, now.Sub(l.due(number)))
 			}
 			l.delivered.Add(1)
 		})
