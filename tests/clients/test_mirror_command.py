@@ -76,8 +76,8 @@ def names(report, level, text):
 
 def test_a_mirror_is_paused_updated_promoted_and_deleted(pair):
     pair.copy()
-    for mistake in ("stop old", "promote old", "start old --truncate", "pause old --topics ''", "stop old --topics '*'"):
-        assert "--topics" in pair(f"ottla mirror {mistake}", status=2)
+    for mistake in ("stop", "promote", "start --truncate", "pause --topics ''", "stop --topics '*'"):
+        assert "--topics" in pair(f"ottla mirror {mistake} old", status=2)
     assert "no topic matches oders" in pair("ottla mirror stop old --topics orders,oders", status=1)
     assert "RESOURCE_NOT_FOUND" in pair("ottla mirror describe other", status=1)
     assert "1 PAUSED" in pair("ottla mirror pause old && ottla mirror list")

@@ -49,7 +49,7 @@ enum MirrorCommand {
     Pause(target::Selection),
     /// Continue after a pause.
     Resume(target::Selection),
-    /// Retry failed partitions.
+    /// Retry the partitions that have failed.
     Recover(alter::RecoverArgs),
     /// Make topics writable without loss, once they are complete and the source is quiet.
     Promote(promote::PromoteArgs),
