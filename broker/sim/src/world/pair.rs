@@ -26,8 +26,8 @@ pub struct Pair {
     current: Rc<Cell<Site>>,
     /// Absent once the workload has finished.
     clients: Option<Process<()>>,
-    /// The faults that follow a change of state, each with its time.
-    aimed: Vec<(u64, Site, Fault, BrokerId)>,
+    /// The fault that follows a change of state, with its time.
+    aimed: Option<(u64, Site, Fault, BrokerId)>,
 }
 
 impl Pair {
@@ -48,7 +48,7 @@ impl Pair {
         });
         let clients =
             Some(Process::spawn(CLIENTS, network.clone(), Volume::empty(), mirror::run(stage.clone())));
-        Self { clusters, network, stage, current, clients, aimed: Vec::new() }
+        Self { clusters, network, stage, current, clients, aimed: None }
     }
 
     /// Runs the workload to its end and returns a one-line summary.
@@ -102,13 +102,11 @@ impl Pair {
         let requests = self.stage.requests.clone();
         let mut requests = requests.lock();
         requests.power_loss.take_if(|(site, broker)| self.inject(*site, Fault::PowerLoss, *broker));
-        if requests.are_sites_separated {
+        for &(site, broker) in &requests.cut_off {
             let mut network = self.network.lock();
-            for east in self.clusters[0].hosts.keys().map(|id| Site::East.host(*id)) {
-                for west in self.clusters[1].hosts.keys().map(|id| Site::West.host(*id)) {
-                    network.partition(east, west, 2);
-                    network.partition(west, east, 2);
-                }
+            for peer in self.clusters[site.other() as usize].hosts.keys().map(|id| site.other().host(*id)) {
+                network.partition(site.host(broker), peer, 2);
+                network.partition(peer, site.host(broker), 2);
             }
         }
     }
@@ -117,19 +115,27 @@ impl Pair {
     fn inject_aimed_faults(&mut self) {
         let transitions = std::mem::take(&mut self.stage.mirrors.lock().transitions);
         for (site, state, leader) in transitions {
-            let is_brief = matches!(state, MirrorState::Stopping | MirrorState::LogAlignment);
-            if self.aimed.is_empty() && random_bool(if is_brief { 0.5 } else { 0.15 }) {
+            let (probability, max_delay_ms) = match state {
+                MirrorState::Stopping | MirrorState::LogAlignment => (0.6, 8),
+                MirrorState::Failed => (0.7, 100),
+                MirrorState::Draining | MirrorState::Paused => (0.3, 100),
+                MirrorState::Mirroring | MirrorState::Stopped => (0.15, 100),
+            };
+            if self.aimed.is_none() && random_bool(probability) {
                 let cluster = &mut self.clusters[site as usize];
-                let broker = if random_bool(0.5) { leader } else { cluster.random_broker() };
-                let faults =
-                    [Fault::Kill, Fault::PowerLoss, Fault::PowerLoss, Fault::Pause, Fault::DelayMetadata];
-                let fault =
-                    Some(faults[random_range(0..faults.len())]).filter(|it| cluster.is_survivable(*it));
-                let due_ms = now_ms() + random_range(0..if is_brief { 12 } else { 100 });
-                self.aimed.push((due_ms, site, fault.unwrap_or(Fault::Kill), broker));
+                let faults = [Fault::Kill, Fault::PowerLoss, Fault::Pause, Fault::DelayMetadata];
+                let (broker, choices) =
+                    if random_bool(0.5) { (leader, 2) } else { (cluster.random_broker(), 4) };
+                let fault = Some(faults[random_range(0..choices)]).filter(|it| cluster.is_survivable(*it));
+                self.aimed = Some((
+                    now_ms() + random_range(0..max_delay_ms),
+                    site,
+                    fault.unwrap_or(Fault::Kill),
+                    broker,
+                ));
             }
         }
-        if let Some((_, site, fault, broker)) = self.aimed.pop_if(|(due_ms, ..)| *due_ms <= now_ms()) {
+        if let Some((_, site, fault, broker)) = self.aimed.take_if(|(due_ms, ..)| *due_ms <= now_ms()) {
             self.inject(site, fault, broker);
         }
     }

@@ -30,7 +30,7 @@ pub struct Ledger {
     pub copying_epochs: BTreeSet<LeaderEpoch>,
     /// The partition has one replica, or the administrator has agreed to a truncation.
     pub may_truncate: bool,
-    /// The end of the source when the current promotion began.
+    /// The end of the source that the current promotion must reach.
     pub promised_end: Option<Offset>,
 }
 

@@ -2,9 +2,8 @@
 
 use super::ledger::{Ledger, contains, is_reset};
 use crate::coverage::Path;
-use crate::records::{Record, RecordId, TransactionNumber};
+use crate::records::{Record, RecordId};
 use ottla_records::control::Marker;
-use std::collections::BTreeMap;
 
 /// Checks a partition at the moment at which it becomes `STOPPED`. Returns the counted path of the stop.
 pub fn check(copy: &Ledger, source: &Ledger) -> Option<Path> {
@@ -28,24 +27,16 @@ pub fn check(copy: &Ledger, source: &Ledger) -> Option<Path> {
     Some(Path::MirrorPromoted)
 }
 
-/// Of each transaction that the source has committed since it became writable, the promoted partitions have
-/// committed all records or none. The latter happens to producers that outlast the quiet period.
-#[derive(Debug, Default)]
-pub struct Atomicity(BTreeMap<TransactionNumber, bool>);
-
-impl Atomicity {
-    pub fn check(&mut self, copy: &Ledger, source: &Ledger) {
-        let (here, there) = (copy.transactions(), source.transactions());
-        for (&offset, record) in source.committed.range(source.log_start_offset..) {
-            if let RecordId::Transactional { transaction, .. } = record.id
-                && Some(&record.epoch) > source.copying_epochs.last()
-                && there.ending(offset).is_some_and(|it| it.outcome == Marker::Commit)
-            {
-                let is_kept = contains(&copy.committed, record)
-                    && here.ending(offset).is_some_and(|it| it.outcome == Marker::Commit);
-                let are_others_kept = *self.0.entry(transaction).or_insert(is_kept);
-                assert!(is_kept == are_others_kept, "{} is promoted with a part of {record:?}", copy.name);
-            }
-        }
+/// A promoted partition has committed its part of every transaction that the source has committed.
+pub fn transactions_are_whole(copy: &Ledger, source: &Ledger) {
+    let (here, there) = (copy.transactions(), source.transactions());
+    for (&offset, record) in source.committed.range(source.log_start_offset.max(copy.log_start_offset)..) {
+        let [is_kept, is_committed] =
+            [&here, &there].map(|it| it.ending(offset).is_some_and(|it| it.outcome == Marker::Commit));
+        assert!(
+            !is_committed || is_kept && contains(&copy.committed, record),
+            "{} is promoted without {record:?}",
+            copy.name
+        );
     }
 }

@@ -17,7 +17,12 @@ pub async fn run(link: Link) {
         .await;
     let target = stage.targets(site, TOPIC).remove(0);
     let producer = tokio::spawn(producer::run_plain(stage.session(site), target));
-    for _ in 0..random_range(1..3) {
+    let losses = random_range(1..3);
+    // A power loss may also leave the log intact.
+    for _ in 0..3 {
+        if link.all(|_, source| source.former.len() >= losses) {
+            break;
+        }
         sleep_ms(random_range(500..2_000)).await;
         converge(&link).await;
         // Once the source has refilled its log, the copy's next offset is valid again.

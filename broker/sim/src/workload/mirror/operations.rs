@@ -4,12 +4,24 @@ use super::applications::Applications;
 use super::link::Link;
 use crate::coverage::Path;
 use crate::invariants::mirrors::copy::is_prefix;
-use crate::invariants::mirrors::stop::Atomicity;
+use crate::invariants::mirrors::stop::transactions_are_whole;
 use crate::workload::maintenance::request_deletion;
 use crate::workload::session::sleep_ms;
-use ottla_types::mirror::MirrorState::{Draining, Mirroring, Paused, Stopped, Stopping};
+use ottla_types::BrokerId;
+use ottla_types::mirror::MirrorState::{Draining, Mirroring, Paused, Stopped};
 use ottla_types::mirror::{ExistingTopics, MirrorAction};
 use rand::{random_bool, random_range};
+
+/// Longer than any fault can stall a producer.
+const LONG_QUIET_PERIOD_MS: u64 = 60_000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Outage {
+    None,
+    Sites,
+    /// Only the first broker, which supervises a drain, still reaches the source.
+    Leaders,
+}
 
 impl Link {
     /// Interrupts the copy in some ways, after which it must catch up again.
@@ -23,8 +35,11 @@ impl Link {
             self.alter(MirrorAction::Resume { topics: self.topics() }, &[Mirroring]).await;
         }
         if random_bool(0.4) {
-            self.alter(MirrorAction::Promote { topics: self.topics(), quiet_period_ms: 60_000 }, &[Draining])
-                .await;
+            self.alter(
+                MirrorAction::Promote { topics: self.topics(), quiet_period_ms: LONG_QUIET_PERIOD_MS },
+                &[Draining],
+            )
+            .await;
             sleep_ms(random_range(0..1_000)).await;
             self.alter(MirrorAction::CancelPromotion { topics: self.topics() }, &[Mirroring]).await;
             self.stage.count(Path::MirrorPromotionCancelled);
@@ -43,22 +58,23 @@ impl Link {
         }
     }
 
-    /// Promotes a copy that lags behind applications that have finished, or one whose source is still written.
+    /// The drain may begin while the source is still written, and the copy mostly lacks the last records.
     pub async fn promote(&self, mut applications: Applications) {
-        let action =
-            MirrorAction::Promote { topics: self.topics(), quiet_period_ms: random_range(100..1_000) };
-        if random_bool(0.6) {
-            self.separate_sites(true);
-            sleep_ms(random_range(100..800)).await;
-            applications.finish(&self.stage).await;
+        let promote = |quiet_period_ms| MirrorAction::Promote { topics: self.topics(), quiet_period_ms };
+        if random_bool(0.4) {
+            self.alter(promote(LONG_QUIET_PERIOD_MS), &[Draining]).await;
         }
-        self.alter(action.clone(), &[Draining, Stopping, Stopped]).await;
-        sleep_ms(random_range(0..1_500)).await;
-        self.separate_sites(false);
+        let outage = [Outage::None, Outage::Sites, Outage::Leaders, Outage::Leaders][random_range(0..4)];
+        self.set_outage(outage);
+        sleep_ms(random_range(100..800)).await;
         applications.finish(&self.stage).await;
+        self.map(|copy, source| copy.promised_end = Some(source.end()));
+        let action = promote(random_range(0..600));
+        self.send(action.clone()).await;
+        sleep_ms(random_range(0..2_000)).await;
+        self.set_outage(Outage::None);
         self.alter(action, &[Stopped]).await;
-        let mut atomicity = Atomicity::default();
-        self.map(|copy, source| atomicity.check(copy, source));
+        self.map(|copy, source| transactions_are_whole(copy, source));
     }
 
     /// Stops the copy while the source is out of reach and still written, mostly within a transaction.
@@ -67,12 +83,12 @@ impl Link {
             let is_open = || !self.all(|copy, _| copy.transactions().first_open().is_none());
             self.stage.until("an open transaction in the copy", is_open).await;
         }
-        self.separate_sites(random_bool(0.8));
+        self.set_outage(if random_bool(0.8) { Outage::Sites } else { Outage::None });
         self.map(|copy, _| copy.promised_end = None);
         self.alter(MirrorAction::Stop { topics: self.topics() }, &[Stopped]).await;
         sleep_ms(random_range(0..800)).await;
         applications.finish(&self.stage).await;
-        self.separate_sites(false);
+        self.set_outage(Outage::None);
     }
 
     /// Turns the former source into the copy. The administrator agrees to a truncation only if one is needed.
@@ -85,8 +101,10 @@ impl Link {
         self.alter(start(ExistingTopics::Truncate), &[Mirroring]).await;
     }
 
-    fn separate_sites(&self, are_separated: bool) {
-        tracing::info!(are_separated, "the link between the sites changes");
-        self.stage.requests.lock().are_sites_separated = are_separated;
+    fn set_outage(&self, outage: Outage) {
+        tracing::info!(?outage, "the link between the sites changes");
+        let brokers = (1..=self.stage.brokers).map(BrokerId);
+        let cut_off = brokers.filter(|id| outage == Outage::Sites || outage == Outage::Leaders && id.0 > 1);
+        self.stage.requests.lock().cut_off = cut_off.map(|id| (self.site, id)).collect();
     }
 }

@@ -24,7 +24,8 @@ pub const RECOVERY_MS: u64 = 40_000;
 #[derive(Debug, Default)]
 pub struct FaultRequests {
     pub calm_until_ms: u64,
-    pub are_sites_separated: bool,
+    /// The brokers that have no route to the other site.
+    pub cut_off: Vec<(Site, BrokerId)>,
     /// Cleared once the broker has lost its power.
     pub power_loss: Option<(Site, BrokerId)>,
 }
