@@ -68,7 +68,7 @@ def test_an_unclean_election_fails_the_partition_unless_the_mirror_follows_it(so
     for mirror in (strict, following):
         mirror.wait_copied(name)
         at.commit(mirror.target, "moved", name, 5)
-    source.brokers[2].stop()
+    source.brokers[2].kill()
     source.brokers[3].restart()
     at.elect(source, name, 3, at.UNCLEAN)
     at.write(source, name, "vwxyz")

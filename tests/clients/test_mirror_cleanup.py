@@ -77,7 +77,9 @@ def test_gaps_and_empty_batches_keep_their_offsets_and_the_drain_ends(source, st
 
 @pytest.mark.parametrize("retention_ms", [1000, DAY_MS], ids=["short_retention", "lowered_meanwhile"])
 def test_a_missed_tombstone_fails_the_partition_until_it_is_copied_anew(source, start_mirror, name, retention_ms):
-    source.create(name, configs={**COMPACTED, "delete.retention.ms": retention_ms})
+    # Kafka 2.8 dates a tombstone by its segment, which must therefore not be merged with later ones.
+    size = {"segment.bytes": 100} if source.version == "2.8" else {}
+    source.create(name, configs={**COMPACTED, **size, "delete.retention.ms": retention_ms})
     mirror = start_mirror(source, name)
     for record in [(b"deleted", b"1"), (b"kept", b"2")]:
         at.write(source, name, [record])
@@ -85,7 +87,7 @@ def test_a_missed_tombstone_fails_the_partition_until_it_is_copied_anew(source, 
     mirror.pause()
     mirror.wait_state(name, "PAUSED")
     assert at.configure(source, name, {"delete.retention.ms": 1000}) == "NONE"
-    at.write(source, name, [(b"deleted", None)])
+    at.write(source, name, [(b"deleted", None), (b"kept", b"2")])
     clean_until(source, name, lambda found: b"deleted" not in dict(found.values()))
     mirror.resume()
     assert mirror.wait_failure(name, "missed_tombstone")["truncate_to"] == 0
