@@ -76,7 +76,7 @@ def test_gaps_and_empty_batches_keep_their_offsets_and_the_drain_ends(source, st
 
 
 @pytest.mark.parametrize("retention_ms", [1000, DAY_MS], ids=["short_retention", "lowered_meanwhile"])
-def test_a_missed_tombstone_fails_the_partition_until_it_is_copied_anew(source, start_mirror, name, retention_ms):
+def test_a_missed_tombstone_fails_the_partition_until_it_is_copied_again(source, start_mirror, name, retention_ms):
     # Kafka 2.8 dates a tombstone by its segment, which must therefore not be merged with later ones.
     size = {"segment.bytes": 100} if source.version == "2.8" else {}
     source.create(name, configs={**COMPACTED, **size, "delete.retention.ms": retention_ms})

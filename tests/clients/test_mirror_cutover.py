@@ -1,4 +1,4 @@
-"""What clients can do with a mirror topic before it stops, and what they find afterwards."""
+"""A mirror topic is read-only until it stops, and then serves every client."""
 
 import asyncio
 import itertools

@@ -1,4 +1,4 @@
-"""Who may use mirrors, where their credentials appear, and what missing permissions at the source do."""
+"""The credentials of a mirror, and the permissions that it needs in both clusters."""
 
 import base64
 import dataclasses

@@ -1,4 +1,4 @@
-"""What a mirror copies, from each version of Apache Kafka and from Ottla."""
+"""A mirror copies records, settings, offsets and ACLs from each version of Apache Kafka and from Ottla."""
 
 import pytest
 from confluent_kafka import Producer

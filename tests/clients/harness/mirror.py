@@ -135,7 +135,7 @@ class Mirror:
             self.wait_state(topic, "STOPPED")
 
     def describe(self):
-        """The MirrorStatus."""
+        """Returns the serialized MirrorStatus."""
         return self._request({"describe": {"name": self.name}})["mirrors"][0]
 
     def partitions(self, topic):
