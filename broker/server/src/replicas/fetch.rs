@@ -41,7 +41,7 @@ pub struct Throttle {
     pub move_budget: Option<SharedBudget>,
     /// One of the two is used up, so the partition is skipped.
     pub is_exceeded: bool,
-    /// The follower is a new replica that is not in sync, so no producer waits for these records.
+    /// No producer waits for these records: they are a mirror's, or the follower is a new replica.
     pub is_copy: bool,
 }
 

@@ -96,7 +96,7 @@ impl ReadyPartitions {
         self.sets.lock().live = Some((now_ms, bytes));
     }
 
-    /// The bytes for new replicas at which a response takes no further one. They get as much as the live records.
+    /// The bytes of copies at which a response takes no further one. They get as much as the live records.
     pub fn max_copy_bytes(&self, now_ms: u64) -> u64 {
         let live = self.sets.lock().live.filter(|(at_ms, _)| now_ms < at_ms + LIVE_PERIOD_MS);
         live.map_or(u64::MAX, |(_, bytes)| bytes.max(MIN_COPY_BYTES))

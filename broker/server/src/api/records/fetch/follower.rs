@@ -91,7 +91,8 @@ pub(super) async fn read(
         let replica = context.replica_of(&image, &key);
         let throttle = replica.as_ref().map(|replica| throttle(context, replica, broker)).unwrap_or_default();
         let is_copy =
-            image.partition(id).is_some_and(|it| it.adding.contains(&broker) && !it.isr.contains(&broker));
+            image.partition(id).is_some_and(|it| it.adding.contains(&broker) && !it.isr.contains(&broker))
+                || image.mirror_topic(id.topic_id).is_some_and(|it| !it.record.has_ended());
         let throttle = Throttle { is_copy, ..throttle };
         let request = read_request(Reader::Follower { broker, epoch }, position, false);
         Some(FetchTarget { replica, request, preferred: BrokerId::NONE, throttle })
