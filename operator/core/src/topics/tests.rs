@@ -62,13 +62,14 @@ impl Metadata {
     }
 
     fn plan(&self, topics: &[&Topic]) -> Vec<TopicPlan> {
+        let mirrored = MirroredTopics::default();
         let cluster = ClusterState::Up(TopicsView {
             brokers: &self.view,
             teams: &self.teams,
             move_limits: MoveLimits::default(),
             ids: &self.ids,
             configs: &self.configs,
-            mirrored: &MirroredTopics::default(),
+            mirrored: &mirrored,
         });
         plan(&ObservedTopics { resources: topics, cluster })
     }
