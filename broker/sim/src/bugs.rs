@@ -75,7 +75,7 @@ pub const BUGS: &[(&str, Profile, u64)] = &[
     ("mirror-promotes-with-lag", Mirror, 0),
     ("mirror-stops-before-commit", Mirror, 0),
     ("mirror-skips-alignment", Mirror, 0),
-    ("mirror-overwrites-commits", Mirror, 0),
+    ("mirror-overwrites-commits", Mirror, 1),
     ("read-on-serving-thread", Overload, 0),
     ("write-on-serving-thread", Power, 1),
     ("panic-in-task", Overload, 0),
