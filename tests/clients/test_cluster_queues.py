@@ -47,3 +47,20 @@ def test_a_new_leader_continues_retries_delays_and_dead_letters():
         eventually(lambda: member.progress() == (4, 0))
         with Client(address) as client:
             assert b"__dlq.errors.offset\x022" in next(client.batches("dlq.t")).data
+
+
+def test_records_that_reuse_acknowledged_offsets_after_an_unclean_election_are_delivered():
+    with Cluster(3, SETTINGS) as cluster:
+        configs = {"unclean.leader.election.enable": "true", "min.insync.replicas": "1"}
+        cluster.create("t", 1, 2, configs)
+        first, second = (cluster.brokers[number] for number in cluster.partitions("t")[0]["ReplicaNodes"])
+        member = Member(first.bootstrap, "g", "t").start()
+        second.kill()
+        cluster.wait_unlisted(second.node_id)
+        produce(member.wire, "t", batch([b"lost"] * 2))
+        assert (eventually(member.fetch), member.ack((0, 1, ACCEPT))) == ({0: 1, 1: 1}, 0)
+        first.kill()
+        with second.restart().wire() as wire:
+            eventually(lambda: produce(wire, "t", batch([b"new"] * 3))["ErrorCode"] == 0, 60)
+        first.restart()
+        assert sorted(eventually(Member(second.bootstrap, "g", "t").fetch, 60)) == [0, 1, 2]

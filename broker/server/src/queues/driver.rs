@@ -150,14 +150,19 @@ impl Driver<'_> {
         Some(version)
     }
 
-    /// After an unclean election, later offsets may belong to other records than the stored state refers to.
+    /// After an unclean election or a mirror's truncation, later offsets may belong to other records than the stored
+    /// state refers to.
     fn valid_end(&self, stored: &Update) -> Option<Offset> {
         let replica = self.partition.replica.lock_unless_hung()?;
         let (log, epoch) = (replica.log().ok()?, stored.leader_epoch);
-        Some(match replica.unclean_epoch.filter(|unclean| !epoch.is_none() && *unclean > epoch) {
-            Some(_) => log.end_offset_for_epoch(epoch).map_or(log.log_start_offset(), |(_, end)| end),
-            None if stored.start_offset == UNRESOLVED => Offset::MAX,
-            None => log.log_end_offset(),
+        let was_unclean = replica.unclean_epoch.is_some_and(|unclean| unclean > epoch);
+        let mirrored = self.queues.broker.metadata.image().mirrored(self.partition.key.id);
+        // The replica learns of a truncation before the image is published.
+        let has_diverged = replica.mirrored.iter().chain(&mirrored).any(|it| it.partition.era > 0);
+        Some(match !epoch.is_none() && (was_unclean || has_diverged) {
+            true => log.end_offset_for_epoch(epoch).map_or(log.log_start_offset(), |(_, end)| end),
+            false if stored.start_offset == UNRESOLVED => Offset::MAX,
+            false => log.log_end_offset(),
         })
     }
 

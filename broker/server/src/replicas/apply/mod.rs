@@ -262,6 +262,7 @@ impl ReplicaApplier {
         let now_ms = self.clock.now_ms();
         let Some(mut guard) = self.lock_or_postpone(replica) else { return };
         probe!(ReplicaLog { id: replica.id, log: guard.log.as_ref().ok() });
+        guard.unclean_epoch = Some(partition.unclean_epoch).filter(|epoch| epoch.0 > 0);
         if !self.apply_mirror(image, replica, &mut guard) {
             return;
         }
@@ -297,7 +298,6 @@ impl ReplicaApplier {
             state.log().map_or(known, |log| known.clamp(log.log_start_offset(), log.log_end_offset()));
         let (leader, leader_epoch) = (partition.leader, partition.leader_epoch);
         state.role = Role::Follower { leader, leader_epoch, high_watermark };
-        state.unclean_epoch = Some(partition.unclean_epoch).filter(|epoch| epoch.0 > 0);
         state.replicated = Replicated { partition_epoch: partition.partition_epoch.0, offset: 0 };
         state.fail_waiters(replica.id, ErrorCode::NotLeaderOrFollower);
         let log = match state.log() {
