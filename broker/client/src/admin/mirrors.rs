@@ -19,7 +19,11 @@ impl Admin {
         self.describe_mirrors(&what, Some(name.to_owned())).await?.pop().ok_or_else(|| super::missing(&what))
     }
 
-    async fn describe_mirrors(&self, what: &str, name: Option<String>) -> Result<Vec<MirrorStatus>, ClientError> {
+    async fn describe_mirrors(
+        &self,
+        what: &str,
+        name: Option<String>,
+    ) -> Result<Vec<MirrorStatus>, ClientError> {
         match self.control(what, &AdminRequest::Mirror(MirrorRequest::Describe { name })).await? {
             AdminResponse::Mirror(MirrorResponse::Mirrors(mirrors)) => Ok(mirrors),
             other => Err(unexpected(what, &other)),
@@ -39,7 +43,9 @@ impl Admin {
     pub async fn alter_mirror(&self, name: &str, action: MirrorAction) -> Result<Altered, ClientError> {
         let (what, name) = (format!("mirror {name}"), name.to_owned());
         match self.control(&what, &AdminRequest::Mirror(MirrorRequest::Alter { name, action })).await? {
-            AdminResponse::Mirror(MirrorResponse::Altered { topics, warnings }) => Ok(Altered { topics, warnings }),
+            AdminResponse::Mirror(MirrorResponse::Altered { topics, warnings }) => {
+                Ok(Altered { topics, warnings })
+            }
             other => Err(unexpected(&what, &other)),
         }
     }

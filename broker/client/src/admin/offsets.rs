@@ -99,7 +99,11 @@ impl Admin {
             let response = connection.send_with(request, i16::MAX, Duration::from_secs(30)).await?;
             let result = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
             let result = result.ok_or_else(|| missing(&what()))?;
-            ApiError::check_code(result.error_code).map_err(|error| ClientError::refused(what(), error))?;
+            let is_forbidden = result.error_code == ErrorCode::PolicyViolation.code();
+            let reason = is_forbidden
+                .then_some("the topic is internal, mirrored, or lacks delete in its cleanup.policy");
+            ApiError::check(result.error_code, reason)
+                .map_err(|error| ClientError::refused(what(), error))?;
             Ok(result.low_watermark)
         };
         self.with_leader_retries(call).await

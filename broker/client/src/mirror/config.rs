@@ -18,7 +18,7 @@ pub enum StartPosition {
     At(TimestampMs),
 }
 
-/// `docs/mirroring.md` describes the settings.
+/// The parsed settings of one mirror, which `docs/mirroring.md` describes.
 #[derive(Debug, Clone)]
 pub struct MirrorConfig {
     pub bootstrap_servers: String,
@@ -32,7 +32,7 @@ pub struct MirrorConfig {
     pub start: StartPosition,
     pub waits_for_groups: bool,
     pub follows_truncation: bool,
-    /// -1 selects `default.replication.factor`.
+    /// The value -1 selects the default of the cluster.
     pub replication_factor: i16,
 }
 
@@ -53,7 +53,9 @@ impl MirrorConfig {
     pub fn parse(properties: &Properties) -> Result<Self, String> {
         for (key, value) in &properties.0 {
             if key.ends_with(".location") {
-                return Err(format!("{key}: a mirror cannot read files; give keys and certificates as PEM text"));
+                return Err(format!(
+                    "{key}: a mirror cannot read files; give keys and certificates as PEM text"
+                ));
             }
             if ["${file:", "${env:", "${dir"].iter().any(|placeholder| value.contains(placeholder)) {
                 return Err(format!("{key}: a mirror cannot resolve placeholders"));
@@ -81,7 +83,9 @@ impl MirrorConfig {
             }
             Some(key) if key.contains('.') => Err(format!("{key} is not a setting of a mirror")),
             // The key may be a line of a secret.
-            Some(_) => Err("a line is not a setting; end each line of a longer value with a backslash".to_owned()),
+            Some(_) => {
+                Err("a line is not a setting; end each line of a longer value with a backslash".to_owned())
+            }
             None => Ok(config),
         }
     }
@@ -111,7 +115,9 @@ impl Reader<'_> {
         T: std::str::FromStr + Ord + Copy + std::fmt::Display,
     {
         let parse = |value: &str| value.parse().ok().filter(|number| (min..=max).contains(number));
-        self.get(key).map(|value| parse(value).ok_or(format!("{key} must be between {min} and {max}"))).transpose()
+        self.get(key)
+            .map(|value| parse(value).ok_or(format!("{key} must be between {min} and {max}")))
+            .transpose()
     }
 
     fn patterns(&self, key: &str, default: &str) -> Result<Patterns, String> {
@@ -135,7 +141,8 @@ impl Reader<'_> {
             text if text.eq_ignore_ascii_case("latest") => Ok(StartPosition::Latest),
             text => {
                 let at = text.parse().map(jiff::Timestamp::as_millisecond).or_else(|_| text.parse());
-                let expected = "ottla.mirror.start must be earliest, latest or a time such as 2026-01-31T12:00:00Z";
+                let expected =
+                    "ottla.mirror.start must be earliest, latest or a time such as 2026-01-31T12:00:00Z";
                 at.map(StartPosition::At).map_err(|_| expected.to_owned())
             }
         }
@@ -162,7 +169,8 @@ impl Reader<'_> {
             .ok_or("sasl.mechanism must be PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")?;
         let jaas = JaasConfig::parse(self.required("sasl.jaas.config")?).ok();
         jaas.and_then(|jaas| Login::from_jaas(mechanism, &jaas)).ok_or_else(|| {
-            "sasl.jaas.config must be a login module with username and password, and end with a semicolon".to_owned()
+            "sasl.jaas.config must be a login module with username and password, and end with a semicolon"
+                .to_owned()
         })
     }
 }

@@ -13,7 +13,9 @@ pub mod verify;
 pub use config::{MirrorConfig, StartPosition, is_secret};
 pub use ottla_types::mirror::*;
 pub use selection::{Filter, Patterns, fence_acl};
-pub use source::{CopiedSettings, Source, SourceLeader, SourceMetadata, SourceOffsets, SourceTopic, list_offsets};
+pub use source::{
+    CopiedSettings, Source, SourceLeader, SourceMetadata, SourceOffsets, SourceTopic, list_offsets,
+};
 
 /// The result of a [`MirrorAction`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -70,7 +70,10 @@ impl Filter {
 /// The ACL with which a promotion fences a topic of a source other than Ottla.
 #[must_use]
 pub fn fence_acl(topic: &str) -> Acl {
-    Acl { permission: Permission::Deny, ..Acl::allow(WILDCARD_PRINCIPAL, Operation::Write, Resource::topic(topic)) }
+    Acl {
+        permission: Permission::Deny,
+        ..Acl::allow(WILDCARD_PRINCIPAL, Operation::Write, Resource::topic(topic))
+    }
 }
 
 impl MirrorConfig {

@@ -9,7 +9,7 @@ use std::fmt;
 pub struct Mirror {
     #[prost(string, tag = "1")]
     pub name: String,
-    /// Includes the credentials.
+    /// The settings include the credentials.
     #[prost(btree_map = "string, string", tag = "2")]
     pub config: BTreeMap<String, String>,
     #[prost(string, tag = "3")]

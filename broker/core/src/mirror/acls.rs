@@ -10,6 +10,8 @@ const MAX_CHANGES: usize = 1_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct AclChanges {
     pub create: Vec<Acl>,
+    /// Both clusters have these. After a reversal, the mirror takes them over, so that revocations follow.
+    pub adopt: Vec<Acl>,
     pub delete: Vec<Acl>,
     /// The mirror no longer selects these, and leaves them to another owner.
     pub disown: Vec<Acl>,
@@ -32,7 +34,29 @@ impl AclChanges {
         let has_moved = image.topics_of_mirror(&mirror.record.name).iter().any(|it| it.1.record.has_ended());
         delete.retain(|acl| !has_moved && !source.contains(*acl));
         delete.sort_by_key(|acl| acl.permission == Permission::Deny);
+        let is_reversed = is_reversed(image, mirror);
+        let adopt = source
+            .iter()
+            .filter(|acl| is_reversed && image.acls().contains(acl) && !mirror.acls.contains(*acl));
+        let adopt = adopt.filter(|acl| selects(acl)).collect();
         let first = |acls: Vec<&Acl>| acls.into_iter().take(MAX_CHANGES).cloned().collect();
-        Self { create: first(create), delete: first(delete), disown: first(disown) }
+        Self { create: first(create), adopt: first(adopt), delete: first(delete), disown: first(disown) }
     }
+}
+
+fn is_reversed(image: &Image, mirror: &MirrorImage) -> bool {
+    image.topics_of_mirror(&mirror.record.name).iter().any(|it| it.1.record.generation > 1)
+}
+
+/// The local ACLs that the source may have revoked, and that the mirror does not delete.
+pub fn lingering_acls<'a>(
+    image: &'a Image,
+    mirror: &MirrorImage,
+    source: &BTreeSet<Acl>,
+) -> impl Iterator<Item = &'a Acl> {
+    let is_reversed = is_reversed(image, mirror);
+    image
+        .acls()
+        .iter()
+        .filter(move |acl| !source.contains(*acl) && (is_reversed || mirror.acls.contains(*acl)))
 }

@@ -10,7 +10,7 @@ mod progress;
 mod tests;
 mod validation;
 
-pub use acls::AclChanges;
+pub use acls::{AclChanges, lingering_acls};
 pub use batches::Append;
 pub use drain::{Drain, SourceEnd, drain_version, draining};
 pub use history::shared_history;

@@ -1,11 +1,14 @@
 //! Reads the metadata from a log or a backup, and derives the first image of the next generation.
 
 use super::{Generation, producer_id_after};
-use crate::metadata::record::{Config, Kind, Partition, ProducerIds, RemoveTopic, topic_id_bytes};
+use crate::metadata::record::{
+    Config, Kind, MirrorFailure, MirrorPartition, Partition, ProducerIds, RemoveTopic, topic_id_bytes,
+};
 use crate::metadata::{self, ConfigResource, DecodeError, Image, ImageDelta, ReplayError};
 use crate::quorum::Recovered;
 use bytes::Bytes;
 use ottla_records::crc32c_parts;
+use ottla_types::mirror::FailureCause;
 use ottla_types::settings::CLEANUP_PAUSED;
 use ottla_types::{BrokerId, TimestampMs, TopicId};
 use std::collections::BTreeSet;
@@ -94,6 +97,11 @@ pub fn next_image(
             Some(Kind::Partitions(topic)) => {
                 topic.partitions.iter_mut().for_each(|it| reset(it, first_epoch))
             }
+            Some(Kind::MirrorPartition(partition))
+                if kept.mirrored(partition.id()).is_some_and(|it| !it.topic.has_ended()) =>
+            {
+                suspend(partition)
+            }
             _ => {}
         }
         image.replay(&record)?;
@@ -124,4 +132,13 @@ fn reset(partition: &mut Partition, first_epoch: i32) {
     for members in [&mut partition.isr, &mut partition.elr, &mut partition.last_known_elr] {
         members.clear();
     }
+}
+
+/// The lost metadata may have made the topic writable, and a mirror would take its new records for a divergence.
+fn suspend(partition: &mut MirrorPartition) {
+    let message =
+        "the metadata was recovered, and may lack a promotion or a failover of this topic".to_owned();
+    partition.failure =
+        Some(MirrorFailure { cause: FailureCause::Restored as i32, message, truncate_to: None });
+    partition.may_truncate = false;
 }

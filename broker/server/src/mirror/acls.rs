@@ -3,7 +3,7 @@
 use super::link::{Link, source_error};
 use super::topics::Survey;
 use ottla_core::controller::{ApiError, MirrorCommand};
-use ottla_core::mirror::AclChanges;
+use ottla_core::mirror::{AclChanges, lingering_acls};
 use std::collections::BTreeSet;
 
 impl Link {
@@ -17,7 +17,7 @@ impl Link {
             Ok(Some(acls)) => acls.into_iter().filter(selects).collect(),
             Ok(None) => return Ok(Vec::new()),
             Err(error) if error.is_retriable() => return Err(source_error(error)),
-            Err(error) => return Ok(vec![format!("ACLs are not copied: {error}")]),
+            Err(error) => return Ok(vec![format!("ACLs are not copied, and groups may be hidden: {error}")]),
         };
         if self.broker.config.authorizer.is_none() {
             let warning = || "ACLs are not copied, because this cluster has no authorizer".to_owned();
@@ -26,11 +26,15 @@ impl Link {
         let (mut previous, mut warnings) = (AclChanges::default(), Vec::new());
         loop {
             let image = self.broker.metadata.image();
-            let changes =
-                image.mirrors().get(&self.name).map(|it| AclChanges::between(&image, it, &source, selects));
-            let Some(changes) = changes.filter(|it| *it != previous && *it != AclChanges::default()) else {
+            let Some(mirror) = image.mirrors().get(&self.name) else { return Ok(warnings) };
+            let changes = AclChanges::between(&image, mirror, &source, selects);
+            if changes == previous || changes == AclChanges::default() {
+                let lingering = lingering_acls(&image, mirror, &source).filter(|acl| selects(acl));
+                warnings.extend(lingering.map(|acl| {
+                    format!("ACL {acl} exists only here; remove it if the source has revoked it")
+                }));
                 return Ok(warnings);
-            };
+            }
             warnings = self.submit(MirrorCommand::Acls(changes.clone())).await?;
             previous = changes;
         }
@@ -40,6 +44,10 @@ impl Link {
         let image = self.broker.metadata.image();
         let topics = image.topics_of_mirror(&self.name);
         let is_over = !topics.is_empty() && topics.iter().all(|it| it.1.record.has_ended());
-        !is_over && image.mirrors().get(&self.name).is_some_and(|it| !it.record.started.is_empty())
+        !is_over
+            && image
+                .mirrors()
+                .get(&self.name)
+                .is_some_and(|it| !it.record.started.is_empty() && !it.record.is_paused)
     }
 }

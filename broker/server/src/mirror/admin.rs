@@ -17,6 +17,7 @@ use std::time::Duration;
 /// Shorter than the time for which a client waits.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(20);
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_QUIET_PERIOD_MS: u64 = 3_600_000;
 
 fn invalid(message: impl Into<String>) -> ApiError {
@@ -58,7 +59,23 @@ impl Mirrors {
             MirrorAction::CancelPromotion { topics } => (topics, Transition::CancelPromotion),
             MirrorAction::Stop { topics } => (topics, Transition::Stop),
         };
+        if matches!(transition, Transition::Promote { .. }) {
+            // A drain can wait for a source that does not respond now.
+            _ = tokio::time::timeout(DISCOVERY_TIMEOUT, self.discover(name)).await;
+        }
         self.transition(&mirror?.record, &patterns, transition).await
+    }
+
+    /// Adds the topics that the supervisor has not found yet.
+    async fn discover(&self, name: &str) -> Result<(), ApiError> {
+        let link = self.links.lock().get(name).cloned().ok_or_else(not_found)?;
+        let survey = link.survey(None).await?;
+        let (selection, _) = link.select(&survey, false);
+        if !selection.is_empty() {
+            link.sync_acls(&survey).await?;
+            link.sync(&survey, selection).await?;
+        }
+        Ok(())
     }
 
     async fn store(&self, name: &str, config: Properties, is_update: bool) -> Result<Altered, ApiError> {
@@ -133,6 +150,15 @@ impl Mirrors {
             let shared = local.and_then(|it| {
                 shared_history(&image, it, &link.cluster_id, theirs.id, survey.origins.get(name), existing)
             });
+            if let Some(here) = local
+                .map(|it| it.partitions.len())
+                .filter(|here| shared.is_some() && *here > theirs.leaders.len())
+            {
+                let message = format!(
+                    "Topic {name} has {here} partitions here; add the missing ones at the source first."
+                );
+                return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+            }
             demoted.extend(shared.map(|shared| (name.clone(), Some(shared))));
             topics.push(name.clone());
         }
@@ -152,15 +178,24 @@ impl Mirrors {
         }
         let readmitted = mirror.retired.iter().filter(|name| compiled.matches(name)).cloned().collect();
         link.submit(MirrorCommand::Start { patterns, readmitted }).await?;
-        warnings.extend(link.sync_acls(&survey).await?);
         warnings.extend(link.sync(&survey, demoted).await?);
+        warnings.extend(link.sync_acls(&survey).await?);
         let (selection, left_out) = link.select(&survey, false);
         warnings.extend(left_out.into_iter().chain(link.sync(&survey, selection).await?));
         let image = self.broker.metadata.image();
-        topics.retain(|name| {
-            let copy = image.topic_id(name).and_then(|id| image.mirror_topic(id));
-            copy.is_some_and(|it| it.record.mirror == link.name && !it.record.has_ended())
-        });
+        let has_ended = |name: &String| {
+            let copy =
+                image.mirror_topic(image.topic_id(name)?).filter(|it| it.record.mirror == link.name)?;
+            Some(copy.record.has_ended())
+        };
+        let stopped =
+            topics.iter().filter(|name| has_ended(name) == Some(true) && existing == ExistingTopics::Align);
+        warnings.extend(stopped.map(|name| {
+            format!(
+                "topic {name} stays writable; only --truncate undoes its stop, and discards its later records"
+            )
+        }));
+        topics.retain(|name| has_ended(name) == Some(false));
         Ok(Altered { topics, warnings })
     }
 

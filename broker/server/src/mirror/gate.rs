@@ -55,6 +55,16 @@ impl Arrivals {
         self.groups.get(group).is_some_and(|it| it.read_at > Some(at))
     }
 
+    /// The groups whose members were just refused.
+    pub fn held_back(&self) -> impl Iterator<Item = &String> {
+        self.groups
+            .iter()
+            .filter(|(_, it)| {
+                it.asked_at.is_some_and(|at| at.elapsed() < LONG_ATTEMPT * 2) && it.asked_at > it.read_at
+            })
+            .map(|it| it.0)
+    }
+
     fn is_silent(&self) -> bool {
         self.reached_at.is_some_and(|at| at.elapsed() > SILENCE)
     }

@@ -87,7 +87,15 @@ impl Round<'_> {
             .iter()
             .map(|(group, offsets)| link.store_offsets(group, Some(offsets), Some(self.began)))
             .collect();
-        for ((group, _), stored) in read.iter().zip(join_all(writes).await) {
+        for ((group, offsets), stored) in read.iter().zip(join_all(writes).await) {
+            let image = link.broker.metadata.image();
+            if let Ok(shard) = link.broker.groups.shard_of(&image, group)
+                && shard.inspect(|it| it.hides_offsets(&image, &link.name, group, offsets)).await == Ok(true)
+            {
+                self.fail(&format!(
+                    "group {group:?} has committed a lower one here; delete it here to follow the source"
+                ));
+            }
             self.copied.insert((*group).clone());
             if let Some(code) = stored.err().filter(|code| *code != ErrorCode::CoordinatorLoadInProgress) {
                 self.fail(&format!("group {group:?} cannot store them ({code})"));

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct SourceEnds {
     /// Each high watermark, with the monotonic time at which it was read.
     pub offsets: BTreeMap<TopicIdPartition, (Offset, u64)>,
-    /// What each draining partition waits for.
+    /// The condition that each draining partition waits for.
     pub obstacles: BTreeMap<TopicIdPartition, String>,
 }
 

@@ -61,7 +61,12 @@ impl Link {
             copied_bytes: self.observed.copied_bytes.load(Relaxed),
             ..BrokerReport::default()
         };
-        report.warnings.extend(self.observed.arrivals.lock().problem.clone());
+        let arrivals = self.observed.arrivals.lock();
+        let held = arrivals
+            .held_back()
+            .map(|group| format!("group {group:?} waits until its members have left the source"));
+        report.warnings.extend(held.chain(arrivals.problem.clone()));
+        drop(arrivals);
         if let Some(findings) = &*self.observed.findings.lock() {
             let ends = findings.ends.offsets.iter();
             report.source_ends =

@@ -67,6 +67,11 @@ impl Link {
         let (image, mut selection, mut warnings) =
             (self.broker.metadata.image(), Selection::new(), Vec::new());
         for (topic, copy) in image.topics_of_mirror(&self.name) {
+            if copy.record.has_ended()
+                && survey.metadata.topic(&topic.name).is_ok_and(|it| !copy.record.may_have_source(it.id))
+            {
+                warnings.push(format!("topic {}: the source has another topic of this name; to copy it, delete this one and start it", topic.name));
+            }
             let Some(theirs) =
                 survey.metadata.topic(&topic.name).ok().filter(|it| copy.record.may_have_source(it.id))
             else {
@@ -75,7 +80,9 @@ impl Link {
             let has_grown = theirs.leaders.len() > copy.partitions.len();
             if !copy.record.has_ended() && (with_settings || has_grown) {
                 selection.insert(topic.name.to_string(), None);
-            } else if has_grown && !survey.origins.contains_key(&*topic.name) {
+            } else if has_grown
+                && survey.origins.get(&*topic.name).is_none_or(|it| it.generation < copy.record.generation)
+            {
                 warnings
                     .push(format!("topic {}: the source has partitions that were never copied", topic.name));
             }
@@ -84,7 +91,12 @@ impl Link {
         for name in self.selected(&image, names) {
             match image.topic_id(name).map(|id| image.mirror_topic(id)) {
                 None => _ = selection.insert(name.clone(), None),
-                Some(Some(copy)) if copy.record.mirror == self.name => {}
+                Some(Some(copy))
+                    if copy.record.mirror == self.name
+                        && survey
+                            .origins
+                            .get(name)
+                            .is_none_or(|it| it.generation <= copy.record.generation) => {}
                 Some(_) if survey.origins.contains_key(name) => {
                     warnings.push(format!(
                         "topic {name} is writable in both clusters; name it in `start --topics` to fail back"

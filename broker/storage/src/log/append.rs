@@ -164,7 +164,12 @@ impl Log {
         let bytes = headers.iter().map(|header| header.total_bytes() as u64).sum();
         self.write(Write { slices: &slices, bytes, batches: headers, claim }, now)?;
         let active = self.segments.active();
-        self.positions.recent.push(&self.log_dir.recent_budget, active.base_offset, active.size_bytes - bytes, &slices);
+        self.positions.recent.push(
+            &self.log_dir.recent_budget,
+            active.base_offset,
+            active.size_bytes - bytes,
+            &slices,
+        );
         self.track_appended(batches, headers, now);
         Ok(())
     }
@@ -182,11 +187,14 @@ impl Log {
         self.check_space(claim)?;
         batches.iter().try_fold(self.offsets.end(), |log_end_offset, RecordBatch { header, .. }| {
             let base_offset = header.base_offset;
-            (base_offset >= log_end_offset).then_some(header.next_offset()).ok_or(AppendError::OutOfOrder { base_offset, log_end_offset })
+            (base_offset >= log_end_offset)
+                .then_some(header.next_offset())
+                .ok_or(AppendError::OutOfOrder { base_offset, log_end_offset })
         })?;
         while !batches.is_empty() {
             let (group, following) = batches.split_at(self.count_fitting(batches));
-            let headers: Vec<_> = group.iter().map(|it| BatchHeader { leader_epoch: leader_epoch.0, ..it.header }).collect();
+            let headers: Vec<_> =
+                group.iter().map(|it| BatchHeader { leader_epoch: leader_epoch.0, ..it.header }).collect();
             let heads: Vec<_> = headers.iter().map(BatchHeader::encode).collect();
             self.write_with_heads(group, &heads, &headers, claim, now)?;
             batches = following;

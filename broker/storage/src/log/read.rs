@@ -120,7 +120,9 @@ impl Log {
     pub fn last_batch(&mut self) -> Result<Option<BatchHeader>, ReadError> {
         self.check_readable()?;
         let (last, interval_bytes) = (self.offsets.end() - 1, self.config.index_interval_bytes);
-        let Some(index) = self.segments.index_of(last).filter(|_| last >= self.offsets.start()) else { return Ok(None) };
+        let Some(index) = self.segments.index_of(last).filter(|_| last >= self.offsets.start()) else {
+            return Ok(None);
+        };
         let (dir, segment) = self.segment(index);
         let found = segment.find(dir, last, interval_bytes);
         Ok(self.report_read_error(found)?.map(|it| it.header))

@@ -137,8 +137,8 @@ impl OpenTransactions {
     fn end(&mut self, marker: &BatchHeader) -> Option<AbortedEntry> {
         let (producer_id, last_offset) = (ProducerId(marker.producer_id), marker.last_offset());
         if producer_id.0 == RESET_PRODUCER_ID {
- *self = Self::default();
- }
+            *self = Self::default();
+        }
         let first_offset = self.by_producer.remove(&producer_id)?;
         self.first_offsets.remove(&first_offset);
         let last_stable_offset = self.first_offsets.first().copied().unwrap_or(last_offset + 1);

@@ -21,8 +21,8 @@ pub use transactions::OpenTransaction;
 pub(crate) use verification::VerificationGuards;
 pub use verification::{Verification, VerificationGuard};
 
-use ottla_records::control::RESET_PRODUCER_ID;
 use ottla_records::BatchSummary;
+use ottla_records::control::RESET_PRODUCER_ID;
 use ottla_types::{Offset, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs};
 use std::collections::BTreeMap;
 use unreplicated::UnreplicatedTransactions;

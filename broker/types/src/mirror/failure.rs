@@ -22,6 +22,7 @@ pub enum FailureCause {
     MissedTombstone = 5,
     OldFormat = 6,
     Corrupt = 7,
+    Restored = 8,
     /// A cause that a newer version introduced.
     #[serde(other)]
     Other = 0,
@@ -31,9 +32,19 @@ impl FailureCause {
     #[must_use]
     pub fn from_code(code: i32) -> Self {
         use FailureCause::{
-            Corrupt, Diverged, MissedTombstone, OldFormat, OtherCluster, TopicDeleted, TopicRecreated,
+            Corrupt, Diverged, MissedTombstone, OldFormat, OtherCluster, Restored, TopicDeleted,
+            TopicRecreated,
         };
-        let all = [Diverged, TopicDeleted, TopicRecreated, OtherCluster, MissedTombstone, OldFormat, Corrupt];
+        let all = [
+            Diverged,
+            TopicDeleted,
+            TopicRecreated,
+            OtherCluster,
+            MissedTombstone,
+            OldFormat,
+            Corrupt,
+            Restored,
+        ];
         all.into_iter().find(|cause| *cause as i32 == code).unwrap_or(Self::Other)
     }
 }
@@ -63,6 +74,7 @@ impl Failure {
                 "delete the topic here to follow the source".to_owned()
             }
             (_, FailureCause::OtherCluster) => format!("correct the source's address, then run `{recover}`"),
+            (_, FailureCause::Restored) => format!("only if it was never made writable, run `{recover}`"),
             (_, FailureCause::OldFormat) => {
                 format!(
                     "delete those records at the source or set ottla.mirror.start after them, then run `{recover}`"

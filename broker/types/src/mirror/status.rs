@@ -108,7 +108,7 @@ pub struct PartitionStatus {
     pub lag_ms: Option<u64>,
     /// The offsets that the source deleted before this leader could copy them.
     pub skipped_offsets: u64,
-    /// What delays the copy or the promotion. It is retried.
+    /// The condition that delays the copy or the promotion.
     pub waiting_for: Option<String>,
     pub failure: Option<Failure>,
     /// The source's offsets from here on were not copied, because the partition stopped.

@@ -5,6 +5,7 @@ use crate::output::{self, count, note, shell_word};
 use crate::time;
 use anyhow::ensure;
 use clap::Args;
+use ottla_client::mirror::MirrorStatus;
 use ottla_client::{
     Admin, BrokerReport, BrokerStatus, ClientError, ClusterStatus, DelayListener, LateTransaction,
     MetadataState, OpenTransaction, SLOW_FOLLOWER_MS,
@@ -167,6 +168,8 @@ async fn check(admin: Admin, args: &HealthArgs) -> Result<Findings, ClientError>
     problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));
     problems.extend(reports.values().flat_map(|report| groups(report, args.max_lag)));
     problems.extend(reports.values().flat_map(|report| &report.late_transactions).map(late_transaction));
+    // An older broker does not know the request.
+    problems.extend(admin.mirrors().await.iter().flatten().filter_map(stuck_mirror));
     // The comparison needs every coordinator, so it would only wait for what is already reported.
     if status.partitions.offline == 0
         && reports.len() == status.brokers.iter().filter(|it| !it.fenced).count()
@@ -174,6 +177,23 @@ async fn check(admin: Admin, args: &HealthArgs) -> Result<Findings, ClientError>
         problems.extend(hanging_transactions(&admin, &reports).await);
     }
     Ok(Findings { problems, notices: notices(&reports) })
+}
+
+fn stuck_mirror(mirror: &MirrorStatus) -> Option<Problem> {
+    let name = &mirror.name;
+    let failed = mirror.topics.iter().find_map(|topic| {
+        let failure = topic.partitions.iter().find_map(|it| it.failure.as_ref())?;
+        let detail = format!("topic {}: {}", topic.name, failure.message);
+        Some(problem(
+            format!("mirror {name} has failed partitions"),
+            detail,
+            failure.remedy(name, &topic.name),
+        ))
+    });
+    let error =
+        mirror.source_error.as_ref().filter(|_| mirror.topics.iter().any(|it| it.state().is_copying()));
+    let next = "check the source; if it is lost, fail over as docs/standby.md describes";
+    failed.or(error.map(|error| problem(format!("mirror {name} cannot read its source"), error, next)))
 }
 
 fn notices(reports: &BTreeMap<i32, BrokerReport>) -> Vec<Problem> {

@@ -49,7 +49,10 @@ pub(super) async fn start(StartArgs { truncate, selection }: StartArgs) -> anyho
         (false, false) => ExistingTopics::Align,
         (false, true) => ExistingTopics::Keep,
     };
-    run(&selection.target, MirrorAction::Start { topics: selection.patterns(), existing }, "started").await
+    let (target, action) =
+        (&selection.target, MirrorAction::Start { topics: selection.patterns(), existing });
+    let altered = target.alter(&target.admin().await?, action).await?;
+    print(target, &altered, if altered.topics.is_empty() { "started no topic" } else { "started" })
 }
 
 pub(super) async fn recover(RecoverArgs { truncate, selection }: RecoverArgs) -> anyhow::Result<()> {

@@ -49,6 +49,7 @@ pub(super) async fn run(args: PromoteArgs) -> anyhow::Result<()> {
     if args.cancel {
         return cancel(&args, &admin, &status).await;
     }
+    status.warnings.iter().for_each(|warning| note!("warning: {warning}"));
     let altered = if args.fence_source || args.reverse {
         promote_fenced(&args, &admin, &status).await?
     } else {

@@ -115,7 +115,7 @@ fn summary(status: &MirrorStatus, trend: &Trend) -> String {
     let Some(lag) = total_lag(status) else { return "the lag is unknown".to_owned() };
     let outlook = match trend.remaining_ms() {
         _ if is_caught_up(status) => "caught up".to_owned(),
-        _ if lag == 0 => states(status),
+        _ if lag == 0 || !partitions(status).any(|it| it.1.state.is_copying()) => states(status),
         Some(ms) => {
             let percent = (100.0 * (1.0 - lag as f64 / trend.max_lag as f64)).floor();
             format!("{percent}% done, about {} remaining", time::format_duration(ms))

@@ -52,7 +52,12 @@ impl Check<'_> {
             self.here.describe_acls(&AclFilter::default()).await.err().and_then(|error| error.code());
         let has_authorizer = refusal != Some(ErrorCode::SecurityDisabled);
         let level = if has_authorizer { Blocker } else { Warning };
-        let Some(acls) = self.report.checked(level, "the source's ACLs", self.source.acls().await) else {
+        let acls = self.source.acls().await;
+        if acls.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::ClusterAuthorizationFailed)) {
+            self.report
+                .add(Blocker, "the login lacks Describe on the cluster, so the source may hide groups");
+        }
+        let Some(acls) = self.report.checked(level, "the source's ACLs", acls) else {
             return Ok(());
         };
         let topics = self.topic_names();

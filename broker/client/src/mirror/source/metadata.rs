@@ -47,13 +47,17 @@ impl SourceMetadata {
     }
 
     pub(super) fn new(connection: &Connection, response: MetadataResponse) -> Self {
-        let has_epochs = connection.offered(ApiKey::Metadata).is_some_and(|(_, max)| max >= RELIABLE_EPOCHS_FROM);
-        let brokers = response.brokers.iter().map(|it| (*it.node_id, crate::client::address(&it.host, it.port)));
+        let has_epochs =
+            connection.offered(ApiKey::Metadata).is_some_and(|(_, max)| max >= RELIABLE_EPOCHS_FROM);
+        let brokers =
+            response.brokers.iter().map(|it| (*it.node_id, crate::client::address(&it.host, it.port)));
         let topics = response.topics.into_iter();
         Self {
             cluster_id: response.cluster_id.unwrap_or_default().to_string(),
             brokers: brokers.collect(),
-            topics: topics.filter_map(|it| Some((it.name.as_ref()?.to_string(), topic(it, has_epochs)))).collect(),
+            topics: topics
+                .filter_map(|it| Some((it.name.as_ref()?.to_string(), topic(it, has_epochs))))
+                .collect(),
         }
     }
 
@@ -62,8 +66,13 @@ impl SourceMetadata {
     }
 
     pub fn leader(&self, topic: &str, partition: i32) -> Result<SourceLeader, ErrorCode> {
-        let leader = self.topic(topic)?.leaders.get(partition as usize).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        if self.brokers.contains_key(&leader.broker) { Ok(*leader) } else { Err(ErrorCode::LeaderNotAvailable) }
+        let leader =
+            self.topic(topic)?.leaders.get(partition as usize).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        if self.brokers.contains_key(&leader.broker) {
+            Ok(*leader)
+        } else {
+            Err(ErrorCode::LeaderNotAvailable)
+        }
     }
 }
 
@@ -72,7 +81,9 @@ fn topic(mut topic: MetadataResponseTopic, has_epochs: bool) -> Result<SourceTop
         return Err(ErrorCode::from_code(topic.error_code));
     }
     topic.partitions.sort_by_key(|partition| partition.partition_index);
-    if topic.partitions.is_empty() || topic.partitions.iter().zip(0..).any(|(it, index)| it.partition_index != index) {
+    if topic.partitions.is_empty()
+        || topic.partitions.iter().zip(0..).any(|(it, index)| it.partition_index != index)
+    {
         return Err(ErrorCode::LeaderNotAvailable);
     }
     let leaders = topic.partitions.iter().map(|partition| SourceLeader {

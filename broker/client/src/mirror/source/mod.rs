@@ -18,7 +18,7 @@ use ottla_types::acl::{Acl, AclFilter};
 use std::collections::BTreeMap;
 
 const TOPICS_PER_REQUEST: usize = 200;
-/// Kafka's `ConfigSource.TOPIC_CONFIG`.
+/// The id of Kafka's `ConfigSource.TOPIC_CONFIG`.
 const TOPIC_OVERRIDE: i8 = 1;
 /// The first `ottla.metadata.version` with mirrors.
 const MIRRORS_LEVEL: i16 = 5;
@@ -85,7 +85,8 @@ impl Source {
             let resource = DescribeConfigsResource::default()
                 .with_resource_type(ResourceKind::Topic.code())
                 .with_configuration_keys(None);
-            let resources = chunk.iter().map(|name| resource.clone().with_resource_name(text(name))).collect();
+            let resources =
+                chunk.iter().map(|name| resource.clone().with_resource_name(text(name))).collect();
             let request = DescribeConfigsRequest::default().with_resources(resources);
             for result in self.admin.client().any().await?.send(request).await?.results {
                 let checked = check_error(result.error_code, result.error_message.as_ref());
@@ -109,7 +110,8 @@ fn select(config: &MirrorConfig, result: &DescribeConfigsResult) -> CopiedSettin
         let Some(value) = entry.value.as_deref() else { continue };
         // Kafka 3.6 replaced one limit by two (KIP-937).
         let limits = ["message.timestamp.before.max.ms", "message.timestamp.after.max.ms"];
-        let is_former_limit = entry.name.as_str() == "message.timestamp.difference.max.ms" && get(limits[0]).is_none();
+        let is_former_limit =
+            entry.name.as_str() == "message.timestamp.difference.max.ms" && get(limits[0]).is_none();
         let keys = if is_former_limit { limits.to_vec() } else { vec![entry.name.as_str()] };
         for key in keys.into_iter().filter(|key| !config.excluded_settings.matches(key)) {
             // Falling back to the local default would delete records that the source keeps for ever.

@@ -26,9 +26,14 @@ pub async fn list_offsets(
     let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
     for (at, epoch) in partitions {
         let partition = ListOffsetsPartition::default().with_partition_index(at.partition);
-        topics.entry(&at.topic).or_default().push(partition.with_current_leader_epoch(epoch.0).with_timestamp(spec.code()));
+        topics
+            .entry(&at.topic)
+            .or_default()
+            .push(partition.with_current_leader_epoch(epoch.0).with_timestamp(spec.code()));
     }
-    let topic = |(name, partitions)| ListOffsetsTopic::default().with_name(TopicName(text(name))).with_partitions(partitions);
+    let topic = |(name, partitions)| {
+        ListOffsetsTopic::default().with_name(TopicName(text(name))).with_partitions(partitions)
+    };
     let request = ListOffsetsRequest::default()
         .with_replica_id(BrokerId(-1))
         .with_isolation_level(i8::from(isolation == Isolation::ReadCommitted))
@@ -36,7 +41,11 @@ pub async fn list_offsets(
     let mut offsets = SourceOffsets::new();
     for topic in leader.send_with(request, MAX_VERSION, Duration::ZERO).await?.topics {
         for found in topic.partitions {
-            let offset = if found.error_code == 0 { Ok(found.offset) } else { Err(ErrorCode::from_code(found.error_code)) };
+            let offset = if found.error_code == 0 {
+                Ok(found.offset)
+            } else {
+                Err(ErrorCode::from_code(found.error_code))
+            };
             offsets.insert(TopicPartition::new(topic.name.as_str(), found.partition_index), offset);
         }
     }

@@ -14,10 +14,13 @@ pub(super) async fn compare(
     let [mut source, mut copy] = [pair.source, pair.copy]
         .map(|admin| Batches::new(admin, &pair.at, comparison.offsets.clone(), Isolation::ReadUncommitted));
     loop {
-        let (original, copied) = futures::try_join!(next_copied(&mut source), next_copied(&mut copy))?;
+        let (original, copied) =
+            futures::future::try_join(next_copied(&mut source), next_copied(&mut copy)).await?;
         if let Some((original, _)) = original.as_ref().zip(copied.as_ref()).filter(|(a, b)| are_equal(a, b)) {
             if !original.header.is_control() {
-                comparison.records += u64::from(original.header.record_count.unsigned_abs());
+                let deleted = (comparison.offsets.start - original.header.base_offset).max(0);
+                comparison.records +=
+                    (i64::from(original.header.record_count) - deleted).max(0).unsigned_abs();
             }
             continue;
         }

@@ -167,6 +167,7 @@ impl Controller {
             draft.push(RemoveAccessControlEntry { entry: acl.into() });
         }
         changes.delete.iter().chain(&changes.disown).for_each(|acl| draft.push(item(acl.into(), true)));
+        changes.adopt.iter().for_each(|acl| draft.push(item(acl.into(), false)));
         let mut warnings = Vec::new();
         for acl in &changes.create {
             match self.create_acl(draft, acl) {

@@ -51,6 +51,8 @@ pub(super) fn apply(
             (Transition::CancelPromotion, MirrorPhase::Stopped) => {
                 warnings.push(format!("topic {name} has already stopped"))
             }
+            // The groups of a promoted topic then no longer wait for the source.
+            (Transition::Stop, MirrorPhase::Stopped) => draft.push(enter(MirrorPhase::Stopped)),
             (_, MirrorPhase::Stopped) => {}
             (Transition::Pause, MirrorPhase::Draining) => {
                 warnings.push(format!("the promotion of topic {name} is cancelled"));

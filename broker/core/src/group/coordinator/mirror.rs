@@ -18,7 +18,7 @@ pub enum MirroredGroup {
     Unknown,
     /// All its offsets are the source's.
     Copied,
-    /// It has members here, has committed here, or its topics have failed over.
+    /// The group has members here, has committed here, or its topics have failed over.
     Moved,
 }
 
@@ -105,6 +105,17 @@ impl Shard {
         } else {
             MirroredGroup::Unknown
         })
+    }
+
+    /// True if the group is idle here, and a local commit keeps it from following a higher offset of the source.
+    #[must_use]
+    pub fn hides_offsets(&self, image: &Image, mirror: &str, group: &str, source: &CopiedOffsets) -> bool {
+        let hides = |(mirrored, value): (Mirrored, &OffsetValue)| {
+            let is_behind = source.get(&mirrored.partition.id()).is_some_and(|it| it.0 > value.offset);
+            is_behind && is_local(value, &mirrored) && !mirrored.topic.has_ended()
+        };
+        self.groups.get(group).is_none_or(|it| it.member_count() == 0)
+            && self.offsets_in_mirror(image, mirror, group).any(hides)
     }
 
     /// `source` is `None` if it could not be read, which keeps the stored copies from expiring.

@@ -72,6 +72,6 @@ pub(super) fn samples() -> Vec<Sample> {
         sample("mirror.commands", commands),
         sample("mirror.transitions", transitions),
         sample("mirror.events", events),
-        sample("mirror.causes", [1, 2, 3, 4, 5, 6, 7].map(FailureCause::from_code)),
+        sample("mirror.causes", [1, 2, 3, 4, 5, 6, 7, 8].map(FailureCause::from_code)),
     ]
 }
