@@ -22,6 +22,7 @@ pytestmark = [pytest.mark.ottla_only("Ottla's own command"), pytest.mark.own_sec
 HEADINGS = "Examples?|Quick start"
 # The examples of these commands need brokers of their own. Those of all others run on one cluster.
 STANDALONE = ["ottla", "ottla broker", "ottla log dump", "ottla recover"]
+KAFKA_TOPIC = "{apiVersion: kafka.strimzi.io/v1, kind: KafkaTopic, metadata: {name: t}, spec: {partitions: 1}}"
 FILL = "seq 1200 | ottla produce orders -p 0"
 # A line that must succeed after the examples of a command.
 EFFECTS = {
@@ -153,6 +154,8 @@ def test_all_other_examples_succeed_on_a_cluster(tmp_path):
     commands = [command for command in help_pages() if examples(command) and command not in STANDALONE]
     with Cluster(settings=settings) as cluster:
         shell = Shell(tmp_path, cluster.bootstrap)
+        (tmp_path / "manifests").mkdir()
+        (tmp_path / "manifests/topic.yaml").write_text(KAFKA_TOPIC)
         # The quotas would slow down all later examples.
         for command in sorted(commands, key=lambda name: name == "ottla quota"):
             prepare(command, cluster, shell)

@@ -12,7 +12,6 @@ use std::path::PathBuf;
 const EXAMPLES: &str = "\
 Examples:
   ottla import strimzi -f manifests/ --cluster demo > ottla.yaml
-  kubectl get kafka,kafkanodepool,kafkatopic,kafkauser -o yaml | ottla import strimzi -f -
 
 The resources are printed to stdout, and every field that is not converted to stderr. The exit code is 1 if an
 error left a resource out.";
