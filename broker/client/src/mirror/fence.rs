@@ -1,10 +1,10 @@
 //! Keeps producers from writing to topics of a source. Repeating an operation has no further effect.
 
-use super::settings::READ_ONLY;
 use super::{Source, fence_acl};
 use crate::{Admin, AlterOp, ApiError, ClientError, ConfigResource, ResourceKind};
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Acl, AclFilter, ResourceType};
+use ottla_types::mirror::settings::READ_ONLY;
 
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 const TOPICS_PER_REQUEST: usize = 200;

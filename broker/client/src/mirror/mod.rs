@@ -11,7 +11,10 @@ mod source;
 pub mod verify;
 
 pub use config::{MirrorConfig, StartPosition, is_secret};
-pub use ottla_types::mirror::*;
+pub use ottla_types::mirror::{
+    AbortedTransaction, ExistingTopics, Failure, FailureCause, MirrorAction, MirrorState, MirrorStatus,
+    PartitionStatus, Properties, StopPoint, TopicOrigin, TopicStatus,
+};
 pub use selection::{Filter, Patterns, fence_acl};
 pub use source::{
     CopiedSettings, Source, SourceLeader, SourceMetadata, SourceOffsets, SourceTopic, list_offsets,

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from harness import batches, oauth, sasl
-from harness.brokers import free_ports
+from harness.brokers import Ottla, free_ports
 from harness.certificates import Authority
 from harness.cluster import Cluster
 from harness.transactions import ABORT, GROUP_KEY, TV1, Client
@@ -242,6 +242,38 @@ def compaction(tour: Tour) -> None:
         tour.append("compacted", [(b"key", bytes(500_000))])
 
 
+def mirrors(tour: Tour) -> None:
+    def is_copied(status: Any) -> bool:
+        rows = [row for topic in status["topics"] for row in topic["partitions"]]
+        return {(row["end_offset"], row["lag_ms"], row["waiting_for"]) for row in rows} == {(1, 0, None)}
+
+    def has_series(name: str) -> bool:
+        tour.scrape()
+        return name in tour.metrics.sampled
+
+    with Ottla() as source:
+        file = source.folder / "mirror.properties"
+        file.write_text(f"bootstrap.servers={source.bootstrap}")
+        tour.do(f"topic create copied -b {source.bootstrap}")
+        tour.do(f"produce copied value -b {source.bootstrap}")
+        tour.show("mirror check", f"--mirror-config {file}")
+        for name in ("create", "update"):
+            tour.show(f"mirror {name}", f"old --mirror-config {file}")
+        for name in ("start", "pause", "resume", "recover"):
+            tour.show(f"mirror {name}", "old")
+        tour.show("mirror describe", "old", lambda it: is_copied(it) and not it["warnings"])
+        tour.show("mirror list", until=lambda it: is_copied(it[0]) and not it[0]["warnings"])
+        eventually(lambda: has_series("ottla_mirror_lag_records"), WAIT_SECONDS)
+        tour.show("mirror verify", "old")
+        tour.show("mirror offsets", "old --to-source")
+        tour.show("mirror promote", "old --topics copied --quiet-period 100ms")
+        eventually(lambda: has_series("ottla_mirror_late_records"), WAIT_SECONDS)
+        tour.show("mirror stop", "old --topics copied --no-wait")
+        tour.show("mirror copy-back", "old")
+        tour.show("mirror delete", "old")
+    tour.do("topic delete copied -y")
+
+
 def stopped_broker(tour: Tour) -> None:
     tour.create("offline", [3])
     tour.create("moving", [1, 2])
@@ -301,6 +333,7 @@ STEPS = [
     security,
     failures,
     permits,
+    mirrors,
     compaction,
     stopped_broker,
     all_series,

@@ -7,7 +7,7 @@ mod offsets;
 pub use metadata::{SourceLeader, SourceMetadata, SourceTopic};
 pub use offsets::{SourceOffsets, list_offsets};
 
-use super::{MirrorConfig, TopicOrigin, settings};
+use super::{MirrorConfig, TopicOrigin};
 use crate::admin::{check_error, text};
 use crate::{Admin, ApiError, Client, ClientError, ResourceKind};
 use kafka_protocol::messages::DescribeConfigsRequest;
@@ -15,6 +15,7 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Acl, AclFilter};
+use ottla_types::mirror::settings;
 use std::collections::BTreeMap;
 
 const TOPICS_PER_REQUEST: usize = 200;
