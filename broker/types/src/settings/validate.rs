@@ -116,7 +116,8 @@ mod tests {
             assert_eq!(topic::lookup(setting.key), Some(setting));
         }
         // Kafka's authorizer, not its broker, defines `super.users` and `allow.everyone.if.no.acl.found`.
-        assert_eq!((broker::all().count(), topic::all().count()), (343 + 4, 33 + 3));
+        // The other additions belong to queues and mirrors.
+        assert_eq!((broker::all().count(), topic::all().count()), (343 + 6, 33 + 4));
         assert_eq!(broker::lookup("log.retention"), None);
     }
 
