@@ -198,6 +198,19 @@ def test_idempotent_retries_are_answered_with_the_original_offset(wire, topic):
     assert list_offset(wire, topic, -1)["Offset"] == 5
 
 
+@pytest.mark.ottla_only("Kafka has no read-only topics")
+def test_a_read_only_topic_acknowledges_the_retry_of_a_stored_batch(wire, topic):
+    id_, epoch = init_producer(wire)
+    stored, new = (batches.batch([b"x"], producer=(id_, epoch, n)) for n in range(2))
+    assert code(produce(wire, topic, stored)) == "NONE"
+    alter_config(wire, TOPIC, topic, {"ottla.read.only": "true"})
+    again = produce(wire, topic, stored)
+    assert (code(again), again["BaseOffset"]) == ("NONE", 0)
+    assert code(produce(wire, topic, new)) == "POLICY_VIOLATION"
+    assert code(produce(wire, topic, batches.batch([b"x"]))) == "POLICY_VIOLATION"
+    assert list_offset(wire, topic, -1)["Offset"] == 1
+
+
 def test_a_gap_in_the_sequence_is_refused(wire, topic):
     id_, epoch = init_producer(wire)
     assert code(produce(wire, topic, batches.batch([b"a"], producer=(id_, epoch, 0)))) == "NONE"

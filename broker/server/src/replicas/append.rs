@@ -20,12 +20,18 @@ pub struct AppendOptions {
     pub origin: AppendOrigin,
     /// Applies only to transactional batches.
     pub verification: Verification,
+    /// Refuses new batches. The retry of a stored one succeeds, or its application would send it again elsewhere.
+    pub is_read_only: bool,
 }
 
 impl AppendOptions {
     /// A coordinator's write to its own partition.
-    pub const COORDINATOR: Self =
-        Self { acks: -1, origin: AppendOrigin::Coordinator, verification: Verification::Required(None) };
+    pub const COORDINATOR: Self = Self {
+        acks: -1,
+        origin: AppendOrigin::Coordinator,
+        verification: Verification::Required(None),
+        is_read_only: false,
+    };
 }
 
 /// A successful append, or the original append of a duplicate batch.
@@ -89,7 +95,7 @@ impl Partition {
         options: AppendOptions,
         now: Timestamps,
     ) -> Result<AppendInfo, ProduceFailed> {
-        let AppendOptions { acks, origin, verification } = options;
+        let AppendOptions { acks, origin, verification, is_read_only } = options;
         fail_point!(
             "reuse-verification-guard",
             let verification = match verification {
@@ -115,6 +121,9 @@ impl Partition {
                 log.record_rejected(&batch.batch().header, refusal.code(), now.wall_ms);
             }
             return Err(refusal);
+        }
+        if is_read_only && !log.is_duplicate(batch.batch()) {
+            return Err(ProduceFailed::ReadOnly);
         }
         let batches = std::slice::from_ref(batch.batch());
         let appended = log.append(batches, origin, verification, leader.leader_epoch(), now.wall_ms)?;

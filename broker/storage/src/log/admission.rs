@@ -8,6 +8,12 @@ use ottla_records::{BatchSummary, RecordBatch, TimestampType};
 use ottla_types::{ErrorCode, TimestampMs, TransactionVersion};
 
 impl Log {
+    /// Whether an idempotent producer has already appended this batch.
+    pub fn is_duplicate(&self, batch: &RecordBatch) -> bool {
+        batch.header.has_producer()
+            && matches!(self.producers.validate(&batch.summary()), Ok(SequenceCheck::Duplicate { .. }))
+    }
+
     /// Validates a batch against the producer state. Returns the original result if it is a duplicate.
     pub(super) fn check_batch(
         &mut self,

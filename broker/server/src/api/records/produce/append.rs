@@ -55,7 +55,12 @@ impl<'a> Appends<'a> {
         Self {
             context,
             started: std::time::Instant::now(),
-            options: AppendOptions { acks: request.acks, origin: AppendOrigin::Client, verification },
+            options: AppendOptions {
+                acks: request.acks,
+                origin: AppendOrigin::Client,
+                verification,
+                is_read_only: false,
+            },
             topics: Vec::with_capacity(request.topics.len()),
             unverified: Vec::new(),
             unacknowledged: Vec::new(),
@@ -111,11 +116,15 @@ impl<'a> Appends<'a> {
             Ok(batch) => batch,
             Err(error) => return self.fail(&target, &error),
         };
-        match target.replica.produce(&batch, self.options, now) {
+        match target.replica.produce(&batch, self.options_for(&target), now) {
             Ok(appended) => self.succeed(target, &batch, appended),
             Err(error) if error.needs_verification() => self.begin_verification(target, batch, now),
             Err(error) => self.fail(&target, &error),
         }
+    }
+
+    fn options_for(&self, target: &Target) -> AppendOptions {
+        AppendOptions { is_read_only: target.topic.settings.load().is_read_only, ..self.options }
     }
 
     fn begin_verification(&mut self, target: Target, batch: Validated, now: Timestamps) {
@@ -137,7 +146,8 @@ impl<'a> Appends<'a> {
         if response != ErrorCode::None {
             return self.refuse(&target, &batch, &failure(response));
         }
-        let options = AppendOptions { verification: Verification::Required(guard), ..self.options };
+        let options =
+            AppendOptions { verification: Verification::Required(guard), ..self.options_for(&target) };
         match target.replica.produce(&batch, options, self.context.broker.clock.now()) {
             Ok(appended) => self.succeed(target, &batch, appended),
             Err(error) if error.needs_verification() => self.refuse(&target, &batch, &failure(error.code())),
@@ -226,9 +236,6 @@ fn validate(
         return Err(ProduceFailed::Refused(ErrorCode::InvalidTxnState));
     }
     let settings = topic.settings.load();
-    if settings.is_read_only {
-        return Err(ProduceFailed::ReadOnly);
-    }
     let validated = validation::check(
         context,
         &batch,
