@@ -8,6 +8,8 @@ use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, D
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, DeleteRecordsRequest, ListOffsetsRequest, TopicName};
 use ottla_types::ErrorCode;
+use ottla_types::TopicPartition;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 /// The offset to look up.
@@ -83,6 +85,16 @@ impl Admin {
         self.with_leader_retries(call).await
     }
 
+    /// The offsets that a consumer with this isolation level can read.
+    pub async fn log_range(
+        &self,
+        at: &TopicPartition,
+        isolation: Isolation,
+    ) -> Result<Range<i64>, ClientError> {
+        let find = |spec| self.offset(&at.topic, at.partition, spec, isolation);
+        Ok(find(OffsetSpec::Earliest).await?.offset..find(OffsetSpec::Latest).await?.offset)
+    }
+
     /// Deletes the records below `before` (-1 for the high watermark) and returns the new log start offset.
     pub async fn delete_records(&self, topic: &str, partition: i32, before: i64) -> Result<i64, ClientError> {
         let what = || format!("deleting records of {topic}-{partition}");
@@ -109,7 +121,7 @@ impl Admin {
         self.with_leader_retries(call).await
     }
 
-    pub(super) async fn leader_of(
+    pub(crate) async fn leader_of(
         &self,
         topic: &str,
         partition: i32,
@@ -132,7 +144,7 @@ impl Admin {
     }
 
     /// Retries `call` on retriable errors, passing `true` so that it refreshes the metadata first.
-    pub(super) async fn with_leader_retries<T>(
+    pub(crate) async fn with_leader_retries<T>(
         &self,
         call: impl AsyncFn(bool) -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {

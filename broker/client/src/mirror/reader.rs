@@ -2,7 +2,7 @@
 
 use crate::admin::text;
 use crate::client::Backoff;
-use crate::{Admin, ApiError, Client, ClientError, Connection, Isolation, OffsetSpec};
+use crate::{Admin, ApiError, Client, ClientError, Connection, Isolation};
 use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
@@ -12,7 +12,7 @@ use ottla_types::{ErrorCode, Offset, TopicPartition, limits};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The last Fetch version that identifies topics by name.
 const FETCH_VERSION: i16 = 12;
@@ -20,38 +20,18 @@ const FETCH_BYTES: i32 = 2 << 20;
 /// Compaction can leave a gap at the end of a log. This many empty responses in a row are taken for one.
 const EMPTY_FETCHES: usize = 6;
 
-/// The offsets that a consumer with this isolation level can read.
-pub(super) async fn log_range(
-    admin: &Admin,
-    at: &TopicPartition,
-    isolation: Isolation,
-) -> Result<Range<Offset>, ClientError> {
-    let find = |spec| admin.offset(&at.topic, at.partition, spec, isolation);
-    Ok(find(OffsetSpec::Earliest).await?.offset..find(OffsetSpec::Latest).await?.offset)
-}
-
 /// Repeats `call` with the current leader while it fails with a retriable error.
 pub(super) async fn with_leader<T>(
     client: &Client,
     at: &TopicPartition,
     call: impl AsyncFn(Connection) -> Result<T, ClientError>,
 ) -> Result<T, ClientError> {
-    let deadline = Instant::now() + client.options().retry_timeout;
-    let (mut backoff, mut is_retry) = (Backoff::default(), false);
-    loop {
-        let attempt = async {
-            let leader = client.leader(&at.topic, at.partition, is_retry).await?;
-            let leader = leader.ok_or_else(|| refused(at, ErrorCode::LeaderNotAvailable))?;
-            call(client.broker(leader.broker).await?).await
-        };
-        match attempt.await {
-            Err(error) if error.is_retriable() && Instant::now() < deadline => {
-                backoff.wait(client, error).await
-            }
-            result => return result,
-        }
-        is_retry = true;
-    }
+    let admin = Admin::new(client.clone());
+    admin
+        .with_leader_retries(async |is_retry| {
+            call(admin.leader_of(&at.topic, at.partition, is_retry).await?.0).await
+        })
+        .await
 }
 
 pub(super) fn refused(at: &TopicPartition, code: ErrorCode) -> ClientError {

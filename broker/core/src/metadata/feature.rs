@@ -14,7 +14,7 @@ pub const METADATA_VERSION_MIN: i32 = 1;
 /// those of [`MOVE_PLANS`], and level 5 those of [`MIRRORS`].
 pub const METADATA_VERSION_MAX: i32 = 5;
 /// The first level with mirrors, reset markers and read-only topics.
-pub const MIRRORS: i32 = 5;
+pub const MIRRORS: i32 = ottla_types::mirror::FEATURE_LEVEL as i32;
 
 /// The first level at which the controller executes move plans, and leaders throttle them.
 pub const MOVE_PLANS: i32 = 4;

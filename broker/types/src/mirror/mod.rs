@@ -11,6 +11,8 @@ pub use status::{
     AbortedTransaction, MirrorState, MirrorStatus, PartitionStatus, StopPoint, TopicOrigin, TopicStatus,
 };
 
+/// The level of `ottla.metadata.version` that mirrors need.
+pub const FEATURE_LEVEL: i16 = 5;
 /// The most mirrors in one cluster.
 pub const MAX_MIRRORS: usize = 16;
 /// The time without a new record at the source that a promotion waits for by default.

@@ -69,7 +69,7 @@ impl Admin {
         let (committed, mut unread) = (self.group_offsets(&progress_group(group)).await?, BTreeMap::new());
         for partition in self.client.partitions(&topic, false).await? {
             let at = TopicPartition::new(&topic, partition);
-            let log = read::log_range(self, &at).await?;
+            let log = self.log_range(&at, crate::Isolation::ReadUncommitted).await?;
             let start = committed.get(&at).map_or(log.start, |it| it.offset.max(log.start));
             unread.insert(at, start..log.end);
         }

@@ -1,6 +1,6 @@
 //! Reads letters, and the records that they refer to, by offset.
 
-use crate::{Admin, ClientError, Consumer, ConsumerOptions, FetchedRecord, Isolation, OffsetSpec, Start};
+use crate::{Admin, ClientError, Consumer, ConsumerOptions, FetchedRecord, Isolation, Start};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::ops::Range;
 
@@ -9,11 +9,6 @@ use std::ops::Range;
 pub(super) struct Page {
     pub(super) offsets: Range<i64>,
     pub(super) records: Vec<FetchedRecord>,
-}
-
-pub(super) async fn log_range(admin: &Admin, at: &TopicPartition) -> Result<Range<i64>, ClientError> {
-    let find = |spec| admin.offset(&at.topic, at.partition, spec, Isolation::ReadUncommitted);
-    Ok(find(OffsetSpec::Earliest).await?.offset..find(OffsetSpec::Latest).await?.offset)
 }
 
 /// `offset` must be below the end of the partition.
@@ -43,7 +38,7 @@ impl Originals {
         offset: i64,
     ) -> Result<Option<FetchedRecord>, ClientError> {
         if !self.0.as_ref().is_some_and(|(cached, page)| cached == at && page.offsets.contains(&offset)) {
-            self.0 = match log_range(admin, at).await {
+            self.0 = match admin.log_range(at, Isolation::ReadUncommitted).await {
                 Ok(log) if log.contains(&offset) => Some((at.clone(), page(admin, at, offset).await?)),
                 Err(error) if error.code() != Some(ErrorCode::UnknownTopicOrPartition) => return Err(error),
                 _ => None,

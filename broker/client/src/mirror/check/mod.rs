@@ -7,10 +7,9 @@ mod topics;
 use super::{MirrorConfig, Patterns, Source, SourceMetadata};
 use crate::{Admin, ClientError};
 use ottla_protocol::ApiKey;
+use ottla_types::mirror::FEATURE_LEVEL;
 use std::collections::BTreeMap;
 
-/// The first `ottla.metadata.version` with mirrors.
-const REQUIRED_LEVEL: i16 = 5;
 /// Kafka does not report its release, but its highest Fetch version narrows it down.
 const RELEASES: [(i16, &str); 8] = [
     (18, "4.1 or later"),
@@ -112,10 +111,10 @@ async fn feature_level(admin: &Admin) -> Result<Option<i16>, ClientError> {
 impl Check<'_> {
     async fn versions(&mut self) -> Result<(), ClientError> {
         match feature_level(self.here).await? {
-            Some(REQUIRED_LEVEL..) => {}
+            Some(FEATURE_LEVEL..) => {}
             Some(level) => {
                 let message =
-                    format!("ottla.metadata.version is {level} here, and mirrors need {REQUIRED_LEVEL}");
+                    format!("ottla.metadata.version is {level} here, and mirrors need {FEATURE_LEVEL}");
                 self.report.add(Level::Blocker, message + "; see `ottla cluster features`");
             }
             None => {

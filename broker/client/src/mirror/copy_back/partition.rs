@@ -2,7 +2,7 @@
 
 use super::writer::Writer;
 use super::{Copied, CopyBackError};
-use crate::mirror::reader::{Records, log_range};
+use crate::mirror::reader::Records;
 use crate::{Admin, Isolation};
 use ottla_records::{BatchHeader, Record, TimestampType};
 use ottla_types::{Offset, TopicPartition};
@@ -62,8 +62,8 @@ impl Partition<'_> {
         admin: &Admin,
         place: &'static str,
     ) -> Result<Range<Offset>, CopyBackError> {
-        let end = log_range(admin, &self.at, Isolation::ReadUncommitted).await?.end;
-        let stable = log_range(admin, &self.at, Isolation::ReadCommitted).await?;
+        let end = admin.log_range(&self.at, Isolation::ReadUncommitted).await?.end;
+        let stable = admin.log_range(&self.at, Isolation::ReadCommitted).await?;
         if stable.end < end {
             return Err(CopyBackError::OpenTransaction { at: self.at.clone(), place });
         }

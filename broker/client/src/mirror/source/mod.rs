@@ -15,14 +15,13 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Acl, AclFilter};
+use ottla_types::mirror::FEATURE_LEVEL;
 use ottla_types::mirror::settings;
 use std::collections::BTreeMap;
 
 const TOPICS_PER_REQUEST: usize = 200;
 /// The id of Kafka's `ConfigSource.TOPIC_CONFIG`.
 const TOPIC_OVERRIDE: i8 = 1;
-/// The first `ottla.metadata.version` with mirrors.
-const MIRRORS_LEVEL: i16 = 5;
 
 #[derive(Debug, Clone)]
 pub struct Source {
@@ -60,7 +59,7 @@ impl Source {
     /// True for an Ottla cluster that can fence its topics and mirror them back.
     pub async fn has_mirrors(&self) -> Result<bool, ClientError> {
         let features = self.admin.describe_features().await?;
-        Ok(features.iter().any(|it| it.name == "ottla.metadata.version" && it.finalized >= MIRRORS_LEVEL))
+        Ok(features.iter().any(|it| it.name == "ottla.metadata.version" && it.finalized >= FEATURE_LEVEL))
     }
 
     /// The topics that the source itself has mirrored.

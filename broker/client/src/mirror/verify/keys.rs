@@ -4,7 +4,7 @@
 //! A tombstone equals an absent key. If the keys exceed the table, each pass covers a range of their hashes.
 
 use super::{Comparison, Pair};
-use crate::mirror::reader::{Records, log_range};
+use crate::mirror::reader::Records;
 use crate::{ClientError, Isolation};
 use ottla_records::Record;
 use ottla_types::Offset;
@@ -63,7 +63,7 @@ pub(super) async fn compare(
     comparison: &mut Comparison,
 ) -> Result<Option<String>, ClientError> {
     for admin in [pair.source, pair.copy] {
-        let stable = log_range(admin, &pair.at, Isolation::ReadCommitted).await?.end;
+        let stable = admin.log_range(&pair.at, Isolation::ReadCommitted).await?.end;
         let stable = stable.clamp(comparison.offsets.start, comparison.offsets.end);
         comparison.leave_out(stable..comparison.offsets.end, "wait for an open transaction");
         comparison.offsets.end = stable;
@@ -125,7 +125,7 @@ async fn read_both(
 /// A cleaner may have removed a key's records in favour of one after the compared range.
 async fn remove_rewritten(pair: &Pair<'_>, from: Offset, table: &mut LastValues) -> Result<(), ClientError> {
     for admin in [pair.source, pair.copy] {
-        let end = log_range(admin, &pair.at, Isolation::ReadCommitted).await?.end;
+        let end = admin.log_range(&pair.at, Isolation::ReadCommitted).await?.end;
         let mut later = Records::new(admin, &pair.at, from..end);
         while !table.offsets.is_empty()
             && let Some(record) = later.next().await?

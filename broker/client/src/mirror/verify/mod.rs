@@ -5,7 +5,6 @@
 mod batches;
 mod keys;
 
-use super::reader::log_range;
 use super::{MirrorStatus, Source};
 use crate::{Admin, ClientError, ConfigResource, Isolation};
 use futures::{StreamExt, stream};
@@ -70,8 +69,8 @@ impl Pair<'_> {
 
     async fn attempt(&self) -> Result<Comparison, ClientError> {
         // The copy is read first, so that a growing source is never behind it.
-        let copy = log_range(self.copy, &self.at, Isolation::ReadUncommitted).await?;
-        let source = log_range(self.source, &self.at, Isolation::ReadUncommitted).await?;
+        let copy = self.copy.log_range(&self.at, Isolation::ReadUncommitted).await?;
+        let source = self.source.log_range(&self.at, Isolation::ReadUncommitted).await?;
         let mut comparison = Comparison::of_ranges(&source, &copy, self.stop_offset);
         comparison.is_by_key = self.is_compacted(self.source).await? || self.is_compacted(self.copy).await?;
         let difference = if comparison.is_by_key {
