@@ -4,6 +4,7 @@ use anyhow::{Context, bail};
 use ottla_client::{AcknowledgeType, AcquiredRecord};
 use std::io::Write;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// This code is `EX_DATAERR` in sysexits.h.
@@ -38,6 +39,11 @@ pub(super) async fn run(command: &str, acquired: &AcquiredRecord) -> anyhow::Res
     }
     loop {
         if let Some(status) = child.0.try_wait()? {
+            if !status.success() {
+                // Ctrl-C reaches both processes, and the command's end may be noticed before this one's signal.
+                let was_signalled = status.code().is_none_or(|code| code > 128);
+                tokio::time::sleep(Duration::from_millis(if was_signalled { 250 } else { 1 })).await;
+            }
             return Ok(status);
         }
         exits.recv().await;
