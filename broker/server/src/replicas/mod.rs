@@ -12,6 +12,7 @@ pub mod maintenance;
 pub mod mirror;
 pub mod move_dirs;
 mod move_quota;
+mod pacing;
 pub mod partition;
 pub mod quota;
 pub mod read;
@@ -91,6 +92,7 @@ pub struct Replicas {
     registry: RwLock<Registry>,
     ready: Mutex<BTreeMap<BrokerId, Arc<ready::ReadyPartitions>>>,
     pub quotas: quota::Quotas,
+    pub pacing: pacing::Pacing,
     pub dirs: DirActivities,
     pub fetched: residency::FetchedBytes,
 }

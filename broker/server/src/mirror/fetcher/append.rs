@@ -6,6 +6,7 @@ use bytes::Bytes;
 use ottla_core::controller::PartitionEvent;
 use ottla_core::mirror::{Append, Objection};
 use ottla_core::replication::FetchResult;
+use ottla_types::mirror::MirrorState;
 use ottla_types::{ErrorCode, TimestampMs, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -23,16 +24,27 @@ impl SourceFetcher {
         let mut postponed = Vec::new();
         for (id, (fetched, records)) in partitions {
             let is_large = records.len() > PARTITION_FETCH_BYTES as usize / 8;
+            let began = Instant::now();
             if let Some(append) =
                 self.attempt(id, |link, stream| stream.plan(link, &fetched, records, sent_ms))
             {
                 postponed.extend(self.append_or_report(id, append).map(|append| (id, append)));
             }
             if is_large {
-                tokio::task::yield_now().await;
+                self.give_way(id, began).await;
             }
         }
         self.append_reported(postponed).await;
+    }
+
+    /// A partition that has caught up, or for whose promotion producers wait, is not slowed.
+    async fn give_way(&self, id: TopicIdPartition, began: Instant) {
+        let is_behind =
+            |it: &Stream| it.position < it.source_end && it.copy.mirrored.state() == MirrorState::Mirroring;
+        match self.link.broker.replicas.pacing.pause_after(began.elapsed(), self.link.broker.clock.now_ms()) {
+            Some(pause) if self.streams.get(&id).is_some_and(is_behind) => tokio::time::sleep(pause).await,
+            _ => tokio::task::yield_now().await,
+        }
     }
 
     /// Runs a step of a stream, and ends the stream if it objects.

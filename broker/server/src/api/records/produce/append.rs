@@ -112,6 +112,7 @@ impl<'a> Appends<'a> {
     fn append(&mut self, target: Target, records: &Bytes) {
         target.topic.metrics.produce_requests.fetch_add(1, Relaxed);
         let now = self.context.broker.clock.now();
+        self.context.broker.replicas.pacing.record_produce(now.now_ms);
         let batch = match validate(self.context, &target, records, self.started, now) {
             Ok(batch) => batch,
             Err(error) => return self.fail(&target, &error),
