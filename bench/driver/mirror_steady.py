@@ -6,9 +6,9 @@ import statistics
 import time
 from pathlib import Path
 
-from . import clusters, mirror_copiers, mirror_source, traffic
+from . import clusters, mirror_copiers, mirror_source, systems, traffic
 from .mirror_copiers import Mirror
-from .mirror_source import PARTITIONS
+from .mirror_source import PARTITIONS, RECORD_BYTES
 from .steady_scenarios import scratch_folder
 from .traffic import Numbers, Shape, prefixed
 
@@ -26,6 +26,8 @@ def _under_load(system: str, shape: Shape, seconds: float, warmup_seconds: float
         idle = {pid: _kibibytes(pid, "VmRSS") for pid in clusters.pids(copier.cluster)}
         copier.start(topic)
         mirror_source.wait_copied(copier.cluster, topic, PARTITIONS)
+        # The source and three replicas store each record.
+        systems.back_pages(int(4 * shape.rate * RECORD_BYTES * (seconds + warmup_seconds)))
         seen = traffic.measure(
             shape,
             topic=topic,
