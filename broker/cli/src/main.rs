@@ -5,14 +5,13 @@
 mod args;
 mod command_config;
 mod commands;
-mod escape;
 mod exit;
 mod input;
 mod output;
 mod progress;
-mod time;
 
 use clap::{CommandFactory, Parser, Subcommand};
+use ottla_admin::{escape, time};
 use ottla_server::process::signals::StopSignals;
 use std::process::ExitCode;
 

@@ -3,6 +3,7 @@
 //! A closed pipe only discards the output, so `| head` neither interrupts a change nor hides a failure.
 
 use crate::{escape, progress};
+pub(crate) use ottla_admin::text::{count, ids, shell_word};
 use serde_json::Value;
 use std::io::{ErrorKind, Write};
 use std::os::fd::AsFd;
@@ -108,26 +109,9 @@ pub(crate) async fn closed() {
     std::future::pending().await
 }
 
-/// Formats ids as `1,2,3`, or as `-` if there are none.
-pub(crate) fn ids(ids: &[i32]) -> String {
-    if ids.is_empty() { "-".to_owned() } else { ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",") }
-}
-
 /// Formats a value, or `-` if there is none.
 pub(crate) fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
-}
-
-/// Returns `id` for use in a suggested command, or `placeholder` if it needs quoting. Any client can choose an
-/// id, and the command may be pasted into a shell.
-pub(crate) fn shell_word<'a>(id: &'a str, placeholder: &'a str) -> &'a str {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-:/".contains(c);
-    if id.chars().all(is_plain) && !id.starts_with('-') { id } else { placeholder }
-}
-
-/// Formats a count with its noun, such as `1 topic` or `3 topics`.
-pub(crate) fn count(number: usize, thing: &str) -> String {
-    if number == 1 { format!("1 {thing}") } else { format!("{number} {thing}s") }
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use crate::escape;
 use crate::output::note;
+pub(crate) use ottla_admin::text::bytes;
 use std::fs::File;
 use std::io::{IsTerminal, Write};
 use std::os::fd::AsFd;
@@ -67,29 +68,5 @@ pub(crate) fn report_delay(cause: &dyn std::fmt::Display) {
     if printed.is_none_or(|at| at.elapsed() >= Duration::from_secs(10)) {
         *printed = Some(Instant::now());
         note!("still waiting: {cause}; see `ottla cluster health`");
-    }
-}
-
-/// Formats a size in decimal units, such as `1.5 GB`.
-pub(crate) fn bytes(bytes: u64) -> String {
-    let units = ["B", "kB", "MB", "GB", "TB"];
-    let mut value = bytes as f64;
-    let mut unit = 0;
-    while value >= 999.5 && unit + 1 < units.len() {
-        value /= 1000.0;
-        unit += 1;
-    }
-    if unit == 0 { format!("{bytes} B") } else { format!("{value:.1} {}", units[unit]) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::bytes;
-
-    #[test]
-    fn sizes_are_readable() {
-        assert_eq!(bytes(999), "999 B");
-        assert_eq!(bytes(1_500), "1.5 kB");
-        assert_eq!(bytes(2_000_000_000), "2.0 GB");
     }
 }

@@ -14,6 +14,7 @@ pub mod mirror;
 mod options;
 mod partitioner;
 mod producer;
+mod reader;
 mod share_consumer;
 
 pub use admin::{
@@ -27,18 +28,20 @@ pub use admin::{
     OpenTransaction, ProducerState, TransactionDescription, TransactionFilter, TransactionListing,
 };
 pub use admin::{Redrive, RedriveOptions, RedriveReport, ShareOffset};
-pub use client::Client;
+pub use client::{Client, Dialer};
 pub use connection::{Connection, ResponseSender};
 pub use consumer::{Consumer, ConsumerOptions, Fetched, FetchedRecord, Isolation, Start};
 #[allow(deprecated, reason = "the warning is for callers")]
 pub use deprecated::notice_silence;
 pub use error::{ApiError, ClientError};
 pub use options::{ClientOptions, DelayListener};
+pub use ottla_protocol::cluster_admin::activity;
 pub use ottla_protocol::cluster_admin::{
     AwaitedMember, BrokerReport, BrokerStatus, ClusterStatus, Disconnected, GroupReport, HeldPermit,
     LateTransaction, MetadataState, PartitionCounts, PermitDecision, PermitRequest, Reason, ReasonKind,
     Reasons, SLOW_FOLLOWER_MS, SingleReplicaPolicy,
 };
+pub use reader::Batches;
 // These former names are re-exports, because `use` cannot import variants through a type alias.
 #[doc(hidden)]
 pub use ottla_protocol::cluster_admin::{

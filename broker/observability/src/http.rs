@@ -51,7 +51,7 @@ where
             tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
-        evict_if_full(&mut connections);
+        evict_if_full(&mut connections, MAX_CONNECTIONS);
 
         // Sidecar proxies forward remote clients from other loopback addresses, such as 127.0.0.6.
         let ip = address.ip();
@@ -75,12 +75,13 @@ where
     }
 }
 
-fn evict_if_full(connections: &mut Vec<(IpAddr, JoinHandle<()>)>) {
+/// Makes room for one more of the connections, which are listed oldest first.
+pub fn evict_if_full(connections: &mut Vec<(IpAddr, JoinHandle<()>)>, limit: usize) {
     connections.retain(|(_, task)| !task.is_finished());
     let from_same_ip =
         |index: &usize| connections.iter().filter(|(ip, _)| *ip == connections[*index].0).count();
     // `max_by_key` returns the last maximum, which in reverse order is the oldest connection.
-    if connections.len() >= MAX_CONNECTIONS
+    if connections.len() >= limit
         && let Some(oldest) = (0..connections.len()).rev().max_by_key(from_same_ip)
     {
         connections.remove(oldest).1.abort();

@@ -44,7 +44,7 @@ const FIRST_PRIVATE_SLOT: usize = 112;
 const fn slot(key: i16) -> usize {
     match key {
         0..112 => key as usize,
-        FIRST_PRIVATE_KEY..10_009 => FIRST_PRIVATE_SLOT + (key - FIRST_PRIVATE_KEY) as usize,
+        FIRST_PRIVATE_KEY..10_010 => FIRST_PRIVATE_SLOT + (key - FIRST_PRIVATE_KEY) as usize,
         _ => usize::MAX,
     }
 }
@@ -96,6 +96,7 @@ macro_rules! with_private_apis {
             PeerPoll = 10_006, 0..=0, flexible NEVER, Internal;
             PeerShare = 10_007, 0..=0, flexible NEVER, Internal;
             PeerMirror = 10_008, 0..=0, flexible NEVER, Internal;
+            PeerConsole = 10_009, 0..=0, flexible NEVER, Internal;
         }
     };
 }
@@ -107,7 +108,7 @@ impl ApiKey {
     #[must_use]
     pub fn is_inter_broker(self) -> bool {
         (Self::PeerHandshake.code()..=Self::PeerProgress.code()).contains(&self.code())
-            || matches!(self, Self::PeerPoll | Self::PeerShare | Self::PeerMirror)
+            || matches!(self, Self::PeerPoll | Self::PeerShare | Self::PeerMirror | Self::PeerConsole)
     }
 
     /// Returns `None` for an unassigned key.

@@ -8,6 +8,7 @@ macro_rules! probe {
     };
 }
 
+mod activity;
 mod api;
 mod authentication;
 mod authorization;
@@ -15,6 +16,7 @@ mod bootstrap;
 mod broker;
 mod cleaner;
 pub mod config;
+pub mod console;
 mod coordinator;
 mod disk;
 mod fetcher;

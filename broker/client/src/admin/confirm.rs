@@ -7,7 +7,6 @@ use super::Admin;
 use crate::client::{Backoff, Client};
 use crate::connection::Connection;
 use crate::error::{ApiError, ClientError};
-use crate::options::ClientOptions;
 use ottla_protocol::ApiKey;
 use ottla_protocol::cluster_admin::{self, AdminRequest, AdminResponse, MetadataState};
 use ottla_types::ErrorCode;
@@ -36,7 +35,7 @@ impl Admin {
         let mut backoff = Backoff::default();
         loop {
             let connection = self.client.any().await?;
-            let state = check(&connection, self.client.options()).await;
+            let state = check(&connection, &self.client).await;
             if state == Ok(MetadataState::Current) {
                 return Ok(());
             }
@@ -57,7 +56,7 @@ impl Admin {
 
     /// Fails unless the metadata of this broker is current.
     pub(super) async fn confirm_broker(&self, id: i32) -> Result<(), ClientError> {
-        require_current(check(&self.client.broker(id).await?, self.client.options()).await?)
+        require_current(check(&self.client.broker(id).await?, &self.client).await?)
     }
 
     /// Moves the client to the first broker with current metadata. Returns `None` if none reaches a quorum.
@@ -66,11 +65,11 @@ impl Admin {
         let _ = self.client.broker_ids().await;
         let (mut checks, mut best) = (JoinSet::new(), None);
         for address in self.client.addresses().await {
-            let options = self.client.options().clone();
+            let client = self.client.clone();
             if address != stale.address() {
                 checks.spawn(tokio::time::timeout(CHECK_TIMEOUT, async move {
-                    let connection = Connection::open(&address, &options).await.ok()?;
-                    Some((check(&connection, &options).await.ok()?, connection))
+                    let connection = client.open(&address).await.ok()?;
+                    Some((check(&connection, &client).await.ok()?, connection))
                 }));
             }
         }
@@ -96,13 +95,13 @@ fn require_current(state: MetadataState) -> Result<(), ClientError> {
     Err(ClientError::refused("the cluster has no active controller", error))
 }
 
-async fn check(connection: &Connection, options: &ClientOptions) -> Result<MetadataState, ClientError> {
+async fn check(connection: &Connection, client: &Client) -> Result<MetadataState, ClientError> {
     let first = ask(connection).await;
     if !matches!(first, Err(ClientError::Closed { .. })) {
         return first;
     }
     // Apache Kafka closes the connection at every unknown request, whereas a broker that fails does so once.
-    match ask(&Connection::open(connection.address(), options).await?).await {
+    match ask(&client.open(connection.address()).await?).await {
         Err(ClientError::Closed { .. }) => Ok(MetadataState::Current),
         second => second,
     }

@@ -48,11 +48,8 @@ impl Admin {
     /// Reports on one broker's disks, followers and groups. Apache Kafka and older Ottla versions do not
     /// support this request.
     pub async fn broker_report(&self, broker: i32) -> Result<BrokerReport, ClientError> {
-        let (what, timeout) =
-            (format!("the report of broker {broker}"), self.client().options().request_timeout);
-        match exchange(&self.client().broker(broker).await?, &what, &AdminRequest::DescribeBroker {}, timeout)
-            .await?
-        {
+        let what = format!("the report of broker {broker}");
+        match self.ask_broker(broker, &what, AdminRequest::DescribeBroker {}).await? {
             AdminResponse::Broker(report) => Ok(report),
             other => Err(unexpected(&what, &other)),
         }
@@ -122,10 +119,7 @@ impl Admin {
         let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
         let brokers = self.client().any().await?.send(request).await?.brokers;
         match brokers.iter().find(|broker| broker.broker_id == id && broker.is_fenced) {
-            Some(fenced) => {
-                Connection::open(&crate::client::address(&fenced.host, fenced.port), self.client().options())
-                    .await
-            }
+            Some(fenced) => self.client().open(&crate::client::address(&fenced.host, fenced.port)).await,
             None => self.client().broker(id).await,
         }
     }
@@ -180,7 +174,7 @@ impl Admin {
     }
 }
 
-async fn exchange(
+pub(super) async fn exchange(
     connection: &Connection,
     what: &str,
     request: &AdminRequest,

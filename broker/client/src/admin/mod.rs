@@ -1,6 +1,7 @@
 //! The admin client: topics, configuration, groups, transactions, offsets and log directories.
 
 mod acls;
+mod activity;
 mod batch;
 mod cluster;
 mod configs;

@@ -4,13 +4,17 @@ use super::{Admin, missing, text};
 use crate::client::{Backoff, Leader};
 use crate::consumer::Isolation;
 use crate::error::{ApiError, ClientError};
+use crate::mirror::list_offsets;
+use futures::future::join_all;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, DeleteRecordsRequest, ListOffsetsRequest, TopicName};
-use ottla_types::ErrorCode;
-use ottla_types::TopicPartition;
+use ottla_types::{ErrorCode, LeaderEpoch, TopicPartition};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
+
+type LeaderLookup = Result<(i32, LeaderEpoch), ErrorCode>;
 
 /// The offset to look up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,6 +87,43 @@ impl Admin {
             })
         };
         self.with_leader_retries(call).await
+    }
+
+    /// Like [`Admin::offset`], with one request to each leader and without retries. Each partition has a result.
+    pub async fn offsets_of(
+        &self,
+        partitions: &[TopicPartition],
+        spec: OffsetSpec,
+        isolation: Isolation,
+    ) -> BTreeMap<TopicPartition, Result<i64, ErrorCode>> {
+        let mut leaders = Vec::new();
+        for at in partitions {
+            let leader = self.known_leader(&at.topic, at.partition, false).await;
+            let leader = leader.map_err(|error| error.code().unwrap_or(ErrorCode::NetworkException));
+            leaders.push((at, leader.map(|it| (it.broker, LeaderEpoch(it.epoch)))));
+        }
+        self.offsets_at_leaders(leaders, spec, isolation).await
+    }
+
+    /// An unreachable leader fails only its own partitions.
+    pub(crate) async fn offsets_at_leaders(
+        &self,
+        leaders: Vec<(&TopicPartition, LeaderLookup)>,
+        spec: OffsetSpec,
+        isolation: Isolation,
+    ) -> BTreeMap<TopicPartition, Result<i64, ErrorCode>> {
+        let (mut offsets, mut by_leader) = (BTreeMap::new(), BTreeMap::<i32, Vec<_>>::new());
+        for (at, leader) in leaders {
+            offsets.insert(at.clone(), leader.and(Err(ErrorCode::NetworkException)));
+            if let Ok((broker, epoch)) = leader {
+                by_leader.entry(broker).or_default().push((at.clone(), epoch));
+            }
+        }
+        let requests = by_leader.into_iter().map(|(broker, partitions)| async move {
+            list_offsets(&self.client.broker(broker).await?, &partitions, spec, isolation).await
+        });
+        offsets.extend(join_all(requests).await.into_iter().flatten().flatten());
+        offsets
     }
 
     /// The offsets that a consumer with this isolation level can read.

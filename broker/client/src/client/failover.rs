@@ -34,7 +34,7 @@ impl Client {
         loop {
             if let Some(address) = rest.next() {
                 let client = self.clone();
-                attempts.spawn(async move { Connection::open(&address, client.options()).await });
+                attempts.spawn(async move { client.open(&address).await });
             }
             match timeout(HEAD_START, attempts.join_next()).await {
                 Ok(Some(Ok(Ok(connection)))) => return Ok(connection),
@@ -91,7 +91,7 @@ impl Client {
         let request = MetadataRequest::default().with_topics(Some(Vec::new()));
         loop {
             sleep(HEAD_START).await;
-            if timeout(PROBE_TIMEOUT, Connection::open(address, self.options())).await.is_err()
+            if timeout(PROBE_TIMEOUT, self.open(address)).await.is_err()
                 && let Some(other) = self.dial_other(address).await
                 && let Ok(Ok(metadata)) = timeout(PROBE_TIMEOUT, other.send(request.clone())).await
             {

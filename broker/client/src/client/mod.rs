@@ -6,6 +6,7 @@ mod failover;
 use crate::connection::Connection;
 use crate::error::{ApiError, ClientError};
 use crate::options::ClientOptions;
+use futures::future::BoxFuture;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName};
@@ -21,6 +22,16 @@ const METADATA_MAX_AGE: Duration = Duration::from_secs(60);
 const INITIAL_BACKOFF: Duration = Duration::from_millis(20);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
+/// Opens the connections of a [`Client`].
+pub trait Dialer: std::fmt::Debug + Send + Sync {
+    /// Returns a negotiated connection whose [`Connection::address`] is `address`.
+    fn dial<'a>(
+        &'a self,
+        address: &'a str,
+        options: &'a ClientOptions,
+    ) -> BoxFuture<'a, Result<Connection, ClientError>>;
+}
+
 /// A client of one cluster. Clones share connections and cached metadata.
 #[derive(Debug, Clone)]
 pub struct Client {
@@ -30,6 +41,7 @@ pub struct Client {
 #[derive(Debug)]
 struct Inner {
     options: ClientOptions,
+    dialer: Option<Arc<dyn Dialer>>,
     bootstrap: Vec<String>,
     state: Mutex<State>,
     /// Held while bootstrapping, so that concurrent callers share one connection.
@@ -66,8 +78,18 @@ impl Client {
     /// Connects to the first reachable address in `bootstrap`, a comma-separated list of `host:port`.
     /// The port defaults to 9092, and a prefix such as `PLAINTEXT://` is ignored.
     pub async fn connect(bootstrap: &str, options: ClientOptions) -> Result<Self, ClientError> {
+        Self::connect_through(None, bootstrap, options).await
+    }
+
+    /// Like [`Client::connect`]. A `dialer` opens all connections in place of [`Connection::open`].
+    pub async fn connect_through(
+        dialer: Option<Arc<dyn Dialer>>,
+        bootstrap: &str,
+        options: ClientOptions,
+    ) -> Result<Self, ClientError> {
         let bootstrap = bootstrap::parse(bootstrap)?;
-        let inner = Inner { options, bootstrap, state: Mutex::default(), bootstrapping: Mutex::default() };
+        let inner =
+            Inner { options, dialer, bootstrap, state: Mutex::default(), bootstrapping: Mutex::default() };
         let client = Self { inner: Arc::new(inner) };
         client.any().await?;
         Ok(client)
@@ -127,9 +149,16 @@ impl Client {
         Ok(connection)
     }
 
+    pub(crate) async fn open(&self, address: &str) -> Result<Connection, ClientError> {
+        match &self.inner.dialer {
+            Some(dialer) => dialer.dial(address, self.options()).await,
+            None => Connection::open(address, self.options()).await,
+        }
+    }
+
     /// Opens a connection outside the pool, to the address that a broker advertises.
     pub(crate) async fn dial(&self, broker: i32, address: &str) -> Result<Connection, ClientError> {
-        Connection::open(address, &self.inner.options).await.map_err(|error| match error {
+        self.open(address).await.map_err(|error| match error {
             ClientError::Connect { address, reason } => ClientError::Advertised { broker, address, reason },
             other => other,
         })

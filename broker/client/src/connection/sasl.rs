@@ -29,6 +29,12 @@ pub(super) struct Session {
 }
 
 impl Connection {
+    /// Ends re-authentication, for a connection that its broker has handed over to another principal.
+    #[must_use]
+    pub fn without_reauthentication(self) -> Self {
+        Self { session: None, ..self }
+    }
+
     pub(super) async fn log_in(mut self, login: &Login) -> Result<Self, ClientError> {
         let renew_at = self.authenticate(login).await?;
         self.session = renew_at.map(|_| Arc::new(Mutex::new(Session { login: login.clone(), renew_at })));
@@ -51,7 +57,7 @@ impl Connection {
         &self,
         mut session: OwnedMutexGuard<Session>,
     ) -> tokio::task::JoinHandle<Result<OwnedMutexGuard<Session>, ClientError>> {
-        let unguarded = Self { session: None, ..self.clone() };
+        let unguarded = self.clone().without_reauthentication();
         tokio::spawn(async move {
             let renewed = unguarded.authenticate(&session.login).await;
             session.renew_at = renewed.inspect_err(|error| unguarded.in_flight.close(error))?;

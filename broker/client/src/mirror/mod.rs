@@ -5,7 +5,6 @@ mod config;
 pub mod copy_back;
 mod fence;
 pub mod groups;
-mod reader;
 mod selection;
 mod source;
 pub mod verify;

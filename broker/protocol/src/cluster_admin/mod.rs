@@ -7,6 +7,7 @@
 //! The protocol evolves by addition: readers ignore unknown fields, and unknown requests get an error.
 //! `docs/cluster-admin-api.md` is the specification.
 
+pub mod activity;
 mod report;
 
 pub use ottla_types::SingleReplicaPolicy;
@@ -39,6 +40,10 @@ pub enum AdminRequest {
     CheckMetadata {},
     /// Reports the receiving broker's disks, followers, groups and late transactions.
     DescribeBroker {},
+    /// Reports the receiving broker's traffic, sizes or lag.
+    DescribeActivity(activity::Query),
+    /// Tells the receiving broker which Kubernetes resource manages each topic or user.
+    DeclareManaged { kind: activity::ManagedKind, resources: activity::ManagedResources },
     /// Returns the current metadata, including credentials.
     BackUpMetadata {},
     /// Closes the receiving broker's connections of a principal, except the one that carries this request.
@@ -103,6 +108,7 @@ pub enum AdminResponse {
     Cluster(ClusterStatus),
     Metadata(MetadataState),
     Broker(BrokerReport),
+    Activity(activity::Activity),
     Permit(PermitDecision),
     /// The contents of a backup file. This body is not JSON, but a zero byte followed by the contents.
     #[serde(skip)]

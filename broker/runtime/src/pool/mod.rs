@@ -44,6 +44,7 @@ static PROCESS_POOL: OnceLock<&'static Pool> = OnceLock::new();
 thread_local! {
     static WORKER: OnceCell<Arc<Worker>> = const { OnceCell::new() };
     static IS_POLLING: Cell<bool> = const { Cell::new(false) };
+    static IS_EXCLUDED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// An executor that lasts as long as its process.
@@ -125,8 +126,15 @@ impl Pool {
         }
     }
 
+    /// Makes the tasks that this thread spawns run on its own Tokio runtime, away from the broker's connections.
+    pub fn exclude_this_thread() {
+        IS_EXCLUDED.set(true);
+    }
+
     pub(crate) fn current() -> Option<&'static Self> {
-        WORKER.with(|me| me.get().map(|me| me.pool)).or_else(|| PROCESS_POOL.get().copied())
+        WORKER
+            .with(|me| me.get().map(|me| me.pool))
+            .or_else(|| PROCESS_POOL.get().copied().filter(|_| !IS_EXCLUDED.get()))
     }
 
     pub(crate) fn spawn<R: Send + 'static>(

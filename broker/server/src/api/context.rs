@@ -21,7 +21,7 @@ pub struct Context {
     pub peer: std::net::SocketAddr,
     pub correlation_id: i32,
     pub client_id: String,
-    /// The name of the listener that received the request.
+    /// The listener whose addresses the client uses. The console uses those of the inter-broker listener.
     pub listener: Arc<str>,
     pub connection: Arc<ConnectionInfo>,
     /// A handler lowers this when it drops the request before a long wait.
@@ -33,13 +33,16 @@ impl Context {
     pub fn new(broker: Arc<Services>, key: ApiKey, request: &Request) -> Self {
         Self {
             quotas: RequestQuotas::of(&broker, request),
+            listener: match request.connection.is_delegated() {
+                true => broker.config.inter_broker_listener.as_str().into(),
+                false => request.connection.listener.clone(),
+            },
             broker,
             key,
             version: request.header.api_version,
             correlation_id: request.header.correlation_id,
             client_id: request.header.client_id.as_deref().unwrap_or_default().to_owned(),
             peer: request.peer(),
-            listener: request.connection.listener.clone(),
             connection: request.connection.clone(),
             retained: Retained::of(request),
         }

@@ -5,6 +5,8 @@
 
 use crate::authorization::{Action, Authorization, Caller, Intent};
 use crate::bootstrap::discovery::FoundingState;
+use crate::console::peer;
+use crate::console::sessions::Sessions;
 use crate::coordinator::batcher::MAX_PARTITIONS;
 use crate::groups::lag;
 use crate::membership::registration::Registration;
@@ -231,6 +233,20 @@ impl InterBrokerApi {
             return Response::Close;
         };
         reply(&request.header, &mirrors.map(|mirrors| mirrors.report(&body.mirror)).unwrap_or_default())
+    }
+
+    /// A broker that is still starting has no `sessions`, and serves no console.
+    pub(super) fn handle_console(&self, sessions: Option<&Sessions>, request: &Request) -> Response {
+        if let Some(refusal) = self.refusal(request) {
+            return refusal;
+        }
+        let has_peers = self.metadata.get().is_none_or(|metadata| !metadata.is_standalone());
+        let body = (has_peers && request.body.len() <= peer::MAX_REQUEST_BYTES)
+            .then(|| wire::from_json::<peer::Request>(&request.body).ok());
+        match body.flatten().filter(|it| self.peers.cluster_id() == Some(&it.cluster_id)) {
+            Some(body) => reply(&request.header, &peer::serve(body.call, sessions, &request.connection)),
+            None => Response::Close,
+        }
     }
 
     fn quorum_message(&self, connection: u64, body: Bytes) -> Response {

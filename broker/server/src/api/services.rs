@@ -2,9 +2,11 @@
 
 use super::Admission;
 use super::transactions::producer_ids::ProducerIds;
+use crate::activity::Monitor;
 use crate::authentication::Authenticator;
 use crate::authorization::Authorization;
 use crate::config::BrokerConfig;
+use crate::console::sessions::Sessions;
 use crate::groups::{GroupCoordinator, GroupMetrics};
 use crate::membership::registration::Registration;
 use crate::membership::shutdown_clearance::ShutdownClearance;
@@ -46,6 +48,8 @@ pub struct Services {
     pub transactions: Arc<TransactionCoordinator>,
     pub mirrors: Arc<Mirrors>,
     pub queues: Arc<Queues>,
+    pub activity: Arc<Monitor>,
+    pub console_sessions: Arc<Sessions>,
     pub metrics: Arc<Metrics>,
     pub diagnostics: Arc<Diagnostics>,
     pub quorum_monitor: Arc<QuorumMonitor>,

@@ -78,6 +78,9 @@ impl Handler for StartupGate {
                     .clone()
                     .handle_mirror(started.map(|it| it.clients.mirrors.clone()), request),
             ),
+            (ApiKey::PeerConsole, started) => Box::pin(std::future::ready(
+                self.inter_broker.handle_console(started.map(|it| &*it.clients.console_sessions), &request),
+            )),
             (_, Some(started)) => started.clients.clone().handle(request),
             // A produce request that waited here could be overtaken by the producer's next one.
             (ApiKey::Produce | ApiKey::PeerProgress, None) => Box::pin(std::future::ready(Response::Close)),

@@ -100,7 +100,7 @@ impl SaslRequest {
         let mut step = exchange.step(&token, &verification.credentials, self.authenticator.clock.wall_ms());
         loop {
             step = match step {
-                Step::Expensive(check) => match self.run_off_thread(check).await {
+                Step::Expensive(check) => match self.authenticator.run_off_thread(check).await {
                     Some(step) => step,
                     None => return Response::Close,
                 },
@@ -210,13 +210,6 @@ impl SaslRequest {
             &format!("malformed {} request", self.request.header.api_key),
         );
         Response::Close
-    }
-
-    /// Returns `None` if the runtime is shutting down.
-    async fn run_off_thread(&self, check: Box<dyn FnOnce() -> Step + Send>) -> Option<Step> {
-        let permit = self.authenticator.expensive_checks.clone().acquire_owned().await.ok()?;
-        // The permit moves with the work, which continues even if the client disconnects.
-        ottla_runtime::spawn_blocking(move || (check(), permit).0).await.ok()
     }
 
     /// The session lasts until the credential expires, or for `connections.max.reauth.ms` if that is shorter.

@@ -10,6 +10,7 @@
 //! - A login succeeds only if its credential is still in force at its end.
 
 pub mod bootstrap_users;
+pub mod console;
 mod exchange;
 mod jwks;
 mod listener;
@@ -28,7 +29,7 @@ use exchange::SaslRequest;
 use listener::SaslListener;
 use ottla_core::metadata::Image;
 use ottla_protocol::{ApiKey, api};
-use ottla_security::sasl::{Mechanism, RequestKind, Verdict};
+use ottla_security::sasl::{Mechanism, RequestKind, Step, Verdict};
 use outcomes::{Attempt, AttemptResult};
 use std::collections::BTreeMap;
 use std::io;
@@ -166,6 +167,13 @@ impl Authenticator {
 
     pub fn certificate_refused(&self, connection: &ConnectionInfo, reason: &str) {
         outcomes::certificate_refused(&self.authorization.audit, connection, reason);
+    }
+
+    /// Returns `None` if the runtime is shutting down.
+    async fn run_off_thread(&self, check: Box<dyn FnOnce() -> Step + Send>) -> Option<Step> {
+        let permit = self.expensive_checks.clone().acquire_owned().await.ok()?;
+        // The permit moves with the work, which continues even if the client disconnects.
+        ottla_runtime::spawn_blocking(move || (check(), permit).0).await.ok()
     }
 
     fn attempt<'a>(&'a self, connection: &'a ConnectionInfo, mechanism: Option<Mechanism>) -> Attempt<'a> {

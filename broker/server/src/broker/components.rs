@@ -1,5 +1,6 @@
 //! Builds the components that depend on the metadata node, and starts their background tasks.
 
+use crate::activity::Monitor;
 use crate::api::Admission;
 use crate::api::services::Services;
 use crate::authentication::Authenticator;
@@ -104,6 +105,7 @@ impl Base {
             partitions: config.memory.session_partitions(),
             eviction_ms: SESSION_EVICTION_MS,
         };
+        let (mirrors, queues) = (self.mirrors(groups.clone(), lag.clone()), self.queues(groups.clone()));
         Arc::new(Services {
             config: config.clone(),
             clock,
@@ -121,8 +123,10 @@ impl Base {
                 peers: peers.clone(),
                 registration: registration.clone(),
             }),
-            mirrors: self.mirrors(groups.clone(), lag),
-            queues: self.queues(groups.clone()),
+            activity: Monitor::new(metrics.clone(), groups.clone(), queues.clone(), lag),
+            console_sessions: Arc::default(),
+            mirrors,
+            queues,
             groups,
             group_metrics,
             markers,
@@ -253,6 +257,7 @@ impl Base {
         tasks.spawn(pooled(services.queues.clone().run()));
         tasks.spawn(pooled(services.queues.clone().monitor()));
         tasks.spawn(pooled(services.mirrors.clone().run()));
+        tasks.spawn(pooled(services.activity.clone().run()));
         tasks.spawn(pooled(services.diagnostics.clone().run()));
         tasks.spawn(pooled(services.quorum_monitor.clone().run()));
         Background { cleaner, maintenance, tasks }

@@ -8,6 +8,7 @@
 
 mod check;
 mod components;
+mod console;
 
 pub use check::{check, check_dirs};
 
@@ -50,7 +51,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 /// Runs a broker as this process, blocking until a stop signal or a fatal error.
-pub fn run(mut config: BrokerConfig) -> Result<(), StartError> {
+pub fn run(mut config: BrokerConfig, start_console: crate::console::Start) -> Result<(), StartError> {
     memory::tune_allocator();
     let levels = logging::init_with_audit(config.log_format, &config.log_level, &config.audit)?;
     match crate::network::raise_descriptor_limit() {
@@ -61,10 +62,14 @@ pub fn run(mut config: BrokerConfig) -> Result<(), StartError> {
         }
         Err(error) => tracing::warn!(%error, "cannot raise the open file limit; check ulimit -n"),
     }
-    Pool::run(config.worker_threads, serve(config, levels))?
+    Pool::run(config.worker_threads, serve(config, levels, start_console))?
 }
 
-async fn serve(config: BrokerConfig, levels: Levels) -> Result<(), StartError> {
+async fn serve(
+    config: BrokerConfig,
+    levels: Levels,
+    start_console: crate::console::Start,
+) -> Result<(), StartError> {
     let mut signals = StopSignals::install()?;
     let stop = Arc::new(Notify::new());
     let notifier = stop.clone();
@@ -75,8 +80,9 @@ async fn serve(config: BrokerConfig, levels: Levels) -> Result<(), StartError> {
         }
     });
     let starting = async {
+        let console = console::bind_explicit(config.console.as_ref())?;
         let broker = Broker::start(config, levels, Host::local()).await?;
-        broker.print_banner();
+        broker.print_banner(broker.start_console(console, start_console).as_deref());
         memory::drop_startup_pages();
         Ok(broker)
     };
@@ -248,11 +254,12 @@ impl Broker {
         tracing::info!("stopped");
     }
 
-    fn print_banner(&self) {
+    fn print_banner(&self, console: Option<&str>) {
         let banner = Banner {
             config: &self.services.config,
             cluster_id: self.services.dirs.cluster_id(),
             http: self.http.as_ref().map(HttpServer::address),
+            console,
         };
         // A closed stdout is no reason to stop.
         let _ = std::io::stdout().write_all(format!("{}\n", logging::banner(&banner)).as_bytes());

@@ -70,6 +70,7 @@ pub struct BrokerConfig {
     pub cluster_id: Option<String>,
     /// The address of the metrics and health endpoints; `None` disables them.
     pub http: Option<Endpoint>,
+    pub console: Option<super::ConsoleConfig>,
     pub net: NetConfig,
     pub tls: TlsConfig,
     pub sasl: SaslConfig,
@@ -136,14 +137,14 @@ impl BrokerConfig {
         let node_id = errors.note(node_id(&settings)).unwrap_or(BrokerId::NONE);
         let log_dirs = errors.note(log_dirs(&settings)).unwrap_or_default();
         let metadata_log_dir = errors.note(metadata_log_dir(&settings)).flatten();
-        let http = errors.note(http(&settings)).flatten();
+        let http = errors.note(http_endpoint(&settings, "ottla.http.listener")).flatten();
         let authorizer = errors.note(authorization::authorizer(&settings)).flatten();
         let overrides = errors.note(per_ip_overrides(&settings)).unwrap_or_default();
         let topology = (!lacks_listeners).then(|| Topology::parse(&settings, node_id, errors))??;
         let sasl = SaslConfig::parse(&settings, &topology, node_id, errors);
         let memory = memory(&settings);
         let worker_threads = settings.get(broker_key!("ottla.worker.threads"));
-        let config = Self {
+        let mut config = Self {
             node_id,
             rack: non_empty(settings.explicit_value("broker.rack")),
             rack_file: non_empty(settings.explicit_value("ottla.rack.file")).map(PathBuf::from),
@@ -161,6 +162,7 @@ impl BrokerConfig {
             metadata_log_dir,
             cluster_id: non_empty(settings.explicit_value("ottla.cluster.id")),
             http,
+            console: None,
             tls: TlsConfig::parse(&settings, &topology.protocols, errors),
             memory,
             authorizer,
@@ -201,6 +203,7 @@ impl BrokerConfig {
                 .collect(),
             settings,
         };
+        config.console = errors.note(super::ConsoleConfig::parse(&config)).flatten();
         config.check_protections(errors);
         Some(config)
     }
@@ -289,13 +292,12 @@ fn metadata_log_dir(settings: &RawSettings) -> Result<Option<PathBuf>, ConfigErr
     }
 }
 
-fn http(settings: &RawSettings) -> Result<Option<Endpoint>, ConfigError> {
-    const KEY: &str = "ottla.http.listener";
-    match settings.text(KEY) {
+pub(super) fn http_endpoint(settings: &RawSettings, key: &str) -> Result<Option<Endpoint>, ConfigError> {
+    match settings.text(key) {
         "" => Ok(None),
         address => listener::parse_endpoint(&format!("HTTP://{address}"))
             .map(Some)
-            .map_err(|_| settings.problem(KEY, "is not of the form host:port")),
+            .map_err(|_| settings.problem(key, "is not of the form host:port")),
     }
 }
 

@@ -10,6 +10,7 @@
 
 mod authorization;
 mod broker;
+mod console;
 mod environment;
 mod error;
 mod former;
@@ -41,6 +42,7 @@ mod warnings;
 
 pub use authorization::AuditConfig;
 pub use broker::{BrokerConfig, LogFormat, log_dirs};
+pub use console::ConsoleConfig;
 pub use error::{ConfigError, ConfigErrors, ConfigProblem, Origin};
 pub use jaas_file::JaasFile;
 pub use listener::{Endpoint, parse_endpoint};

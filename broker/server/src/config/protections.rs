@@ -2,6 +2,7 @@
 
 use super::listener_settings::{has_ignored_prefix, is_same_name};
 use super::{BrokerConfig, ConfigErrors, NodeRole};
+use crate::network::delegation::CONSOLE;
 use ottla_types::security::SecurityProtocol;
 use ottla_types::settings::Effect;
 use ottla_types::settings::broker::lookup_prefixed;
@@ -127,9 +128,17 @@ impl BrokerConfig {
         super::keys::lookup(key).filter(|setting| setting.effect == Effect::Applied)?;
         let connects_with =
             self.controller_listener.as_ref().map(|it| it.protocol).filter(|_| !is_restriction(name));
+        let console = self.tls.listeners.contains_key(CONSOLE).then_some(SecurityProtocol::Ssl);
         let protocols = match scope {
+            Some(CONSOLE) if self.listener_of(CONSOLE).is_none() => vec![console?],
             Some(scope) => vec![self.protocol_of(self.listener_of(scope)?)],
-            None => self.listener_protocols.values().copied().chain(connects_with).collect(),
+            None => self
+                .listener_protocols
+                .values()
+                .copied()
+                .chain(connects_with)
+                .chain(console.filter(|_| name != "ssl.client.auth"))
+                .collect(),
         };
         let is_sasl =
             ["sasl.", "ottla.sasl.", "connections.max.reauth.ms"].iter().any(|start| name.starts_with(start));

@@ -44,7 +44,7 @@ enum Share {
     Settings,
     Acls,
     Queues,
-    /// This share and the next one are reserved.
+    /// This share is reserved.
     Mirrors,
     Console,
 }
@@ -153,6 +153,11 @@ impl MemoryBudget {
     /// The budget for the transactional ids that this broker coordinates.
     pub fn transaction_bytes(&self) -> usize {
         Share::Transactions.of(self.limit_bytes)
+    }
+
+    /// The number of searches and live tails that the console runs at a time. Each holds one fetch of 1 MiB.
+    pub fn console_searches(&self) -> usize {
+        (Share::Console.of(self.limit_bytes) / MIB).clamp(4, 16)
     }
 
     /// The budget for share sessions, share-partitions and their stored state.

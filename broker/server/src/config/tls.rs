@@ -1,5 +1,6 @@
 //! The TLS settings of listeners and of connections to other brokers.
 
+use crate::network::delegation::CONSOLE;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ pub enum InterBrokerTlsMode {
 
 #[derive(Debug, Clone)]
 pub struct TlsConfig {
-    /// The SSL and SASL_SSL listeners, by name.
+    /// The SSL and SASL_SSL listeners and the console, by name.
     pub listeners: BTreeMap<String, ListenerTlsConfig>,
     pub inter_broker_mode: InterBrokerTlsMode,
     pub handshakes: HandshakeLimits,
@@ -44,11 +45,13 @@ impl TlsConfig {
         errors: &mut ConfigErrors,
     ) -> Self {
         let mut listeners = BTreeMap::new();
-        for (name, protocol) in protocols.iter().filter(|(_, protocol)| protocol.uses_tls()) {
+        let console = has_console_tls(settings).then_some((CONSOLE, SecurityProtocol::Ssl));
+        let all = protocols.iter().map(|(name, protocol)| (name.as_str(), *protocol)).chain(console);
+        for (name, protocol) in all.filter(|(_, protocol)| protocol.uses_tls()) {
             let settings = settings.for_listener(name);
-            let listener =
-                listener(&settings, *protocol).map_err(|error| settings.problem(error.key, error.reason));
-            listeners.extend(errors.note(listener).map(|listener| (name.clone(), listener)));
+            let listener = listener(&settings, name, protocol)
+                .map_err(|error| settings.problem(error.key, error.reason));
+            listeners.extend(errors.note(listener).map(|listener| (name.to_owned(), listener)));
         }
         Self {
             listeners,
@@ -66,8 +69,13 @@ impl TlsConfig {
     }
 }
 
+pub(super) fn has_console_tls(settings: &RawSettings) -> bool {
+    settings.get(broker_key!("ottla.console.tls"))
+}
+
 fn listener(
     settings: &ListenerSettings<'_>,
+    name: &str,
     protocol: SecurityProtocol,
 ) -> Result<ListenerTlsConfig, TlsError> {
     const BUILDER: &str = "principal.builder.class";
@@ -77,10 +85,13 @@ fn listener(
     }
     let rules: String = settings.get(broker_key!("ssl.principal.mapping.rules"));
     let principals = PrincipalMapper::parse(&rules)?;
-    // KIP-684: a SASL_SSL listener asks for certificates only if the setting has its prefix.
+    // KIP-684: a SASL_SSL listener asks for certificates only if the setting has its prefix. So does the console.
     let key = broker_key!("ssl.client.auth");
-    let client_auth: Option<String> =
-        if protocol.uses_sasl() { settings.get_prefixed(key) } else { Some(settings.get(key)) };
+    let client_auth: Option<String> = if protocol.uses_sasl() || name == CONSOLE {
+        settings.get_prefixed(key)
+    } else {
+        Some(settings.get(key))
+    };
     Ok(ListenerTlsConfig {
         settings: TlsSettings::parse(&|key| settings.explicit_value(key).map(str::to_owned))?,
         client_auth: match client_auth.as_deref() {

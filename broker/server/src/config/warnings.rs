@@ -32,6 +32,7 @@ const OF_BROKER: &[&str] = &[
     "offsets.commit.",
     "offsets.retention.",
     "ottla.cleanup.",
+    "ottla.console.",
     "producer.",
     "replica.",
     "transaction.abort.",
@@ -61,6 +62,7 @@ impl BrokerConfig {
             warnings.push(format!("this broker forms a cluster of its own. {QUORUM_ADVICE}"));
         }
         warnings.extend(self.access_warnings());
+        warnings.extend(self.console.as_ref().and_then(super::ConsoleConfig::warning));
         warnings.extend(self.quorum_principal_warning());
         warnings
     }
@@ -104,15 +106,20 @@ impl BrokerConfig {
         })
     }
 
+    /// Whether every client of this listener has to prove its identity.
+    pub(super) fn authenticates(&self, listener: &str) -> bool {
+        self.sasl.listeners.contains_key(listener)
+            || self.tls.listeners.get(listener).is_some_and(|it| it.client_auth == ClientAuth::Required)
+    }
+
     fn access_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
-        let authenticates = |name: &str| {
-            self.sasl.listeners.contains_key(name)
-                || self.tls.listeners.get(name).is_some_and(|it| it.client_auth == ClientAuth::Required)
-        };
-        if let Some(open) =
-            self.controller_listener.iter().flat_map(|it| &it.advertised).find(|at| !authenticates(&at.name))
-            && self.advertised_listeners.iter().any(|at| authenticates(&at.name))
+        if let Some(open) = self
+            .controller_listener
+            .iter()
+            .flat_map(|it| &it.advertised)
+            .find(|at| !self.authenticates(&at.name))
+            && self.advertised_listeners.iter().any(|at| self.authenticates(&at.name))
         {
             warnings.push(format!(
                 "the controller listener {open} authenticates no one, and carries changes of topics, users and ACLs; \

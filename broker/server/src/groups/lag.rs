@@ -10,6 +10,7 @@ use crate::process::clock::Clock;
 use crate::replicas::Replicas;
 use crate::rpc::Peers;
 use crate::rpc::progress::{MAX_PROBES, Probe, Progress};
+use ottla_core::group::coordinator::GroupSummary;
 use ottla_core::metadata::Image;
 use ottla_runtime::pooled;
 use ottla_types::{BrokerId, Offset, TimestampMs, TopicIdPartition};
@@ -32,6 +33,26 @@ fn lag(committed: Offset, progress: &Progress, now: TimestampMs) -> Lag {
     let records = (progress.high_watermark - committed).max(0);
     let since = progress.time_ms.filter(|_| records > 0);
     Lag { records, age_ms: since.map_or(0, |since| (now - since).max(0)) }
+}
+
+/// The offsets of a group in the topics that still exist, with the names of those topics.
+pub fn committed_offsets<'a>(
+    image: &'a Image,
+    group: &GroupSummary<'a>,
+) -> impl Iterator<Item = (&'a Arc<str>, TopicIdPartition, Offset)> + use<'a> {
+    let known = group
+        .offsets
+        .into_iter()
+        .flatten()
+        .filter_map(|(topic, partitions)| Some((topic, image.topic_id(topic)?, partitions)));
+    known.flat_map(|(topic, topic_id, partitions)| {
+        let current = partitions
+            .iter()
+            .filter(move |(_, known)| known.value.topic_id.is_zero() || known.value.topic_id == topic_id);
+        current.map(move |(&partition, committed)| {
+            (topic, TopicIdPartition { topic_id, partition }, committed.value.offset)
+        })
+    })
 }
 
 /// Measures lag against the local replicas and the other leaders.

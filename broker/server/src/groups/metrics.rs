@@ -3,7 +3,7 @@
 //! Only the last snapshot is kept between scrapes. At most `ottla.metrics.groups.max` groups, with
 //! `ottla.metrics.group.partitions.max` partitions in total, get their own series; the rest are only counted.
 
-use super::lag::{Lag, LagMeter};
+use super::lag::{Lag, LagMeter, committed_offsets};
 use crate::config::BrokerConfig;
 use crate::groups::GroupCoordinator;
 use crate::metadata::Metadata;
@@ -226,23 +226,15 @@ impl GroupMetrics {
 }
 
 fn sample_group(image: &Image, group: &GroupSummary<'_>, remaining: &mut usize) -> GroupSample {
-    let topics = || group.offsets.into_iter().flatten();
-    let count: usize = topics().map(|(_, partitions)| partitions.len()).sum();
+    let count: usize = group.offsets.into_iter().flatten().map(|(_, partitions)| partitions.len()).sum();
     let partitions = (count <= *remaining).then(|| {
         *remaining -= count;
-        let of_topic = |topic: &Arc<str>| image.topic_id(topic).map(|id| (topic.clone(), id));
-        let known = topics().filter_map(|(topic, partitions)| Some((of_topic(topic)?, partitions)));
-        let each = known.flat_map(|((topic, topic_id), partitions)| {
-            let current = partitions
-                .iter()
-                .filter(move |(_, known)| known.value.topic_id.is_zero() || known.value.topic_id == topic_id);
-            current.map(move |(&partition, committed)| PartitionSample {
-                topic: topic.clone(),
-                at: TopicIdPartition { topic_id, partition },
-                committed: committed.value.offset,
-                lag: None,
-                is_stale: true,
-            })
+        let each = committed_offsets(image, group).map(|(topic, at, committed)| PartitionSample {
+            topic: topic.clone(),
+            at,
+            committed,
+            lag: None,
+            is_stale: true,
         });
         each.collect()
     });

@@ -37,12 +37,35 @@ pub struct DurationHistogram {
     sum_ns: AtomicU64,
 }
 
+/// The buckets of a histogram at one moment.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct BucketCounts([u64; BOUNDS.len() + 1]);
+
+impl BucketCounts {
+    /// A quantile of the observations since `earlier`, interpolated within its bucket; `None` without any.
+    pub fn quantile_us(&self, earlier: &Self, quantile: f64) -> Option<u64> {
+        let counts = || self.0.iter().zip(earlier.0).map(|(now, before)| now.saturating_sub(before) as f64);
+        let (mut rank, mut lower) = (Some(counts().sum::<f64>() * quantile).filter(|rank| *rank > 0.0)?, 0);
+        for (count, (upper, _)) in counts().zip(BOUNDS) {
+            if rank <= count {
+                return Some(lower + ((upper - lower) as f64 * rank / count) as u64);
+            }
+            (rank, lower) = (rank - count, upper);
+        }
+        Some(lower)
+    }
+}
+
 impl DurationHistogram {
     pub fn observe(&self, duration: Duration) {
         let micros = duration.as_micros() as u64;
         let bucket = BOUNDS.partition_point(|(bound, _)| micros > *bound);
         self.buckets[bucket].fetch_add(1, Relaxed);
         self.sum_ns.fetch_add(duration.as_nanos() as u64, Relaxed);
+    }
+
+    pub fn counts(&self) -> BucketCounts {
+        BucketCounts(self.buckets.each_ref().map(|bucket| bucket.load(Relaxed)))
     }
 
     /// Writes the samples of a family `name`, with `labels` on each.
@@ -65,6 +88,16 @@ impl DurationHistogram {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_quantile_covers_only_the_later_observations() {
+        let histogram = DurationHistogram::default();
+        histogram.observe(Duration::from_secs(1));
+        let earlier = histogram.counts();
+        assert_eq!(earlier.quantile_us(&earlier, 0.5), None);
+        histogram.observe(Duration::from_micros(700));
+        assert_eq!(histogram.counts().quantile_us(&earlier, 0.5), Some(750));
+    }
 
     #[test]
     fn a_duration_counts_in_its_bucket_and_all_above() {

@@ -20,7 +20,7 @@ mod tests;
 
 pub use cluster::{ClusterSample, ControllerSample, DirSample};
 pub use exposition::Exposition;
-pub use histogram::DurationHistogram;
+pub use histogram::{BucketCounts, DurationHistogram};
 pub use partitions::{LeaderSample, PartitionSample, PartitionSource};
 pub use topics::{OTHER_TOPICS, TopicMetrics};
 
@@ -99,6 +99,15 @@ impl Metrics {
     /// The counters of a topic. The lookup locks, so callers should cache the handle.
     pub fn topic(&self, name: &str) -> Arc<TopicMetrics> {
         self.topics.topic(name)
+    }
+
+    /// The bytes that each topic has received and sent so far, including [`OTHER_TOPICS`].
+    pub fn traffic(&self) -> std::collections::BTreeMap<String, [u64; 2]> {
+        self.topics.traffic()
+    }
+
+    pub fn produce_times(&self) -> BucketCounts {
+        self.requests.total_times(ottla_protocol::ApiKey::Produce).unwrap_or_default()
     }
 
     /// Removes the series of a deleted topic.

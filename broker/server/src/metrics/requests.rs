@@ -65,6 +65,10 @@ impl RequestMetrics {
         }
     }
 
+    pub(super) fn total_times(&self, key: ApiKey) -> Option<super::BucketCounts> {
+        Some(self.apis.get(key as usize)?.get()?.stages.last()?.counts())
+    }
+
     pub(super) fn error(&self, api_key: i16, code: ErrorCode) {
         let Some(api) = self.api(api_key) else { return };
         let errors = api.errors.get_or_init(|| Box::new([const { AtomicU64::new(0) }; ERRORS]));

@@ -86,6 +86,12 @@ impl TopicMetricsMap {
         self.topics.lock().remove(name);
     }
 
+    pub(super) fn traffic(&self) -> BTreeMap<String, [u64; 2]> {
+        let bytes = |it: &TopicMetrics| [it.bytes_in.load(Relaxed), it.bytes_out.load(Relaxed)];
+        let other = (OTHER_TOPICS.to_owned(), bytes(&self.other));
+        self.topics.lock().iter().map(|(name, topic)| (name.clone(), bytes(topic))).chain([other]).collect()
+    }
+
     pub(super) fn write(&self, out: &mut Exposition) {
         let topics: Vec<_> =
             self.topics.lock().iter().map(|(name, topic)| (name.clone(), Arc::clone(topic))).collect();

@@ -139,7 +139,8 @@ impl Connection {
 
     /// Serves the connection until it closes.
     pub(crate) async fn run(mut self) {
-        self.shared.observer.connection_opened(&self.info.listener);
+        let listener = self.info.listener.clone();
+        self.shared.observer.connection_opened(&listener);
         let end = match self.accept_tls().await {
             Ok(()) => poll_fn(|cx| self.poll(cx)).await,
             Err(error) => error.into(),
@@ -147,7 +148,7 @@ impl Connection {
         self.slots.clear();
         self.info.close_reason.get_or_init(|| end.reason());
         self.shared.handler.connection_closed(&self.info);
-        self.shared.observer.connection_closed(&self.info.listener, end.reason());
+        self.shared.observer.connection_closed(&listener, end.reason());
         end.log(&self.info, &*self.shared.handler);
         let socket = self.stream.into_socket();
         if let Some(final_bytes) = end.final_bytes() {
@@ -159,7 +160,11 @@ impl Connection {
     }
 
     async fn accept_tls(&mut self) -> Result<(), HandshakeError> {
-        let Some(tls) = self.shared.config.tls.get(&*self.info.listener) else { return Ok(()) };
+        let Some(tls) =
+            self.shared.config.tls.get(&*self.info.listener).filter(|_| !self.info.is_delegated())
+        else {
+            return Ok(());
+        };
         self.timeout = Timeout::Idle;
         self.publish_deadline();
         Box::pin(tls.accept(&mut self.stream, &self.info, &self.registration)).await
@@ -310,6 +315,10 @@ impl Connection {
         started: Instant,
         cx: &mut Context<'_>,
     ) -> Result<Instant, Disconnect> {
+        if let Some(successor) = self.info.successor.get().cloned() {
+            *self.registration.entry.info.lock() = Arc::downgrade(&successor);
+            self.info = successor;
+        }
         let request_bytes = frame.len() as u64;
         let (header, body) = self.info.decode_frame(frame)?;
         // Brokers and clients both begin with these requests.

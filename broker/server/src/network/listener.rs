@@ -125,7 +125,7 @@ fn listen(address: SocketAddr, backlog: i32) -> io::Result<std::net::TcpListener
 
 /// A running server. Dropping it closes all connections.
 pub struct Server {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
     acceptors: Vec<JoinHandle<()>>,
     sweeper: JoinHandle<()>,
 }
@@ -162,6 +162,10 @@ impl Server {
 
     pub fn connections(&self) -> Connections {
         Connections(Arc::downgrade(&self.shared.registry))
+    }
+
+    pub(crate) fn tls_of(&self, listener: &str) -> Option<Arc<super::TlsListener>> {
+        self.shared.config.tls.get(listener).cloned()
     }
 
     pub fn open_connections(&self) -> usize {
@@ -292,7 +296,7 @@ fn admit(
         return;
     };
     let info = Arc::new(ConnectionInfo::new(registration.id, peer, Arc::clone(listener)));
-    registration.entry.info.get_or_init(|| Arc::downgrade(&info));
+    *registration.entry.info.lock() = Arc::downgrade(&info);
     if reserve.slots > 0 && shared.is_over_connection_limit() {
         reserve.admit(&info, &registration.entry);
     }

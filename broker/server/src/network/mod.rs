@@ -13,6 +13,7 @@
 
 mod budget;
 mod connection;
+pub(crate) mod delegation;
 mod descriptors;
 mod disconnect;
 mod frame_pool;

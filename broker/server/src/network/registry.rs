@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU8, AtomicU64, AtomicUsize, Ordering::Relaxed, Ordering::SeqCst};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
@@ -49,7 +49,7 @@ pub(crate) enum Signal {
 /// The state that a connection shares with the sweeper.
 #[derive(Debug)]
 pub(crate) struct Entry {
-    pub(crate) info: OnceLock<Weak<ConnectionInfo>>,
+    pub(crate) info: Mutex<Weak<ConnectionInfo>>,
     appending: super::stuck::Appending,
     signal: AtomicU8,
     reason: AtomicU8,
@@ -92,8 +92,7 @@ impl Connections {
     pub fn close(&self, is_selected: impl Fn(&ConnectionInfo) -> bool) -> usize {
         let Some(registry) = self.0.upgrade() else { return 0 };
         let mut entries: Vec<_> = registry.entries.lock().by_id.values().cloned().collect();
-        entries
-            .retain(|entry| entry.info.get().and_then(Weak::upgrade).is_some_and(|info| is_selected(&info)));
+        entries.retain(|entry| entry.info.lock().upgrade().is_some_and(|info| is_selected(&info)));
         entries.iter().for_each(|entry| entry.send(Signal::Close(CloseReason::Administrator)));
         entries.len()
     }
@@ -282,7 +281,7 @@ impl Registry {
 impl Entry {
     fn new() -> Self {
         Self {
-            info: OnceLock::new(),
+            info: Mutex::default(),
             appending: Default::default(),
             signal: AtomicU8::new(NO_SIGNAL),
             reason: AtomicU8::new(CloseReason::Shutdown as u8),

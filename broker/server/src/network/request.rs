@@ -72,10 +72,12 @@ pub struct ConnectionInfo {
     is_provisional: AtomicBool,
     retained_bytes: AtomicUsize,
     pub(super) close_reason: OnceLock<CloseReason>,
+    /// Replaces this state from the next request on.
+    pub(super) successor: OnceLock<Arc<Self>>,
 }
 
 impl ConnectionInfo {
-    pub(super) fn new(id: u64, peer: SocketAddr, listener: Arc<str>) -> Self {
+    pub(crate) fn new(id: u64, peer: SocketAddr, listener: Arc<str>) -> Self {
         Self {
             id,
             // A dual-stack listener reports IPv4 clients as `::ffff:a.b.c.d`.
@@ -93,6 +95,7 @@ impl ConnectionInfo {
             is_provisional: AtomicBool::new(false),
             retained_bytes: AtomicUsize::new(0),
             close_reason: OnceLock::new(),
+            successor: OnceLock::new(),
         }
     }
 

@@ -79,6 +79,11 @@ impl Queues {
         lost.into_iter().for_each(|(group, ids)| self.initialize(group, ids));
     }
 
+    /// The unfinished records of each share-partition at its last sample.
+    pub fn lags(&self) -> Vec<(ShareKey, i64)> {
+        self.metrics.samples.lock().iter().map(|(key, counts)| (key.clone(), counts.lag())).collect()
+    }
+
     pub fn write_metrics(&self, out: &mut Exposition) {
         let metrics = &self.metrics;
         let (sessions, partitions) = ({ self.sessions.lock().count() }, { self.partitions.lock().len() });

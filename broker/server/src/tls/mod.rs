@@ -199,6 +199,7 @@ fn warn_of_weak_settings(broker: &BrokerConfig, listener: &str, mode: InterBroke
     }
     const KEY: &str = "ssl.client.auth";
     if broker.tls.listeners[listener].client_auth == ClientAuth::None
+        && listener != crate::network::delegation::CONSOLE
         && broker.settings.get::<String>(broker_key!(KEY)) != "none"
         && broker.settings.for_listener(listener).get_prefixed::<String>(broker_key!(KEY)).is_none()
     {

@@ -52,6 +52,9 @@ pub(crate) struct BrokerArgs {
     /// Address of the metrics and health endpoints, or `none` to disable them.
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<String>,
+    /// Address of the web console, or `none` to disable it.
+    #[arg(long, value_name = "HOST:PORT")]
+    console: Option<String>,
     /// ID of this broker (node.id).
     #[arg(long, value_name = "ID")]
     node_id: Option<u32>,
@@ -94,7 +97,10 @@ pub(crate) fn run(args: BrokerArgs) -> anyhow::Result<()> {
     let (is_secure, sources) = (args.secure, args.sources());
     // The check adds the problems that a start would meet only after these were fixed.
     let load = || BrokerConfig::load(&sources).map_err(|_| ottla_server::check(&sources).1);
-    ottla_server::run(if is_secure { secure::configure(sources.clone())? } else { load()? })?;
+    ottla_server::run(
+        if is_secure { secure::configure(sources.clone())? } else { load()? },
+        ottla_console::start,
+    )?;
     Ok(())
 }
 
@@ -106,11 +112,12 @@ fn flags(args: BrokerArgs) -> Vec<String> {
             |one: &str| if one.contains("://") { one.to_owned() } else { format!("{protocol}://{one}") };
         listen.split(',').map(|one| named(one.trim())).collect::<Vec<_>>().join(",")
     });
-    let http = args.http.map(|http| if http == "none" { String::new() } else { http });
+    let optional = |address: String| if address == "none" { String::new() } else { address };
     let short = [
         ("log.dirs", args.data_dir),
         ("listeners", listeners),
-        ("ottla.http.listener", http),
+        ("ottla.http.listener", args.http.map(optional)),
+        ("ottla.console.listener", args.console.map(optional)),
         ("node.id", args.node_id.map(|id| id.to_string())),
         ("ottla.log.format", args.log_format),
         ("ottla.log.level", args.log_level),

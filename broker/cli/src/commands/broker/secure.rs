@@ -102,7 +102,8 @@ fn write_client_files(files: &Files, server: &str, login: &Login) -> anyhow::Res
 
 fn usage_hint(files: &Files, server: &str) -> String {
     let (java, librdkafka) = (files.path(JAVA_CLIENT), files.path(LIBRDKAFKA_CLIENT));
-    let (java, librdkafka) = (java.display(), librdkafka.display());
+    let (java, librdkafka, users) =
+        (java.display(), librdkafka.display(), files.path(USERS).display().to_string());
     format!(
         "Clients need TLS and a password. Try it as the user {ADMIN}:
 
@@ -111,6 +112,8 @@ fn usage_hint(files: &Files, server: &str) -> String {
   ottla user create alice
   echo hello | kcat -F '{librdkafka}' -P -t orders
   kafka-topics.sh --bootstrap-server {server} --command-config \"$OTTLA_COMMAND_CONFIG\" --list
+
+The password for the console is in {users}.
 "
     )
 }

@@ -1,29 +1,18 @@
 //! `ottla cluster health` lists the cluster's problems, each with a suggested next step.
 
 use crate::args::{ConnectArgs, OutputArgs};
-use crate::output::{self, count, note, shell_word};
+use crate::output::{self, count, note};
 use crate::time;
 use anyhow::ensure;
 use clap::Args;
-use ottla_client::mirror::MirrorStatus;
-use ottla_client::{
-    Admin, BrokerReport, BrokerStatus, ClientError, ClusterStatus, DelayListener, LateTransaction,
-    MetadataState, OpenTransaction, SLOW_FOLLOWER_MS,
-};
-use ottla_core::diagnostics::{Examples, quote};
-use ottla_types::TopicPartition;
-use ottla_types::settings::CLEANUP_PAUSED;
+use ottla_admin::health::{DEFAULT_MAX_LAG_SECONDS, Findings, Problem, findings};
+use ottla_client::{Admin, ClientError, DelayListener};
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
-use tokio::task::JoinSet;
+use std::time::Duration;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 /// A broker that takes longer to respond is reported as a problem.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// A broker has this long to apply the latest metadata and to open what it leads.
-const SETTLE_TIME: Duration = Duration::from_secs(2);
-const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Args)]
 pub(crate) struct HealthArgs {
@@ -31,36 +20,12 @@ pub(crate) struct HealthArgs {
     #[arg(short, long)]
     watch: bool,
     /// Report a group whose oldest unread record is older than this.
-    #[arg(long, default_value_t = 600, value_name = "SECONDS")]
+    #[arg(long, default_value_t = DEFAULT_MAX_LAG_SECONDS, value_name = "SECONDS")]
     max_lag: u32,
     #[command(flatten)]
     output: OutputArgs,
     #[command(flatten)]
     connect: ConnectArgs,
-}
-
-struct Problem {
-    /// Excludes values that change between checks, so that `--watch` can compare summaries.
-    summary: String,
-    detail: String,
-    next: String,
-}
-
-fn problem(summary: impl Into<String>, detail: impl Into<String>, next: impl Into<String>) -> Problem {
-    Problem { summary: summary.into(), detail: detail.into(), next: next.into() }
-}
-
-/// The result of one check.
-struct Findings {
-    problems: Vec<Problem>,
-    /// Tasks that remain for the administrator, although all partitions are served.
-    notices: Vec<Problem>,
-}
-
-impl From<Problem> for Findings {
-    fn from(only: Problem) -> Self {
-        Self { problems: vec![only], notices: Vec::new() }
-    }
 }
 
 pub(crate) async fn run(args: HealthArgs) -> anyhow::Result<()> {
@@ -71,7 +36,7 @@ pub(crate) async fn run(args: HealthArgs) -> anyhow::Result<()> {
         };
     }
     let admin = connect(&args).await;
-    let Findings { problems, notices } = findings(admin.clone(), &args).await;
+    let Findings { problems, notices } = findings(admin.clone(), args.max_lag).await;
     print(&problems, &notices, &args)?;
     // The error of the connection determines the exit code.
     admin?;
@@ -82,7 +47,7 @@ pub(crate) async fn run(args: HealthArgs) -> anyhow::Result<()> {
 async fn watch(args: &HealthArgs) -> anyhow::Result<()> {
     let mut printed = None;
     loop {
-        let Findings { problems, notices } = findings(connect(args).await, args).await;
+        let Findings { problems, notices } = findings(connect(args).await, args.max_lag).await;
         let summaries =
             Some(problems.iter().chain(&notices).map(|problem| problem.summary.clone()).collect::<Vec<_>>());
         if printed != summaries {
@@ -95,12 +60,6 @@ async fn watch(args: &HealthArgs) -> anyhow::Result<()> {
 
 async fn connect(args: &HealthArgs) -> Result<Admin, ClientError> {
     args.connect.connect_with(TIMEOUT, DelayListener(None)).await.map(Admin::new)
-}
-
-async fn findings(admin: Result<Admin, ClientError>, args: &HealthArgs) -> Findings {
-    let next = "check --bootstrap, and the processes and logs of the brokers; after lost disks, see docs/recovery.md";
-    let checked = async { check(admin?, args).await }.await;
-    checked.unwrap_or_else(|error| problem("the cluster does not respond", error.to_string(), next).into())
 }
 
 fn print(problems: &[Problem], notices: &[Problem], args: &HealthArgs) -> std::io::Result<()> {
@@ -130,273 +89,4 @@ fn print(problems: &[Problem], notices: &[Problem], args: &HealthArgs) -> std::i
         output::line(&format!("{summary}: {detail}"))?;
         output::line(&format!("  next: {next}"))
     })
-}
-
-async fn check(admin: Admin, args: &HealthArgs) -> Result<Findings, ClientError> {
-    if let MetadataState::NoQuorum(reason) | MetadataState::Unconfirmed(reason) =
-        admin.check_metadata().await?
-    {
-        let next =
-            "start the missing brokers or repair the network between them, then `ottla cluster quorum`";
-        return Ok(problem("the cluster has no active controller", reason, next).into());
-    }
-    let status = admin.cluster_status().await?;
-    let mut problems: Vec<Problem> =
-        status.brokers.iter().filter(|broker| broker.fenced).map(fenced).collect();
-    problems.extend(status.controllers.iter().filter(|node| node.fenced).map(|node| Problem {
-        summary: format!("controller {} ({}) is down", node.id, node.address),
-        ..fenced(node)
-    }));
-    problems.extend(status.full_controllers.iter().map(|id| {
-        let detail = "its metadata log is using up the reserved space";
-        problem(format!("the disk of controller {id} is full"), detail, "free or add space on its volume")
-    }));
-    let mut reports = BTreeMap::new();
-    for (id, result) in settled_reports(&admin, &status).await {
-        match result {
-            Ok(report) => drop(reports.insert(id, report)),
-            Err(error) => problems.push(problem(
-                format!("broker {id} does not respond"),
-                error.to_string(),
-                "check its log; `ottla cluster info` shows the advertised addresses",
-            )),
-        }
-    }
-    problems.extend(reports.iter().flat_map(|(id, report)| directories(*id, report)));
-    problems.extend(partitions(&status));
-    problems.extend(reports.iter().flat_map(|(id, report)| unserved(*id, report, &status)));
-    problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));
-    problems.extend(reports.values().flat_map(|report| groups(report, args.max_lag)));
-    problems.extend(reports.values().flat_map(|report| &report.late_transactions).map(late_transaction));
-    // An older broker does not know the request.
-    problems.extend(admin.mirrors().await.iter().flatten().filter_map(stuck_mirror));
-    // The comparison needs every coordinator, so it would only wait for what is already reported.
-    if status.partitions.offline == 0
-        && reports.len() == status.brokers.iter().filter(|it| !it.fenced).count()
-    {
-        problems.extend(hanging_transactions(&admin, &reports).await);
-    }
-    Ok(Findings { problems, notices: notices(&reports) })
-}
-
-fn stuck_mirror(mirror: &MirrorStatus) -> Option<Problem> {
-    let name = &mirror.name;
-    let failed = mirror.topics.iter().find_map(|topic| {
-        let failure = topic.partitions.iter().find_map(|it| it.failure.as_ref())?;
-        let detail = format!("topic {}: {}", topic.name, failure.message);
-        Some(problem(
-            format!("mirror {name} has failed partitions"),
-            detail,
-            failure.remedy(name, &topic.name),
-        ))
-    });
-    let error =
-        mirror.source_error.as_ref().filter(|_| mirror.topics.iter().any(|it| it.state().is_copying()));
-    let next = "check the source; if it is lost, fail over as docs/standby.md describes";
-    failed.or(error.map(|error| problem(format!("mirror {name} cannot read its source"), error, next)))
-}
-
-fn notices(reports: &BTreeMap<i32, BrokerReport>) -> Vec<Problem> {
-    let paused = reports.values().any(|report| report.is_cleanup_paused).then(|| {
-        let next = format!("check the topics' settings, then `ottla config delete brokers {CLEANUP_PAUSED}`");
-        problem("retention and compaction are paused", "the logs grow without limit", next)
-    });
-    let strays = reports.iter().filter(|(_, report)| !report.stray_logs.is_empty()).map(|(id, report)| {
-        let next = "they may hold the only copy of some records; see docs/recovery.md#stray-logs";
-        problem(format!("broker {id} has stray logs"), &report.stray_logs, next)
-    });
-    paused.into_iter().chain(strays).collect()
-}
-
-/// The reports of the unfenced brokers. Those that may be in the middle of a change are asked again.
-async fn settled_reports(
-    admin: &Admin,
-    status: &ClusterStatus,
-) -> BTreeMap<i32, Result<BrokerReport, ClientError>> {
-    let unfenced = status.brokers.iter().filter(|broker| !broker.fenced);
-    let mut pending: Vec<i32> = unfenced.map(|broker| broker.id).collect();
-    let (mut reports, mut deadline) = (BTreeMap::new(), None);
-    loop {
-        reports.extend(reports_of(admin, pending.clone()).await);
-        pending
-            .retain(|id| reports[id].as_ref().is_ok_and(|report| unserved(*id, report, status).count() > 0));
-        if pending.is_empty() || Instant::now() >= *deadline.get_or_insert(Instant::now() + SETTLE_TIME) {
-            return reports;
-        }
-        tokio::time::sleep(SETTLE_INTERVAL).await;
-    }
-}
-
-/// A broker with stale metadata does not know all partitions that it should serve.
-fn unserved(id: i32, report: &BrokerReport, status: &ClusterStatus) -> impl Iterator<Item = Problem> {
-    let stale = report.metadata_offset.filter(|offset| *offset < status.metadata_offset).map(|offset| {
-        problem(
-            format!("broker {id} has stale metadata"),
-            format!("it is at offset {offset}, and the controller at {}", status.metadata_offset),
-            format!(
-                "check the disk of broker {id} and its network to the other brokers; `ottla cluster quorum`"
-            ),
-        )
-    });
-    stale.into_iter().chain(report.unserved_partitions.iter().map(move |(cause, names)| {
-        problem(
-            format!("broker {id} does not serve partitions that it leads, because {cause}"),
-            names,
-            format!("look for these partitions in the log of broker {id}, and see docs/recovery.md"),
-        )
-    }))
-}
-
-/// Queries the brokers concurrently, so that several hung brokers cost only one timeout.
-pub(crate) async fn reports_of(
-    admin: &Admin,
-    brokers: impl IntoIterator<Item = i32>,
-) -> BTreeMap<i32, Result<BrokerReport, ClientError>> {
-    let ask = |id| {
-        let admin = admin.clone();
-        async move { (id, admin.broker_report(id).await) }
-    };
-    brokers.into_iter().map(ask).collect::<JoinSet<_>>().join_all().await.into_iter().collect()
-}
-
-fn fenced(broker: &BrokerStatus) -> Problem {
-    let restart = broker
-        .permit
-        .as_ref()
-        .map(|permit| format!(", restarting with a permit ({})", permit.reason))
-        .unwrap_or_default();
-    problem(
-        format!("broker {} ({}) is fenced", broker.id, broker.address),
-        format!("its last heartbeat was {} s ago{restart}", broker.silent_ms / 1000),
-        "start it; if it is running, check its log and that other brokers reach its advertised.listeners; `ottla cluster brokers`",
-    )
-}
-
-fn directories(id: i32, report: &BrokerReport) -> impl Iterator<Item = Problem> {
-    let full = report.full_directories.iter().map(move |path| {
-        let shrink = if report.is_cleanup_paused { "resume retention" } else { "lower retention" };
-        let next = format!("free space, {shrink} or expand the volume; `ottla cluster dirs --broker {id}`");
-        problem(format!("log directory {path} of broker {id} is full"), "it accepts no records", next)
-    });
-    full.chain(report.offline_directories.iter().map(move |(path, cause)| {
-        let next =
-            format!("repair or replace the disk and restart the broker; `ottla cluster dirs --broker {id}`");
-        problem(format!("log directory {path} of broker {id} is offline"), cause, next)
-    }))
-}
-
-fn partitions(status: &ClusterStatus) -> impl Iterator<Item = Problem> {
-    let (counts, names) = (status.partitions, &status.examples);
-    let states = [
-        (counts.offline, "offline", &names.offline, "unavailable"),
-        (
-            counts.under_min_isr,
-            "below min.insync.replicas, refusing acks=all",
-            &names.under_min_isr,
-            "under-min-isr",
-        ),
-        (counts.under_replicated, "under-replicated", &names.under_replicated, "under-replicated"),
-    ];
-    states.into_iter().filter(|(number, ..)| *number > 0).map(|(number, state, names, flag)| {
-        problem(
-            format!("{} {state}", count(number, "partition")),
-            names,
-            format!("`ottla topic describe --{flag}`"),
-        )
-    })
-}
-
-fn slow_follower(broker: &BrokerStatus, reports: &BTreeMap<i32, BrokerReport>) -> Option<Problem> {
-    let id = Some(broker.id).filter(|_| !broker.fenced)?;
-    let lags = reports.iter().filter_map(|(leader, report)| {
-        Some((*leader, report.followers.iter().find(|follower| follower.broker == id)?.in_sync_lag_ms))
-    });
-    let (leaders, lags): (Vec<i32>, Vec<u64>) =
-        lags.filter(|(_, lag_ms)| *lag_ms >= SLOW_FOLLOWER_MS).unzip();
-    Some(problem(
-        format!("broker {id} is a slow follower"),
-        format!(
-            "it lags up to {} ms behind leader {}, which delays acks=all",
-            lags.iter().max()?,
-            output::ids(&leaders)
-        ),
-        format!(
-            "check the disk, CPU and network of broker {id}; before restarting it, `ottla cluster can-restart {id}`"
-        ),
-    ))
-}
-
-fn groups(report: &BrokerReport, max_lag_seconds: u32) -> impl Iterator<Item = Problem> {
-    let stuck = report.awaited_members.chunk_by(|a, b| a.group == b.group).map(|members| {
-        let (group, seconds) = (&members[0].group, members[0].waited_ms / 1000);
-        let names: Examples = members.iter().map(|member| member.description.clone()).collect();
-        problem(
-            format!("group {} is stuck in a rebalance", quote(group)),
-            format!("it has waited {seconds} s for member {names}"),
-            format!(
-                "check that this client is polling; `ottla group describe {} --members`",
-                shell_word(group, "GROUP")
-            ),
-        )
-    });
-    stuck.chain(report.groups.iter().filter_map(move |group| {
-        let seconds = Some(group.lag_ms? / 1000).filter(|seconds| *seconds > max_lag_seconds.into())?;
-        Some(problem(
-            format!("group {} is lagging", quote(&group.group)),
-            format!("{} records and {seconds} s behind, with {}", group.lag?, count(group.members, "member")),
-            format!("`ottla group describe {}`", shell_word(&group.group, "GROUP")),
-        ))
-    }))
-}
-
-fn late_transaction(late: &LateTransaction) -> Problem {
-    let LateTransaction { topic, partition, start_offset, idle_ms } = late;
-    problem(
-        format!("partition {topic}-{partition} has a late transaction"),
-        format!(
-            "it has been idle for {} s and blocks read_committed at offset {start_offset}",
-            idle_ms / 1000
-        ),
-        format!(
-            "`ottla transaction find-hanging --topic {} --partition {partition}`",
-            shell_word(topic, "TOPIC")
-        ),
-    )
-}
-
-/// Reports a transaction that no coordinator will end, without waiting until it is late.
-async fn hanging_transactions(admin: &Admin, reports: &BTreeMap<i32, BrokerReport>) -> Vec<Problem> {
-    let unstable = reports.values().flat_map(|report| &report.unstable_partitions);
-    let unstable: BTreeSet<_> =
-        unstable.map(|(topic, index)| TopicPartition::new(topic.as_str(), *index)).collect();
-    if unstable.is_empty() {
-        return Vec::new();
-    }
-    let check = async {
-        let mut open = admin.describe_producers(&unstable).await?;
-        open.retain(|state| state.transaction_start_offset.is_some());
-        admin.check_open_transactions(&open).await
-    };
-    match check.await {
-        Ok(checked) => checked.iter().filter_map(hanging_transaction).collect(),
-        Err(error) => vec![problem(
-            "open transactions cannot be checked",
-            error.to_string(),
-            "`ottla transaction find-hanging`",
-        )],
-    }
-}
-
-fn hanging_transaction(checked: &OpenTransaction) -> Option<Problem> {
-    let OpenTransaction::Hanging(state) = checked else { return None };
-    let (at, offset) = (&state.partition, state.transaction_start_offset?);
-    let topic = shell_word(&at.topic, "TOPIC");
-    Some(problem(
-        format!("partition {at} has a hanging transaction"),
-        format!("no coordinator knows it, and it blocks read_committed at offset {offset}"),
-        format!(
-            "`ottla transaction abort --topic {topic} --partition {} --start-offset {offset}`",
-            at.partition
-        ),
-    ))
 }

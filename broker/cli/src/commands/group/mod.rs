@@ -8,10 +8,10 @@ mod selection;
 pub(crate) mod share;
 
 use crate::args::{ConnectArgs, OutputArgs};
-use crate::commands::cluster::health::reports_of;
 use crate::output::{self, Table, note};
 use anyhow::bail;
 use clap::{Args, Subcommand};
+use ottla_admin::health::reports_of;
 use ottla_client::Admin;
 use ottla_types::TopicPartition;
 use serde_json::json;

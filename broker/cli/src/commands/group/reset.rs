@@ -7,7 +7,8 @@ use crate::output::{self, Table, note};
 use crate::{input, time};
 use anyhow::{Context, bail};
 use clap::Args;
-use ottla_client::{Admin, ClientError, Isolation, OffsetSpec};
+use ottla_admin::reset::{self, Target};
+use ottla_client::Admin;
 use ottla_types::TopicPartition;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -83,38 +84,16 @@ pub(crate) struct ResetArgs {
 pub(super) async fn run(args: ResetArgs) -> anyhow::Result<()> {
     let admin = Admin::confirmed(args.connect.connect().await?).await?;
     let is_share_group = args.queue || admin.is_share_group(&args.group).await?;
-    let current = if is_share_group {
-        super::share::start_offsets(&admin, &args.group).await?
-    } else {
-        let committed = admin.group_offsets(&args.group).await?;
-        committed.into_iter().map(|(at, committed)| (at, committed.offset)).collect()
-    };
-    let wanted = wanted(&admin, &args, &current).await?;
-    let mut planned = BTreeMap::new();
-    for (at, target) in wanted {
-        let offset = resolve(&admin, &at, target, current.get(&at).copied()).await?;
-        planned.insert(at, offset);
-    }
-    if args.execute && is_share_group {
-        admin.alter_share_group_offsets(&args.group, &planned).await?;
-    } else if args.execute {
-        admin.commit_group_offsets(&args.group, &planned).await?;
+    let current = reset::current(&admin, &args.group, is_share_group).await?;
+    let planned = reset::plan(&admin, wanted(&admin, &args, &current).await?, &current).await?;
+    if args.execute {
+        reset::apply(&admin, &args.group, is_share_group, &planned).await?;
     }
     print(&args, &current, &planned)?;
     if !args.execute && !args.export {
         note!("dry run: nothing was changed; add --execute to apply this plan");
     }
     Ok(())
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Target {
-    Earliest,
-    Latest,
-    Current,
-    Offset(i64),
-    Time(i64),
-    Shift(i64),
 }
 
 impl ResetArgs {
@@ -174,38 +153,6 @@ async fn wanted(
         wanted.extend(chosen.into_iter().map(|at| (at, target)));
     }
     Ok(wanted)
-}
-
-/// Resolves a target to an offset, clamped to the partition's available range.
-async fn resolve(
-    admin: &Admin,
-    at: &TopicPartition,
-    target: Target,
-    current: Option<i64>,
-) -> Result<i64, ClientError> {
-    let ask = async |spec| {
-        let found = admin.offset(&at.topic, at.partition, spec, Isolation::ReadUncommitted).await?;
-        Ok::<i64, ClientError>(found.offset)
-    };
-    let (first, end) = (ask(OffsetSpec::Earliest).await?, ask(OffsetSpec::Latest).await?);
-    let from_here = || {
-        current.ok_or_else(|| {
-            ClientError::Misuse(format!("cannot shift {at}: the group has no committed offset"))
-        })
-    };
-    let offset = match target {
-        Target::Earliest => first,
-        Target::Latest => end,
-        Target::Offset(offset) => offset,
-        // Kafka's tool also uses the end offset if none is committed.
-        Target::Current => current.unwrap_or(end),
-        Target::Shift(records) => from_here()?.saturating_add(records),
-        Target::Time(time) => match ask(OffsetSpec::Timestamp(time)).await? {
-            -1 => end,
-            found => found,
-        },
-    };
-    Ok(offset.clamp(first, end))
 }
 
 fn print(

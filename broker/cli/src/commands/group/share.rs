@@ -3,11 +3,10 @@
 use super::DeleteOffsetsArgs;
 use crate::args::OutputArgs;
 use crate::output::{self, Table, note};
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use ottla_client::{Admin, GroupDescription, Isolation, OffsetSpec, ShareOffset};
 use ottla_types::TopicPartition;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 
 const OFFSET_RESET: &str = "share.auto.offset.reset";
 const FIGURES: [&str; 6] = ["lag", "available", "in_flight", "delayed", "archiving", "dead"];
@@ -112,26 +111,13 @@ async fn hint_about_skipped_records(admin: &Admin, group: &str, starts: &[(&Topi
 /// Prints nothing if the caller may not read the group's settings.
 pub(crate) async fn hint_before_joining(admin: &Admin, group: &str, topics: &[String]) {
     if defaults_to_latest(admin, group).await
-        && let Ok(started) = start_offsets(admin, group).await
+        && let Ok(started) = ottla_admin::reset::current(admin, group, true).await
     {
         for topic in topics.iter().filter(|topic| started.keys().all(|at| at.topic != **topic)) {
             let advice = reset_advice(group, topic);
             note!("hint: this group starts at the end of {topic:?} ({OFFSET_RESET}=latest). {advice}");
         }
     }
-}
-
-/// Omits the partitions that the group has not fetched yet.
-pub(super) async fn start_offsets(
-    admin: &Admin,
-    group: &str,
-) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
-    let mut starts = BTreeMap::new();
-    for (at, offset) in admin.share_group_offsets(group).await? {
-        let start = offset.with_context(|| format!("the start offset of {at}"))?.start_offset;
-        starts.extend(start.map(|start| (at, start)));
-    }
-    Ok(starts)
 }
 
 /// The columns of `ottla group list`, each unknown if its request fails.

@@ -4,11 +4,10 @@ use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::note;
 use anyhow::ensure;
 use clap::{Arg, Args};
-use ottla_client::mirror::{Altered, MirrorAction, MirrorStatus, PartitionStatus, Patterns};
+pub(super) use ottla_admin::mirror::partitions;
+pub(super) use ottla_admin::text::abbreviate;
+use ottla_client::mirror::{Altered, MirrorAction, MirrorStatus, Patterns};
 use ottla_client::{Admin, ClientError};
-
-/// A longer list of names is abbreviated in messages.
-const MAX_NAMES: usize = 10;
 
 #[derive(Debug, Args)]
 pub(super) struct Target {
@@ -87,19 +86,4 @@ impl Selection {
 
 pub(super) fn topic_names(status: &MirrorStatus) -> Vec<String> {
     status.topics.iter().map(|topic| topic.name.clone()).collect()
-}
-
-/// Yields each partition with the name of its topic.
-pub(super) fn partitions(status: &MirrorStatus) -> impl Iterator<Item = (&str, &PartitionStatus)> {
-    status
-        .topics
-        .iter()
-        .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.name.as_str(), partition)))
-}
-
-pub(super) fn abbreviate(names: &[String]) -> String {
-    match names.split_at_checked(MAX_NAMES) {
-        Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
-        _ => names.join(", "),
-    }
 }

@@ -7,6 +7,7 @@ use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table, note};
 use crate::time;
 use clap::{Args, Subcommand};
+use ottla_admin::transactions::{self, is_open};
 use ottla_client::{Admin, TransactionFilter};
 use serde_json::json;
 
@@ -21,7 +22,6 @@ Examples:
 
 const STATES: [&str; 6] =
     ["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort"];
-const OPEN_STATES: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -124,10 +124,6 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
     Ok(table.print()?)
 }
 
-fn is_open(state: &str) -> bool {
-    OPEN_STATES.contains(&state)
-}
-
 async fn describe(args: DescribeArgs) -> anyhow::Result<()> {
     let found = args.connect.admin().await?.describe_transaction(&args.transactional_id).await?;
     let open_ms =
@@ -155,8 +151,6 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<()> {
 
 async fn terminate(args: TerminateArgs) -> anyhow::Result<()> {
     let (admin, id) = (Admin::confirmed(args.connect.connect().await?).await?, &args.transactional_id);
-    // Fencing a mistyped id would create it.
-    let found = admin.describe_transaction(id).await?;
-    admin.fence_producer(id, found.timeout_ms).await?;
+    transactions::terminate(&admin, id).await?;
     Ok(output::line(&format!("{}: its producer is fenced, and no transaction is open", id.escape_debug()))?)
 }

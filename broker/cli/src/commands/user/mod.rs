@@ -6,8 +6,9 @@ use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table, note};
 use anyhow::{anyhow, bail, ensure};
 use clap::{Args, Subcommand};
-use ottla_client::{Admin, ClientError, Mechanism, Password, ScramChange};
-use ottla_types::scram::{DEFAULT_ITERATIONS, ScramMechanism};
+use ottla_admin::users::{self, apply, mechanisms_of};
+use ottla_client::{Admin, Mechanism, Password, ScramChange};
+use ottla_types::scram::ScramMechanism;
 use serde_json::json;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -119,15 +120,11 @@ async fn store_password(
     default: Vec<ScramMechanism>,
 ) -> anyhow::Result<()> {
     let password = args.password_file.as_deref().map_or_else(|| Ok(Password::generate()), read_password)?;
-    let present: Vec<_> = admin.describe_scram_users(&[&args.user]).await?.into_values().flatten().collect();
-    for mechanism in args.mechanism.map_or(default, |only| vec![only]) {
-        let change = ScramChange::set(&args.user, mechanism, password.clone());
-        let before = present.iter().find(|info| info.mechanism == mechanism).map(|info| info.iterations);
-        let iterations = args.iterations.or(before).unwrap_or(DEFAULT_ITERATIONS);
-        apply(admin, ScramChange { iterations, ..change }).await?;
-    }
-    for other in present.iter().filter(|info| args.mechanism.is_some_and(|only| only != info.mechanism)) {
-        note!("warning: the old password stays valid for {}", other.mechanism);
+    let present = mechanisms_of(admin, &args.user).await?;
+    let mechanisms = args.mechanism.map_or(default, |only| vec![only]);
+    users::set_password(admin, &args.user, &password, &mechanisms, args.iterations).await?;
+    for other in present.iter().filter(|other| !mechanisms.contains(other)) {
+        note!("warning: the old password stays valid for {other}");
     }
     if args.password_file.is_none() {
         // This is the only copy, so a closed pipe is a failure.
@@ -178,18 +175,6 @@ async fn delete(args: DeleteArgs) -> anyhow::Result<()> {
         }
     }
     Ok(())
-}
-
-async fn mechanisms_of(admin: &Admin, user: &str) -> Result<Vec<ScramMechanism>, ClientError> {
-    let described = admin.describe_scram_users(&[user]).await?;
-    Ok(described.into_values().flatten().map(|info| info.mechanism).collect())
-}
-
-async fn apply(admin: &Admin, change: ScramChange) -> Result<(), ClientError> {
-    let results = admin.alter_scram_credentials(vec![change]).await?;
-    results.into_iter().try_for_each(|(user, result)| {
-        result.map_err(|error| ClientError::refused(format!("cannot change user {user}"), error))
-    })
 }
 
 fn scram_mechanism(name: &str) -> Result<ScramMechanism, &'static str> {

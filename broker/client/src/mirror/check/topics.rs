@@ -2,7 +2,8 @@
 
 use super::Level::{Blocker, Note, Warning};
 use super::{Check, Topic};
-use crate::mirror::{Patterns, StartPosition, reader};
+use crate::mirror::{Patterns, StartPosition};
+use crate::reader;
 use crate::{ClientError, Isolation, OffsetSpec};
 use futures::{StreamExt, stream};
 use ottla_records::{BatchError, BatchHeader};

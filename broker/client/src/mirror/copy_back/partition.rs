@@ -2,7 +2,7 @@
 
 use super::writer::Writer;
 use super::{Copied, CopyBackError};
-use crate::mirror::reader::Records;
+use crate::reader::Records;
 use crate::{Admin, Isolation};
 use ottla_records::{BatchHeader, Record, TimestampType};
 use ottla_types::{Offset, TopicPartition};

@@ -5,7 +5,7 @@
 use super::CopyBackError;
 use crate::admin::{check_error, text};
 use crate::client::Backoff;
-use crate::mirror::reader::{malformed, refused, with_leader};
+use crate::reader::{malformed, refused, with_leader};
 use crate::{Client, ClientError};
 use bytes::Bytes;
 use ottla_protocol::ProduceRequest;

@@ -3,7 +3,6 @@
 use super::{Source, SourceMetadata};
 use crate::admin::text;
 use crate::{ClientError, Connection, Isolation, OffsetSpec};
-use futures::future::join_all;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, TopicName};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
@@ -61,18 +60,9 @@ impl Source {
         spec: OffsetSpec,
         isolation: Isolation,
     ) -> SourceOffsets {
-        let (mut offsets, mut by_leader) = (SourceOffsets::new(), BTreeMap::<i32, Vec<_>>::new());
-        for at in partitions {
-            let leader = metadata.leader(&at.topic, at.partition);
-            offsets.insert(at.clone(), leader.and(Err(ErrorCode::NetworkException)));
-            if let Ok(leader) = leader {
-                by_leader.entry(leader.broker).or_default().push((at.clone(), leader.epoch));
-            }
-        }
-        let requests = by_leader.into_iter().map(|(broker, partitions)| async move {
-            list_offsets(&self.admin.client().broker(broker).await?, &partitions, spec, isolation).await
-        });
-        offsets.extend(join_all(requests).await.into_iter().flatten().flatten());
-        offsets
+        let leader =
+            |at: &TopicPartition| metadata.leader(&at.topic, at.partition).map(|it| (it.broker, it.epoch));
+        let leaders = partitions.iter().map(|at| (at, leader(at))).collect();
+        self.admin.offsets_at_leaders(leaders, spec, isolation).await
     }
 }

@@ -1,7 +1,7 @@
 //! Compares two logs byte for byte, except for the leader epochs.
 
 use super::{Comparison, Pair};
-use crate::mirror::reader::Batches;
+use crate::reader::Batches;
 use crate::{ClientError, Isolation};
 use ottla_records::control::RESET_PRODUCER_ID;
 use ottla_records::{BatchHeader, RecordBatch};

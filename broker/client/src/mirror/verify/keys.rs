@@ -4,7 +4,7 @@
 //! A tombstone equals an absent key. If the keys exceed the table, each pass covers a range of their hashes.
 
 use super::{Comparison, Pair};
-use crate::mirror::reader::Records;
+use crate::reader::Records;
 use crate::{ClientError, Isolation};
 use ottla_records::Record;
 use ottla_types::Offset;

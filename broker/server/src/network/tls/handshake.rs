@@ -183,10 +183,19 @@ impl TlsListener {
         Ok(())
     }
 
-    fn authenticate(&self, session: &Session, info: &ConnectionInfo) -> Result<(), HandshakeError> {
-        let certificate = session.state().peer_certificates().and_then(<[_]>::first);
+    /// The configuration for a new connection.
+    pub(crate) fn config(&self) -> Arc<ServerConfig> {
+        self.config.load_full()
+    }
+
+    /// `None` unless a client certificate determines the principal.
+    pub(crate) fn principal_of(
+        &self,
+        state: &rustls::CommonState,
+    ) -> Result<Option<Principal>, HandshakeError> {
+        let certificate = state.peer_certificates().and_then(<[_]>::first);
         let Some((certificate, principals)) = certificate.zip(self.principals.as_ref()) else {
-            return Ok(());
+            return Ok(None);
         };
         let subject = CertificateInfo::from_der(certificate)?.subject;
         let name = principals.user_name(&subject).ok_or(HandshakeError::NoPrincipal(subject))?;
@@ -194,6 +203,11 @@ impl TlsListener {
         if principal.is_reserved() && !self.serves_brokers {
             return Err(HandshakeError::Reserved(principal));
         }
+        Ok(Some(principal))
+    }
+
+    fn authenticate(&self, session: &Session, info: &ConnectionInfo) -> Result<(), HandshakeError> {
+        let Some(principal) = self.principal_of(session.state())? else { return Ok(()) };
         info.authenticate_as(&principal);
         tracing::debug!(
             target: AUDIT_TARGET,

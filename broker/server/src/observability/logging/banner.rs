@@ -13,6 +13,8 @@ pub struct Banner<'a> {
     pub cluster_id: &'a str,
     /// The bound address of the HTTP server, if it is enabled.
     pub http: Option<SocketAddr>,
+    /// The URL of the console, if it is enabled.
+    pub console: Option<&'a str>,
 }
 
 /// Renders the text to print once the broker is serving.
@@ -31,6 +33,9 @@ pub fn banner(banner: &Banner<'_>) -> String {
     }
     if let Some(endpoint) = config.controller_listener.as_ref().and_then(|it| it.advertised.as_ref()) {
         row("quorum", &endpoint.address());
+    }
+    if let Some(url) = banner.console {
+        row("console", url);
     }
     if let Some(http) = banner.http {
         row("http", &format!("http://{http}  (/metrics, /livez, /readyz)"));

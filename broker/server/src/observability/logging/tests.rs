@@ -114,10 +114,16 @@ fn json_logs_are_one_object_a_line() {
 fn the_banner_shows_addresses_and_an_example() {
     let config = BrokerConfig::load(&Sources::default()).unwrap();
     let http = Some("127.0.0.1:9644".parse().unwrap());
-    let text = banner(&Banner { config: &config, cluster_id: "abcDEF", http });
+    let text = banner(&Banner {
+        config: &config,
+        cluster_id: "abcDEF",
+        http,
+        console: Some("http://127.0.0.1:9480"),
+    });
     for expected in [
         "clients     127.0.0.1:9092\n",
         "http        http://127.0.0.1:9644",
+        "console     http://127.0.0.1:9480\n",
         "data        ./ottla-data\n",
         "cluster id  abcDEF\n",
         "broker id   1\n",

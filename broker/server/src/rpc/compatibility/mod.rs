@@ -155,7 +155,8 @@ fn the_binary_bodies_are_those_of_released_builds() {
 #[test]
 fn the_inter_broker_apis_keep_their_keys_and_headers() {
     use ApiKey::{
-        PeerForward, PeerHandshake, PeerMirror, PeerPoll, PeerProgress, PeerQuorum, PeerShare, PeerWakeFetch,
+        PeerConsole, PeerForward, PeerHandshake, PeerMirror, PeerPoll, PeerProgress, PeerQuorum, PeerShare,
+        PeerWakeFetch,
     };
     let keys: Vec<_> =
         (0..=i16::MAX).filter_map(ApiKey::from_code).filter(|key| key.is_inter_broker()).collect();
@@ -169,10 +170,11 @@ fn the_inter_broker_apis_keep_their_keys_and_headers() {
             PeerProgress,
             PeerPoll,
             PeerShare,
-            PeerMirror
+            PeerMirror,
+            PeerConsole
         ]
     );
-    for (key, code) in keys.into_iter().zip((10_000..10_005).chain(10_006..10_009)) {
+    for (key, code) in keys.into_iter().zip((10_000..10_005).chain(10_006..10_010)) {
         assert_eq!((key.code(), key.api().min), (code, 0));
         assert_eq!((key.request_header_version(0), key.response_header_version(0)), (1, 0));
     }

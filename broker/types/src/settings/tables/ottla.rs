@@ -26,6 +26,16 @@ pub const ROWS: &[Setting] = &[
     ),
     row("ottla.cluster.id", Kind::String, "", ANY, Medium, ReadOnly)
         .applied("Cluster id to format new log directories with; generated if empty."),
+    row("ottla.console.hosts", Kind::List, "", ANY, Medium, ReadOnly)
+        .applied("Host names under which browsers reach the console, besides localhost and the advertised ones."),
+    row("ottla.console.listener", Kind::String, "127.0.0.1:9480", ANY, Medium, ReadOnly)
+        .applied("Address of the web console; empty disables it."),
+    row("ottla.console.open", Kind::Boolean, "false", ANY, Medium, ReadOnly)
+        .applied("Whether the console may be used beyond localhost without TLS and, on an open cluster, without a login."),
+    row("ottla.console.read.only", Kind::Boolean, "false", ANY, Medium, ReadOnly)
+        .applied("Whether the console refuses all changes."),
+    row("ottla.console.tls", Kind::Boolean, "false", ANY, Medium, ReadOnly)
+        .applied("Whether the console uses HTTPS, with the ssl.* settings or those prefixed with listener.name.console."),
     row("ottla.founding.brokers", Kind::Long, "0", between(0, 1000), Medium, ReadOnly).applied(
         "Initial cluster size, of which a majority can found the cluster; 0 means all configured brokers.",
     ),

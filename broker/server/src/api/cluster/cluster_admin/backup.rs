@@ -17,7 +17,7 @@ pub async fn take(context: &Context) -> AdminResponse {
     let metadata = &context.broker.metadata;
     // Without an authorizer, only the listener separates brokers from clients.
     if !context.broker.authorization.is_enabled()
-        && *context.listener != *context.broker.config.inter_broker_listener
+        && *context.connection.listener != *context.broker.config.inter_broker_listener
     {
         let message = "without an authorizer, only the inter-broker listener serves backups";
         return failed(ErrorCode::ClusterAuthorizationFailed, message.to_owned());

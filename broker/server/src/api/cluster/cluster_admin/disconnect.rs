@@ -14,6 +14,7 @@ pub(super) async fn close(context: &Context, principal: &str) -> AdminResponse {
     let broker = &context.broker;
     let (metadata, has_keys) =
         tokio::join!(broker.quorum_monitor.check(), broker.authenticator.refresh_trusted_keys());
+    broker.console_sessions.end_all_of(&principal);
     let connections = broker
         .connections
         .close(|other| other.id != context.connection.id && *other.principal() == principal);

@@ -3,6 +3,7 @@
 //! The API is served on the same listeners as Kafka's admin APIs. A status needs Describe on the cluster, and
 //! a change needs Alter. Responses name only the topics and groups that the client may describe.
 
+mod activity;
 mod availability;
 mod backup;
 mod disconnect;
@@ -60,19 +61,23 @@ fn decode(context: &Context, body: &Bytes) -> Result<AdminRequest, (ErrorCode, S
     if body.len() > wire::MAX_PLAN_REQUEST_BYTES {
         return Err(too_large());
     }
-    // Only a plan may be this large, so it is decoded only for a client that may submit one.
+    // Only a plan or a declaration may be this large, so it is decoded only for a client that may submit one.
     if !context.has_cluster_permission(Operation::Alter) {
         authorize(context, AdminRequest::SubmitMovePlan(NewMovePlan::default()))?;
     }
     let request = blocking::run_if(true, || wire::from_bytes(body)).ok();
-    request.filter(|request| matches!(request, AdminRequest::SubmitMovePlan(_))).ok_or_else(too_large)
+    request
+        .filter(|request| {
+            matches!(request, AdminRequest::SubmitMovePlan(_) | AdminRequest::DeclareManaged { .. })
+        })
+        .ok_or_else(too_large)
 }
 
 fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (ErrorCode, String)> {
     let operations = match &request {
         AdminRequest::BackUpMetadata {} => backup::PERMISSIONS,
         // The response has only the topics that the client may describe.
-        AdminRequest::Mirror(MirrorRequest::DescribeOrigins {}) => &[],
+        AdminRequest::Mirror(MirrorRequest::DescribeOrigins {}) | AdminRequest::DescribeActivity(_) => &[],
         AdminRequest::CheckMetadata {}
         | AdminRequest::Mirror(MirrorRequest::Describe { .. })
         | AdminRequest::DescribeBroker {}
@@ -84,6 +89,7 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         | AdminRequest::ReleasePermit { .. }
         | AdminRequest::Disconnect { .. }
         | AdminRequest::Cordon { .. }
+        | AdminRequest::DeclareManaged { .. }
         | AdminRequest::SubmitMovePlan(_)
         | AdminRequest::Mirror(MirrorRequest::Alter { .. })
         | AdminRequest::AlterMovePlan { .. }
@@ -130,6 +136,13 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
             return AdminResponse::Metadata(context.broker.quorum_monitor.check().await);
         }
         AdminRequest::DescribeBroker {} => return AdminResponse::Broker(describe_broker(context).await),
+        AdminRequest::DescribeActivity(query) => {
+            return AdminResponse::Activity(activity::describe(context, query).await);
+        }
+        AdminRequest::DeclareManaged { kind, resources } => {
+            context.broker.activity.managed.replace(kind, resources, context.broker.clock.now_ms());
+            return AdminResponse::Done {};
+        }
         AdminRequest::BackUpMetadata {} => return backup::take(context).await,
         AdminRequest::Disconnect { principal } => return disconnect::close(context, &principal).await,
         AdminRequest::DescribeMovePlans {} => {
@@ -158,6 +171,10 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
             Request::UnregisterBroker { broker: BrokerId(broker), only_if_unused: !force }
         }
     };
+    submit(context, request, command).await
+}
+
+async fn submit(context: &Context, request: AdminRequest, command: Request) -> AdminResponse {
     let metadata = &context.broker.metadata;
     let audit = context.begin_audit(&command);
     let submitted = match request {

@@ -38,7 +38,7 @@ pub(super) fn reader_of(context: &Context, request: &FetchRequest) -> Result<Rea
     }
     let (broker, epoch) = (BrokerId(broker), BrokerEpoch(epoch));
     let is_authorized = context.authorize(Operation::ClusterAction, Resource::CLUSTER).is_ok();
-    if !is_authorized || *context.listener != *context.broker.config.inter_broker_listener {
+    if !is_authorized || *context.connection.listener != *context.broker.config.inter_broker_listener {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
     match context.image().broker(broker) {

@@ -21,7 +21,7 @@ const FETCH_BYTES: i32 = 2 << 20;
 const EMPTY_FETCHES: usize = 6;
 
 /// Repeats `call` with the current leader while it fails with a retriable error.
-pub(super) async fn with_leader<T>(
+pub(crate) async fn with_leader<T>(
     client: &Client,
     at: &TopicPartition,
     call: impl AsyncFn(Connection) -> Result<T, ClientError>,
@@ -34,16 +34,16 @@ pub(super) async fn with_leader<T>(
         .await
 }
 
-pub(super) fn refused(at: &TopicPartition, code: ErrorCode) -> ClientError {
+pub(crate) fn refused(at: &TopicPartition, code: ErrorCode) -> ClientError {
     ClientError::refused(format!("partition {at}"), ApiError { code, message: None })
 }
 
-pub(super) fn malformed(at: &TopicPartition, error: &BatchError) -> ClientError {
+pub(crate) fn malformed(at: &TopicPartition, error: &BatchError) -> ClientError {
     ClientError::Protocol { what: format!("a batch of {at}"), reason: error.to_string() }
 }
 
 /// Fetches from the start of `range`, from a leader that has reached its end. The first batch may exceed `max_bytes`.
-pub(super) async fn fetch(
+pub(crate) async fn fetch(
     client: &Client,
     at: &TopicPartition,
     range: &Range<Offset>,
@@ -78,12 +78,13 @@ pub(super) async fn fetch(
     .await
 }
 
-/// The batches that overlap a range. `ReadCommitted` leaves out those of aborted transactions.
-pub(super) struct Batches<'a> {
+/// The batches that overlap a range.
+pub struct Batches<'a> {
     client: &'a Client,
     at: &'a TopicPartition,
     unread: Range<Offset>,
     isolation: Isolation,
+    fetch_bytes: i32,
     fetched: Split,
     /// The first offsets and producers of the aborted transactions in `fetched`, the earliest last.
     aborted: Vec<(Offset, i64)>,
@@ -92,25 +93,63 @@ pub(super) struct Batches<'a> {
 }
 
 impl<'a> Batches<'a> {
-    pub(super) fn new(
+    /// With `ReadCommitted`, `unread` must end at or below the last stable offset.
+    #[must_use]
+    pub fn new(
         admin: &'a Admin,
         at: &'a TopicPartition,
         unread: Range<Offset>,
         isolation: Isolation,
     ) -> Self {
         let (client, fetched) = (admin.client(), split(Bytes::new()));
-        Self { client, at, unread, isolation, fetched, aborted: Vec::new(), hidden: BTreeSet::new() }
+        Self {
+            client,
+            at,
+            unread,
+            isolation,
+            fetch_bytes: FETCH_BYTES,
+            fetched,
+            aborted: Vec::new(),
+            hidden: BTreeSet::new(),
+        }
     }
 
-    pub(super) async fn next(&mut self) -> Result<Option<RecordBatch>, ClientError> {
+    /// Limits the following fetches. A larger batch is still returned whole.
+    pub fn set_fetch_bytes(&mut self, bytes: i32) {
+        self.fetch_bytes = bytes;
+    }
+
+    /// False if the leader has returned no batch for the end of the range.
+    #[must_use]
+    pub fn has_reached_end(&self) -> bool {
+        self.unread.is_empty()
+    }
+
+    /// Fetches once, even if the range is empty, and fails if the client may not read the partition.
+    pub async fn check_access(&mut self) -> Result<(), ClientError> {
+        self.refill().await
+    }
+
+    pub(crate) async fn next(&mut self) -> Result<Option<RecordBatch>, ClientError> {
+        while let Some((batch, is_aborted)) = self.next_with_aborted().await? {
+            if !is_aborted {
+                return Ok(Some(batch));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the next batch, and whether it is aborted, which only `ReadCommitted` detects.
+    pub async fn next_with_aborted(&mut self) -> Result<Option<(RecordBatch, bool)>, ClientError> {
         let (mut fetches, mut backoff) = (0, Backoff::default());
         while !self.unread.is_empty() {
             match self.fetched.next() {
                 Some(Ok(batch)) if batch.header.next_offset() <= self.unread.start => {}
                 Some(Ok(batch)) => {
                     (self.unread.start, fetches) = (batch.header.next_offset(), 0);
-                    if batch.header.base_offset < self.unread.end && !self.is_aborted(&batch.header) {
-                        return Ok(Some(batch));
+                    if batch.header.base_offset < self.unread.end {
+                        let is_aborted = self.is_aborted(&batch.header);
+                        return Ok(Some((batch, is_aborted)));
                     }
                 }
                 Some(Err(BatchError::Truncated { .. })) => {}
@@ -129,7 +168,7 @@ impl<'a> Batches<'a> {
     }
 
     async fn refill(&mut self) -> Result<(), ClientError> {
-        let data = fetch(self.client, self.at, &self.unread, self.isolation, FETCH_BYTES).await?;
+        let data = fetch(self.client, self.at, &self.unread, self.isolation, self.fetch_bytes).await?;
         self.aborted =
             data.aborted_transactions.iter().flatten().map(|it| (it.first_offset, *it.producer_id)).collect();
         self.aborted.sort_by_key(|transaction| Reverse(*transaction));
@@ -150,14 +189,14 @@ impl<'a> Batches<'a> {
 }
 
 /// The committed records within a range.
-pub(super) struct Records<'a> {
+pub(crate) struct Records<'a> {
     batches: Batches<'a>,
     range: Range<Offset>,
     current: Option<(BatchHeader, RecordIter)>,
 }
 
 impl<'a> Records<'a> {
-    pub(super) fn new(admin: &'a Admin, at: &'a TopicPartition, range: Range<Offset>) -> Self {
+    pub(crate) fn new(admin: &'a Admin, at: &'a TopicPartition, range: Range<Offset>) -> Self {
         Self {
             batches: Batches::new(admin, at, range.clone(), Isolation::ReadCommitted),
             range,
@@ -166,16 +205,16 @@ impl<'a> Records<'a> {
     }
 
     /// The header of the last returned record's batch.
-    pub(super) fn header(&self) -> Option<&BatchHeader> {
+    pub(crate) fn header(&self) -> Option<&BatchHeader> {
         self.current.as_ref().map(|(header, _)| header)
     }
 
     /// False if the leader has returned no batch for the end of the range.
-    pub(super) fn has_reached_end(&self) -> bool {
-        self.batches.unread.is_empty()
+    pub(crate) fn has_reached_end(&self) -> bool {
+        self.batches.has_reached_end()
     }
 
-    pub(super) async fn next(&mut self) -> Result<Option<Record>, ClientError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Record>, ClientError> {
         let at = self.batches.at;
         loop {
             if let Some(record) = self.current.as_mut().and_then(|(_, records)| records.next()) {

@@ -15,7 +15,7 @@ fn needs_escape(character: char) -> bool {
 }
 
 /// Returns `text` as one printable line.
-pub(crate) fn line(text: &str) -> Cow<'_, str> {
+pub fn line(text: &str) -> Cow<'_, str> {
     if !text.contains(needs_escape) {
         return text.into();
     }
@@ -34,7 +34,7 @@ pub(crate) fn line(text: &str) -> Cow<'_, str> {
 }
 
 /// Keeps the line breaks of a message, but indents its later lines, so that none passes for another message.
-pub(crate) fn message(text: &str) -> String {
+pub fn message(text: &str) -> String {
     let indented = |(index, text): (usize, &str)| {
         let indent = if index == 0 || text.starts_with(' ') { "" } else { "  " };
         format!("{indent}{}", line(text))
@@ -43,7 +43,7 @@ pub(crate) fn message(text: &str) -> String {
 }
 
 /// Writes `bytes` as one printable line, with `\xff` for a byte that is not UTF-8.
-pub(crate) fn write_bytes(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
+pub fn write_bytes(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
     bytes
         .utf8_chunks()
         .try_for_each(|part| write!(out, "{}{}", line(part.valid()), part.invalid().escape_ascii()))

@@ -4,19 +4,19 @@ use jiff::civil::DateTime;
 use jiff::tz::Offset;
 use jiff::{Span, SpanRelativeTo, Timestamp};
 
-pub(crate) fn now_ms() -> i64 {
+pub fn now_ms() -> i64 {
     Timestamp::now().as_millisecond()
 }
 
 /// Formats a timestamp as RFC 3339 in UTC. Producers can send any value, so one outside the calendar's range
 /// is printed as a number.
-pub(crate) fn format(timestamp_ms: i64) -> String {
+pub fn format(timestamp_ms: i64) -> String {
     Timestamp::from_millisecond(timestamp_ms)
         .map_or_else(|_| timestamp_ms.to_string(), |time| format!("{time:.3}"))
 }
 
 /// Parses Unix milliseconds, or an ISO 8601 date with an optional time. The offset defaults to UTC.
-pub(crate) fn parse(text: &str) -> Result<i64, String> {
+pub fn parse(text: &str) -> Result<i64, String> {
     if let Ok(timestamp_ms @ 0..) = text.parse() {
         return Ok(timestamp_ms);
     }
@@ -26,7 +26,7 @@ pub(crate) fn parse(text: &str) -> Result<i64, String> {
 }
 
 /// Parses an ISO 8601 duration, as Kafka's tools do, or a short form such as `90s` or `7d`.
-pub(crate) fn parse_duration(text: &str) -> Result<i64, String> {
+pub fn parse_duration(text: &str) -> Result<i64, String> {
     let span = text.trim().to_ascii_lowercase().parse::<Span>();
     span.and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()))
         .ok()
@@ -36,7 +36,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<i64, String> {
 }
 
 /// Formats a duration with at most two units, such as `3 min 20 s`.
-pub(crate) fn format_duration(ms: u64) -> String {
+pub fn format_duration(ms: u64) -> String {
     match ms / 1000 {
         0 => format!("{ms} ms"),
         seconds @ 1..60 => format!("{seconds} s"),

@@ -1,0 +1,11 @@
+//! The administrative procedures and the wording that the CLI and the console share. They act only through a client.
+
+pub mod access;
+pub mod escape;
+pub mod health;
+pub mod mirror;
+pub mod reset;
+pub mod text;
+pub mod time;
+pub mod transactions;
+pub mod users;

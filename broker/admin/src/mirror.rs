@@ -1,0 +1,199 @@
+//! Sums up the progress of a mirror, and estimates its rate and remaining time from consecutive reports.
+
+use crate::text::abbreviate;
+use crate::text::{bytes, count};
+use crate::time;
+use ottla_client::mirror::{MirrorState, MirrorStatus, PartitionStatus};
+use serde_json::json;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Instant;
+
+/// Rates are averaged over this many reports.
+const WINDOW: usize = 30;
+/// The copy of a busy topic always has some lag, and counts as caught up while it is at most this old.
+const CAUGHT_UP_MS: u64 = 2_000;
+
+#[derive(Debug, Clone, Copy)]
+struct Sample {
+    at: Instant,
+    copied_bytes: u64,
+    lag: u64,
+}
+
+#[derive(Debug, Default)]
+pub struct Trend {
+    samples: VecDeque<Sample>,
+    max_lag: u64,
+}
+
+impl Trend {
+    pub fn observe(&mut self, status: &MirrorStatus) {
+        match total_lag(status) {
+            Some(lag) => self.add(Sample { at: Instant::now(), copied_bytes: status.copied_bytes, lag }),
+            None => self.samples.clear(),
+        }
+    }
+
+    fn add(&mut self, sample: Sample) {
+        // The count of a broker that restarts begins at zero.
+        self.samples.retain(|earlier| earlier.copied_bytes <= sample.copied_bytes);
+        if self.samples.len() == WINDOW {
+            self.samples.pop_front();
+        }
+        self.samples.push_back(sample);
+        self.max_lag = self.max_lag.max(sample.lag);
+    }
+
+    fn per_second(&self, change: fn(&Sample, &Sample) -> u64) -> Option<f64> {
+        let (first, last) = (self.samples.front()?, self.samples.back()?);
+        (last.at > first.at).then(|| change(first, last) as f64 / (last.at - first.at).as_secs_f64())
+    }
+
+    pub fn bytes_per_second(&self) -> Option<u64> {
+        self.per_second(|first, last| last.copied_bytes - first.copied_bytes).map(|rate| rate as u64)
+    }
+
+    /// Uses the rate at which the lag shrinks, because the source keeps growing.
+    pub fn remaining_ms(&self) -> Option<u64> {
+        let rate =
+            self.per_second(|first, last| first.lag.saturating_sub(last.lag)).filter(|rate| *rate > 0.0)?;
+        Some((self.samples.back()?.lag as f64 / rate * 1000.0) as u64)
+    }
+}
+
+/// Yields each partition with the name of its topic.
+pub fn partitions(status: &MirrorStatus) -> impl Iterator<Item = (&str, &PartitionStatus)> {
+    status
+        .topics
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.name.as_str(), partition)))
+}
+
+/// Counts the topics in each state, as in `2 MIRRORING, 1 STOPPED`.
+pub fn states(status: &MirrorStatus) -> String {
+    let counts = MirrorState::ALL.into_iter().filter_map(|state| {
+        let topics = status.topics.iter().filter(|topic| topic.state() == state).count();
+        (topics > 0).then(|| format!("{topics} {state}"))
+    });
+    counts.reduce(|all, next| format!("{all}, {next}")).unwrap_or_else(|| "no topics".to_owned())
+}
+
+/// The offsets that remain to be copied, or `None` if that is unknown for a partition.
+pub fn total_lag(status: &MirrorStatus) -> Option<u64> {
+    partitions(status).map(|(_, partition)| remaining(partition)).sum()
+}
+
+pub fn remaining(partition: &PartitionStatus) -> Option<u64> {
+    if partition.state >= MirrorState::Stopping { Some(0) } else { partition.lag() }
+}
+
+pub fn is_caught_up(status: &MirrorStatus) -> bool {
+    let mut active =
+        partitions(status).map(|(_, it)| it).filter(|it| it.state != MirrorState::Stopped).peekable();
+    status.source_error.is_none()
+        && active.peek().is_some()
+        && active.all(|it| {
+            it.state.is_copying() && it.lag().is_some() && it.lag_ms.is_some_and(|ms| ms <= CAUGHT_UP_MS)
+        })
+}
+
+pub fn summary(status: &MirrorStatus, trend: &Trend) -> String {
+    let Some(lag) = total_lag(status) else { return "the lag is unknown".to_owned() };
+    let outlook = match trend.remaining_ms() {
+        _ if is_caught_up(status) => "caught up".to_owned(),
+        _ if lag == 0 || !partitions(status).any(|it| it.1.state.is_copying()) => states(status),
+        Some(ms) => {
+            let percent = (100.0 * (1.0 - lag as f64 / trend.max_lag as f64)).floor();
+            format!("{percent}% done, about {} remaining", time::format_duration(ms))
+        }
+        None if trend.samples.len() < WINDOW => "estimating the time".to_owned(),
+        None => "the lag is not shrinking".to_owned(),
+    };
+    let rate = trend.bytes_per_second().map(|rate| format!(" at {}/s", bytes(rate))).unwrap_or_default();
+    format!("{} copied{rate}, lag {}, {outlook}", bytes(status.copied_bytes), count(lag as usize, "offset"))
+}
+
+/// One line for each condition that may need attention.
+pub fn notices(status: &MirrorStatus) -> Vec<String> {
+    let name = &status.name;
+    let mut lines = failures(status);
+    lines.extend(status.source_error.iter().map(|error| format!("source: {error}")));
+    if status.is_paused {
+        lines.push(format!("paused: `ottla mirror resume {name}` continues"));
+    } else if status.started.is_empty() && status.topics.is_empty() {
+        lines.push(format!("not started: `ottla mirror start {name}` begins to copy"));
+    }
+    for topic in &status.topics {
+        let stopped = topic.partitions.iter().filter(|partition| partition.stop_offset.is_some());
+        if let late @ 1.. = stopped.filter_map(PartitionStatus::lag).sum::<u64>() {
+            lines.push(format!(
+                "late writes: {}: the source has {} beyond the stop, from a forgotten producer or before a failover",
+                topic.name,
+                count(late as usize, "offset")
+            ));
+        }
+        if let skipped @ 1.. = topic.partitions.iter().map(|partition| partition.skipped_offsets).sum::<u64>()
+        {
+            let offsets = count(skipped as usize, "offset");
+            lines.push(format!("skipped: {}: the source deleted {offsets} before the copy", topic.name));
+        }
+    }
+    lines.extend(status.warnings.iter().map(|warning| format!("warning: {warning}")));
+    lines.extend(
+        by_reason(status, |partition| partition.waiting_for.clone()).map(|line| format!("waiting: {line}")),
+    );
+    lines
+}
+
+pub fn failures(status: &MirrorStatus) -> Vec<String> {
+    let lines = partitions(status).filter_map(|(topic, partition)| {
+        let failure = partition.failure.as_ref()?;
+        let (cause, remedy) = (json!(failure.cause), failure.remedy(&status.name, topic));
+        Some(format!(
+            "failed: {topic}-{} ({}): {}; {remedy}",
+            partition.partition,
+            cause.as_str()?,
+            failure.message
+        ))
+    });
+    lines.collect()
+}
+
+/// Yields one line for all partitions that have the same reason.
+pub fn by_reason(
+    status: &MirrorStatus,
+    reason_of: fn(&PartitionStatus) -> Option<String>,
+) -> impl Iterator<Item = String> {
+    let mut reasons: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (topic, partition) in partitions(status) {
+        if let Some(reason) = reason_of(partition) {
+            reasons.entry(reason).or_default().push(format!("{topic}-{}", partition.partition));
+        }
+    }
+    reasons.into_iter().map(|(reason, partitions)| format!("{}: {reason}", abbreviate(&partitions)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn estimate(samples: &[(u64, u64)]) -> (Option<u64>, Option<u64>) {
+        let (mut trend, start) = (Trend::default(), Instant::now());
+        for (&(copied_bytes, lag), index) in samples.iter().zip(0..) {
+            trend.add(Sample { at: start + std::time::Duration::from_secs(index), copied_bytes, lag });
+        }
+        (trend.bytes_per_second(), trend.remaining_ms())
+    }
+
+    #[test]
+    fn the_remaining_time_needs_a_shrinking_lag() {
+        assert_eq!(estimate(&[(0, 100)]), (None, None));
+        assert_eq!(estimate(&[(0, 100), (500, 120)]), (Some(500), None));
+        assert_eq!(estimate(&[(0, 100), (500, 95), (1000, 80)]), (Some(500), Some(8000)));
+    }
+
+    #[test]
+    fn a_restarted_broker_restarts_the_estimate() {
+        assert_eq!(estimate(&[(9000, 500), (0, 100), (500, 50)]), (Some(500), Some(1000)));
+    }
+}

@@ -1,0 +1,52 @@
+//! The style sheets, scripts and icon, which are part of the binary.
+
+use super::guard::header;
+use super::response::{self, Response};
+use flate2::Compression;
+use flate2::read::GzEncoder;
+use hyper::StatusCode;
+use hyper::http::request::Parts;
+use std::io::Read;
+
+macro_rules! assets {
+    ($($name:literal),*) => { &[$((concat!("/assets/", $name), include_bytes!(concat!("../../assets/", $name)))),*] };
+}
+
+const ASSETS: &[(&str, &[u8])] = assets![
+    "base.css",
+    "data.css",
+    "icon.svg",
+    "console.js",
+    "dom.js",
+    "forms.js",
+    "records.js",
+    "refresh.js"
+];
+
+/// Returns `None` if the path is not that of a file.
+pub fn respond(request: &Parts) -> Option<Response> {
+    let path = Some(request.uri.path()).filter(|path| *path != "/favicon.ico").unwrap_or("/assets/icon.svg");
+    let (_, contents) = *ASSETS.iter().find(|(name, _)| *name == path)?;
+    let content_type = match path.rsplit('.').next() {
+        Some("css") => "text/css; charset=utf-8",
+        Some("js") => "text/javascript; charset=utf-8",
+        _ => "image/svg+xml",
+    };
+    let (tag, mut compressed) = (format!("W/\"{:08x}\"", ottla_records::crc32c(contents)), Vec::new());
+    let response = if header(request, "if-none-match") == tag {
+        response::bytes(StatusCode::NOT_MODIFIED, content_type, "")
+    } else if header(request, "accept-encoding").contains("gzip")
+        && GzEncoder::new(contents, Compression::default()).read_to_end(&mut compressed).is_ok()
+    {
+        response::with_headers(
+            response::bytes(StatusCode::OK, content_type, compressed),
+            &[("content-encoding", "gzip")],
+        )
+    } else {
+        response::bytes(StatusCode::OK, content_type, contents)
+    };
+    Some(response::with_headers(
+        response,
+        &[("etag", &tag), ("cache-control", "no-cache"), ("vary", "accept-encoding")],
+    ))
+}

@@ -1,0 +1,70 @@
+//! The web console: pages that are rendered on the broker, and a search through records.
+//!
+//! Invariants:
+//! - The console reaches the cluster only through clients that act as its user; see [`Gateway`].
+//! - All its work is done on one thread of low priority, so that a search cannot delay producers.
+//! - Text enters a page only through templates that escape it.
+//! - A GET request changes nothing.
+
+// A panic would abort the broker.
+#![cfg_attr(
+    not(test),
+    deny(clippy::indexing_slicing, clippy::string_slice, clippy::expect_used, clippy::panic)
+)]
+
+mod clients;
+mod error;
+mod http;
+mod login;
+mod pages;
+mod params;
+mod records;
+mod router;
+mod view;
+mod visit;
+
+use ottla_server::console::Gateway;
+use std::rc::Rc;
+use std::sync::Arc;
+use tokio::sync::{Mutex, Semaphore};
+
+/// Further requests wait, because the page of a large cluster takes megabytes to build.
+const CONCURRENT_REQUESTS: usize = 8;
+
+struct App {
+    gateway: Arc<Gateway>,
+    clients: clients::Clients,
+    searches: records::Slots,
+    requests: Semaphore,
+    redriving: Mutex<()>,
+}
+
+/// Serves the console until the process ends.
+pub fn start(listener: std::net::TcpListener, gateway: Arc<Gateway>) -> std::io::Result<()> {
+    let serve = move || {
+        lower_priority();
+        ottla_runtime::Pool::exclude_this_thread();
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(4).build()?;
+        let (clients, searches, redriving) = Default::default();
+        let app = Rc::new(App {
+            gateway,
+            clients,
+            searches,
+            redriving,
+            requests: Semaphore::new(CONCURRENT_REQUESTS),
+        });
+        tokio::task::LocalSet::new().block_on(&runtime, http::serve(listener, app))
+    };
+    let thread = std::thread::Builder::new().name("ottla-console".to_owned());
+    thread.spawn(|| serve().inspect_err(|error| tracing::error!(%error, "cannot run the console"))).map(drop)
+}
+
+/// Only on Linux does each thread have its own priority.
+fn lower_priority() {
+    #[cfg(target_os = "linux")]
+    // SAFETY: the call takes no pointer, and a failure leaves the priority as it is.
+    unsafe {
+        libc::nice(10);
+    }
+}

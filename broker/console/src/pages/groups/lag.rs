@@ -1,0 +1,190 @@
+//! A group's lag: now, over time and in each partition, and when it will be gone.
+
+use crate::error::Result;
+use crate::view::format::{number, or_dash};
+use crate::view::layout::Page;
+use crate::view::list::{Column, List};
+use crate::view::{empty, figures, format, graph, name, number_cell, section, topic_link};
+use crate::visit::Visit;
+use maud::{Markup, html};
+use ottla_admin::time;
+use ottla_client::activity::{Period, Query, Series};
+use ottla_client::{GroupDescription, Isolation, OffsetSpec, RecordCounts};
+use ottla_types::TopicPartition;
+use std::cmp::Ordering::{Greater, Less};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The trend is taken from the last two minutes.
+const TREND_POINTS: usize = 24;
+
+struct Row {
+    at: TopicPartition,
+    /// The committed offset, or the start offset of a queue.
+    offset: Option<i64>,
+    end: Option<i64>,
+    lag: Option<u64>,
+    member: Option<String>,
+    counts: Option<RecordCounts>,
+}
+
+const TOPIC: Column<Row> = Column::Text("Topic", |row| &row.at.topic);
+const PARTITION: Column<Row> = Column::Number("Partition", |row| row.at.partition.try_into().ok());
+const LAG: Column<Row> = Column::Number("Lag", |row| row.lag);
+const OF_LOG: &[Column<Row>] = &[
+    TOPIC,
+    PARTITION,
+    Column::Number("Committed offset", |row| row.offset?.try_into().ok()),
+    Column::Number("End offset", |row| row.end?.try_into().ok()),
+    LAG,
+    Column::Text("Client", |row| row.member.as_deref().unwrap_or_default()),
+];
+const OF_QUEUE: &[Column<Row>] = &[
+    TOPIC,
+    PARTITION,
+    Column::Number("Start offset", |row| row.offset?.try_into().ok()),
+    LAG,
+    Column::Number("In flight", |row| row.counts?.in_flight.try_into().ok()),
+    Column::Number("Delayed", |row| row.counts?.delayed.try_into().ok()),
+    Column::Number("Given up", |row| row.counts?.dead.try_into().ok()),
+];
+
+/// The assigned topics that the user may describe. The broker does not filter the assignments of a classic group.
+pub async fn visible_topics(visit: &Visit, group: &GroupDescription) -> Result<BTreeSet<String>> {
+    let assigned: BTreeSet<_> =
+        group.members.iter().flat_map(|it| &it.assignment).map(|at| at.topic.clone()).collect();
+    let described = visit.admin().describe_topics(&Vec::from_iter(assigned)).await?;
+    Ok(described.into_iter().filter_map(|(name, found)| found.is_ok().then_some(name)).collect())
+}
+
+async fn rows_of_log(visit: &Visit, group: &GroupDescription) -> Result<Vec<Row>> {
+    let (admin, visible) = (visit.admin(), visible_topics(visit, group).await?);
+    let committed = admin.group_offsets(&group.id).await?;
+    let assigned =
+        group.members.iter().flat_map(|member| member.assignment.iter().map(|at| (at, &member.client_id)));
+    let readers: BTreeMap<_, _> = assigned.filter(|(at, _)| visible.contains(&at.topic)).collect();
+    let all =
+        Vec::from_iter(committed.keys().chain(readers.keys().copied()).cloned().collect::<BTreeSet<_>>());
+    admin
+        .client()
+        .refresh(Some(&Vec::from_iter(all.iter().map(|at| at.topic.clone()).collect::<BTreeSet<_>>())))
+        .await?;
+    let rows = admin.offsets_of(&all, OffsetSpec::Latest, Isolation::ReadUncommitted).await.into_iter().map(
+        |(at, end)| {
+            let (offset, end) = (committed.get(&at).map(|it| it.offset), end.ok());
+            let lag = end.zip(offset).map(|(end, offset)| end.saturating_sub(offset).max(0).unsigned_abs());
+            Row { member: readers.get(&at).map(ToString::to_string), at, offset, end, lag, counts: None }
+        },
+    );
+    Ok(rows.collect())
+}
+
+async fn rows_of_queue(visit: &Visit, group: &str) -> Result<Vec<Row>> {
+    let rows = visit.admin().share_group_offsets(group).await?.into_iter().map(|(at, found)| {
+        let (offset, lag, counts) = found
+            .map(|it| (it.start_offset, Some(it.lag.unwrap_or(0).unsigned_abs()), it.counts))
+            .unwrap_or_default();
+        Row { at, offset, end: None, lag, member: None, counts }
+    });
+    Ok(rows.collect())
+}
+
+pub async fn page(visit: &Visit) -> Result<Page> {
+    let (group, period) = (super::describe(visit).await?, graph::period(visit));
+    let is_queue = super::is_queue(&group);
+    let rows =
+        if is_queue { rows_of_queue(visit, &group.id).await? } else { rows_of_log(visit, &group).await? };
+    let history = async |period| {
+        visit
+            .admin()
+            .activity(group.coordinator, Query::Lag { group: group.id.clone(), period })
+            .await
+            .unwrap_or_default()
+            .lag
+    };
+    let counted = rows.iter().filter(|row| is_queue || row.offset.is_some());
+    let lag = counted.map(|row| row.lag).reduce(|sum, lag| Some(sum?.saturating_add(lag?))).flatten();
+    let recent = history(Period::TenMinutes).await;
+    let mut totals = vec![
+        ("Lag", or_dash(lag.map(format::number))),
+        ("Time to catch up", or_dash(lag.map(|lag| outlook(lag, &recent, group.members.len())))),
+    ];
+    if is_queue {
+        let mut sum = RecordCounts::default();
+        rows.iter().filter_map(|row| row.counts.as_ref()).for_each(|counts| sum.add(counts));
+        totals.extend([
+            ("In flight", number(sum.in_flight)),
+            ("Delayed", number(sum.delayed)),
+            ("Given up", number(sum.dead)),
+        ]);
+    }
+    let none =
+        empty("No offsets yet", "Partitions appear when the group is assigned one, or commits an offset.");
+    let list = List::new(visit, if is_queue { OF_QUEUE } else { OF_LOG }, rows);
+    let body = html! {
+        (figures(&totals))
+        (graph::section(visit, "Over time", graph::draw("Lag", period, format::number, &[("Records", history(period).await)])))
+        (section("Partitions", list.table(none, |row| cells(row, is_queue))))
+    };
+    Ok(super::frame(visit, &group, body).live())
+}
+
+fn cells(row: &Row, is_queue: bool) -> Markup {
+    let TopicPartition { topic, partition } = &row.at;
+    html! {
+        td { (topic_link(topic)) } td.number { (partition) }
+        td.number { @if let Some(offset) = row.offset { a href={ "/topics/" (topic) "?from=offset&partition=" (partition) "&offset=" (offset) } { (offset) } } @else { "–" } }
+        @if is_queue {
+            (number_cell(row.lag))
+            @for value in row.counts.map_or([None; 3], |it| [it.in_flight, it.delayed, it.dead].map(Some)) { (number_cell(value)) }
+        } @else {
+            td.number { (or_dash(row.end)) } (number_cell(row.lag)) td { (name(&or_dash(row.member.as_ref()))) }
+        }
+    }
+}
+
+/// Extrapolates the fall of the lag since its recent peak. Commits make a steady lag jump, so a trend needs most
+/// steps to agree with it.
+fn outlook(lag: u64, recent: &Series, members: usize) -> String {
+    let newest_first: Vec<(u64, u64)> = recent
+        .iter()
+        .rev()
+        .take(TREND_POINTS)
+        .zip(0..)
+        .filter_map(|(lag, age)| Some(((*lag)?, age)))
+        .collect();
+    let steps = |points: &[(u64, u64)], order| {
+        points.array_windows().filter(|[newer, older]| newer.0.cmp(&older.0) == order).count()
+    };
+    let peak = newest_first.iter().map(|(lag, _)| *lag).max();
+    let since_peak = newest_first.split_inclusive(|(lag, _)| Some(*lag) == peak).next().unwrap_or_default();
+    match since_peak {
+        _ if lag == 0 => "Caught up",
+        [last, .., peak] if steps(since_peak, Less) >= 2 + 3 * steps(since_peak, Greater) => {
+            let elapsed_ms = (peak.1 - last.1) * Period::TenMinutes.step_ms();
+            let remaining_ms = lag as f64 * elapsed_ms as f64 / (peak.0 - last.0) as f64;
+            return format!("About {}", time::format_duration((remaining_ms as u64).max(1_000)));
+        }
+        _ if members == 0 => "No consumers",
+        _ if newest_first.len() < 3 => "Measuring…",
+        _ if steps(&newest_first, Greater) >= 2 + 3 * steps(&newest_first, Less) => "Falling behind",
+        _ => "Lag is steady",
+    }
+    .to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    fn outlook(lags: &[u64], members: usize) -> String {
+        super::outlook(*lags.last().unwrap(), &lags.iter().copied().map(Some).collect(), members)
+    }
+
+    #[test]
+    fn only_a_falling_lag_has_a_time_to_catch_up() {
+        assert_eq!(outlook(&[0, 1_000, 1_000, 900, 800], 1), "About 40 s");
+        assert_eq!(outlook(&[100, 200, 300], 1), "Falling behind");
+        assert_eq!(outlook(&[100, 200, 300], 0), "No consumers");
+        assert_eq!(outlook(&[90, 40, 80, 30, 70, 50], 1), "Lag is steady");
+        assert_eq!(outlook(&[5], 1), "Measuring…");
+        assert_eq!(outlook(&[5, 0], 0), "Caught up");
+    }
+}

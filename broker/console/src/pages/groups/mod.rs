@@ -1,0 +1,181 @@
+//! The list of consumer groups and queues, the frame of a group's pages, and its members.
+
+pub mod dead_letters;
+pub mod lag;
+pub mod reset;
+
+use crate::error::Result;
+use crate::params::url;
+use crate::view::format::count;
+use crate::view::layout::Page;
+use crate::view::list::{Column, List};
+use crate::view::{Tone, badge, empty, form, group_link, name, notice, number_cell, table, tabs, topic_link};
+use crate::visit::{Done, Visit};
+use maud::{Markup, html};
+use ottla_admin::text;
+use ottla_client::activity::{GroupActivity, Query};
+use ottla_client::{GroupDescription, GroupMember};
+use std::collections::BTreeSet;
+
+const SHOWN_TOPICS: usize = 3;
+
+pub const COLUMNS: [Column<GroupActivity>; 6] = [
+    Column::Text("Group", |group| &group.id),
+    Column::Text("Type", |group| kind(&group.kind)),
+    Column::Text("State", |group| &group.state),
+    Column::Plain("Topics"),
+    Column::Number("Members", |group| Some(group.members as u64)),
+    Column::Number("Lag", total_lag),
+];
+
+/// The groups that the user may describe, by id.
+pub async fn all(visit: &Visit) -> Result<Vec<GroupActivity>> {
+    let mut groups: Vec<_> =
+        visit.activity(Query::Groups {}).await?.into_iter().flat_map(|it| it.groups).collect();
+    groups.sort_by(|a, b| a.id.cmp(&b.id));
+    // Two brokers may list a group while its coordinator moves.
+    groups.dedup_by(|a, b| a.id == b.id);
+    Ok(groups)
+}
+
+/// The groups with offsets in `topic`, each with only its lag there.
+pub async fn reading(visit: &Visit, topic: &str) -> Result<Vec<GroupActivity>> {
+    let mut groups = all(visit).await?;
+    groups.iter_mut().for_each(|group| group.lags.retain(|(name, _)| name == topic));
+    groups.retain(|group| !group.lags.is_empty());
+    Ok(groups)
+}
+
+/// `None` if any part is unknown, because a partial sum would look like progress.
+pub fn total_lag(group: &GroupActivity) -> Option<u64> {
+    group.lags.iter().map(|(_, lag)| *lag).reduce(|sum, lag| Some(sum?.saturating_add(lag?)))?
+}
+
+fn kind(kind: &str) -> &str {
+    match kind {
+        "share" => "Queue",
+        "classic" => "Classic",
+        "consumer" => "Consumer",
+        other => other,
+    }
+}
+
+fn state(state: &str) -> Markup {
+    let tone = match state {
+        "Stable" => Tone::Good,
+        "Empty" | "Dead" => Tone::Neutral,
+        _ => Tone::Warning,
+    };
+    badge(tone, state)
+}
+
+pub fn none() -> Markup {
+    empty(
+        "No groups yet",
+        "A group appears when a consumer joins it. You see only the groups that you may describe.",
+    )
+}
+
+pub fn cells(group: &GroupActivity) -> Markup {
+    html! {
+        td { (group_link(&group.id)) } td { (kind(&group.kind)) } td { (state(&group.state)) }
+        td {
+            @for (index, (topic, _)) in group.lags.iter().take(SHOWN_TOPICS).enumerate() { @if index > 0 { ", " } (topic_link(topic)) }
+            @if group.lags.len() > SHOWN_TOPICS { " and " (group.lags.len() - SHOWN_TOPICS) " more" }
+        }
+        (number_cell(Some(group.members))) (number_cell(total_lag(group)))
+    }
+}
+
+pub fn short_table<'a>(groups: impl Iterator<Item = &'a GroupActivity>) -> Markup {
+    table(
+        &["Group", "State", "#Lag"],
+        html! { @for group in groups { tr { td { (group_link(&group.id)) } td { (state(&group.state)) } (number_cell(total_lag(group))) } } },
+    )
+}
+
+pub async fn list(visit: &Visit) -> Result<Page> {
+    let list = List::new(visit, &COLUMNS, all(visit).await?);
+    Ok(Page::new(
+        "Groups and queues",
+        html! { (list.filter("Filter groups", html! {})) (list.table(none(), cells)) },
+    )
+    .live())
+}
+
+async fn describe(visit: &Visit) -> Result<GroupDescription> {
+    Ok(visit.admin().describe_group(visit.params.text("id")).await?)
+}
+
+fn is_queue(group: &GroupDescription) -> bool {
+    group.kind == "share"
+}
+
+fn page_url(visit: &Visit, page: &str) -> String {
+    url(&format!("/groups/{page}"), &[("id", visit.params.text("id"))])
+}
+
+fn frame(visit: &Visit, group: &GroupDescription, body: Markup) -> Page {
+    let pages = [("Lag", "show"), ("Members", "members")]
+        .into_iter()
+        .chain(is_queue(group).then_some(("Dead letters", "dead-letters")));
+    let body = html! {
+        p.summary {
+            (state(&group.state)) span { (kind(group.kind)) @if !is_queue(group) { " protocol" } }
+            span { (count(group.members.len(), "member")) } span { "Coordinated by broker " (group.coordinator) }
+        }
+        (tabs("Group", &Vec::from_iter(pages.map(|(title, page)| (title, page_url(visit, page), visit.path.ends_with(page))))))
+        (body)
+    };
+    let actions = html! { (form::link(visit, "Reset offsets", &page_url(visit, "reset"))) (form::link(visit, "Delete", &page_url(visit, "delete"))) };
+    Page::new(&group.id, body).under("Groups and queues", "/groups").with_actions(actions)
+}
+
+pub async fn members(visit: &Visit) -> Result<Page> {
+    const COLUMNS: [Column<GroupMember>; 3] = [
+        Column::Text("Client", |it| &it.client_id),
+        Column::Text("Host", |it| &it.host),
+        Column::Plain("Partitions"),
+    ];
+    let group = describe(visit).await?;
+    let visible = lag::visible_topics(visit, &group).await?;
+    let none = empty(
+        "No members",
+        "Start a consumer with this group id. Its offsets can be reset while it has none.",
+    );
+    let body = List::new(visit, &COLUMNS, group.members.clone()).table(none, |member| {
+        let assigned = Vec::from_iter(member.assignment.iter().filter(|at| visible.contains(&at.topic)).collect::<BTreeSet<_>>());
+        html! {
+            td { (name(&member.client_id)) small { (name(member.instance_id.as_ref().unwrap_or(&member.id))) } }
+            td { (member.host.trim_start_matches('/')) }
+            td.wrap { @for run in assigned.chunk_by(|a, b| a.topic == b.topic) { @if let Some(first) = run.first() {
+                div { (topic_link(&first.topic)) " " (text::ids(&Vec::from_iter(run.iter().map(|at| at.partition)))) }
+            } } }
+        }
+    });
+    Ok(frame(visit, &group, body).live())
+}
+
+fn members_warning(group: &GroupDescription) -> Markup {
+    html! { @if !group.members.is_empty() { (notice(Tone::Warning, &format!("The group has {}. Stop its consumers first.", count(group.members.len(), "member")))) } }
+}
+
+pub async fn delete_form(visit: &Visit) -> Result<Page> {
+    let (group, back) = (describe(visit).await?, page_url(visit, "show"));
+    let offsets = ottla_admin::reset::current(visit.admin(), &group.id, is_queue(&group)).await?;
+    let effect = format!(
+        "This deletes the group and its position in {}. Consumers that return will skip or repeat records.",
+        count(offsets.len(), "partition")
+    );
+    let body = form::change(
+        &visit.url(&[]),
+        html! { (notice(Tone::Bad, &effect)) (members_warning(&group)) },
+        form::destroy("Delete", &back),
+    );
+    Ok(Page::new("Delete the group", body).under(&group.id, &back))
+}
+
+pub async fn delete(visit: &Visit) -> Result<Done> {
+    visit.admin().delete_group(visit.params.text("id")).await?;
+    Ok(Done::new("/groups", "Deleted the group."))
+}

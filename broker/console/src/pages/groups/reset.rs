@@ -1,0 +1,121 @@
+//! Previews a reset of a group's offsets, and applies exactly the offsets that were shown.
+
+use super::{describe, is_queue, members_warning, page_url};
+use crate::error::{Error, Result};
+use crate::view::format::{count, or_dash};
+use crate::view::layout::Page;
+use crate::view::{Tone, form, name, notice, number_cell, table};
+use crate::visit::{Done, Visit, describe_topic};
+use maud::{Markup, html};
+use ottla_admin::reset::{self, Offsets, Target};
+use ottla_types::TopicPartition;
+
+const TARGETS: [(&str, &str); 5] = [
+    ("earliest", "The beginning"),
+    ("latest", "The end"),
+    ("time", "A time"),
+    ("offset", "An offset"),
+    ("shift", "A shift by records"),
+];
+
+/// The topic, the partition, and the offsets before and after.
+type Step = (String, i32, Option<i64>, i64);
+
+pub async fn reset_form(visit: &Visit) -> Result<Page> {
+    let (group, params, back) = (describe(visit).await?, &visit.params, page_url(visit, "show"));
+    let current = reset::current(visit.admin(), &group.id, is_queue(&group)).await?;
+    let field = |label, name, hint| form::input(label, name, params.text(name), hint);
+    let fields = html! {
+        (members_warning(&group))
+        div.pair { (field("Topic", "topic", "All with offsets")) (field("Partition", "partition", "All")) }
+        div.pair {
+            (form::select("Reset to", "to", params.text("to"), TARGETS))
+            div data-when="to=time" { (field("Time (UTC) or age", "time", "2026-11-22 20:15, or 30m")) }
+            div data-when="to=offset" { (field("Offset", "offset", "0")) }
+            div data-when="to=shift" { (field("Records", "shift", "-100 reads the last 100 again")) }
+        }
+    };
+    let body = html! {
+        (form::preview(params, &["id"], fields, "Preview"))
+        @if params.has("preview") { @match plan(visit, &current).await {
+            Ok(steps) => (form::change(&page_url(visit, "reset"), effect(&steps, is_queue(&group)), form::destroy("Reset offsets", &back))),
+            Err(error) => (notice(Tone::Bad, &error.message)),
+        } }
+    };
+    Ok(Page::new("Reset offsets", body).under(&group.id, &back))
+}
+
+async fn plan(visit: &Visit, current: &Offsets) -> Result<Vec<Step>> {
+    let params = &visit.params;
+    let target = match params.text("to") {
+        "earliest" => Target::Earliest,
+        "latest" => Target::Latest,
+        "time" => Target::Time(params.time_ms("time")?),
+        "offset" => Target::Offset(params.required("offset")?),
+        "shift" => Target::Shift(params.required("shift")?),
+        _ => return Err(params.invalid("to")),
+    };
+    let partitions: Vec<_> = match params.optional::<String>("topic")? {
+        Some(topic) => describe_topic(visit.admin(), &topic)
+            .await?
+            .partitions
+            .iter()
+            .map(|it| TopicPartition::new(&topic, it.index))
+            .collect(),
+        None => current.keys().cloned().collect(),
+    };
+    let index = params.optional::<i32>("partition")?;
+    let wanted: Vec<_> = partitions
+        .into_iter()
+        .filter(|at| index.is_none_or(|it| it == at.partition))
+        .map(|at| (at, target))
+        .collect();
+    if wanted.is_empty() {
+        return Err(Error::invalid(
+            "This selects no partition. Name a topic, and one of its partitions or none.",
+        ));
+    }
+    let planned = reset::plan(visit.admin(), wanted, current).await?;
+    Ok(planned
+        .into_iter()
+        .map(|(at, after)| (at.topic.clone(), at.partition, current.get(&at).copied(), after))
+        .collect())
+}
+
+fn effect(steps: &[Step], is_queue: bool) -> Markup {
+    let shift = |(_, _, before, after): &Step| before.map(|before| i128::from(*after) - i128::from(before));
+    let [repeated, skipped] =
+        [-1, 1].map(|sign| steps.iter().filter_map(shift).map(|it| (it * sign).max(0)).sum::<i128>());
+    html! {
+        p { "The group will read " b { (count(repeated, "record")) } " again, and skip " b { (count(skipped, "record")) } "." @if is_queue { " It forgets what it has acknowledged in these partitions." } }
+        (table(&["Topic", "#Partition", "#Now", "#After", "#Change"], html! {
+            @for step in steps { tr { td { (name(&step.0)) } td.number { (step.1) } td.number { (or_dash(step.2)) } td.number { (step.3) } (number_cell(shift(step))) } }
+        }))
+        input type="hidden" name="plan" value=(serde_json::json!(steps));
+    }
+}
+
+pub async fn reset(visit: &Visit) -> Result<Done> {
+    let (group, mut planned) = (describe(visit).await?, Offsets::new());
+    if !group.members.is_empty() {
+        return Err(Error::conflict("The group has members. Stop its consumers, and preview again."));
+    }
+    let steps = serde_json::from_str::<Vec<Step>>(visit.params.text("plan"))
+        .ok()
+        .filter(|all| all.iter().all(|step| step.3 >= 0));
+    let current = reset::current(visit.admin(), &group.id, is_queue(&group)).await?;
+    for (topic, partition, before, after) in steps.ok_or_else(|| visit.params.invalid("plan"))? {
+        let at = TopicPartition::new(topic, partition);
+        if current.get(&at).copied() != before {
+            return Err(Error::conflict(format!(
+                "The offset in {at} has changed since the preview. Preview again."
+            )));
+        }
+        planned.insert(at, after);
+    }
+    reset::apply(visit.admin(), &group.id, is_queue(&group), &planned).await?;
+    Ok(Done::new(
+        page_url(visit, "show"),
+        format!("Reset the offsets of {}.", count(planned.len(), "partition")),
+    ))
+}

@@ -1,0 +1,115 @@
+//! The overview: how the cluster is and what to do, its traffic, and where that comes from.
+
+use super::{groups, topics};
+use crate::error::Result;
+use crate::view::format::{capitalized, number};
+use crate::view::layout::Page;
+use crate::view::{Tone, figures, graph, notice, prose, section, table, topic_link};
+use crate::visit::Visit;
+use maud::{Markup, html};
+use ottla_admin::health::{self, DEFAULT_MAX_LAG_SECONDS, Findings};
+use ottla_admin::text;
+use ottla_client::activity::{GroupActivity, Query};
+use std::cmp::Reverse;
+
+const TOP_ROWS: usize = 5;
+const MAX_FINDINGS: usize = 20;
+
+pub async fn page(visit: &Visit) -> Result<Page> {
+    let period = graph::period(visit);
+    let (health, read) = tokio::join!(check(visit), async {
+        let brokers = visit.admin().client().broker_ids().await?.len();
+        Result::Ok((
+            brokers,
+            visit.activity(Query::Traffic { topic: None, period }).await?,
+            topics::list::rows(visit).await?,
+            groups::all(visit).await?,
+        ))
+    });
+    let (brokers, history, mut topics, mut groups) = match read {
+        Ok(read) => read,
+        Err(error) => {
+            return Ok(
+                Page::new("Overview", html! { (health) (notice(Tone::Warning, &error.message)) }).live()
+            );
+        }
+    };
+    topics.retain(|row| !row.topic.is_internal);
+    topics.sort_by_key(|row| {
+        Reverse((row.activity.traffic.map(|[a, b]| a.saturating_add(b)), row.activity.bytes))
+    });
+    groups.sort_by_key(|group| Reverse(groups::total_lag(group)));
+    let body = html! {
+        (health)
+        (figures(&[
+            ("Live brokers", number(brokers)),
+            ("Topics", number(topics.len())),
+            ("Partitions", number(topics.iter().map(|row| row.topic.partitions.len()).sum::<usize>())),
+            ("Groups", number(groups.len())),
+            ("Size", text::bytes(topics.iter().map(|row| row.activity.bytes).sum())),
+        ]))
+        (graph::section(visit, "Traffic", html! {
+            (graph::traffic(&history, period))
+            @if history.iter().any(|it| !it.produce_p99_us.is_empty()) { (graph::latency(&history, period)) }
+        }))
+        div.pair { (section("Busiest topics", busiest(&topics))) (section("Groups with the most lag", most_behind(&groups))) }
+    };
+    Ok(Page::new("Overview", body).live())
+}
+
+async fn check(visit: &Visit) -> Markup {
+    let checked =
+        async { Result::Ok(health::check(visit.patient_admin().await?, DEFAULT_MAX_LAG_SECONDS).await?) };
+    let Findings { problems, notices } = match checked.await {
+        Ok(findings) => findings,
+        Err(error) if error.is_denial() => {
+            return verdict(
+                Tone::Neutral,
+                "You see your own topics and groups; the health of the cluster needs the permission Describe on it.",
+                html! {},
+            );
+        }
+        Err(error) => {
+            return verdict(
+                Tone::Bad,
+                "The cluster does not respond; check the processes and logs of the brokers.",
+                html! { p { (prose(&error.message)) } },
+            );
+        }
+    };
+    let list = html! {
+        @for problem in problems.iter().chain(&notices).take(MAX_FINDINGS) {
+            div.finding { p { b { (capitalized(&problem.summary)) } ": " (problem.detail) } p.muted { "Next: " (prose(&problem.next)) } }
+        }
+        @if problems.len() + notices.len() > MAX_FINDINGS { p.finding { code { "ottla cluster health" } " lists the rest." } }
+    };
+    let advice = |next: &str| {
+        format!(
+            "{}{}",
+            if next.starts_with('`') { "see " } else { "" },
+            next.split("; ").next().unwrap_or(next)
+        )
+    };
+    match (problems.first(), notices.first()) {
+        (Some(first), _) => {
+            verdict(Tone::Bad, &format!("{}: {}.", capitalized(&first.summary), advice(&first.next)), list)
+        }
+        (None, Some(first)) => {
+            verdict(Tone::Warning, &format!("The cluster is healthy, but {}.", first.summary), list)
+        }
+        (None, None) => verdict(Tone::Good, "The cluster is healthy, and there is nothing to do.", list),
+    }
+}
+
+fn verdict(tone: Tone, sentence: &str, details: Markup) -> Markup {
+    html! { div.health.(tone) { p #verdict role="status" { (prose(sentence)) } (details) } }
+}
+
+fn busiest(topics: &[topics::list::Row]) -> Markup {
+    let rows = html! { @for row in topics.iter().take(TOP_ROWS) { tr { td { (topic_link(&row.topic.name)) } (row.size_and_traffic()) } } };
+    if topics.is_empty() { topics::list::none() } else { table(&["Topic", "#Size", "#In", "#Out"], rows) }
+}
+
+fn most_behind(groups: &[GroupActivity]) -> Markup {
+    if groups.is_empty() { groups::none() } else { groups::short_table(groups.iter().take(TOP_ROWS)) }
+}

@@ -1,0 +1,98 @@
+//! Creates, extends and deletes topics.
+
+use super::Topic;
+use crate::error::{Error, Result, only};
+use crate::pages::groups;
+use crate::params::url;
+use crate::view::format::count;
+use crate::view::layout::Page;
+use crate::view::{Tone, form, format, notice};
+use crate::visit::{Done, Visit};
+use maud::html;
+use ottla_admin::text;
+use ottla_client::NewTopic;
+use ottla_client::activity::ManagedKind;
+
+pub async fn create_form(visit: &Visit) -> Result<Page> {
+    let fields = html! {
+        (form::input("Name", "name", "", "orders"))
+        div.pair { (form::input("Partitions", "partitions", "", "The cluster's default")) (form::input("Replicas", "replicas", "", "The cluster's default")) }
+        (form::textarea("Settings, one on each line", "settings", "", "cleanup.policy=compact"))
+    };
+    Ok(Page::new("New topic", form::change(&visit.path, fields, form::submit("Create", "/topics")))
+        .under("Topics", "/topics"))
+}
+
+pub async fn create(visit: &Visit) -> Result<Done> {
+    let (params, name) = (&visit.params, visit.params.required::<String>("name")?);
+    visit.refuse_managed(ManagedKind::Topic, &name).await?;
+    let topic = NewTopic {
+        name: name.clone(),
+        partitions: params.optional("partitions")?,
+        replication_factor: params.optional("replicas")?,
+        configs: params.pairs("settings")?,
+        ..NewTopic::default()
+    };
+    only(
+        "the topic was not created",
+        visit.admin().create_topics(&[topic], false).await?.into_iter().map(|it| it.1),
+    )?;
+    Ok(Done::new(format!("/topics/{name}"), format!("Created the topic {name}.")))
+}
+
+async fn editable(visit: &Visit, name: &str) -> Result<Topic> {
+    let topic = Topic::read(visit, name).await?;
+    let refusal =
+        || Error::conflict(topic.managed.as_deref().unwrap_or("The brokers manage this internal topic."));
+    if topic.is_editable() { Ok(topic) } else { Err(refusal()) }
+}
+
+pub async fn grow_form(visit: &Visit, name: &str) -> Result<Page> {
+    let (partitions, back) =
+        (editable(visit, name).await?.description.partitions.len(), format!("/topics/{name}/partitions"));
+    let fields = html! {
+        p { "The topic has " (count(partitions, "partition")) "." }
+        (form::input("New total", "partitions", "", &format!("More than {partitions}")))
+        (notice(Tone::Warning, "Partitions cannot be removed again. Most keys will go to another partition, so their new records may be read before their old ones."))
+    };
+    Ok(Page::new("Add partitions", form::change(&visit.path, fields, form::submit("Add partitions", &back)))
+        .under(name, &back))
+}
+
+pub async fn grow(visit: &Visit, name: &str) -> Result<Done> {
+    editable(visit, name).await?;
+    let total = visit.params.required("partitions")?;
+    visit.admin().create_partitions(name, total, None).await?;
+    Ok(Done::new(format!("/topics/{name}/partitions"), format!("The topic now has {total} partitions.")))
+}
+
+pub async fn delete_form(visit: &Visit, name: &str) -> Result<Page> {
+    let (Topic { description, activity, .. }, back) =
+        (editable(visit, name).await?, format!("/topics/{name}"));
+    let readers = groups::reading(visit, name).await?;
+    let (offsets, partitions) =
+        (count(activity.offsets, "record"), count(description.partitions.len(), "partition"));
+    let fields = html! {
+        (notice(Tone::Bad, &format!("This deletes up to {offsets} ({}) in {partitions}. It cannot be undone.", text::bytes(activity.bytes))))
+        @if let Some([rate @ (1..), _]) = activity.traffic { p { "Producers are still writing " (format::rate(rate)) "." } }
+        @if !readers.is_empty() { p { "It also deletes the offsets of " (count(readers.len(), "group")) "." } (groups::short_table(readers.iter().take(10))) }
+        (form::input("Type the topic's name to confirm", "confirmation", "", ""))
+    };
+    let action = url(&visit.path, &[("id", &description.id.to_string())]);
+    Ok(Page::new("Delete the topic", form::change(&action, fields, form::destroy("Delete", &back)))
+        .under(name, &back))
+}
+
+pub async fn delete(visit: &Visit, name: &str) -> Result<Done> {
+    if editable(visit, name).await?.description.id.to_string() != visit.params.text("id") {
+        return Err(Error::conflict("This is not the topic that the page showed. Reload the page."));
+    }
+    if visit.params.text("confirmation").trim() != name {
+        return Err(Error::invalid(format!("Type {name} to confirm.")));
+    }
+    only(
+        "the topic was not deleted",
+        visit.admin().delete_topics(&[name.to_owned()]).await?.into_iter().map(|it| it.1),
+    )?;
+    Ok(Done::new("/topics", format!("Deleted the topic {name}.")))
+}

@@ -1,0 +1,80 @@
+//! The list of topics, with their size, traffic and lag.
+
+use crate::error::Result;
+use crate::pages::groups;
+use crate::view::layout::Page;
+use crate::view::list::{Column, List};
+use crate::view::{empty, form, managed_badge, number_cell, topic_link};
+use crate::visit::Visit;
+use maud::{Markup, html};
+use ottla_admin::text;
+use ottla_client::TopicDescription;
+use ottla_client::activity::{ManagedKind, TopicActivity};
+
+pub struct Row {
+    pub topic: TopicDescription,
+    pub activity: TopicActivity,
+    /// The lag of the group that is furthest behind.
+    lag: Option<u64>,
+}
+
+const COLUMNS: [Column<Row>; 8] = [
+    Column::Text("Topic", |row| &row.topic.name),
+    Column::Number("Partitions", |row| Some(row.topic.partitions.len() as u64)),
+    Column::Number("Replicas", |row| Some(super::replicas(&row.topic) as u64)),
+    Column::Number("Offsets", |row| Some(row.activity.offsets)),
+    Column::Number("Size", |row| Some(row.activity.bytes)),
+    Column::Number("In", |row| row.activity.traffic.map(|[bytes_in, _]| bytes_in)),
+    Column::Number("Out", |row| row.activity.traffic.map(|[_, bytes_out]| bytes_out)),
+    Column::Number("Lag", |row| row.lag),
+];
+
+impl Row {
+    pub fn size_and_traffic(&self) -> Markup {
+        html! { td.number { (text::bytes(self.activity.bytes)) } @for rate in super::rates(&self.activity) { td.number { (rate) } } }
+    }
+}
+
+/// All topics that the user may describe, by name and without their lag.
+pub async fn rows(visit: &Visit) -> Result<Vec<Row>> {
+    let (topics, mut activity) = (visit.admin().list_topics().await?, super::activity(visit, None).await?);
+    Ok(topics
+        .into_iter()
+        .map(|topic| Row { activity: activity.remove(&topic.name).unwrap_or_default(), topic, lag: None })
+        .collect())
+}
+
+pub fn none() -> Markup {
+    empty(
+        "No topics yet",
+        "Create one under Topics, or with `ottla topic create orders`. You see only the topics that you may describe.",
+    )
+}
+
+pub async fn page(visit: &Visit) -> Result<Page> {
+    let (mut rows, shows_internal) = (rows(visit).await?, visit.params.is_on("internal"));
+    rows.retain(|row| shows_internal || !row.topic.is_internal);
+    for (topic, lag) in groups::all(visit).await?.iter().flat_map(|group| &group.lags) {
+        if let Some(row) =
+            rows.binary_search_by(|row| row.topic.name.cmp(topic)).ok().and_then(|at| rows.get_mut(at))
+        {
+            row.lag = row.lag.max(*lag);
+        }
+    }
+    let list = List::new(visit, &COLUMNS, rows);
+    let managed = visit
+        .managed(ManagedKind::Topic, list.rows.iter().map(|row| row.topic.name.clone()).collect())
+        .await?;
+    let body = html! {
+        (list.filter("Filter topics", form::checkbox("Internal topics", "internal", shows_internal)))
+        (list.table(none(), |row| html! {
+            td { (topic_link(&row.topic.name)) (managed_badge(managed.get(&row.topic.name))) (super::trouble(&row.topic.partitions)) }
+            (number_cell(Some(row.topic.partitions.len())))
+            (number_cell(Some(super::replicas(&row.topic))))
+            (number_cell(Some(row.activity.offsets)))
+            (row.size_and_traffic())
+            (number_cell(row.lag))
+        }))
+    };
+    Ok(Page::new("Topics", body).with_actions(form::link(visit, "New topic", "/new-topic")).live())
+}

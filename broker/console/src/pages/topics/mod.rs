@@ -1,0 +1,143 @@
+//! The frame of a topic's pages, and its records and traffic.
+
+pub mod lifecycle;
+pub mod list;
+pub mod partitions;
+pub mod settings;
+
+use super::groups;
+use crate::error::Result;
+use crate::records::view::results;
+use crate::view::format::count;
+use crate::view::layout::Page;
+use crate::view::list::List;
+use crate::view::{Tone, badge, empty, form, format, graph, notice, section, tabs};
+use crate::visit::{Visit, describe_topic};
+use maud::{Markup, html};
+use ottla_admin::text;
+use ottla_client::activity::{ManagedKind, Query, TopicActivity};
+use ottla_client::{PartitionDescription, TopicDescription};
+use std::collections::BTreeMap;
+
+const STARTS: [(&str, &str); 5] =
+    [("", "Newest"), ("oldest", "Oldest"), ("offset", "Offset"), ("time", "Time"), ("live", "Live")];
+
+struct Topic {
+    description: TopicDescription,
+    activity: TopicActivity,
+    /// The advice for a topic that the operator manages.
+    managed: Option<String>,
+}
+
+/// Adds up what the brokers know about one topic or all.
+async fn activity(visit: &Visit, topic: Option<&str>) -> Result<BTreeMap<String, TopicActivity>> {
+    let mut sums = BTreeMap::<_, TopicActivity>::new();
+    for part in visit
+        .activity(Query::Topics { name: topic.map(str::to_owned) })
+        .await?
+        .into_iter()
+        .flat_map(|it| it.topics)
+    {
+        let sum = sums.entry(part.name).or_default();
+        (sum.bytes, sum.offsets) = (sum.bytes + part.bytes, sum.offsets.saturating_add(part.offsets));
+        sum.traffic = sum.traffic.into_iter().chain(part.traffic).reduce(|[a, b], [c, d]| [a + c, b + d]);
+        sum.partition_bytes.extend(part.partition_bytes);
+    }
+    Ok(sums)
+}
+
+fn rates(activity: &TopicActivity) -> [String; 2] {
+    activity.traffic.map_or([None, None], |both| both.map(format::rate).map(Some)).map(format::or_dash)
+}
+
+/// A partition that is moving has more replicas for a while.
+fn replicas(topic: &TopicDescription) -> usize {
+    topic.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(0)
+}
+
+fn trouble(partitions: &[PartitionDescription]) -> Markup {
+    html! {
+        @if partitions.iter().any(|it| it.leader < 0) { " " (badge(Tone::Bad, "Offline")) }
+        @else if partitions.iter().any(|it| it.isr.len() < it.replicas.len()) { " " (badge(Tone::Warning, "Not in sync")) }
+    }
+}
+
+impl Topic {
+    async fn read(visit: &Visit, topic: &str) -> Result<Self> {
+        Ok(Self {
+            description: describe_topic(visit.admin(), topic).await?,
+            activity: activity(visit, Some(topic)).await?.remove(topic).unwrap_or_default(),
+            managed: visit.managed_advice(ManagedKind::Topic, topic).await?,
+        })
+    }
+
+    fn is_editable(&self) -> bool {
+        self.managed.is_none() && !self.description.is_internal
+    }
+
+    fn frame(&self, visit: &Visit, body: Markup) -> Page {
+        let TopicDescription { name, partitions, is_internal, .. } = &self.description;
+        let path = |page: &str| format!("/topics/{name}{page}");
+        let pages = [
+            ("Records", ""),
+            ("Traffic", "/traffic"),
+            ("Partitions", "/partitions"),
+            ("Settings", "/settings"),
+        ];
+        let [bytes_in, bytes_out] = rates(&self.activity);
+        let body = html! {
+            p.summary {
+                span { (count(partitions.len(), "partition")) } span { (count(replicas(&self.description), "replica")) }
+                span { (text::bytes(self.activity.bytes)) } span { "In " (bytes_in) } span { "Out " (bytes_out) }
+                (trouble(partitions))
+            }
+            @if let Some(advice) = &self.managed { (notice(Tone::Neutral, advice)) }
+            (tabs("Topic", &pages.map(|(title, page)| (title, path(page), path(page) == visit.path))))
+            (body)
+        };
+        let actions = html! {
+            @if !is_internal { (form::link(visit, "Produce", &path("/produce"))) }
+            @if self.is_editable() { (form::link(visit, "Add partitions", &path("/grow"))) (form::link(visit, "Delete", &path("/delete"))) }
+        };
+        Page::new(name, body).under("Topics", "/topics").with_actions(actions)
+    }
+}
+
+pub async fn records(visit: &Visit, name: &str) -> Result<Page> {
+    let (topic, params) = (Topic::read(visit, name).await?, &visit.params);
+    let field = |label, name, hint| form::input(label, name, params.text(name), hint);
+    let none = match (params.text("from"), params.has("q")) {
+        ("live", _) => {
+            empty("No new records yet", "While the tail runs, records appear here as they are written.")
+        }
+        (_, true) => empty(
+            "No record matches",
+            "Every term must match. Use `:` instead of `=` to match a part, in any case.",
+        ),
+        ("offset" | "time", _) => empty("No records from there on", "Choose an earlier start."),
+        _ => empty("No records here", &format!("Send one with `ottla produce {name} hello`.")),
+    };
+    let body = html! {
+        form.search role="search" {
+            label.wide { "Search" input type="search" name="q" value=(params.text("q")) placeholder="text   key=order-17   header.source:web   value.user.id=7   /regex/" aria-keyshortcuts="/" spellcheck="false" autocapitalize="none"; }
+            (form::select("From", "from", params.text("from"), STARTS))
+            div data-when="from=offset" { (field("Offset", "offset", "0")) }
+            div data-when="from=time" { (field("Time (UTC) or age", "time", "2026-11-22 20:15, or 30m")) }
+            div.narrow { (field("Partition", "partition", "All")) }
+            (form::checkbox("Uncommitted", "uncommitted", params.is_on("uncommitted")))
+            (form::hidden(params, &["limit"]))
+            button.primary { "Search" }
+        }
+        (results(&params.url(&format!("/topics/{name}/search"), &[]), none))
+    };
+    Ok(topic.frame(visit, body))
+}
+
+pub async fn traffic(visit: &Visit, name: &str) -> Result<Page> {
+    let (topic, period) = (Topic::read(visit, name).await?, graph::period(visit));
+    let history = visit.activity(Query::Traffic { topic: Some(name.to_owned()), period }).await?;
+    let readers = List::new(visit, &groups::COLUMNS, groups::reading(visit, name).await?);
+    let none = empty("No group reads this topic", "A group appears here when it has committed an offset.");
+    let body = html! { (graph::section(visit, "Traffic", graph::traffic(&history, period))) (section("Groups", readers.table(none, groups::cells))) };
+    Ok(topic.frame(visit, body).live())
+}

@@ -1,0 +1,126 @@
+//! Lists transactions, and ends those that block `read_committed` consumers.
+
+use crate::error::Result;
+use crate::params::url;
+use crate::view::format::or_dash;
+use crate::view::layout::Page;
+use crate::view::list::{Column, List};
+use crate::view::{Tone, badge, empty, form, format, name, notice, table, topic_link};
+use crate::visit::{Done, Visit};
+use futures::future::join_all;
+use maud::{Markup, html};
+use ottla_admin::time;
+use ottla_admin::transactions::{self, is_open};
+use ottla_client::{TransactionFilter, TransactionListing};
+use ottla_types::TopicPartition;
+
+const BACK: &str = "/transactions";
+
+const COLUMNS: [Column<TransactionListing>; 6] = [
+    Column::Text("Transactional id", |it| &it.transactional_id),
+    Column::Text("State", |it| &it.state),
+    Column::Plain("Open for"),
+    Column::Plain("Partitions"),
+    Column::Number("Producer", |it| it.producer_id.0.try_into().ok()),
+    Column::Plain(""),
+];
+
+pub async fn list(visit: &Visit) -> Result<Page> {
+    let (admin, shows_all) = (visit.admin(), visit.params.is_on("finished"));
+    let states = transactions::OPEN_STATES.iter().filter(|_| !shows_all).map(ToString::to_string).collect();
+    let list = List::new(
+        visit,
+        &COLUMNS,
+        admin.list_transactions(&TransactionFilter { states, ..TransactionFilter::default() }).await?,
+    );
+    let open = join_all(
+        list.rows
+            .iter()
+            .filter(|it| is_open(&it.state))
+            .map(|it| admin.describe_transaction(&it.transactional_id)),
+    )
+    .await;
+    let none = empty(
+        if shows_all { "No transactions" } else { "No open transactions" },
+        "A producer with a `transactional.id` appears here. You see only the ids that you may describe.",
+    );
+    let body = html! {
+        div.stack { (hanging(visit).await.unwrap_or_else(|error| notice(Tone::Neutral, &format!("Hanging transactions cannot be checked. {}", error.message)))) }
+        (list.filter("Filter transactions", form::checkbox("Finished ones too", "finished", shows_all)))
+        (list.table(none, |listed| {
+            let id = &listed.transactional_id;
+            let found = open.iter().flatten().find(|it| it.transactional_id == *id && is_open(&it.state));
+            let open_ms = found.and_then(|it| it.start_time_ms).map(|start| (time::now_ms() - start).max(0).unsigned_abs());
+            html! {
+                td { (name(id)) }
+                td { (badge(if is_open(&listed.state) { Tone::Good } else { Tone::Neutral }, &listed.state)) }
+                td { (or_dash(open_ms.map(time::format_duration))) }
+                td.wrap { (or_dash(found.map(|it| partitions(&it.partitions)))) }
+                td.number { (listed.producer_id.0) }
+                td.number { @if found.is_some() { (form::link(visit, "Abort", &url("/transactions/terminate", &[("id", id)]))) } }
+            }
+        }))
+    };
+    Ok(Page::new("Transactions", body).live())
+}
+
+fn partitions(all: &[TopicPartition]) -> String {
+    format::shortened(&Vec::from_iter(all.iter().map(ToString::to_string)).join(", "), 200)
+}
+
+async fn hanging(visit: &Visit) -> Result<Markup> {
+    let admin = visit.patient_admin().await?;
+    // Unlike the reports, this request is refused without a line in the audit log at every refresh.
+    admin.check_metadata().await?;
+    let reports = visit.ask_brokers(async |id| admin.broker_report(id).await).await?;
+    let found = transactions::hanging(&admin, reports.values()).await?;
+    Ok(html! { @if !found.is_empty() {
+        (notice(Tone::Bad, "These transactions hang: no coordinator will end them, and they block `read_committed` consumers."))
+        (table(&["Topic", "#Partition", "#First offset", "#Producer", ""], html! { @for state in &found { tr {
+            @let (at, offset) = (&state.partition, or_dash(state.transaction_start_offset));
+            td { (topic_link(&at.topic)) } td.number { (at.partition) } td.number { (offset) } td.number { (state.producer.id.0) }
+            td.number { (form::link(visit, "Abort", &url("/transactions/abort", &[("topic", &at.topic), ("partition", &at.partition.to_string()), ("offset", &offset)]))) }
+        } } }))
+    } })
+}
+
+fn confirmation(visit: &Visit, effect: Markup) -> Page {
+    Page::new("Abort the transaction", form::change(&visit.url(&[]), effect, form::destroy("Abort", BACK)))
+        .under("Transactions", BACK)
+}
+
+pub async fn terminate_form(visit: &Visit) -> Result<Page> {
+    let found = visit.admin().describe_transaction(visit.params.text("id")).await?;
+    Ok(confirmation(
+        visit,
+        html! {
+            p { b { (name(&found.transactional_id)) } " is " (found.state) @if !found.partitions.is_empty() { " in " (partitions(&found.partitions)) } "." }
+            (notice(Tone::Bad, "The records of its open transaction are discarded. Its producer is fenced, and fails until it is restarted."))
+        },
+    ))
+}
+
+pub async fn terminate(visit: &Visit) -> Result<Done> {
+    transactions::terminate(visit.admin(), visit.params.text("id")).await?;
+    Ok(Done::new(BACK, "The producer is fenced, and no transaction of it is open."))
+}
+
+async fn selected(visit: &Visit) -> Result<ottla_client::ProducerState> {
+    let at = TopicPartition::new(visit.params.text("topic"), visit.params.required("partition")?);
+    Ok(transactions::hanging_at(visit.admin(), &at, visit.params.required("offset")?).await?)
+}
+
+pub async fn abort_form(visit: &Visit) -> Result<Page> {
+    let state = selected(visit).await?;
+    let (producer, offset) = (state.producer.id.0, or_dash(state.transaction_start_offset));
+    let effect = format!(
+        "The records of producer {producer} in {} from offset {offset} on are discarded, and consumers continue.",
+        state.partition
+    );
+    Ok(confirmation(visit, notice(Tone::Bad, &effect)))
+}
+
+pub async fn abort(visit: &Visit) -> Result<Done> {
+    visit.admin().abort_transaction(&selected(visit).await?).await?;
+    Ok(Done::new(BACK, "Aborted the transaction."))
+}

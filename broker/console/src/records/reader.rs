@@ -1,0 +1,204 @@
+//! Reads ranges of one topic, and notes what it cannot read instead of failing as a whole.
+
+use crate::App;
+use crate::error::{Error, Result};
+use crate::login::Identity;
+use crate::visit::describe_topic;
+use ottla_client::{Admin, Batches, Isolation, OffsetSpec};
+use ottla_records::control::{self, ControlRecord, Marker};
+use ottla_records::{BatchError, BatchHeader, RecordBatch, RecordRef};
+use ottla_types::{TopicId, TopicPartition};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{ControlFlow, Range};
+use std::time::{Duration, Instant};
+
+/// A quota can pause a connection for long.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_WARNINGS: usize = 5;
+/// A search lets other requests run after this long.
+const TURN: Duration = Duration::from_millis(2);
+/// A short range begins with a small fetch, because a topic may have thousands of partitions.
+const SHORT_RANGE: i64 = 100;
+const SMALL_FETCH_BYTES: i32 = 64 << 10;
+const FETCH_BYTES: i32 = 1 << 20;
+
+/// The log start offset, the last stable offset and the high watermark, in this order of size.
+#[derive(Debug, Clone, Copy)]
+pub struct Bounds {
+    pub start: i64,
+    pub stable: i64,
+    pub end: i64,
+}
+
+pub struct Seen<'a> {
+    pub offset: i64,
+    pub time_ms: i64,
+    pub record: RecordRef<'a>,
+    pub batch: &'a BatchHeader,
+    /// The reason why a `read_committed` consumer does not get the record.
+    pub label: Option<&'static str>,
+}
+
+pub struct Reader {
+    admin: Admin,
+    pub topic: String,
+    id: Option<TopicId>,
+    max_batch_bytes: usize,
+    pub bounds: BTreeMap<i32, Bounds>,
+    pub warnings: BTreeSet<String>,
+}
+
+impl Reader {
+    /// Uses connections of its own, so that the user's pages do not wait behind its fetches.
+    pub async fn open(app: &App, who: &Identity, topic: &str, partition: Option<i32>) -> Result<Self> {
+        let (admin, max_batch_bytes) =
+            (app.connect(who, REQUEST_TIMEOUT).await?, app.gateway.memory().decompressed_bytes());
+        let (id, bounds, warnings) = Default::default();
+        let mut reader = Self { admin, topic: topic.to_owned(), id, max_batch_bytes, bounds, warnings };
+        reader.refresh(partition).await?;
+        Ok(reader)
+    }
+
+    /// Looks up the bounds of one partition or of all, and fails unless the user may read them.
+    pub async fn refresh(&mut self, partition: Option<i32>) -> Result<()> {
+        let topic = describe_topic(&self.admin, &self.topic).await?;
+        if *self.id.get_or_insert(topic.id) != topic.id {
+            return Err(Error::conflict("The topic was deleted and created again. Search again."));
+        }
+        let indexes: Vec<_> = topic
+            .partitions
+            .iter()
+            .map(|it| it.index)
+            .filter(|index| partition.is_none_or(|it| it == *index))
+            .collect();
+        if indexes.is_empty() {
+            return Err(Error::not_found(format!(
+                "The topic has the partitions 0 to {}.",
+                topic.partitions.len().saturating_sub(1)
+            )));
+        }
+        let starts = self.offsets(indexes.iter(), OffsetSpec::Earliest, Isolation::ReadUncommitted).await;
+        let stables = self.offsets(starts.keys(), OffsetSpec::Latest, Isolation::ReadCommitted).await;
+        let ends = self.offsets(stables.keys(), OffsetSpec::Latest, Isolation::ReadUncommitted).await;
+        let bounds = |(index, end): (i32, i64)| {
+            let start = end.min(*starts.get(&index)?);
+            Some((index, Bounds { start, stable: end.min(*stables.get(&index)?).max(start), end }))
+        };
+        self.bounds = ends.into_iter().filter_map(bounds).collect();
+        let Some((&index, &Bounds { end, .. })) = self.bounds.first_key_value() else { return Ok(()) };
+        let at = TopicPartition::new(&self.topic, index);
+        let checked =
+            Batches::new(&self.admin, &at, end..end, Isolation::ReadUncommitted).check_access().await;
+        checked.err().map(Error::from).filter(Error::is_denial).map_or(Ok(()), Err)
+    }
+
+    /// Leaves out the partitions whose leader does not answer.
+    pub async fn offsets(
+        &mut self,
+        indexes: impl Iterator<Item = &i32>,
+        spec: OffsetSpec,
+        isolation: Isolation,
+    ) -> BTreeMap<i32, i64> {
+        let partitions: Vec<_> = indexes.map(|index| TopicPartition::new(&self.topic, *index)).collect();
+        let mut found = BTreeMap::new();
+        for (at, offset) in self.admin.offsets_of(&partitions, spec, isolation).await {
+            match offset {
+                Ok(offset) => _ = found.insert(at.partition, offset),
+                Err(code) => self.warn(format!(
+                    "Partition {} is left out, because its leader does not answer ({code}).",
+                    at.partition
+                )),
+            }
+        }
+        found
+    }
+
+    pub fn warn(&mut self, warning: String) {
+        self.warnings.insert(if self.warnings.len() < MAX_WARNINGS {
+            warning
+        } else {
+            "There are further gaps.".to_owned()
+        });
+    }
+
+    /// Shows every record and marker in `range` to `visit`, by ascending offset.
+    pub async fn read(
+        &mut self,
+        index: i32,
+        range: &Range<i64>,
+        visit: &mut dyn FnMut(Seen<'_>) -> ControlFlow<()>,
+    ) -> Result<()> {
+        let (admin, at, mut turn) =
+            (self.admin.clone(), TopicPartition::new(&self.topic, index), Instant::now());
+        let stable = self.bounds.get(&index).map_or(0, |it| it.stable).max(range.start).min(range.end);
+        for (part, isolation) in
+            [(range.start..stable, Isolation::ReadCommitted), (stable..range.end, Isolation::ReadUncommitted)]
+        {
+            let mut batches = Batches::new(&admin, &at, part.clone(), isolation);
+            batches.set_fetch_bytes(if part.end - part.start <= SHORT_RANGE {
+                SMALL_FETCH_BYTES
+            } else {
+                FETCH_BYTES
+            });
+            while let Some((batch, is_aborted)) = batches.next_with_aborted().await? {
+                batches.set_fetch_bytes(FETCH_BYTES);
+                let label = is_aborted
+                    .then_some("Aborted")
+                    .or((isolation == Isolation::ReadUncommitted).then_some("Not stable"));
+                match self.decode(&batch, &part, label, visit) {
+                    Ok(ControlFlow::Break(())) => return Ok(()),
+                    Ok(ControlFlow::Continue(())) => {}
+                    Err(error) => self.warn(format!(
+                        "The batch at offset {} of partition {index} is left out: {error}.",
+                        batch.header.base_offset
+                    )),
+                }
+                if turn.elapsed() > TURN {
+                    tokio::task::yield_now().await;
+                    turn = Instant::now();
+                }
+            }
+            if !batches.has_reached_end() {
+                self.warn(format!("Partition {index} returned nothing just below offset {}. It may be compacted, or its disk slow.", part.end));
+            }
+        }
+        Ok(())
+    }
+
+    fn decode(
+        &self,
+        batch: &RecordBatch,
+        range: &Range<i64>,
+        label: Option<&'static str>,
+        visit: &mut dyn FnMut(Seen<'_>) -> ControlFlow<()>,
+    ) -> std::result::Result<ControlFlow<()>, BatchError> {
+        if batch.header.record_count == 0 {
+            return Ok(ControlFlow::Continue(()));
+        }
+        batch.verify_crc()?;
+        let (records, batch) = (batch.records(self.max_batch_bytes)?, &batch.header);
+        let marker =
+            batch.is_control().then(|| match records.clone().next().map(|record| control::parse(&record?)) {
+                Some(Ok(ControlRecord::EndTransaction { marker: Marker::Commit, .. })) => "Commit marker",
+                Some(Ok(ControlRecord::EndTransaction { marker: Marker::Abort, .. })) => "Abort marker",
+                _ => "Control record",
+            });
+        for record in records.refs() {
+            let record = record?;
+            let offset = batch.base_offset.saturating_add(record.offset_delta.into());
+            if range.contains(&offset)
+                && visit(Seen {
+                    offset,
+                    time_ms: record.timestamp(batch),
+                    record,
+                    batch,
+                    label: marker.or(label),
+                })
+                .is_break()
+            {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+}

@@ -1,0 +1,196 @@
+//! Runs a search or a live tail, and sends its rows and its progress as they arise.
+
+use super::Output;
+use super::query::{Query, Start};
+use super::reader::{Bounds, Reader, Seen};
+use super::selection::{Direction, Selection};
+use super::view::Row;
+use crate::error::Result;
+use crate::view::format::{count, number};
+use ottla_admin::time::format_duration;
+use ottla_client::{Isolation, OffsetSpec};
+use serde_json::json;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::{ControlFlow, Range};
+use std::time::{Duration, Instant};
+
+/// The offsets that are read at a time grow until they take about this long.
+const WINDOW_TIME: Duration = Duration::from_millis(20);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+const LIVE_INTERVAL: Duration = Duration::from_millis(250);
+
+pub struct Search<'a> {
+    pub reader: Reader,
+    pub query: Query,
+    pub output: &'a Output,
+}
+
+impl Search<'_> {
+    pub async fn run(mut self) -> Result<()> {
+        if self.query.start == Start::Live {
+            return self.follow().await;
+        }
+        let began = Instant::now();
+        let mut selection = self.selection().await;
+        let total = selection.unread();
+        self.fill(&mut selection).await?;
+        let mut status = count(selection.found(), "record");
+        if !self.query.filter.is_empty() {
+            let took = format_duration(began.elapsed().as_millis() as u64);
+            status += &format!(
+                " found. Searched {} of {} in {took}.",
+                number(total - selection.unread()),
+                count(total, "offset")
+            );
+        }
+        let next = selection.cursor().map(|cursor| self.query.next_page(&self.reader.topic, &cursor));
+        self.output
+            .send(json!({"status": status, "warnings": self.warnings(), "next": next, "done": true}))
+            .await
+    }
+
+    fn visible(&self, bounds: &Bounds) -> Range<i64> {
+        bounds.start..if self.query.shows_uncommitted { bounds.end } else { bounds.stable }
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let hidden: i128 =
+            self.reader.bounds.values().map(|it| i128::from(it.end - self.visible(it).end)).sum();
+        let open = (hidden > 0 && self.query.start != Start::Live).then(|| {
+            format!(
+                "An open transaction holds back {}. Select \"Uncommitted\" to see them.",
+                count(hidden, "offset")
+            )
+        });
+        self.reader.warnings.iter().cloned().chain(open).collect()
+    }
+
+    async fn selection(&mut self) -> Selection {
+        let (bounds, start) = (self.reader.bounds.clone(), self.query.start);
+        let at_time = match start {
+            Start::Time(time) => {
+                self.reader
+                    .offsets(bounds.keys(), OffsetSpec::Timestamp(time), Isolation::ReadUncommitted)
+                    .await
+            }
+            _ => BTreeMap::new(),
+        };
+        let ranges = bounds.iter().filter_map(|(index, bounds)| {
+            let first = match start {
+                Start::Newest | Start::Live => i64::MAX,
+                Start::Oldest => 0,
+                Start::Offset(offset) => offset,
+                Start::Time(_) => {
+                    Some(*at_time.get(index)?).filter(|offset| *offset >= 0).unwrap_or(i64::MAX)
+                }
+            };
+            let all = self.visible(bounds);
+            let position = self.query.cursor.get(index).copied().unwrap_or(first).max(all.start).min(all.end);
+            Some((*index, if start == Start::Newest { all.start..position } else { position..all.end }))
+        });
+        Selection::new(
+            if start == Start::Newest { Direction::Backward } else { Direction::Forward },
+            self.query.limit,
+            ranges,
+        )
+    }
+
+    /// Each round sends the newest matches since the round before, which the browser puts on top.
+    async fn follow(&mut self) -> Result<()> {
+        let (mut positions, mut arrived) = (BTreeMap::new(), 0_u64);
+        loop {
+            let is_first_round = positions.is_empty();
+            let ranges = self.reader.bounds.iter().map(|(index, bounds)| {
+                let all = self.visible(bounds);
+                let position =
+                    positions.insert(*index, all.end).unwrap_or(if is_first_round { all.end } else { 0 });
+                (*index, position.max(all.start).min(all.end)..all.end)
+            });
+            let mut selection = Selection::new(Direction::Backward, self.query.limit, ranges);
+            arrived = arrived.saturating_add(selection.unread());
+            self.fill(&mut selection).await?;
+            let status = format!(
+                "Live: {}. The list keeps the newest {}.",
+                count(arrived, "new offset"),
+                count(self.query.limit, "record")
+            );
+            self.output.send(json!({"status": status, "warnings": self.warnings()})).await?;
+            self.reader.warnings.clear();
+            tokio::time::sleep(LIVE_INTERVAL).await;
+            self.reader.refresh(self.query.partition).await?;
+        }
+    }
+
+    async fn fill(&mut self, selection: &mut Selection) -> Result<()> {
+        let (total, first_length, mut lengths, mut reported) =
+            (selection.unread(), selection.limit as i64, BTreeMap::new(), Instant::now());
+        while let Some((index, window)) =
+            selection.next_window(|index| lengths.get(&index).copied().unwrap_or(first_length))
+        {
+            let (began, length) = (Instant::now(), window.end - window.start);
+            let rows = match self.read(selection, index, &window).await {
+                Ok(rows) => rows,
+                Err(error) if error.is_denial() => return Err(error),
+                Err(error) => {
+                    self.reader.warn(format!("Partition {index} was not read to its end. {}", error.message));
+                    selection.give_up(index);
+                    continue;
+                }
+            };
+            // Even with a distant leader a window has to fill a few fetches.
+            let is_short = began.elapsed() < WINDOW_TIME || length < 100 * first_length;
+            lengths.insert(index, if is_short { length.saturating_mul(4) } else { length / 4 * 3 });
+            for (place, row) in rows {
+                self.output.send(json!({"place": place, "limit": selection.limit, "row": row.render(&self.reader.topic).0})).await?;
+            }
+            if reported.elapsed() > PROGRESS_INTERVAL && self.query.start != Start::Live {
+                let read = total - selection.unread();
+                let status = format!(
+                    "Searched {} of {}, and found {}.",
+                    number(read),
+                    count(total, "offset"),
+                    selection.found()
+                );
+                self.output.send(json!({"status": status, "progress": read as f64 / total as f64, "warnings": self.warnings()})).await?;
+                reported = Instant::now();
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the matches in `window` that enter the page, each with its place.
+    async fn read(
+        &mut self,
+        selection: &mut Selection,
+        index: i32,
+        window: &Range<i64>,
+    ) -> Result<Vec<(usize, Row)>> {
+        let (query, is_forward) = (&self.query, selection.direction == Direction::Forward);
+        let (mut rows, mut furthest_ms) = (VecDeque::new(), None);
+        let mut visit = |seen: Seen<'_>| {
+            // A marker has the broker's time, which says nothing about that of the records around it.
+            if !seen.batch.is_control() && (is_forward || furthest_ms.is_none()) {
+                furthest_ms = Some(seen.time_ms);
+            }
+            if (seen.label.is_none() || query.shows_uncommitted) && query.filter.matches(&seen.record) {
+                rows.insert(if is_forward { rows.len() } else { 0 }, Row::of(index, &seen));
+                rows.truncate(query.limit);
+            }
+            if is_forward && rows.len() == query.limit {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        };
+        self.reader.read(index, window, &mut visit).await?;
+        let is_complete = rows.len() < query.limit;
+        let placed = rows
+            .into_iter()
+            .filter_map(|row| Some((selection.offer(index, row.offset, row.time_ms)?, row)))
+            .collect();
+        if is_complete {
+            selection.finish(index, window, furthest_ms);
+        }
+        Ok(placed)
+    }
+}

@@ -1,0 +1,136 @@
+//! Shows the bytes of records: in a row, and as JSON, text or hex.
+
+use super::json;
+use super::reader::Seen;
+use crate::view::{Tone, badge, format};
+use maud::{Markup, html};
+use ottla_admin::escape;
+use ottla_types::share::DEAD_LETTER_HEADER_PREFIX;
+
+const PREVIEW_BYTES: usize = 240;
+
+/// The beginning of a record.
+pub struct Row {
+    partition: i32,
+    pub offset: i64,
+    pub time_ms: i64,
+    label: Option<&'static str>,
+    key: Option<Vec<u8>>,
+    value: Option<Vec<u8>>,
+    /// The reason in a dead letter.
+    cause: Option<Vec<u8>>,
+}
+
+pub fn prefix(bytes: &[u8], length: usize) -> &[u8] {
+    bytes.get(..length).unwrap_or(bytes)
+}
+
+/// One line, with escapes for control characters and for bytes that are not UTF-8.
+pub fn line(bytes: &[u8]) -> String {
+    let mut out = Vec::new();
+    _ = escape::write_bytes(&mut out, bytes);
+    String::from_utf8_lossy(&out).into_owned()
+}
+
+pub fn nullable(bytes: Option<&[u8]>) -> Markup {
+    html! { @if let Some(bytes) = bytes { bdi { (line(bytes)) } } @else { i.muted { "null" } } }
+}
+
+pub fn record_url(topic: &str, page: &str, partition: i32, offset: i64) -> String {
+    format!("/topics/{topic}/{page}?partition={partition}&offset={offset}")
+}
+
+impl Row {
+    pub fn of(partition: i32, seen: &Seen<'_>) -> Self {
+        let Seen { offset, time_ms, label, record, batch } = *seen;
+        let preview =
+            |bytes: &[u8]| prefix(bytes, if batch.is_control() { 0 } else { PREVIEW_BYTES }).to_vec();
+        let causes = record
+            .headers()
+            .filter(|(name, _)| name.strip_prefix(DEAD_LETTER_HEADER_PREFIX.as_bytes()) == Some(b"message"));
+        let cause = causes.last().and_then(|(_, value)| value).map(preview);
+        Self {
+            partition,
+            offset,
+            time_ms,
+            label,
+            key: record.key.map(preview),
+            value: record.value.map(preview),
+            cause,
+        }
+    }
+
+    pub fn render(&self, topic: &str) -> Markup {
+        html! {
+            details.record data-url=(record_url(topic, "record", self.partition, self.offset)) {
+                summary {
+                    span.time { (format::timestamp(self.time_ms)) }
+                    span.partition { (self.partition) }
+                    span.offset { (self.offset) }
+                    span.key { (nullable(self.key.as_deref())) }
+                    span.value {
+                        @if let Some(label) = self.label { (badge(Tone::Warning, label)) " " }
+                        @if let Some(cause) = &self.cause { (badge(Tone::Bad, &line(cause))) " " }
+                        (nullable(self.value.as_deref()))
+                    }
+                }
+                div.detail { p.muted { "Loading the record…" } }
+            }
+        }
+    }
+}
+
+/// The place that a script fills with the results of the search at `url`.
+pub fn results(url: &str, if_empty: Markup) -> Markup {
+    html! {
+        div #results data-url=(url) {
+            div.status { progress aria-label="Progress" {} span #status role="status" { "Reading…" } button #stop type="button" { "Stop" } }
+            p #failure .notice.bad role="alert" hidden {}
+            p #warnings .notice.warning hidden {}
+            noscript { p.notice.warning { "Enable JavaScript to see records." } }
+            div.records {
+                div.columns aria-hidden="true" { span { "Time (UTC)" } span.partition { "Partition" } span.offset { "Offset" } span { "Key" } span { "Value" } }
+                div #rows {}
+            }
+            div #none hidden { (if_empty) }
+            nav.pages aria-label="Pages" { a #next .button hidden { "Next page" } }
+        }
+    }
+}
+
+/// Returns `None` unless a text field would return the bytes unchanged, and show all of them.
+pub fn editable(bytes: &[u8]) -> Option<&str> {
+    str::from_utf8(bytes)
+        .ok()
+        .filter(|text| !text.contains(|it: char| it.is_control() && !matches!(it, '\n' | '\t')))
+}
+
+pub fn as_text(bytes: &[u8]) -> Markup {
+    let of_line = |bytes: &[u8]| Vec::from_iter(bytes.split(|byte| *byte == b'\t').map(line)).join("\t");
+    html! { (Vec::from_iter(bytes.split(|byte| *byte == b'\n').map(of_line)).join("\n")) }
+}
+
+pub fn as_json(bytes: &[u8]) -> Markup {
+    html! {
+        @for (space, token, is_key) in json::indented(bytes) {
+            (space)
+            @match token {
+                b"{" | b"}" | b"[" | b"]" | b"," | b":" => (line(token)),
+                _ => span class=(if is_key { "field" } else if token.starts_with(b"\"") { "string" } else { "literal" }) { (line(token)) },
+            }
+        }
+    }
+}
+
+pub fn hex(bytes: &[u8]) -> String {
+    Vec::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))).join(" ")
+}
+
+pub fn as_hex(bytes: &[u8]) -> Markup {
+    let letter = |byte: &u8| if matches!(byte, b' '..=b'~') { char::from(*byte) } else { '.' };
+    html! {
+        @for (index, row) in bytes.chunks(16).enumerate() {
+            (format!("{:06x}  {:47}  {}\n", index * 16, hex(row), String::from_iter(row.iter().map(letter))))
+        }
+    }
+}

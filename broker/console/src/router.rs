@@ -1,0 +1,123 @@
+//! Takes a request through the checks, in their order, to its page or change.
+
+use crate::error::{Error, Result};
+use crate::http::response::{self, Response};
+use crate::http::{Connection, RECEIVE_TIMEOUT, assets, guard};
+use crate::login::{self, Identity};
+use crate::params::{Params, url};
+use crate::view::layout::{self, Page};
+use crate::visit::Visit;
+use crate::{App, pages, records};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Limited};
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
+use hyper::{Method, Request, StatusCode};
+use ottla_client::Admin;
+use serde_json::json;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+const MAX_LOGIN_BYTES: usize = 8 << 10;
+const MAX_FORM_BYTES: usize = 3 << 20;
+const PAGE_TIMEOUT: Duration = Duration::from_secs(20);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub async fn respond(app: &Rc<App>, connection: &Connection, request: Request<Incoming>) -> Response {
+    let (request, body) = request.into_parts();
+    if let Err(error) = guard::check(&request, &app.gateway.config.hosts, connection.local) {
+        return response::bytes(error.status, "text/plain; charset=utf-8", error.message + "\n");
+    }
+    let params = Params::of_query(request.uri.query().unwrap_or_default());
+    let result = match request.method {
+        Method::GET | Method::HEAD => get(app, connection, &request, params).await,
+        Method::POST => post(app, connection, &request, params, body).await,
+        _ => Err(Error::new(StatusCode::METHOD_NOT_ALLOWED, "Use GET or POST.")),
+    };
+    result.unwrap_or_else(|error| response::json(error.status, &json!({"error": error.message})))
+}
+
+async fn visit(app: &Rc<App>, who: Identity, path: &str, params: Params) -> Result<Visit> {
+    let client = app.client_of(&who).await?;
+    Ok(Visit { app: app.clone(), who, path: path.to_owned(), params, client, silent: Default::default() })
+}
+
+async fn get(app: &Rc<App>, connection: &Connection, request: &Parts, params: Params) -> Result<Response> {
+    if let Some(asset) = assets::respond(request) {
+        return Ok(asset);
+    }
+    let path = request.uri.path();
+    let who = match (&pages::segments(path)[..], login::identify(&app.gateway, connection, request).await) {
+        (["login"], None) => return Ok(response::html(StatusCode::OK, login::page(request, &params))),
+        (["login"], Some(_)) => return Ok(response::redirect(login::destination(&params))),
+        (["topics", topic, "search"], who) => {
+            return Ok(records::stream(app, who.ok_or_else(Error::logged_out)?, topic, params));
+        }
+        (_, None) => return Ok(response::redirect(&url("/login", &[("next", &params.url(path, &[]))]))),
+        (_, Some(who)) => who,
+    };
+    let render = async {
+        let _permit = app.requests.acquire().await;
+        let visit = visit(app, who.clone(), path, params).await?;
+        if let ["topics", topic, "download"] = pages::segments(path)[..] {
+            return pages::record::download(&visit, topic).await;
+        }
+        let page = pages::show(&visit).await?.missing_brokers(&visit.silent.take());
+        Ok(response::html(StatusCode::OK, layout::render(app, &who, path, page)))
+    };
+    let late = |_| {
+        Err(Error::unavailable(
+            "The brokers took too long. Run `ottla cluster health`, and check your quotas.",
+        ))
+    };
+    let rendered = timeout(PAGE_TIMEOUT, render).await.unwrap_or_else(late);
+    Ok(rendered.unwrap_or_else(|error| {
+        response::html(error.status, layout::render(app, &who, path, Page::of_error(&error)))
+    }))
+}
+
+async fn post(
+    app: &Rc<App>,
+    connection: &Connection,
+    request: &Parts,
+    mut params: Params,
+    body: Incoming,
+) -> Result<Response> {
+    let (app, path) = (app.clone(), request.uri.path().to_owned());
+    if path == "/login" {
+        params.add_json(&receive(body, MAX_LOGIN_BYTES).await?)?;
+        return login::log_in(&app.gateway, connection.peer, request, &params).await;
+    } else if path == "/logout" {
+        return Ok(login::log_out(&app.gateway, request).await);
+    }
+    let who = login::identify(&app.gateway, connection, request).await.ok_or_else(Error::logged_out)?;
+    pages::refuse_if_read_only(&app)?;
+    // A change of several steps is finished even if the browser leaves.
+    let change = tokio::task::spawn_local(timeout(CHANGE_TIMEOUT, async move {
+        let _permit = app.requests.acquire().await;
+        params.add_json(&receive(body, MAX_FORM_BYTES).await?)?;
+        let visit = visit(&app, who, &path, params).await?;
+        Admin::confirmed(visit.admin().client().clone()).await?;
+        pages::change(&visit).await
+    }));
+    let Ok(Ok(done)) = change.await else {
+        return Err(Error::unavailable(
+            "The brokers took too long. Check whether the change was made before you repeat it.",
+        ));
+    };
+    done.map(|done| {
+        response::json(StatusCode::OK, &json!({"location": done.location, "notice": done.notice}))
+    })
+}
+
+async fn receive(body: Incoming, max_bytes: usize) -> Result<Bytes> {
+    match timeout(RECEIVE_TIMEOUT, Limited::new(body, max_bytes).collect()).await {
+        Ok(Ok(body)) => Ok(body.to_bytes()),
+        Ok(Err(_)) => Err(Error::new(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("A form may have at most {} KiB.", max_bytes >> 10),
+        )),
+        Err(_) => Err(Error::new(StatusCode::REQUEST_TIMEOUT, "The form arrived too slowly.")),
+    }
+}

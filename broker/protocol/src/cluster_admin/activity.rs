@@ -1,0 +1,121 @@
+//! The traffic, sizes and lag that one broker knows. A client adds up the reports of all brokers.
+
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The number of values in a [`Series`].
+pub const POINTS: usize = 120;
+/// A broker forgets a declaration of managed names unless it is repeated within this time.
+pub const MANAGED_LIFETIME_MS: u64 = 3_600_000;
+
+/// Means over equal intervals, the latest last. `None` stands for an interval without a measurement.
+pub type Series = Vec<Option<u64>>;
+/// The `namespace/name` of a Kubernetes resource, by the name of the topic or user that it manages.
+pub type ManagedResources = BTreeMap<String, String>;
+
+/// Selects the part of an [`Activity`] that is filled in.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Query {
+    /// Reports one topic with the sizes of its partitions, or all topics without.
+    Topics {
+        name: Option<String>,
+    },
+    Groups {},
+    /// Reports the history of one topic, or of all that the client may describe.
+    Traffic {
+        topic: Option<String>,
+        period: Period,
+    },
+    Lag {
+        group: String,
+        period: Period,
+    },
+    Managed {
+        kind: ManagedKind,
+        names: Vec<String>,
+    },
+}
+
+/// The time that a [`Series`] covers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Period {
+    TenMinutes,
+    TwoHours,
+    Day,
+}
+
+impl Period {
+    pub const ALL: [Self; 3] = [Self::TenMinutes, Self::TwoHours, Self::Day];
+
+    /// The interval of one value.
+    #[must_use]
+    pub const fn step_ms(self) -> u64 {
+        match self {
+            Self::TenMinutes => 5_000,
+            Self::TwoHours => 60_000,
+            Self::Day => 720_000,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ManagedKind {
+    Topic,
+    User,
+}
+
+/// The response to a [`Query`]. It covers only the topics and groups that the client may describe.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Activity {
+    pub topics: Vec<TopicActivity>,
+    pub groups: Vec<GroupActivity>,
+    /// Bytes per second from producers.
+    pub bytes_in: Series,
+    /// Bytes per second to consumers.
+    pub bytes_out: Series,
+    /// The latency of all Produce requests. It needs Describe on the cluster.
+    pub produce_p50_us: Series,
+    pub produce_p99_us: Series,
+    pub lag: Series,
+    pub managed: ManagedResources,
+    /// The time since the managed names were declared; `None` if the broker has no declaration.
+    pub managed_age_ms: Option<u64>,
+}
+
+/// The partitions of a topic that one broker leads.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TopicActivity {
+    pub name: String,
+    pub bytes: u64,
+    /// The readable offsets, which include markers and the gaps of compaction.
+    pub offsets: u64,
+    /// Bytes per second in and out; `None` for a topic beyond `ottla.metrics.topics.max`.
+    pub traffic: Option<[u64; 2]>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub partition_bytes: BTreeMap<i32, u64>,
+}
+
+/// A group that one broker coordinates.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GroupActivity {
+    pub id: String,
+    pub kind: String,
+    pub state: String,
+    pub members: usize,
+    /// The unread or unfinished records of each topic; `None` if a leader has not responded.
+    pub lags: Vec<(String, Option<u64>)>,
+}
+
+/// Merges `other` into `series`. A value that only one of them has is kept.
+pub fn merge(series: &mut Series, other: &Series, combine: fn(u64, u64) -> u64) {
+    series.resize(POINTS, None);
+    for (value, other) in series.iter_mut().zip(other) {
+        *value = value.iter().chain(other).copied().reduce(combine);
+    }
+}

@@ -1,0 +1,187 @@
+//! Samples traffic, latency and lag for the console's graphs. The samples are kept only in memory.
+
+mod current;
+mod history;
+pub mod managed;
+
+use crate::groups::GroupCoordinator;
+use crate::groups::lag::LagMeter;
+use crate::metrics::{BucketCounts, Metrics, OTHER_TOPICS};
+use crate::queues::Queues;
+use history::{Busiest, History};
+use ottla_protocol::cluster_admin::activity::{Activity, Period, merge};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Notify;
+
+const INTERVAL_MS: u64 = Period::TenMinutes.step_ms();
+/// The lag of more groups than `FEW_GROUPS` is measured only this often, unless someone looks at it.
+const IDLE_LAG_INTERVAL_MS: u64 = Period::TwoHours.step_ms();
+const FEW_GROUPS: usize = 20;
+const WATCHED_FOR_MS: u64 = 600_000;
+const MAX_WATCHED: usize = 32;
+/// With these limits, all histories take 0.8 MB.
+const MAX_TOPICS: usize = 128;
+const MAX_LAGS: usize = 256;
+
+#[derive(Debug)]
+pub struct Monitor {
+    metrics: Arc<Metrics>,
+    groups: Arc<GroupCoordinator>,
+    queues: Arc<Queues>,
+    lag: LagMeter,
+    state: Mutex<State>,
+    first_query: Notify,
+    pub managed: managed::Declarations,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The wall-clock time of the last sample.
+    sampled_ms: u64,
+    /// The bytes per second in and out of each topic during the last interval.
+    rates: BTreeMap<String, [u64; 2]>,
+    /// Bytes in, bytes out, and the median and p99 of Produce.
+    broker: Box<[History; 4]>,
+    topics: Busiest<String, 2, MAX_TOPICS>,
+    /// The key is a group and a topic, because a client may be allowed to see only some of the topics.
+    lags: Busiest<(String, String), 1, MAX_LAGS>,
+    /// The topics and groups whose graphs were requested last.
+    watched: VecDeque<String>,
+    lag_watched_until_ms: u64,
+}
+
+impl State {
+    fn watch(&mut self, name: &str) {
+        self.watched.retain(|other| other != name);
+        self.watched.push_front(name.to_owned());
+        self.watched.truncate(MAX_WATCHED);
+    }
+}
+
+struct Counters {
+    now_ms: u64,
+    traffic: BTreeMap<String, [u64; 2]>,
+    produce_times: BucketCounts,
+}
+
+impl Monitor {
+    pub fn new(
+        metrics: Arc<Metrics>,
+        groups: Arc<GroupCoordinator>,
+        queues: Arc<Queues>,
+        lag: LagMeter,
+    ) -> Arc<Self> {
+        let (state, first_query, managed) = Default::default();
+        Arc::new(Self { metrics, groups, queues, lag, state, first_query, managed })
+    }
+
+    /// Lets [`Self::run`] begin, so that a cluster without any console takes no samples.
+    pub fn enable(&self) {
+        self.first_query.notify_one();
+    }
+
+    pub async fn run(self: Arc<Self>) {
+        self.first_query.notified().await;
+        let (clock, mut before, mut has_many_groups) = (self.lag.clock, self.counters(), false);
+        loop {
+            // All brokers sample at the same moments, so that their series line up.
+            tokio::time::sleep(Duration::from_millis(
+                INTERVAL_MS + 50 - clock.wall_ms().unsigned_abs() % INTERVAL_MS,
+            ))
+            .await;
+            let (time_ms, counters) = (clock.wall_ms().unsigned_abs(), self.counters());
+            self.record_traffic(time_ms, &before, &counters);
+            before = counters;
+            let is_watched = clock.now_ms() < self.state.lock().lag_watched_until_ms;
+            if is_watched || !has_many_groups || time_ms % IDLE_LAG_INTERVAL_MS < INTERVAL_MS {
+                has_many_groups = self.record_lags(time_ms).await > FEW_GROUPS;
+            }
+            self.state.lock().sampled_ms = time_ms;
+        }
+    }
+
+    fn counters(&self) -> Counters {
+        Counters {
+            now_ms: self.lag.clock.now_ms(),
+            traffic: self.metrics.traffic(),
+            produce_times: self.metrics.produce_times(),
+        }
+    }
+
+    fn record_traffic(&self, time_ms: u64, before: &Counters, now: &Counters) {
+        let elapsed_ms = (now.now_ms - before.now_ms).max(1);
+        let State { rates, broker, topics, watched, .. } = &mut *self.state.lock();
+        let rate = |(name, bytes): (&String, &[u64; 2])| {
+            let earlier = before.traffic.get(name).copied().unwrap_or_default();
+            (
+                name.clone(),
+                [0, 1].map(|side| (bytes[side].saturating_sub(earlier[side]) * 1_000).div_ceil(elapsed_ms)),
+            )
+        };
+        *rates = now.traffic.iter().map(rate).collect();
+        let totals = [0, 1].map(|side| Some(rates.values().map(|rate| rate[side]).sum()));
+        let latencies =
+            [0.5, 0.99].map(|quantile| now.produce_times.quantile_us(&before.produce_times, quantile));
+        broker
+            .iter_mut()
+            .zip(totals.into_iter().chain(latencies))
+            .for_each(|(history, value)| history.record(time_ms, value));
+        rates.remove(OTHER_TOPICS);
+        topics.record(time_ms, rates.iter().map(|(name, rate)| (name.clone(), rate.map(Some))), |name| {
+            watched.contains(name)
+        });
+    }
+
+    /// Returns the number of groups.
+    async fn record_lags(&self, time_ms: u64) -> usize {
+        let groups = self.groups().await;
+        let samples = groups.iter().flat_map(|group| {
+            group.lags.iter().map(|(topic, lag)| ((group.id.clone(), topic.clone()), [*lag]))
+        });
+        let State { lags, watched, .. } = &mut *self.state.lock();
+        lags.record(time_ms, samples, |(group, _)| watched.contains(group));
+        groups.len()
+    }
+
+    /// The history of the whole broker.
+    pub fn broker_traffic(&self, period: Period) -> Activity {
+        let state = self.state.lock();
+        let [bytes_in, bytes_out, produce_p50_us, produce_p99_us] =
+            state.broker.each_ref().map(|it| it.series(period, state.sampled_ms));
+        Activity { bytes_in, bytes_out, produce_p50_us, produce_p99_us, ..Activity::default() }
+    }
+
+    /// The history of one topic, or the sum of all that are visible.
+    pub fn topic_traffic(
+        &self,
+        topic: Option<&str>,
+        period: Period,
+        is_visible: impl Fn(&str) -> bool,
+    ) -> Activity {
+        let (mut state, mut sum) = (self.state.lock(), Activity::default());
+        if let Some(topic) = topic.filter(|name| state.rates.contains_key(*name) && is_visible(name)) {
+            state.watch(topic);
+        }
+        for (_, [bytes_in, bytes_out]) in
+            state.topics.iter().filter(|(name, _)| topic.is_none_or(|it| it == *name) && is_visible(name))
+        {
+            merge(&mut sum.bytes_in, &bytes_in.series(period, state.sampled_ms), u64::saturating_add);
+            merge(&mut sum.bytes_out, &bytes_out.series(period, state.sampled_ms), u64::saturating_add);
+        }
+        sum
+    }
+
+    /// The history of a group's lag in the visible topics.
+    pub fn group_lag(&self, group: &str, period: Period, is_visible: impl Fn(&str) -> bool) -> Activity {
+        let (mut state, mut sum) = (self.state.lock(), Activity::default());
+        state.watch(group);
+        state.lag_watched_until_ms = self.lag.clock.now_ms() + WATCHED_FOR_MS;
+        for (_, [lag]) in state.lags.iter().filter(|((id, topic), _)| id == group && is_visible(topic)) {
+            merge(&mut sum.lag, &lag.series(period, state.sampled_ms), u64::saturating_add);
+        }
+        sum
+    }
+}

@@ -1,0 +1,44 @@
+//! Reports traffic, sizes and lag, without the topics and groups that the client may not describe.
+
+use crate::api::Context;
+use ottla_protocol::cluster_admin::activity::{Activity, ManagedKind, Query};
+use ottla_types::acl::{Operation, Resource};
+
+pub(super) async fn describe(context: &Context, query: Query) -> Activity {
+    let monitor = &context.broker.activity;
+    let sees_topic = |name: &str| context.may_describe_topic(name);
+    let sees_group = |id: &str| context.may(Operation::Describe, Resource::group(id));
+    let may_on_cluster = |operation| context.may(operation, Resource::CLUSTER);
+    monitor.enable();
+    match query {
+        Query::Topics { name } => {
+            let read =
+                || monitor.topics(name.as_deref()).into_iter().filter(|it| sees_topic(&it.name)).collect();
+            Activity { topics: context.broker.admission.run_heavy(read).await, ..Activity::default() }
+        }
+        Query::Groups {} => {
+            let mut groups = monitor.groups().await;
+            groups.retain(|group| sees_group(&group.id));
+            groups.iter_mut().for_each(|group| group.lags.retain(|(topic, _)| sees_topic(topic)));
+            Activity { groups, ..Activity::default() }
+        }
+        Query::Traffic { topic: None, period } if may_on_cluster(Operation::Describe) => {
+            monitor.broker_traffic(period)
+        }
+        Query::Traffic { topic, period } => monitor.topic_traffic(topic.as_deref(), period, sees_topic),
+        Query::Lag { group, period } if sees_group(&group) => monitor.group_lag(&group, period, sees_topic),
+        Query::Lag { .. } => Activity::default(),
+        Query::Managed { kind, mut names } => {
+            // Whoever may change a setting or a quota must learn that the operator would revert it.
+            names.retain(|name| match kind {
+                ManagedKind::Topic => {
+                    sees_topic(name) || context.may(Operation::DescribeConfigs, Resource::topic(name))
+                }
+                ManagedKind::User => {
+                    may_on_cluster(Operation::Describe) || may_on_cluster(Operation::DescribeConfigs)
+                }
+            });
+            monitor.managed.describe(kind, &names, context.broker.clock.now_ms())
+        }
+    }
+}

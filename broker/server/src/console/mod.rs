@@ -1,0 +1,123 @@
+//! All that the web console gets from its broker: logins, and connections in the name of a user.
+//!
+//! The console is the crate `ottla-console`. It has no other access to the cluster, and so no rights of its own.
+
+pub(crate) mod peer;
+pub(crate) mod sessions;
+
+pub use sessions::SESSION_LIFETIME_MS;
+
+use crate::authentication::Authenticator;
+use crate::config::{BrokerConfig, ConsoleConfig, Endpoint, MemoryBudget};
+use crate::network::delegation::{CONSOLE, LocalConnector};
+use crate::network::{ConnectionInfo, TlsListener};
+use crate::process::clock::Clock;
+use crate::rpc::Peers;
+use futures::future::BoxFuture;
+use ottla_client::{Client, ClientError, ClientOptions, Connection, Dialer};
+use ottla_types::security::Principal;
+use peer::{Call, Reply};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// Starts serving the console in the background.
+pub type Start = fn(std::net::TcpListener, Arc<Gateway>) -> std::io::Result<()>;
+
+#[derive(Debug)]
+pub struct Gateway {
+    pub config: ConsoleConfig,
+    pub(crate) broker: Arc<BrokerConfig>,
+    pub(crate) clock: Clock,
+    pub(crate) authenticator: Arc<Authenticator>,
+    pub(crate) sessions: Arc<sessions::Sessions>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) local: LocalConnector,
+    pub(crate) tls: Option<Arc<TlsListener>>,
+    pub(crate) broadcasting: tokio::sync::Mutex<()>,
+}
+
+impl Gateway {
+    pub fn cluster_id(&self) -> &str {
+        self.peers.cluster_id().unwrap_or_default()
+    }
+
+    pub fn broker_id(&self) -> i32 {
+        self.broker.node_id.0
+    }
+
+    pub fn memory(&self) -> MemoryBudget {
+        self.broker.memory
+    }
+
+    /// The current certificate and trust store; `None` without TLS.
+    pub fn tls_config(&self) -> Option<Arc<rustls::ServerConfig>> {
+        self.tls.as_ref().map(|tls| tls.config())
+    }
+
+    /// The principal of a verified client certificate. One that maps to none is audited and ignored.
+    pub fn principal_of_certificate(&self, tls: &rustls::CommonState, peer: SocketAddr) -> Option<Principal> {
+        self.tls
+            .as_ref()?
+            .principal_of(tls)
+            .inspect_err(|error| self.certificate_refused(peer, &error.to_string()))
+            .ok()?
+    }
+
+    pub fn certificate_refused(&self, peer: SocketAddr, reason: &str) {
+        self.authenticator.certificate_refused(&ConnectionInfo::new(0, peer, CONSOLE.into()), reason);
+    }
+
+    /// Returns a client that every broker treats as `principal` at the address `peer`.
+    pub async fn connect(
+        self: &Arc<Self>,
+        principal: Principal,
+        peer: SocketAddr,
+        options: ClientOptions,
+    ) -> Result<Client, ClientError> {
+        let own_address = self
+            .broker
+            .endpoint(&self.broker.inter_broker_listener)
+            .map(Endpoint::address)
+            .unwrap_or_default();
+        let dialer = UserDialer { gateway: self.clone(), own_address: own_address.clone(), principal, peer };
+        Client::connect_through(Some(Arc::new(dialer)), &own_address, options).await
+    }
+}
+
+#[derive(Debug)]
+struct UserDialer {
+    gateway: Arc<Gateway>,
+    own_address: String,
+    principal: Principal,
+    peer: SocketAddr,
+}
+
+impl UserDialer {
+    async fn open(&self, address: &str, options: &ClientOptions) -> Result<Connection, ClientError> {
+        let closed =
+            |reason: String| ClientError::Closed { address: address.to_owned(), reason: Some(reason) };
+        if address == self.own_address {
+            let stream = self
+                .gateway
+                .local
+                .connect(&self.principal, self.peer)
+                .map_err(|error| closed(error.to_string()))?;
+            return Connection::from_stream(stream, address.to_owned(), address, options).await;
+        }
+        let call = Call::Delegate { user: self.principal.name().to_owned(), address: self.peer };
+        match self.gateway.call(address, options, call).await? {
+            (connection, Reply::Delegated) => Ok(connection.without_reauthentication()),
+            _ => Err(closed("it is still starting".to_owned())),
+        }
+    }
+}
+
+impl Dialer for UserDialer {
+    fn dial<'a>(
+        &'a self,
+        address: &'a str,
+        options: &'a ClientOptions,
+    ) -> BoxFuture<'a, Result<Connection, ClientError>> {
+        Box::pin(async { self.open(address, options).await?.negotiate().await })
+    }
+}
