@@ -14,9 +14,9 @@ from pathlib import Path
 
 from harness import schema
 
-from . import (acl_scenarios, clusters, disk_scenarios, failover_scenarios, group_scenarios, mirror_copy,
-               mirror_promote, mirror_steady, move_scenarios, queue_scenarios, report, scenarios, steady_scenarios,
-               tls_scenarios, transaction_scenarios, transaction_throughput)
+from . import (acl_scenarios, clusters, console_idle, console_lists, console_search, disk_scenarios, failover_scenarios,
+               group_scenarios, mirror_copy, mirror_promote, mirror_steady, move_scenarios, queue_scenarios, report,
+               scenarios, steady_scenarios, tls_scenarios, transaction_scenarios, transaction_throughput)
 
 SCENARIOS = {
     **scenarios.SCENARIOS,
@@ -30,6 +30,8 @@ CLUSTER_SCENARIOS = {**clusters.SCENARIOS, **transaction_scenarios.CLUSTER_SCENA
 PRODUCTION_SCENARIOS = {**steady_scenarios.SCENARIOS, **disk_scenarios.SCENARIOS, **failover_scenarios.SCENARIOS}
 ALL = {**SCENARIOS, **CLUSTER_SCENARIOS, **move_scenarios.SCENARIOS, **PRODUCTION_SCENARIOS, **queue_scenarios.SCENARIOS}
 ALL |= {"mirror-copy": mirror_copy.run, "mirror-steady": mirror_steady.run, "mirror-promote": mirror_promote.run}
+CONSOLE_SCENARIOS = {"console-lists": console_lists.run, "console-search": console_search.run, "console-idle": console_idle.run}
+ALL |= CONSOLE_SCENARIOS
 FLOORS = {**scenarios.FLOORS, **steady_scenarios.FLOORS}
 OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE | steady_scenarios.OURS_ALONE | set(move_scenarios.SCENARIOS)
 OURS_ALONE |= queue_scenarios.OURS_ALONE
@@ -66,14 +68,15 @@ def arguments():
     parser.add_argument("--mirror-gigabytes", type=float, default=1.0, help="copied in mirror-copy")
     parser.add_argument("--mirror-partitions", type=int, default=1000, help="promoted, stopped and measured for memory")
     parser.add_argument("--mirror-warmup-seconds", type=float, default=20.0, help="of MirrorMaker 2, once for each scenario")
+    parser.add_argument("--console-scale", type=float, default=1.0, help="multiplies the console's topics, groups and records")
     parser.add_argument("--tls-connections", type=int, default=5000)
     parser.add_argument("--idle-seconds", type=float, default=5.0)
     parser.add_argument("--kafka-everywhere", action="store_true", help="also the scenarios that are ours alone")
     options = parser.parse_args()
     if options.transaction_turns < 2:
         parser.error("--transaction-turns must be at least 2, for a standard error")
-    if options.seconds <= 0 or options.rate_scale <= 0:
-        parser.error("--seconds and --rate-scale must be positive")
+    if min(options.seconds, options.rate_scale, options.console_scale) <= 0:
+        parser.error("--seconds, --rate-scale and --console-scale must be positive")
     options.systems = options.systems or ["kafka", *(["baseline"] if options.baseline else []), "ottla"]
     if "baseline" in options.systems:
         if not (options.baseline and options.baseline.is_file()):
@@ -94,6 +97,8 @@ def plan(options):
                 if system == "kafka" and name in OURS_ALONE and not options.kafka_everywhere:
                     continue
                 if system == "kafka" and name == "mirror-promote":
+                    continue
+                if system != "ottla" and name in CONSOLE_SCENARIOS:
                     continue
                 yield number, name, system
 

@@ -24,6 +24,26 @@ def memory(pid):
     return resident, proportional
 
 
+def _megabytes(path: str, field: str) -> float:
+    return int(Path(path).read_text().split(f"{field}:")[1].split()[0]) * 1024 / MEGABYTE
+
+
+def anonymous_memory(pid: int) -> float:
+    """The resident megabytes without the pages of the binary and of other files."""
+    return _megabytes(f"/proc/{pid}/smaps_rollup", "Anonymous")
+
+
+def peak_memory(pid: int) -> float:
+    """The most resident megabytes since the start, or since `reset_peak_memory`."""
+    return _megabytes(f"/proc/{pid}/status", "VmHWM")
+
+
+def reset_peak_memory(pid: int) -> float:
+    """Lowers the peak to the megabytes that are resident now, and returns them."""
+    Path(f"/proc/{pid}/clear_refs").write_text("5")
+    return peak_memory(pid)
+
+
 def steal_seconds():
     """The time for which a hypervisor has withheld the machine's CPUs since it booted."""
     with open("/proc/stat") as stat:

@@ -4,7 +4,7 @@ import statistics
 import time
 
 from . import proc
-from .targets import CLUSTER, MIRRORS, PRODUCTION, QUEUES, SINGLE
+from .targets import CLUSTER, CONSOLE, MIRRORS, PRODUCTION, QUEUES, SINGLE
 
 
 def _values(rounds, system, key):
@@ -49,7 +49,7 @@ def markdown(rounds, command, commit):
         "|---|--:|--:|--:|--:|--:|--:|--:|---|---|",
     ]
     missed = judged = 0
-    for target in SINGLE + CLUSTER + PRODUCTION + QUEUES + MIRRORS:
+    for target in SINGLE + CLUSTER + PRODUCTION + QUEUES + MIRRORS + CONSOLE:
         ours, baseline, kafka, floor = (median(rounds, system, target.key) for system in ("ottla", "baseline", "kafka", "unavoidable"))
         if ours is None and kafka is None and baseline is None:
             continue

@@ -305,3 +305,35 @@ MIRRORS = [
     production_target("mirror-promote", "failed", "failed sends", limit=0),
     production_target("mirror-promote", "stop_writable_s", "all written after stop, source down", "s", limit=2),
 ]
+
+CONSOLE_VIEWS = {
+    "overview": "the overview",
+    "topics": "topics",
+    "sorted": "topics sorted by lag",
+    "filtered": "filtered topics",
+    "groups": "groups",
+    "topic": "a topic's page",
+}
+CONSOLE_SEARCHES = {"key": "key", "header": "header", "field": "JSON field", "digit": "JSON field of one digit", "text": "text"}
+CONSOLE_SETUPS = {"empty": "empty broker", "full": "many topics and groups"}
+
+
+def console_targets(scenario: str, cases: dict[str, str], key: str, title: str, unit: str, **limits: float) -> list[Target]:
+    return [production_target(scenario, f"{case}_{key}", title.format(name), unit, **limits) for case, name in cases.items()]
+
+
+CONSOLE = [
+    *console_targets("console-lists", CONSOLE_VIEWS, "shown_ms", "{}, shown", "ms", limit=300),
+    *console_targets("console-lists", CONSOLE_VIEWS, "response_ms", "{}, HTTP response", "ms"),
+    *console_targets("console-search", CONSOLE_SEARCHES, "scan_s", "by {}, full scan", "s", limit=2),
+    *console_targets("console-search", CONSOLE_SEARCHES, "first_row_ms", "by {}, first row", "ms"),
+    production_target("console-search", "growth_mb", "peak growth of memory, one search", "MB"),
+    production_target("console-search", "beside_growth_mb", "peak growth of memory, four searches", "MB"),
+    production_target("console-search", "beside_records_per_s", "rate of four searches", "records/s", "higher"),
+    production_target("console-search", "alone_ack_p99_ms", "live ack p99 alone", "ms"),
+    production_target("console-search", "beside_ack_p99_ms", "live ack p99 beside four searches", "ms"),
+    production_target("console-search", "p99_ratio", "live ack p99 to that alone", limit=2),
+    *console_targets("console-idle", CONSOLE_SETUPS, "extra_mb", "extra memory, {}", "MB", limit=2),
+    *console_targets("console-idle", CONSOLE_SETUPS, "extra_anonymous_mb", "extra anonymous memory, {}", "MB"),
+    *console_targets("console-idle", CONSOLE_SETUPS, "extra_cpu_pct", "extra CPU, {}", "% of a core", limit=0.1),
+]
