@@ -101,6 +101,23 @@ cluster:
   labels: {}
   # Annotations of the Cluster.
   annotations: {}
+  console:
+    # Serve the web console at the Service NAME-console, with HTTPS and a login; see docs/console-kubernetes.md.
+    # `kubectl port-forward` reaches it without this.
+    enabled: false
+    # Refuse every change in the console, with or without its Service.
+    readOnly: false
+    ingress:
+      # Create an Ingress while the console has its Service.
+      enabled: false
+      # DNS name of the Ingress, which is required.
+      host: ""
+      # Class of the Ingress. Defaults to that of the Kubernetes cluster.
+      className: ""
+      # Merged over the annotations with which ingress-nginx and HAProxy connect to the brokers with HTTPS.
+      annotations: {}
+      # Secret with the certificate for the host. Defaults to the certificate of the ingress controller.
+      tlsSecretName: ""
   # The Cluster's spec; see `kubectl explain ottlacluster.spec`.
   spec: {}
 

@@ -27,7 +27,7 @@
 
 {{- define "ottla.cluster" -}}{{ default .Release.Name .Values.cluster.name }}{{- end -}}
 
-{{- /* The Cluster's spec as JSON, with the additions of cluster.secure. */ -}}
+{{- /* The Cluster's spec as JSON, with the additions of cluster.secure and cluster.console. */ -}}
 {{- define "ottla.clusterSpec" -}}
 {{- $spec := deepCopy (.Values.cluster.spec | default dict) -}}
 {{- if .Values.cluster.secure -}}
@@ -35,7 +35,27 @@
 {{- $_ := set $spec "listeners" ($spec.listeners | default (list $listener)) -}}
 {{- $_ := set $spec "authorization" ($spec.authorization | default dict) -}}
 {{- end -}}
+{{- $console := .Values.cluster.console | default dict -}}
+{{- if or $console.enabled (kindIs "map" $spec.console) -}}
+{{- $_ := set $spec "console" ($spec.console | default dict) -}}
+{{- if $console.readOnly -}}
+{{- $_ := set $spec.console "readOnly" true -}}
+{{- end -}}
+{{- with include "ottla.consoleHost" . -}}
+{{- $_ := set $spec.console "hosts" (append ($spec.console.hosts | default list) . | uniq) -}}
+{{- end -}}
+{{- else if $console.readOnly -}}
+{{- $_ := set $spec "config" (set ($spec.config | default dict) "ottla.console.read.only" "true") -}}
+{{- end -}}
 {{- toJson $spec -}}
+{{- end -}}
+
+{{- /* The host of the console's Ingress, or empty without one. */ -}}
+{{- define "ottla.consoleHost" -}}
+{{- $console := .Values.cluster.console | default dict -}}
+{{- if and ($console.ingress).enabled (or $console.enabled (kindIs "map" (.Values.cluster.spec).console)) -}}
+{{- required "the console's Ingress needs cluster.console.ingress.host" $console.ingress.host -}}
+{{- end -}}
 {{- end -}}
 
 {{- /* The Users of the values, as JSON. A secure cluster also has an administrator, whose fields the values can replace. */ -}}

@@ -10,6 +10,8 @@
     {{- if not (or (contains (squote $key) $rule.rule) (regexMatch "^(ottla[.])?mirror[.]" $key)) -}}
       {{- fail (printf "%s: spec.config[%s]: %s" $subject $key $rule.message) -}}
     {{- end -}}
+  {{- else if and (kindIs "map" $.resource.spec.console) (hasPrefix "ottla.console." $key) -}}
+    {{- fail (printf "%s: spec.config[%s]: the operator derives this from spec.console" $subject $key) -}}
   {{- else if not (or (has $key (get $.configKeys $.resource.kind)) (hasPrefix "ottla." $key)) -}}
     {{- fail (printf "%s: spec.config[%s]: there is no such setting" $subject $key) -}}
   {{- end -}}

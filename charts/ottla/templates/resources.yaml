@@ -9,6 +9,9 @@
 {{- if and .Values.cluster.secure (not (or .Values.cluster.enabled .Values.cluster.remove)) }}
 {{- fail "cluster.secure applies only to the Cluster of the chart: set cluster.enabled=true" }}
 {{- end }}
+{{- if and (or (.Values.cluster.console).enabled (.Values.cluster.console).readOnly) (not (or .Values.cluster.enabled .Values.cluster.remove)) }}
+{{- fail "cluster.console applies only to the Cluster of the chart: set cluster.enabled=true" }}
+{{- end }}
 {{- if or .Values.cluster.enabled .Values.cluster.remove }}
 {{- $metadata := dict "name" (include "ottla.cluster" .) "labels" (merge (dict) .Values.cluster.labels $resourceLabels) "annotations" .Values.cluster.annotations }}
 {{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" $metadata.name) }}

@@ -4,10 +4,12 @@ use crate::brokers::{Connector, CredentialCache};
 use crate::events::Events;
 use crate::health::Health;
 use crate::lease::Leadership;
+use crate::marks::Marks;
 use crate::metrics::Metrics;
 use k8s_openapi::NamespaceResourceScope;
 use kube::Resource;
 use kube::api::{Api, Patch, PatchParams};
+use ottla_client::activity::{ManagedKind, ManagedResources};
 use ottla_operator_core::names;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -51,8 +53,8 @@ impl<K> Object for K where
 {
 }
 
-/// Per-cluster state that saves requests and feeds metrics. Correctness never depends on it.
-#[derive(Debug, Default, Clone)]
+/// Per-cluster state that saves requests, and feeds metrics and marks. The next reconciliations rebuild it.
+#[derive(Default)]
 pub struct ClusterCache {
     /// The hash of the supporting objects that were last applied, and the time of that.
     pub applied: Option<(String, Instant)>,
@@ -66,6 +68,7 @@ pub struct ClusterCache {
     pub retried_at: Option<Instant>,
     /// By the uid of each unready Topic: its generation, and when that was first observed.
     pub topics: HashMap<String, (i64, Instant)>,
+    pub(crate) marks: Marks,
 }
 
 impl Context {
@@ -73,6 +76,11 @@ impl Context {
     pub fn with_cache<T>(&self, key: &str, action: impl FnOnce(&mut ClusterCache) -> T) -> T {
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         action(cache.entry(key.to_owned()).or_default())
+    }
+
+    /// Replaces the names that a cluster's console shows as managed by a resource.
+    pub(crate) fn mark(&self, key: &str, kind: ManagedKind, names: ManagedResources) {
+        self.with_cache(key, |cache| cache.marks.set_names(kind, names));
     }
 
     /// Drops the cache entry, connections and metrics of a deleted cluster.

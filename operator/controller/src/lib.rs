@@ -18,6 +18,7 @@ mod groups;
 pub mod health;
 pub mod http;
 pub mod lease;
+mod marks;
 pub mod metrics;
 mod mirrors;
 pub mod recovery;

@@ -4,8 +4,10 @@
 
 mod any_resource;
 mod api_faults;
+mod console;
 mod fake;
 mod groups;
+mod marks;
 mod mirrors;
 mod secrets;
 mod termination;

@@ -58,13 +58,14 @@ pub trait Dependent: Resource + Sized {
         self.cluster_namespace() != self.own_namespace()
     }
 
+    /// The resource as `namespace/name`.
+    fn qualified_name(&self) -> String {
+        format!("{}/{}", self.own_namespace(), self.name_any())
+    }
+
     /// The name of this resource for a message on `other`.
     fn name_seen_from(&self, other: &Self) -> String {
-        if self.own_namespace() == other.own_namespace() {
-            self.name_any()
-        } else {
-            format!("{}/{}", self.own_namespace(), self.name_any())
-        }
+        if self.own_namespace() == other.own_namespace() { self.name_any() } else { self.qualified_name() }
     }
 
     fn missing_cluster_message(&self) -> String {

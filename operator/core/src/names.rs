@@ -5,11 +5,12 @@
 //! | StatefulSet | `prod` | brokers: pods `prod-0`, `prod-1`, ...; the ordinal is the broker's id |
 //! | Service, headless | `prod-brokers` | a stable name for each broker: `prod-0.prod-brokers.<namespace>.svc` |
 //! | Service | `prod-bootstrap` | the bootstrap address of clients |
+//! | Service | `prod-console` | the web console, with `spec.console` |
 //! | PersistentVolumeClaim | `data-prod-0` ... | a broker's records |
 //! | ConfigMap | `prod-config` | `server.properties` |
 //! | PodDisruptionBudget | `prod` | at most one unavailable broker |
 //! | ServiceAccount | `prod-broker` | an identity without permissions |
-//! | NetworkPolicy | `prod` | ingress to the listeners and the HTTP port only |
+//! | NetworkPolicy | `prod` | ingress to the listeners, the console and the HTTP port only |
 //! | Service, Ingress, TLSRoute | `prod-<listener>-bootstrap`, `prod-<listener>-0` ... | access from outside |
 //! | Secret | `prod-cluster-ca`, `prod-clients-ca` | the certificate authorities |
 //! | Secret | `prod-broker-tls` | the brokers' certificate and the CAs that they trust |
@@ -26,6 +27,12 @@ pub const KAFKA_PORT_NAME: &str = "kafka";
 pub const HTTP_PORT: i32 = 9644;
 /// Name of [`HTTP_PORT`] in pods and services.
 pub const HTTP_PORT_NAME: &str = "http";
+/// The port of the web console.
+pub const CONSOLE_PORT: i32 = 9480;
+/// Name of [`CONSOLE_PORT`] in pods and services. Proxies read the protocol from the prefix.
+pub const CONSOLE_PORT_NAME: &str = "https-console";
+/// The listener name under which brokers read the console's TLS settings.
+pub const CONSOLE_LISTENER: &str = "console";
 /// The operator's name as field manager, as Event reporter, and in `app.kubernetes.io/managed-by`.
 pub const MANAGER: &str = "ottla-operator";
 /// The label on all objects of a cluster, whose value is the cluster's name.
@@ -104,6 +111,11 @@ pub fn headless(cluster: &str) -> String {
 #[must_use]
 pub fn bootstrap(cluster: &str) -> String {
     format!("{cluster}-bootstrap")
+}
+
+#[must_use]
+pub fn console(cluster: &str) -> String {
+    format!("{cluster}-console")
 }
 
 /// The DNS name of a Service, which pods resolve in any cluster domain.

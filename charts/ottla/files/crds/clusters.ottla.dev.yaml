@@ -93,6 +93,97 @@ spec:
                     ids, racks, directories, listeners and the quorum's addresses are set by the
                     operator
                   rule: "!self.exists(key, key in ['node.id', 'broker.id', 'broker.rack', 'log.dir', 'log.dirs', 'metadata.log.dir', 'process.roles', 'listeners', 'advertised.listeners', 'inter.broker.listener.name', 'ottla.cluster.id', 'ottla.founding.brokers', 'ottla.http.listener', 'ottla.shutdown.permit.timeout.ms'] || key.startsWith('controller.'))"
+              console:
+                description: >-
+                  Serves the web console at the Service `NAME-console`, with HTTPS and a login.
+                  Without this field, only `kubectl port-forward` reaches it. A change causes a
+                  rolling restart, and the image must have a console.
+                nullable: true
+                properties:
+                  hosts:
+                    description: >-
+                      DNS names that browsers use besides those of the Service, such as the host of
+                      an Ingress. They are added to the certificate.
+                    items:
+                      maxLength: 253
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                      type: string
+                    maxItems: 20
+                    type: array
+                  networkPolicyPeers:
+                    description: >-
+                      The sources from which the NetworkPolicy allows connections. The default is any
+                      source.
+                    items:
+                      description: >-
+                        NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain
+                        combinations of fields are allowed
+                      properties:
+                        ipBlock:
+                          properties:
+                            cidr:
+                              type: string
+                            except:
+                              items:
+                                type: string
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                        podSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 100
+                    type: array
+                  readOnly:
+                    default: false
+                    description: Refuses every change in the console, for all users.
+                    type: boolean
+                type: object
               disruptionBudget:
                 description: Controls the PodDisruptionBudget of the broker pods.
                 nullable: true

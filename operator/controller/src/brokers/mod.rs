@@ -11,6 +11,7 @@ pub(crate) use credentials::connect;
 pub use credentials::{CredentialCache, Credentials};
 
 use futures::future::BoxFuture;
+use ottla_client::activity::{ManagedKind, ManagedResources};
 use ottla_client::{PermitDecision, PermitRequest};
 use ottla_operator_core::cluster::FeatureLevel;
 use ottla_operator_core::config::Properties;
@@ -118,6 +119,9 @@ pub trait Brokers: Send + Sync {
     fn mirrored_topics(&self) -> AdminFuture<'_, BTreeSet<String>>;
     /// Changes a mirror, and returns the brokers' warnings.
     fn alter_mirror(&self, name: String, action: MirrorAction) -> AdminFuture<'_, Vec<String>>;
+    /// Replaces the topics or users that one broker's console shows as managed.
+    fn declare_managed(&self, broker: i32, kind: ManagedKind, names: ManagedResources)
+    -> AdminFuture<'_, ()>;
     /// Describes the SCRAM credentials, ACLs and quotas of all users.
     fn describe_access(&self) -> AdminFuture<'_, AccessView>;
     /// Alters the credentials, ACLs and quotas of users. Errors are keyed by user.

@@ -72,6 +72,8 @@ async fn reconcile_inner(cached: &Cluster, context: &Context) -> Result<Action, 
         }
         observation => observation?,
     };
+    let (view, admin) = (observation.brokers.as_ref().ok(), observation.admin.clone());
+    context.with_cache(&key, |cache| cache.marks.set_brokers(&key, view, admin, &context.leadership));
     let resource = cluster.clone();
     let observed = observation.observed(&resource, &context.default_image);
     let plan = plan::next(&observed);

@@ -5,7 +5,7 @@ use super::apply::record;
 use super::observe::Observation;
 use crate::context::{Context, Object, ReconcileError, ignore_not_found, key};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::jiff::Timestamp;
@@ -50,7 +50,7 @@ pub(super) async fn apply_supporting(
     let spec = &cluster.spec;
     let listeners = json!([spec.listeners, plan.external, plan.certificate, plan.ca_bundle, plan.holds_pods]);
     let hash = objects::stable_hash(
-        json!([config, spec.services, spec.network_policy, spec.disruption_budget, listeners])
+        json!([config, spec.console, spec.services, spec.network_policy, spec.disruption_budget, listeners])
             .to_string()
             .as_bytes(),
     );
@@ -98,6 +98,12 @@ async fn apply_listeners(
     plan: &Plan,
     outcome: &mut PlanOutcome,
 ) -> Result<(), ReconcileError> {
+    let console = objects::console_service(cluster);
+    if cluster.spec.console.is_some() {
+        apply_if_managed(context, cluster, console, outcome).await?;
+    } else {
+        record(outcome, remove::<Service>(context, cluster, &console.name_any()).await)?;
+    }
     for service in &plan.external.services {
         apply_if_managed(context, cluster, service.clone(), outcome).await?;
     }

@@ -121,7 +121,7 @@ async fn read_secrets(
     cluster: &Cluster,
     observation: &mut Observation,
 ) -> Result<(), ReconcileError> {
-    if !cluster.spec.is_secured() && tls_modes(observation).all(|mode| mode == TlsMode::Disabled) {
+    if !cluster.spec.needs_certificates() && tls_modes(observation).all(|mode| mode == TlsMode::Disabled) {
         return Ok(());
     }
     match certificates::observe(context, cluster).await? {

@@ -12,6 +12,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::Api;
 use kube::ResourceExt;
 use kube::runtime::controller::Action;
+use ottla_client::activity::{ManagedKind, ManagedResources};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::conditions;
 use ottla_operator_core::config::Properties;
@@ -60,6 +61,7 @@ async fn reconcile_inner(
     let key = key(namespace, name);
     if resources.is_empty() {
         context.metrics.topics.set(&key, 0, 0);
+        context.mark(&key, ManagedKind::Topic, ManagedResources::new());
         return Ok(Action::await_change());
     }
     let refs: Vec<&Topic> = resources.iter().map(AsRef::as_ref).collect();
@@ -82,6 +84,9 @@ async fn reconcile_inner(
     let teams = observed.response().map(|observation| observation.teams.as_slice()).unwrap_or_default();
     if has_new_claimant(context, &snapshot, &plans, teams).await? {
         return Ok(Action::requeue(CHANGED_REQUEUE));
+    }
+    if let Some(observation) = observed.response() {
+        context.mark(&key, ManagedKind::Topic, managed(&refs, &plans, &observation.metadata));
     }
     let admin = observed.response().map(|observation| &observation.admin);
     let summary = apply::apply(context, admin, &refs, &plans).await?;
@@ -142,6 +147,11 @@ async fn has_new_claimant(
         }
     }
     Ok(false)
+}
+
+fn managed(resources: &[&Topic], plans: &[TopicPlan], metadata: &ClusterMetadata) -> ManagedResources {
+    let owners = resources.iter().zip(plans).filter(|(topic, plan)| plan.manages(topic, &metadata.ids));
+    owners.map(|(topic, _)| (topic.topic_name().to_owned(), topic.qualified_name())).collect()
 }
 
 fn is_ready(plan: &TopicPlan) -> bool {

@@ -13,7 +13,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
 use observe::Observation;
+use ottla_client::activity::{ManagedKind, ManagedResources};
 use ottla_operator_core::cluster::Cluster;
+use ottla_operator_core::dependent::Dependent;
 use ottla_operator_core::user::User;
 use ottla_operator_core::users::{self, Records};
 use records::RecordStore;
@@ -52,6 +54,7 @@ async fn reconcile_inner(
     let records = store.read(&snapshot).await?;
     if snapshot.resources.is_empty() && records.is_empty() {
         context.metrics.users.set(&key, 0, 0);
+        context.mark(&key, ManagedKind::User, ManagedResources::new());
         return Ok(Action::await_change());
     }
     let resources: Vec<&User> = snapshot.resources.iter().map(AsRef::as_ref).collect();
@@ -89,14 +92,20 @@ async fn plan_and_apply(
 ) -> Result<(), ReconcileError> {
     let admin = observed.response().map(|observation| &*observation.admin);
     let mut plans = users::plan(resources, records, observed.state(|observation| &observation.view));
+    let mut managed = ManagedResources::new();
     for users in resources.chunks(BATCH_USERS) {
         let mut batch = Vec::with_capacity(users.len());
         for &user in users {
-            batch.extend(plans.next().map(|plan| (user, plan)));
+            let Some(plan) = plans.next() else { break };
+            managed.extend(plan.managed_name(user).map(|name| (name.to_owned(), user.qualified_name())));
+            batch.push((user, plan));
             // Generating thousands of keys must not keep the only thread from renewing the Lease.
             tokio::task::yield_now().await;
         }
         apply::apply(store, admin, batch, summary).await?;
+    }
+    if admin.is_some() {
+        store.context.mark(&key(store.namespace, store.cluster), ManagedKind::User, managed);
     }
     Ok(())
 }

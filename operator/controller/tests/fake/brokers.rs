@@ -3,6 +3,7 @@
 use super::Log;
 use super::mirrors::FakeMirrors;
 use futures::FutureExt;
+use ottla_client::activity::{ManagedKind, ManagedResources};
 use ottla_client::{PermitDecision, PermitRequest, Reasons};
 use ottla_operator::brokers::{
     AdminFuture, Brokers, ClusterMetadata, ConfigChange, Connector, Credentials, NewPartitions, NewTopic,
@@ -29,6 +30,14 @@ pub struct FakeGroups {
     pub refusals: Refusals,
 }
 
+#[derive(Default)]
+pub struct FakeMarks {
+    /// Every declaration with its broker, including those that fail.
+    pub requests: Vec<(i32, ManagedKind, ManagedResources)>,
+    pub refusing_broker: Option<i32>,
+    pub hanging_broker: Option<i32>,
+}
+
 pub struct FakeBrokers {
     log: Log,
     /// The target of the latest connection.
@@ -38,6 +47,7 @@ pub struct FakeBrokers {
     pub describe_hangs: AtomicBool,
     pub access: Mutex<AccessView>,
     pub groups: Arc<Mutex<FakeGroups>>,
+    pub marks: Arc<Mutex<FakeMarks>>,
     pub mirrors: Arc<Mutex<FakeMirrors>>,
     pub permit: Mutex<Result<PermitDecision, String>>,
     /// Runs during a permit request, to simulate a concurrent change.
@@ -53,6 +63,7 @@ impl FakeBrokers {
             describe_hangs: false.into(),
             access: Mutex::default(),
             groups: Arc::default(),
+            marks: Arc::default(),
             mirrors: Arc::default(),
             permit: Mutex::new(Ok(PermitDecision::Granted {
                 epoch: 7,
@@ -79,6 +90,7 @@ impl Connector for FakeBrokers {
             describe_hangs: self.describe_hangs.load(Relaxed).into(),
             access: Mutex::new(self.access.lock().unwrap().clone()),
             groups: self.groups.clone(),
+            marks: self.marks.clone(),
             mirrors: self.mirrors.clone(),
             permit: Mutex::new(self.permit.lock().unwrap().clone()),
             on_permit_request: Mutex::new(self.on_permit_request.lock().unwrap().take()),
@@ -125,6 +137,21 @@ impl Brokers for FakeAdmin {
 
     fn raise_features(&self, levels: Vec<(String, i32)>) -> AdminFuture<'_, ()> {
         self.this.done(format!("raise {levels:?}"), ())
+    }
+
+    fn declare_managed(
+        &self,
+        broker: i32,
+        kind: ManagedKind,
+        names: ManagedResources,
+    ) -> AdminFuture<'_, ()> {
+        let mut marks = self.this.marks.lock().unwrap();
+        marks.requests.push((broker, kind, names));
+        if marks.hanging_broker == Some(broker) {
+            return std::future::pending().boxed();
+        }
+        let is_refused = marks.refusing_broker == Some(broker);
+        async move { if is_refused { Err("INVALID_REQUEST".to_owned()) } else { Ok(()) } }.boxed()
     }
 
     fn replica_bytes(&self, _: i32) -> AdminFuture<'_, i64> {

@@ -1,6 +1,7 @@
 //! The `Cluster` custom resource. Doc comments on its types become the descriptions in the CRD.
 #![allow(clippy::duplicated_attributes, reason = "each printer column has a type")]
 
+mod console;
 mod features;
 mod listeners;
 mod pods;
@@ -13,6 +14,7 @@ mod storage;
 #[cfg(test)]
 mod tests;
 
+pub use console::Console;
 pub use features::{FeatureLevel, FeatureUpgrade, Features, FeaturesStatus, ImageLevels};
 pub use listeners::{
     Authentication, AuthenticationType, BootstrapOverride, BrokerOverride, GatewayRef, Listener,
@@ -156,6 +158,11 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authorization: Option<Authorization>,
 
+    /// Serves the web console at the Service `NAME-console`, with HTTPS and a login. Without this field, only
+    /// `kubectl port-forward` reaches it. A change causes a rolling restart, and the image must have a console.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub console: Option<Console>,
+
     /// Other namespaces whose resources may refer to this Cluster. Removing an entry revokes the access
     /// of its Users and keeps its topics.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -235,6 +242,12 @@ impl ClusterSpec {
     pub fn is_secured(&self) -> bool {
         let is_secured = |listener: &Listener| listener.security_protocol() != SecurityProtocol::Plaintext;
         self.tls.is_some() || self.authorization.is_some() || self.client_listeners().iter().any(is_secured)
+    }
+
+    /// True if the brokers need a certificate, for each other or only for the console.
+    #[must_use]
+    pub fn needs_certificates(&self) -> bool {
+        self.is_secured() || self.console.is_some()
     }
 }
 

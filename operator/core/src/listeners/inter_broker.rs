@@ -81,7 +81,8 @@ impl TlsMode {
     #[must_use]
     pub fn target(self, spec: &ClusterSpec) -> Self {
         if self <= Self::Allow && !spec.is_secured() {
-            Self::Disabled
+            // The console needs only the certificate, and this mode can be left again.
+            if spec.needs_certificates() { Self::Allow } else { Self::Disabled }
         } else if spec.client_listeners().iter().any(Listener::shares_inter_broker_port) {
             Self::Prefer
         } else {

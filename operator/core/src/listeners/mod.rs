@@ -4,6 +4,7 @@
 //! clients may share 9092, as they do in a cluster without `spec.listeners`.
 
 mod addresses;
+pub(crate) mod console;
 mod inter_broker;
 mod routes;
 mod settings;

@@ -1,6 +1,6 @@
 //! The broker settings and the Secret mounts that the listeners need. No setting contains a secret.
 
-use super::{InterBroker, Listeners, pod_host};
+use super::{InterBroker, Listeners, console, pod_host};
 use crate::certificates::{CA_CERTIFICATE, CLIENTS_CA_CERTIFICATE};
 use crate::cluster::{AuthenticationType, Cluster, Listener, OAuth, TlsMode};
 use crate::config::Properties;
@@ -26,7 +26,7 @@ impl SecretMount {
         format!("{}/{}/{}", names::TLS_PATH, if self.is_ca { "trust" } else { "keys" }, self.secret)
     }
 
-    fn of_brokers(cluster: &Cluster) -> Self {
+    pub(super) fn of_brokers(cluster: &Cluster) -> Self {
         Self { secret: names::broker_tls(&cluster.name_any()), is_ca: false }
     }
 
@@ -76,7 +76,7 @@ impl Listeners {
         let protocol = if mode == TlsMode::Disabled { "PLAINTEXT" } else { "SSL" };
         let mut bound = vec![format!("{name}://:{}", names::KAFKA_PORT)];
         let mut protocols = vec![format!("{name}:{protocol}")];
-        let mut settings = Properties::new();
+        let mut settings = console::settings(cluster);
         for listener in cluster.spec.client_listeners().iter().filter(|one| !one.shares_inter_broker_port()) {
             let name = listener.name.to_uppercase();
             bound.push(format!("{name}://:{}", listener.port));

@@ -21,7 +21,7 @@ pub use certificates::{Certificate, ca_bundle, listener_bundle, listener_certifi
 pub use claim_metadata::ClaimMetadata;
 pub use external::{ExternalObjects, TlsRoute, listener_type};
 pub use image_check::{checked_levels, image_check};
-pub use network::{disruption_budget, network_policy, services};
+pub use network::{console_service, disruption_budget, network_policy, services};
 pub use ownership::{is_managed, is_owned, volume_owner};
 pub use pod::restart_hash;
 pub use pull_secrets::PullSecrets;

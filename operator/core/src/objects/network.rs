@@ -86,6 +86,20 @@ pub fn services(cluster: &Cluster) -> [Service; 2] {
     [headless, bootstrap]
 }
 
+/// The Service of `spec.console`. A session works on every broker, so it needs no affinity.
+#[must_use]
+pub fn console_service(cluster: &Cluster) -> Service {
+    let https = ServicePort {
+        app_protocol: Some("https".to_owned()),
+        ..port(names::CONSOLE_PORT_NAME, names::CONSOLE_PORT)
+    };
+    Service {
+        metadata: meta(cluster, names::console(&cluster.name_any())),
+        spec: Some(ServiceSpec { ports: Some(vec![https]), ..common_service_spec(cluster) }),
+        status: None,
+    }
+}
+
 /// Allows at most one unavailable broker. A broker is ready only while all its replicas are in sync, so an
 /// eviction waits until the previous broker has caught up.
 #[must_use]
@@ -107,8 +121,8 @@ pub fn disruption_budget(cluster: &Cluster) -> PodDisruptionBudget {
     }
 }
 
-/// Allows ingress only to the listeners and the HTTP port. Unless clients share the inter-broker port, only
-/// the brokers and the operator can reach it.
+/// Allows ingress only to the listeners, the console and the HTTP port. Unless clients share the inter-broker
+/// port, only the brokers and the operator can reach it.
 #[must_use]
 pub fn network_policy(cluster: &Cluster) -> NetworkPolicy {
     let name = cluster.name_any();
@@ -129,6 +143,10 @@ pub fn network_policy(cluster: &Cluster) -> NetworkPolicy {
     let mut rules = vec![rule(None, open)];
     rules.extend(inter_broker);
     rules.extend(restricted.iter().map(|one| rule(Some(one.network_policy_peers.clone()), vec![one.port])));
+    if let Some(console) = &cluster.spec.console {
+        let peers = Some(console.network_policy_peers.clone()).filter(|peers| !peers.is_empty());
+        rules.push(rule(peers, vec![names::CONSOLE_PORT]));
+    }
     NetworkPolicy {
         metadata: meta(cluster, names::stateful_set(&name)),
         spec: Some(NetworkPolicySpec {

@@ -6,7 +6,7 @@
 
 use super::{Operation, OperationKind, Plan, Step, WaitReason};
 use crate::certificates::{Authority, CaKind, CertificatesView};
-use crate::cluster::{Listener, TlsMode};
+use crate::cluster::TlsMode;
 use crate::listeners::{self, ListenerAddresses, SecretMount};
 use crate::observed::Observed;
 use crate::status::RefusalReason;
@@ -93,7 +93,7 @@ fn has_loaded(observed: &Observed<'_>, view: &CertificatesView, broker: i32) -> 
     view.of_brokers(observed.cluster).is_some_and(|(_, leaf)| presented == Some(&leaf.fingerprint))
 }
 
-/// The names of the listeners that present the certificate in `secret`.
+/// The names of the listeners and the console that present the certificate in `secret`.
 fn required_names(observed: &Observed<'_>, plan: &Plan, secret: &str) -> BTreeSet<String> {
     let uses = |client: &&ListenerAddresses| {
         client.listener.certificate_secret_name.is_none()
@@ -102,6 +102,9 @@ fn required_names(observed: &Observed<'_>, plan: &Plan, secret: &str) -> BTreeSe
     };
     let clients = plan.listeners.clients.iter().filter(uses);
     let mut hosts: BTreeSet<String> = clients.flat_map(|client| client.certificate_names(observed)).collect();
+    if secret == names::broker_tls(&observed.cluster.name_any()) {
+        hosts.extend(listeners::console::hosts(observed.cluster));
+    }
     // Brokers advertise their previous addresses until they restart, and a pod usually returns to its node.
     let is_placed = |broker| observed.pods.get(&broker).is_some_and(|pod| pod.node_ip.is_some());
     let is_changing = !plan.restarts.is_empty()
@@ -133,25 +136,32 @@ fn missing(
     Some(format!("waiting for a certificate for {host} in Secret {name}"))
 }
 
-/// The CAs of the certificate that each TLS listener presents, by the listener's name.
+/// The CAs of the certificate that each TLS listener and the console present, by the listener's name.
 fn client_bundles(observed: &Observed<'_>, view: &CertificatesView, plan: &Plan) -> BTreeMap<String, String> {
     let cluster = observed.cluster;
-    let bundle = |listener: &Listener| {
-        let name = SecretMount::keystore(cluster, listener)?.secret;
+    let bundle = |(listener, name): (&str, String)| {
         let is_own = name == names::broker_tls(&cluster.name_any());
         let is_refused =
-            !is_own && plan.listener_faults.iter().any(|fault| fault.is_in_certificate_of(&listener.name));
+            !is_own && plan.listener_faults.iter().any(|fault| fault.is_in_certificate_of(listener));
         let Some(secret) = view.mounted.get(&name).filter(|it| it.certificate.is_some() && !is_refused)
         else {
             // The brokers may still present their previous certificate, whose CA clients must not lose.
-            let published = objects::listener_bundle(&view.published, &listener.name).unwrap_or_default();
-            return Some((listener.name.clone(), published.to_owned()));
+            let published = objects::listener_bundle(&view.published, listener).unwrap_or_default();
+            return (listener.to_owned(), published.to_owned());
         };
         let ca = view.cluster_ca.as_ref().filter(|_| is_own);
         let (own, issuers) = (secret.ca_pem.trim(), ca.map(Authority::issuers).unwrap_or_default());
-        Some((listener.name.clone(), if own.is_empty() { issuers } else { format!("{own}\n{issuers}") }))
+        (listener.to_owned(), if own.is_empty() { issuers } else { format!("{own}\n{issuers}") })
     };
-    cluster.spec.client_listeners().iter().filter_map(bundle).collect()
+    let listeners = cluster.spec.client_listeners().iter();
+    let listeners =
+        listeners.filter_map(|it| Some((it.name.as_str(), SecretMount::keystore(cluster, it)?.secret)));
+    let console = cluster
+        .spec
+        .console
+        .iter()
+        .map(|_| (names::CONSOLE_LISTENER, names::broker_tls(&cluster.name_any())));
+    listeners.chain(console).map(bundle).collect()
 }
 
 /// The kubelet updates a volume when its pod changes, and otherwise only about once a minute.

@@ -14,6 +14,7 @@ pub(super) fn widened(kind: &str, current: &Value, target: &Value) -> Vec<&'stat
     let checks = match kind {
         "Cluster" => vec![
             ("listeners", opens_listener(current, target)),
+            ("console", opens_console(&current["console"], &target["console"])),
             ("authorization", weakens_acls(&current["authorization"], &target["authorization"])),
             (
                 "networkPolicy",
@@ -52,15 +53,24 @@ fn opens_listener(current: &Value, target: &Value) -> bool {
     !target.iter().all(|new| current.iter().any(|old| admits_no_more(new, old)))
 }
 
+fn opens_console(current: &Value, target: &Value) -> bool {
+    target.is_object()
+        && (current.is_null()
+            || current["readOnly"] == true && target["readOnly"] != true
+            || !is_subset(items(&target["hosts"]), items(&current["hosts"]))
+            || !keeps_sources(target, current, "networkPolicyPeers"))
+}
+
+fn keeps_sources(new: &Value, old: &Value, field: &str) -> bool {
+    let (new, old) = (items(&new[field]), items(&old[field]));
+    old.is_empty() || !new.is_empty() && is_subset(new, old)
+}
+
 fn admits_no_more(new: &Value, old: &Value) -> bool {
-    let keeps_sources = |field: &str| {
-        let (new, old) = (items(&new[field]), items(&old[field]));
-        old.is_empty() || !new.is_empty() && is_subset(new, old)
-    };
     let keeps_exposure = ["type", "className", "parentRefs"].iter().all(|field| new[field] == old[field])
-        && keeps_sources("loadBalancerSourceRanges");
+        && keeps_sources(new, old, "loadBalancerSourceRanges");
     (new["type"] == "Internal" || keeps_exposure)
-        && keeps_sources("networkPolicyPeers")
+        && keeps_sources(new, old, "networkPolicyPeers")
         && (new["tls"] == true || old["tls"] == false)
         && (new["authentication"] == old["authentication"]
             || matches!(text(&old["authentication"]["type"]), "" | "none"))

@@ -41,6 +41,9 @@ pub fn retain_omitted(resource: &mut Value, existing: &Value) {
             restrictions(listener, old);
         }
     }
+    if let Some(console) = spec.get_mut("console").filter(|console| console.is_object()) {
+        restrictions(console, &existing["console"]);
+    }
     // Without the field, every team would lose its access.
     if spec["teams"].is_null() && !existing["teams"].is_null() {
         spec["teams"] = existing["teams"].clone();

@@ -60,6 +60,17 @@ pub struct TopicPlan {
     pub status: TopicStatus,
 }
 
+impl TopicPlan {
+    /// True if `topic` has created or adopted the existing Kafka topic of its name, and is still its owner.
+    #[must_use]
+    pub fn manages(&self, topic: &Topic, ids: &BTreeMap<String, String>) -> bool {
+        let refusals = [Reason::Conflict, Reason::NotAllowed].map(Reason::as_str);
+        !topic.is_deleted()
+            && ids.get(topic.topic_name()).is_some_and(|id| self.status.topic_id.as_ref() == Some(id))
+            && !self.status.conditions.iter().any(|it| refusals.contains(&it.reason.as_str()))
+    }
+}
+
 /// A change to a Topic resource or its Kafka topic.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Action {

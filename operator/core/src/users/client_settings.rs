@@ -33,7 +33,8 @@ pub(super) enum Credential {
 
 type Values = BTreeMap<&'static str, String>;
 
-/// The listener that the Secret describes. A User without authentication does not need one.
+/// The listener that the Secret describes. A User without authentication does not need one, nor does a
+/// password for the console.
 pub(super) fn listener<'a>(
     user: &User,
     cluster: &'a Cluster,
@@ -55,6 +56,9 @@ pub(super) fn listener<'a>(
     let message = match (found, wanted) {
         (Some(listener), _) if listener.bootstrap.is_some() => return Ok(Some(listener)),
         (None, None) if user.method().is_none() => return Ok(None),
+        (None, None) if user.scram_mechanism().is_some() && cluster.spec.console.is_some() => {
+            return Ok(None);
+        }
         (Some(listener), _) => format!("listener {} has no address yet", listener.name),
         (None, Some(name)) => format!("the Cluster has no listener {name} that accepts this authentication"),
         (None, None) => "the Cluster has no listener that accepts this authentication".to_owned(),

@@ -34,7 +34,7 @@ pub(crate) use validate::is_cluster_secret;
 
 use crate::certificates::Authority;
 use crate::cluster::Cluster;
-use crate::dependent::{self, ClusterState};
+use crate::dependent::{self, ClusterState, Dependent};
 use crate::user::{User, UserStatus};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
@@ -66,6 +66,16 @@ pub struct UserPlan {
     /// The status to store once the brokers have accepted `changes`.
     pub status: UserStatus,
     pub remove_finalizer: bool,
+}
+
+impl UserPlan {
+    /// The name of the principal that `user` holds and may change, without `User:`.
+    #[must_use]
+    pub fn managed_name(&self, user: &User) -> Option<&str> {
+        let refusals = [Reason::Conflict, Reason::Exists, Reason::NotAllowed, Reason::ReservedPrincipal];
+        let is_refused = refusals.iter().any(|reason| reason.is_in(&self.status));
+        self.status.principal.as_ref()?.strip_prefix("User:").filter(|_| !is_refused && !user.is_deleted())
+    }
 }
 
 /// Returns one plan per resource, in order. The plans are computed lazily, because each may generate a key.

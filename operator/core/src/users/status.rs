@@ -33,6 +33,10 @@ pub(super) struct UserState {
 }
 
 impl Reason {
+    pub(super) fn is_in(self, status: &UserStatus) -> bool {
+        status.conditions.iter().any(|condition| condition.reason == format!("{self:?}"))
+    }
+
     pub(super) fn because(self, message: impl Into<String>) -> UserState {
         UserState { reason: self, message: message.into() }
     }

@@ -1,6 +1,7 @@
 //! Validation that the CRD schema cannot express. All errors of a resource are reported together.
 
 mod authorities;
+mod console;
 mod listeners;
 mod metadata;
 mod pod_template;
@@ -36,6 +37,7 @@ pub fn cluster(cluster: &Cluster) -> Vec<FieldError> {
         if key.starts_with("ottla.") { Ok(()) } else { broker::validate(key, value) }
     }));
     invalid.extend(listeners::check(spec));
+    invalid.extend(console::check(spec));
     invalid.extend(metadata::check(spec));
     invalid.extend(authorities::check(cluster));
     invalid.extend(text::check(spec));
@@ -66,7 +68,7 @@ fn forbidden_setting(spec: &ClusterSpec, key: &str) -> Option<&'static str> {
         return Some("secrets cannot be set here, because the settings are stored in a ConfigMap");
     }
     let is_managed = keys.any(|key| MANAGED.iter().any(|managed| key.starts_with(managed)));
-    (is_managed && (spec.listeners.is_some() || spec.is_secured()))
+    (is_managed && (spec.listeners.is_some() || spec.needs_certificates()))
         .then_some("the operator derives this from spec.listeners, spec.tls and spec.authorization")
 }
 

@@ -8,6 +8,7 @@ use super::{
     PERMIT_PREFIX, Refusals,
 };
 use futures::FutureExt;
+use ottla_client::activity::{ManagedKind, ManagedResources};
 use ottla_client::{
     Admin, AlterOp, ApiError, BrokerStatus, ClientError, ConfigResource, PartitionGrowth, PermitDecision,
     PermitRequest, Reassignment, ResourceKind, TopicDescription,
@@ -179,6 +180,15 @@ impl Brokers for KafkaBrokers {
         let levels: Vec<_> =
             levels.into_iter().map(|(name, to)| (name, to.try_into().unwrap_or(i16::MAX))).collect();
         async move { self.admin.update_features(&levels, false).await.map_err(text) }.boxed()
+    }
+
+    fn declare_managed(
+        &self,
+        broker: i32,
+        kind: ManagedKind,
+        names: ManagedResources,
+    ) -> AdminFuture<'_, ()> {
+        async move { self.admin.declare_managed(broker, kind, names).await.map_err(text) }.boxed()
     }
 
     fn replica_bytes(&self, broker: i32) -> AdminFuture<'_, i64> {

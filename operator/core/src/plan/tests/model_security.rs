@@ -32,7 +32,7 @@ impl Security {
         let ready = pods.filter(|(_, pod)| pod.is_ready && pod.inter_broker.mode != TlsMode::Disabled);
         let presented = ready
             .filter_map(|(id, _)| Some((id, Ok(self.loaded.get(&id)?.certificate.clone()?.fingerprint))));
-        (cluster.spec.is_secured() || self.secrets.cluster_ca.is_some())
+        (cluster.spec.needs_certificates() || self.secrets.cluster_ca.is_some())
             .then(|| CertificatesView { presented: presented.collect(), ..self.secrets.clone() })
     }
 
