@@ -30,9 +30,9 @@ pub struct Lag {
 }
 
 fn lag(committed: Offset, progress: &Progress, now: TimestampMs) -> Lag {
-    let records = (progress.high_watermark - committed).max(0);
+    let records = progress.high_watermark.saturating_sub(committed.max(0)).max(0);
     let since = progress.time_ms.filter(|_| records > 0);
-    Lag { records, age_ms: since.map_or(0, |since| (now - since).max(0)) }
+    Lag { records, age_ms: since.map_or(0, |since| now.saturating_sub(since).max(0)) }
 }
 
 /// The offsets of a group in the topics that still exist, with the names of those topics.
