@@ -10,11 +10,14 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::Instant;
 
 const MAX_CLIENTS: usize = 16;
+/// A user whose quota delays each request must leave room for the others.
+const REQUESTS_OF_USER: usize = 4;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -23,6 +26,7 @@ pub struct UserClient {
     pub patient: OnceCell<Admin>,
     /// The estimates for the mirrors, from the reports that this user may see.
     pub trends: RefCell<BTreeMap<String, Trend>>,
+    pub requests: Arc<Semaphore>,
     used_at: Cell<Instant>,
 }
 
@@ -52,6 +56,7 @@ impl App {
         let client = Rc::new(UserClient {
             admin,
             patient: OnceCell::new(),
+            requests: Semaphore::new(REQUESTS_OF_USER).into(),
             trends: RefCell::default(),
             used_at: Cell::new(Instant::now()),
         });

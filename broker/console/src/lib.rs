@@ -29,13 +29,13 @@ use std::sync::Arc;
 use tokio::sync::{Mutex, Semaphore};
 
 /// Further requests wait, because the page of a large cluster takes megabytes to build.
-const CONCURRENT_REQUESTS: usize = 8;
+const CONCURRENT_REQUESTS: usize = 10;
 
 struct App {
     gateway: Arc<Gateway>,
     clients: clients::Clients,
     searches: records::Slots,
-    requests: Semaphore,
+    requests: Arc<Semaphore>,
     redriving: Mutex<()>,
 }
 
@@ -52,7 +52,7 @@ pub fn start(listener: std::net::TcpListener, gateway: Arc<Gateway>) -> std::io:
             clients,
             searches,
             redriving,
-            requests: Semaphore::new(CONCURRENT_REQUESTS),
+            requests: Semaphore::new(CONCURRENT_REQUESTS).into(),
         });
         tokio::task::LocalSet::new().block_on(&runtime, http::serve(listener, app))
     };

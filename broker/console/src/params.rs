@@ -29,6 +29,19 @@ impl Params {
         Ok(())
     }
 
+    /// Brokers close a connection at a longer string. Only the contents of records, a plan and a cursor may exceed it.
+    pub fn check_lengths(&self, path: &str) -> Result<()> {
+        let exempt: &[&str] =
+            if path.ends_with("/produce") { &["key", "value", "headers"] } else { &["plan", "cursor"] };
+        let values = self
+            .0
+            .iter()
+            .filter(|(name, _)| !exempt.contains(&name.as_str()))
+            .map(|(_, value)| value.as_str());
+        let fits = values.chain([path]).all(|text| i16::try_from(text.len()).is_ok());
+        if fits { Ok(()) } else { Err(Error::invalid("A name or a value may have at most 32,767 bytes.")) }
+    }
+
     /// The exact value, which is empty if the parameter is missing.
     pub fn text(&self, name: &str) -> &str {
         self.0.get(name).map_or("", String::as_str)

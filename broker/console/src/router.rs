@@ -13,6 +13,7 @@ use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
+use ottla_admin::escape;
 use ottla_client::Admin;
 use serde_json::json;
 use std::rc::Rc;
@@ -35,12 +36,24 @@ pub async fn respond(app: &Rc<App>, connection: &Connection, request: Request<In
         Method::POST => post(app, connection, &request, params, body).await,
         _ => Err(Error::new(StatusCode::METHOD_NOT_ALLOWED, "Use GET or POST.")),
     };
-    result.unwrap_or_else(|error| response::json(error.status, &json!({"error": error.message})))
+    result
+        .unwrap_or_else(|error| response::json(error.status, &json!({"error": escape::line(&error.message)})))
 }
 
 async fn visit(app: &Rc<App>, who: Identity, path: &str, params: Params) -> Result<Visit> {
+    params.check_lengths(path)?;
     let client = app.client_of(&who).await?;
-    Ok(Visit { app: app.clone(), who, path: path.to_owned(), params, client, silent: Default::default() })
+    let _turn =
+        [client.requests.clone().acquire_owned().await.ok(), app.requests.clone().acquire_owned().await.ok()];
+    Ok(Visit {
+        app: app.clone(),
+        who,
+        path: path.to_owned(),
+        params,
+        client,
+        silent: Default::default(),
+        _turn,
+    })
 }
 
 async fn get(app: &Rc<App>, connection: &Connection, request: &Parts, params: Params) -> Result<Response> {
@@ -58,7 +71,6 @@ async fn get(app: &Rc<App>, connection: &Connection, request: &Parts, params: Pa
         (_, Some(who)) => who,
     };
     let render = async {
-        let _permit = app.requests.acquire().await;
         let visit = visit(app, who.clone(), path, params).await?;
         if let ["topics", topic, "download"] = pages::segments(path)[..] {
             return pages::record::download(&visit, topic).await;
@@ -95,9 +107,9 @@ async fn post(
     pages::refuse_if_read_only(&app)?;
     // A change of several steps is finished even if the browser leaves.
     let change = tokio::task::spawn_local(timeout(CHANGE_TIMEOUT, async move {
-        let _permit = app.requests.acquire().await;
-        params.add_json(&receive(body, MAX_FORM_BYTES).await?)?;
-        let visit = visit(&app, who, &path, params).await?;
+        let mut visit = visit(&app, who, &path, params).await?;
+        visit.params.add_json(&receive(body, MAX_FORM_BYTES).await?)?;
+        visit.params.check_lengths(&path)?;
         Admin::confirmed(visit.admin().client().clone()).await?;
         pages::change(&visit).await
     }));
@@ -107,7 +119,10 @@ async fn post(
         ));
     };
     done.map(|done| {
-        response::json(StatusCode::OK, &json!({"location": done.location, "notice": done.notice}))
+        response::json(
+            StatusCode::OK,
+            &json!({"location": done.location, "notice": escape::line(&done.notice)}),
+        )
     })
 }
 

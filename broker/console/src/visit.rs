@@ -24,6 +24,8 @@ pub struct Visit {
     pub client: Rc<UserClient>,
     /// The brokers that have failed to answer during this request.
     pub silent: RefCell<BTreeSet<i32>>,
+    /// The request's place among those of its user, and among all.
+    pub _turn: [Option<tokio::sync::OwnedSemaphorePermit>; 2],
 }
 
 /// The result of a change.

@@ -4,7 +4,9 @@ use super::topics::settings;
 use crate::error::{Error, Result};
 use crate::view::format::{capitalized, count, number, or_dash};
 use crate::view::layout::Page;
-use crate::view::{Tone, badge, empty, format, graph, name, notice, number_cell, section, table, topic_link};
+use crate::view::{
+    Tone, badge, empty, format, graph, name, notice, number_cell, prose, section, table, topic_link,
+};
 use crate::visit::Visit;
 use maud::{Markup, html};
 use ottla_admin::{text, time};
@@ -106,7 +108,7 @@ async fn moves(admin: &Admin) -> Result<Markup> {
     Ok(html! {
         @if plans.is_empty() && moving.is_empty() { (empty("No replicas are moving", "`ottla cluster rebalance` shows whether moves would even out the brokers.")) }
         @if !plans.is_empty() { (table(&["Plan", "State", "Progress", "#Rate limit"], html! { @for plan in &plans { tr {
-            td { (name(&plan.name)) small { (plan.reason) } }
+            td { (name(&plan.name)) small { (prose(&plan.reason)) } }
             td { (badge(Tone::Neutral, &capitalized(plan.state.as_str()))) @if let Some(wait) = plan.wait { small { (wait) } } }
             td { progress max=(plan.total) value=(plan.done + plan.skipped) aria-label="Progress" {} small { (plan.done) " of " (count(plan.total, "move")) " done, " (plan.moving) " running" } }
             td.number { (format::rate(plan.bytes_per_second)) }

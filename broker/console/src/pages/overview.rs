@@ -79,7 +79,7 @@ async fn check(visit: &Visit) -> Markup {
     };
     let list = html! {
         @for problem in problems.iter().chain(&notices).take(MAX_FINDINGS) {
-            div.finding { p { b { (capitalized(&problem.summary)) } ": " (problem.detail) } p.muted { "Next: " (prose(&problem.next)) } }
+            div.finding { p { b { (capitalized(&problem.summary)) } ": " (prose(&problem.detail)) } p.muted { "Next: " (prose(&problem.next)) } }
         }
         @if problems.len() + notices.len() > MAX_FINDINGS { p.finding { code { "ottla cluster health" } " lists the rest." } }
     };

@@ -67,7 +67,7 @@ pub async fn read(visit: &Visit, topic: &str) -> Result<Stored> {
             "Partition {partition} has no record at offset {offset}. It was deleted or compacted, or is not written yet."
         ))
     };
-    found.ok_or_else(|| reader.warnings.first().map_or_else(gone, Error::unavailable))
+    found.ok_or_else(|| reader.warnings().next().map_or_else(gone, Error::unavailable))
 }
 
 pub async fn page(visit: &Visit, topic: &str) -> Result<Page> {

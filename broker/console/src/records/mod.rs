@@ -72,6 +72,7 @@ pub fn stream(app: &Rc<App>, who: Identity, topic: &str, params: Params) -> Resp
         let output = Output(sender);
         let search = async {
             let _slot = app.searches.take(who.clone(), app.gateway.memory().console_searches())?;
+            params.check_lengths(&topic)?;
             let query = Query::parse(params)?;
             Search {
                 reader: Reader::open(&app, &who, &topic, query.partition).await?,
@@ -88,7 +89,7 @@ pub fn stream(app: &Rc<App>, who: Identity, topic: &str, params: Params) -> Resp
             ended = search => ended,
         };
         if let Err(error) = ended {
-            _ = output.send(json!({"error": error.message})).await;
+            _ = output.send(json!({"error": ottla_admin::escape::line(&error.message)})).await;
         }
     });
     response::lines(lines)

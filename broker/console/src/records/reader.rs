@@ -7,7 +7,7 @@ use crate::visit::describe_topic;
 use ottla_client::{Admin, Batches, Isolation, OffsetSpec};
 use ottla_records::control::{self, ControlRecord, Marker};
 use ottla_records::{BatchError, BatchHeader, RecordBatch, RecordRef};
-use ottla_types::{TopicId, TopicPartition};
+use ottla_types::{ErrorCode, TopicId, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 use std::time::{Duration, Instant};
@@ -45,7 +45,9 @@ pub struct Reader {
     id: Option<TopicId>,
     max_batch_bytes: usize,
     pub bounds: BTreeMap<i32, Bounds>,
-    pub warnings: BTreeSet<String>,
+    /// The partitions that have no bounds, and why.
+    pub unreachable: BTreeMap<i32, ErrorCode>,
+    gaps: BTreeSet<String>,
 }
 
 impl Reader {
@@ -53,8 +55,9 @@ impl Reader {
     pub async fn open(app: &App, who: &Identity, topic: &str, partition: Option<i32>) -> Result<Self> {
         let (admin, max_batch_bytes) =
             (app.connect(who, REQUEST_TIMEOUT).await?, app.gateway.memory().decompressed_bytes());
-        let (id, bounds, warnings) = Default::default();
-        let mut reader = Self { admin, topic: topic.to_owned(), id, max_batch_bytes, bounds, warnings };
+        let (id, bounds, unreachable, gaps) = Default::default();
+        let mut reader =
+            Self { admin, topic: topic.to_owned(), id, max_batch_bytes, bounds, unreachable, gaps };
         reader.refresh(partition).await?;
         Ok(reader)
     }
@@ -77,6 +80,7 @@ impl Reader {
                 topic.partitions.len().saturating_sub(1)
             )));
         }
+        self.unreachable.clear();
         let starts = self.offsets(indexes.iter(), OffsetSpec::Earliest, Isolation::ReadUncommitted).await;
         let stables = self.offsets(starts.keys(), OffsetSpec::Latest, Isolation::ReadCommitted).await;
         let ends = self.offsets(stables.keys(), OffsetSpec::Latest, Isolation::ReadUncommitted).await;
@@ -104,21 +108,27 @@ impl Reader {
         for (at, offset) in self.admin.offsets_of(&partitions, spec, isolation).await {
             match offset {
                 Ok(offset) => _ = found.insert(at.partition, offset),
-                Err(code) => self.warn(format!(
-                    "Partition {} is left out, because its leader does not answer ({code}).",
-                    at.partition
-                )),
+                Err(code) => _ = self.unreachable.insert(at.partition, code),
             }
         }
         found
     }
 
-    pub fn warn(&mut self, warning: String) {
-        self.warnings.insert(if self.warnings.len() < MAX_WARNINGS {
-            warning
+    pub fn warn(&mut self, gap: String) {
+        self.gaps.insert(if self.gaps.len() < MAX_WARNINGS {
+            gap
         } else {
             "There are further gaps.".to_owned()
         });
+    }
+
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        let unreachable = self.unreachable.values().next().map(|code| {
+            let indexes =
+                ottla_admin::text::abbreviate(&Vec::from_iter(self.unreachable.keys().map(i32::to_string)));
+            format!("Partition {indexes} is left out, because its leader does not answer ({code}).")
+        });
+        unreachable.into_iter().chain(self.gaps.iter().cloned())
     }
 
     /// Shows every record and marker in `range` to `visit`, by ascending offset.

@@ -62,7 +62,7 @@ impl Search<'_> {
                 count(hidden, "offset")
             )
         });
-        self.reader.warnings.iter().cloned().chain(open).collect()
+        self.reader.warnings().chain(open).collect()
     }
 
     async fn selection(&mut self) -> Selection {
@@ -98,14 +98,17 @@ impl Search<'_> {
     /// Each round sends the newest matches since the round before, which the browser puts on top.
     async fn follow(&mut self) -> Result<()> {
         let (mut positions, mut arrived) = (BTreeMap::new(), 0_u64);
+        // A partition that is added later is read from its beginning.
+        let last_index = self.reader.bounds.keys().chain(self.reader.unreachable.keys()).max().copied();
         loop {
-            let is_first_round = positions.is_empty();
-            let ranges = self.reader.bounds.iter().map(|(index, bounds)| {
-                let all = self.visible(bounds);
-                let position =
-                    positions.insert(*index, all.end).unwrap_or(if is_first_round { all.end } else { 0 });
-                (*index, position.max(all.start).min(all.end)..all.end)
-            });
+            let ranges =
+                self.reader.bounds.iter().map(|(index, bounds)| {
+                    let all = self.visible(bounds);
+                    let position = positions
+                        .insert(*index, all.end)
+                        .unwrap_or(if Some(*index) <= last_index { all.end } else { 0 });
+                    (*index, position.max(all.start).min(all.end)..all.end)
+                });
             let mut selection = Selection::new(Direction::Backward, self.query.limit, ranges);
             arrived = arrived.saturating_add(selection.unread());
             self.fill(&mut selection).await?;
@@ -115,7 +118,6 @@ impl Search<'_> {
                 count(self.query.limit, "record")
             );
             self.output.send(json!({"status": status, "warnings": self.warnings()})).await?;
-            self.reader.warnings.clear();
             tokio::time::sleep(LIVE_INTERVAL).await;
             self.reader.refresh(self.query.partition).await?;
         }

@@ -74,7 +74,7 @@ pub fn draw(title: &str, period: Period, format: fn(u64) -> String, lines: &[(&s
                 @for ((name, series), class) in lines.iter().zip(classes) { span.legend.(class) { (name) " " b { (value_at(series, POINTS - 1)) } } }
             }
             @if let Some(peak) = peak {
-                div.scale aria-hidden="true" { span { (format(top)) } span { (format(top / 2)) } span { "0" } }
+                div.scale aria-hidden="true" { @for value in [top, top / 2] { span { (format(value).replace(".0 ", " ")) } } span { "0" } }
                 svg viewBox={ "0 0 " (POINTS - 1) " 100" } preserveAspectRatio="none" role="img" aria-label={ (title) ", with a peak of " (format(peak)) } {
                     @for y in [0, 50, 100] { line x1="0" x2=(POINTS - 1) y1=(y) y2=(y) {} }
                     @for ((_, series), class) in lines.iter().zip(classes) {

@@ -5,7 +5,7 @@ use crate::App;
 use crate::error::Error;
 use crate::login::Identity;
 use maud::{DOCTYPE, Markup, html};
-use ottla_admin::text;
+use ottla_admin::{escape, text};
 use ottla_types::security::Principal;
 use std::collections::BTreeSet;
 
@@ -78,7 +78,7 @@ pub fn document(title: &str, body: Markup) -> Markup {
             head {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
-                title { (title) " · Ottla" }
+                title { (escape::line(title)) " · Ottla" }
                 link rel="icon" href="/assets/icon.svg";
                 link rel="stylesheet" href="/assets/base.css";
                 link rel="stylesheet" href="/assets/data.css";

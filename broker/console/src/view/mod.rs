@@ -37,7 +37,7 @@ pub fn name(text: &str) -> Markup {
 
 /// Shows the parts of a message between backticks as code.
 pub fn prose(text: &str) -> Markup {
-    html! { @for (index, part) in text.split('`').enumerate() { @if index % 2 == 1 { code { (part) } } @else { (part) } } }
+    html! { @for (index, part) in escape::line(text).split('`').enumerate() { @if index % 2 == 1 { code { (part) } } @else { (part) } } }
 }
 
 pub fn topic_link(topic: &str) -> Markup {

@@ -51,7 +51,7 @@ impl Broker {
             peers: self.peers.clone(),
             local: LocalConnector::new(&self.server),
             tls: self.server.tls_of(CONSOLE),
-            broadcasting: Default::default(),
+            searching_session: Default::default(),
         };
         services.activity.enable();
         let started = listener.into_socket().and_then(|socket| start(socket.into_std()?, Arc::new(gateway)));

@@ -33,7 +33,7 @@ pub struct Gateway {
     pub(crate) peers: Arc<Peers>,
     pub(crate) local: LocalConnector,
     pub(crate) tls: Option<Arc<TlsListener>>,
-    pub(crate) broadcasting: tokio::sync::Mutex<()>,
+    pub(crate) searching_session: tokio::sync::Mutex<()>,
 }
 
 impl Gateway {

@@ -77,9 +77,8 @@ impl Gateway {
         Ok((connection, wire::from_json(&reply).map_err(refused)?))
     }
 
-    /// Returns the replies of the other brokers that respond in time. Anyone can cause a call, so one runs at a time.
+    /// Returns the replies of the other brokers that respond in time.
     pub(super) async fn broadcast(&self, call: Call) -> Vec<Reply> {
-        let _turn = self.broadcasting.lock().await;
         let (mut others, options) = (self.peers.data.addresses().of_registered(), ClientOptions::default());
         others.remove(&self.broker.node_id);
         let calls = others.values().map(|address| {

@@ -120,6 +120,8 @@ impl Gateway {
     async fn session(&self, token: &str) -> Option<Session> {
         let id = digest(token, None);
         if self.sessions.find(&id).is_none() {
+            // Anyone can send an unknown token, so one search runs at a time.
+            let _turn = self.searching_session.lock().await;
             for reply in self.broadcast(Call::FindSession(id)).await {
                 if let Reply::Session(Some(session)) = reply {
                     self.sessions.store(session);
