@@ -71,6 +71,25 @@ install_kafka_sources() {
   done
 }
 
+# ESLint and TypeScript; sets NODE_PATH.
+install_script_linters() {
+  local folder manifest=$ROOT/tests/lint/package.json
+  folder=$CACHE/node/$(sha256sum "$manifest" | cut -c1-16)
+  command -v node >/dev/null && command -v npm >/dev/null || install_apt nodejs npm || return
+  if [ ! -e "$folder/done" ]; then
+    mkdir -p "$folder" && cp "$manifest" "$folder" || return
+    (cd "$folder" && retry npm install --loglevel=error --ignore-scripts --no-audit --no-fund && touch done) || return
+  fi
+  export NODE_PATH=$folder/node_modules
+}
+
+# A browser and its driver; sets PYTHON.
+install_console() {
+  if command -v apt-cache >/dev/null; then install_apt chromium-headless-shell fonts-dejavu-core; fi ||
+    need chromium "install Chromium" || return
+  install_kafka && install_python tests/console/requirements.txt
+}
+
 # The Go programs; sets OTTLA_TEST_GO.
 install_go_programs() {
   command -v go >/dev/null || install_apt golang-go || return

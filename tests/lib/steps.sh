@@ -8,7 +8,7 @@ step_prose() { install_python && "$PYTHON" tests/prose.py; }
 step_generate() { install_kafka && python3 broker/protocol/generate.py; }
 
 step_lint() {
-  install_apt shellcheck && install_kafka && install_python tests/lint/requirements.txt || return
+  install_apt shellcheck && install_kafka && install_script_linters && install_python tests/lint/requirements.txt || return
   command -v gofmt >/dev/null || install_apt golang-go || return
   "$PYTHON" broker/protocol/generate.py --check || return
   "$PYTHON" tests/lint/lint.py && PYTHONDONTWRITEBYTECODE=1 "$PYTHON" -m pytest -q -p no:cacheprovider tests/lint
@@ -73,6 +73,23 @@ step_clients() { run_clients --ignore-glob='test_cluster*.py'; }
 # Three broker processes: failover, restarts, reassignment.
 step_cluster() { run_clients $(cd tests/clients && echo test_cluster*.py); }
 
+# The web console, in Chromium and over plain HTTP. Chromium fails its requests when a network interface changes, as
+# when a container starts, so the tests get a network of their own where that is permitted.
+step_console() {
+  local PYTEST_WRAPPER=(unshare --net sh -c 'ip link set lo up && exec "$@"' sh)
+  "${PYTEST_WRAPPER[@]}" true 2>/dev/null || PYTEST_WRAPPER=()
+  install_console && select_broker && pytest_in console -n 2
+}
+
+# A cluster with data for every screen of the console, which runs until it is interrupted.
+step_console-demo() { install_console && select_broker && run_console_script demo; }
+
+step_console-screenshots() { install_console && run_console_script screenshots; }
+
+run_console_script() { # name
+  PYTHONPATH=tests/clients "$PYTHON" -B "tests/console/$1.py" ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}
+}
+
 # The data of released builds opens whole, and the public surface has lost nothing.
 step_compatibility() { run_pytest compatibility -n "${OTTLA_TEST_JOBS:-3}" --dist loadfile stored surface; }
 
@@ -94,13 +111,20 @@ run_clients() { run_pytest clients -n "${OTTLA_TEST_JOBS:-3}" "$@"; }
 
 run_pytest() { # directory in tests, and arguments of pytest in front of the caller's own
   install_apt kcat jq && install_python && install_kafka && install_go_programs && install_java_programs || return
-  install_kafka_sources || return
+  install_kafka_sources && select_broker && pytest_in "$@"
+}
+
+# Builds the broker, unless another one is to be tested.
+select_broker() {
   export OTTLA_TEST_BROKER=${REFERENCE:-ottla}
   if [ -z "$REFERENCE" ] && [ -z "${OTTLA_BIN:-}" ]; then
     build_programs || return
     export OTTLA_BIN=$PROGRAMS/ottla
   fi
-  (cd "$ROOT/tests/$1" && PYTHONDONTWRITEBYTECODE=1 \
+}
+
+pytest_in() { # directory in tests, and arguments
+  (cd "$ROOT/tests/$1" && PYTHONDONTWRITEBYTECODE=1 ${PYTEST_WRAPPER[@]+"${PYTEST_WRAPPER[@]}"} \
     "$PYTHON" -m pytest -p no:cacheprovider --durations=15 "${@:2}" ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"})
 }
 
@@ -133,7 +157,7 @@ count() { # step, log, status
   local step=$1 log=$2 status=$3 passed failed
   case $step in
     unit | seeds | segments | crate) passed=$(sum "$log" '^test result:.* ([0-9]+) passed.*'); failed=$(sum "$log" '^test result:.* ([0-9]+) failed.*') ;;
-    clients* | cluster | chaos | kubernetes* | compatibility | upgrade | registry | flink | upstream | sasl-ssl | image | release)
+    clients* | cluster | console | chaos | kubernetes* | compatibility | upgrade | registry | flink | upstream | sasl-ssl | image | release)
       # The duration distinguishes pytest's summary from counts in the output of a failed test.
       passed=$(sum "$log" '^(.*[ ,])?([0-9]+) passed.* in [0-9.]+s.*' 2)
       failed=$(($(sum "$log" '^(.*[ ,])?([0-9]+) failed.* in [0-9.]+s.*' 2) + $(sum "$log" '^(.*[ ,])?([0-9]+) errors?(,.*)? in [0-9.]+s.*' 2))) ;;

@@ -12,7 +12,16 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 SEPARATE_CRATES = [Path("broker/fuzz"), Path("bench/unavoidable")]
-LANGUAGES = {".py": "python", ".sh": "shell", ".go": "go", ".java": "java", ".c": "c", ".h": "c", ".rs": "rust"}
+LANGUAGES = {
+    ".py": "python",
+    ".sh": "shell",
+    ".js": "javascript",
+    ".go": "go",
+    ".java": "java",
+    ".c": "c",
+    ".h": "c",
+    ".rs": "rust",
+}
 
 Command = list[str | Path]
 
@@ -51,6 +60,10 @@ def commands(files: dict[str | None, list[Path]], scratch: str) -> Iterator[Comm
                 yield [sys.executable, "-m", "mypy", "--no-error-summary", "--config-file", HERE / "mypy.ini", path]
     if shell := files.get("shell"):
         yield ["shellcheck", "--external-sources", *shell]
+    if scripts := files.get("javascript"):
+        tools = Path(os.environ["NODE_PATH"], ".bin")
+        yield [tools / "eslint", "--max-warnings", "0", "--config", HERE / "eslint.config.cjs", *scripts]
+        yield [tools / "tsc", "--checkJs", "--strict", "--noEmit", "--skipLibCheck", "--target", "es2022", *scripts]
     for path in files.get("go", []):
         yield ["sh", "-c", 'gofmt "$1" | diff -u "$1" -', "gofmt", path]
     for path in files.get("java", []):

@@ -29,6 +29,8 @@ def lint(tmp_path):
     ("bench/new.py", "count: int = 'one'\n", "assignment"),
     ("tests/new.sh", UNQUOTED, "SC2086"),
     ("packaging/new", UNQUOTED, "SC2086"),
+    ("broker/new.js", "const unused = 1;\n", "no-unused-vars"),
+    ("broker/new.js", "document.querySelector('p').remove();\n", "possibly 'null'"),
     ("tests/new.go", "package main\nfunc main( ) {}\n", "+func main() {}"),
     ("tests/New.java", "class New { java.util.List items; }\n", "rawtypes"),
     ("bench/new.c", "int one(int unused) { return 1; }\n", "unused-parameter"),

@@ -1,0 +1,1 @@
+"""What the console's tests, its demo and its screenshots share."""

@@ -1,0 +1,48 @@
+"""Every change of the console, with fields that name something of the shop."""
+
+import html
+import re
+from pathlib import Path
+from urllib.parse import parse_qsl, urlsplit
+
+from .screens import SCREENS
+
+ROUTES = Path(__file__).parents[3] / "broker/console/src/pages/mod.rs"
+CHANGES = {
+    "/new-topic": {"name": "unwanted"},
+    "/topics/orders/grow": {"partitions": 7},
+    "/topics/orders/delete": {"confirmation": "orders"},
+    "/topics/orders/setting": {"key": "retention.ms", "value": 1},
+    "/topics/orders/produce": {"value": "unwanted"},
+    "/topics/orders/resend": {"partition": 0, "offset": 3},
+    "/groups/reset": {"id": "warehouse-export", "plan": '[["shipments",0,7,0]]'},
+    "/groups/delete": {"id": "warehouse-export"},
+    "/groups/redrive": {"id": "mailers", "records": 4},
+    "/transactions/terminate": {"id": "ledger-writer"},
+    "/transactions/abort": {"topic": "ledger", "partition": 0, "offset": 40},
+    "/access/password": {"id": "support", "password": "unwanted"},
+    "/access/delete": {"id": "support"},
+    "/access/acls/add": {},
+    "/access/acls/remove": {},
+    "/access/quotas/set": {"user": "support", "producer_byte_rate": 1},
+}
+
+
+def routes(handler=""):
+    """The paths that the source routes to handlers that begin with `handler`."""
+    arms = re.findall(rf"^\s*\[(.*)\] => {re.escape(handler)}", ROUTES.read_text(), re.MULTILINE)
+    values = {"topic": "orders", "id": "2"}
+    return {"/" + "/".join(values.get(part, part.strip('"')) for part in arm.split(", ")) for arm in arms}
+
+
+def prepared(visitor, path):
+    """The parameters that the form at `path` adds to its change."""
+    action = re.findall('action="([^"]*)"', visitor.get(path).body)[-1]
+    return dict(parse_qsl(urlsplit(html.unescape(action)).query))
+
+
+def complete_changes(admin):
+    """CHANGES with the parameters that only the forms know."""
+    acl, delete = prepared(admin, SCREENS["acl-add"].path), "/topics/orders/delete"
+    added = {"/access/acls/add": acl, "/access/acls/remove": acl, delete: prepared(admin, delete)}
+    return {path: fields | added.get(path, {}) for path, fields in CHANGES.items()}

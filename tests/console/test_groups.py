@@ -1,0 +1,90 @@
+"""Lag, offset resets and dead letters."""
+
+import time
+
+import pytest
+from playwright.sync_api import expect
+
+from support.actions import fill, follow, found, shows, submit, submit_in_vain
+
+
+@pytest.fixture
+def group(data, topic):
+    """A group that has read four of the ten hourly records of the topic with its name."""
+    now = int(time.time() * 1000)
+    data.write(topic, [b"x"] * 10, timestamps=[now - age * 3_600_000 for age in range(10, 0, -1)])
+    data.commit(topic, topic, [4])
+    return topic
+
+
+def test_lag_is_drawn_and_leads_to_the_unread_records(page, group):
+    page.goto(f"/groups/show?id={group}")
+    expect(page.locator("tbody td.number")).to_have_text(["0", "4", "10", "6"])
+    expect(page.get_by_role("img", name="Lag, with a peak of 6")).to_be_visible()
+    follow(page, "4")
+    assert found(page, "offset") == list("456789")
+
+
+def test_each_reset_does_what_its_preview_says(page, data, group):
+    resets = [
+        ({"to": "The beginning"}, 0, "read 4 records again, and skip 0"),
+        ({"to": "The end"}, 10, "read 0 records again, and skip 10"),
+        ({"to": "A shift by records", "shift": -3}, 7, "read 3 records again"),
+        ({"to": "An offset", "offset": 2}, 2, "read 5 records again"),
+        ({"to": "A time", "time": "150m"}, 8, "skip 6 records"),
+    ]
+    page.goto(f"/groups/show?id={group}")
+    for fields, after, effect in resets:
+        before = data.committed(group, group)
+        follow(page, "Reset offsets")
+        submit(page, "Preview", **fields)
+        shows(page, effect)
+        assert data.committed(group, group) == before
+        submit(page, "Reset offsets")
+        assert data.committed(group, group) == after
+
+
+def test_a_reset_to_the_end_skips_no_record_that_came_after_its_preview(page, data, group):
+    page.goto(f"/groups/reset?id={group}&to=latest&preview=on")
+    data.write(group, [b"later"])
+    submit(page, "Reset offsets")
+    assert data.committed(group, group) == 10
+
+
+def test_a_stale_preview_is_not_applied(page, watch, data, group):
+    watch.allow_status(409)
+    page.goto(f"/groups/reset?id={group}&to=earliest&preview=on")
+    data.commit(group, group, [5])
+    submit_in_vain(page, "Reset offsets", "has changed since the preview")
+    submit(page, "Preview")
+    data.join(group, group)
+    submit_in_vain(page, "Reset offsets", "has members")
+    assert data.committed(group, group) == 5
+    fill(page, {"to": "The end"})
+    expect(page.get_by_role("button", name="Reset offsets")).to_have_count(0)
+
+
+def test_a_group_is_deleted(page, data, group):
+    page.goto(f"/groups/show?id={group}")
+    follow(page, "Delete")
+    shows(page, "its position in 1 partition")
+    assert data.committed(group, group) == 4
+    submit(page, "Delete")
+    assert data.committed(group, group) == -1
+    assert group not in page.inner_text("main")
+
+
+def test_dead_letters_are_redriven_once(page, data, topic):
+    data.write(topic, [(b"a", b"1"), (b"b", b"2"), (b"c", b"3")])
+    data.reject(topic, topic, 2)
+    page.goto(f"/groups/show?id={topic}")
+    follow(page, "Dead letters")
+    assert found(page, "key") == ["b", "a"]
+    follow(page, "Redrive")
+    shows(page, "produces 2 records again")
+    assert data.end_offset(topic) == 3
+    submit(page, "Redrive")
+    shows(page, "Redrove 2 records")
+    assert data.read(topic) == list("12312")
+    page.goto(f"/groups/redrive?id={topic}")
+    shows(page, "Nothing to redrive")
