@@ -79,7 +79,7 @@ def test_malformed_paths_and_bodies_are_refused(alice):
         assert alice.get(path).status in (400, 404), path[:40]
     for body in (b"", b"\xff", b"[" * 100_000, b'{"name":1}', b'{"name":"\\ud800"}'):
         assert alice.request("POST", "/new-topic", body, CHANGE_HEADERS).status == 400
-    assert alice.request("DELETE", "/topics/t").status == 405
+    assert alice.request("DELETE", "/topics/t", headers=CHANGE_HEADERS).status == 405
 
 
 def test_extreme_records_are_found_and_shown(alice, data, name):

@@ -25,7 +25,7 @@ def test_lag_is_drawn_and_leads_to_the_unread_records(page, group):
     assert found(page, "offset") == list("456789")
 
 
-def test_each_reset_does_what_its_preview_says(page, data, group):
+def test_each_reset_matches_its_preview(page, data, group):
     resets = [
         ({"to": "The beginning"}, 0, "read 4 records again, and skip 0"),
         ({"to": "The end"}, 10, "read 0 records again, and skip 10"),
@@ -44,7 +44,7 @@ def test_each_reset_does_what_its_preview_says(page, data, group):
         assert data.committed(group, group) == after
 
 
-def test_a_reset_to_the_end_skips_no_record_that_came_after_its_preview(page, data, group):
+def test_a_reset_to_the_end_skips_no_record_written_after_its_preview(page, data, group):
     page.goto(f"/groups/reset?id={group}&to=latest&preview=on")
     data.write(group, [b"later"])
     submit(page, "Reset offsets")

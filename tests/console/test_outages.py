@@ -30,7 +30,7 @@ def test_a_stopped_broker_is_reported_and_returns_with_the_sessions(open_page, w
         assert staying.is_admitted() and not leaving.is_admitted()
 
 
-def test_pages_say_that_their_own_broker_is_gone_and_recover(open_page, watch):
+def test_pages_report_the_outage_of_their_own_broker_and_recover(open_page, watch):
     watch.allow_outage()
     with Node() as node, open_page(node) as page, open_page(node) as tail:
         node.ottla("topic", "create", "before")

@@ -59,7 +59,7 @@ def test_the_lists_of_screens_and_changes_have_every_route():
     assert routes() - set(CHANGES) <= {urlsplit(screen.path).path for screen in SCREENS.values()}
 
 
-def test_a_new_broker_says_what_to_do_next(open_page):
+def test_empty_screens_name_the_next_step(open_page):
     advice = {
         "/": "The cluster is healthy",
         "/topics": "ottla topic create",

@@ -1,1 +1,1 @@
-"""What the console's tests, its demo and its screenshots share."""
+"""The shared code of the tests, the demo and the screenshots."""

@@ -1,4 +1,4 @@
-"""What a user does on a page, and what they then see."""
+"""Acts on a page as a user does, and reads the result."""
 
 from playwright.sync_api import expect
 
