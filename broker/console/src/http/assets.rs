@@ -7,9 +7,10 @@ use flate2::read::GzEncoder;
 use hyper::StatusCode;
 use hyper::http::request::Parts;
 use std::io::Read;
+use std::sync::LazyLock;
 
 macro_rules! assets {
-    ($($name:literal),*) => { &[$((concat!("/assets/", $name), include_bytes!(concat!("../../assets/", $name)))),*] };
+    ($($name:literal),*) => { &[$(($name, include_bytes!(concat!("../../assets/", $name)))),*] };
 }
 
 const ASSETS: &[(&str, &[u8])] = assets![
@@ -23,10 +24,21 @@ const ASSETS: &[(&str, &[u8])] = assets![
     "refresh.js"
 ];
 
+/// Changes with any of the files, so that browsers may keep what they load from it.
+pub static DIRECTORY: LazyLock<String> = LazyLock::new(|| {
+    format!(
+        "/assets/{:08x}",
+        ASSETS.iter().fold(0, |sum, (_, contents)| sum ^ ottla_records::crc32c(contents))
+    )
+});
+
 /// Returns `None` if the path is not that of a file.
 pub fn respond(request: &Parts) -> Option<Response> {
     let path = Some(request.uri.path()).filter(|path| *path != "/favicon.ico").unwrap_or("/assets/icon.svg");
-    let (_, contents) = *ASSETS.iter().find(|(name, _)| *name == path)?;
+    // During an upgrade, another broker may have rendered the page.
+    let (directory, file) = path.rsplit_once('/').filter(|_| path.starts_with("/assets/"))?;
+    let caching = if directory == *DIRECTORY { "max-age=31536000, immutable" } else { "no-cache" };
+    let (_, contents) = *ASSETS.iter().find(|(name, _)| *name == file)?;
     let content_type = match path.rsplit('.').next() {
         Some("css") => "text/css; charset=utf-8",
         Some("js") => "text/javascript; charset=utf-8",
@@ -47,6 +59,6 @@ pub fn respond(request: &Parts) -> Option<Response> {
     };
     Some(response::with_headers(
         response,
-        &[("etag", &tag), ("cache-control", "no-cache"), ("vary", "accept-encoding")],
+        &[("etag", &tag), ("cache-control", caching), ("vary", "accept-encoding")],
     ))
 }

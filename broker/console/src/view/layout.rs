@@ -3,6 +3,7 @@
 use super::{Tone, badge, empty, name, notice};
 use crate::App;
 use crate::error::Error;
+use crate::http::assets::DIRECTORY;
 use crate::login::Identity;
 use maud::{DOCTYPE, Markup, html};
 use ottla_admin::{escape, text};
@@ -68,7 +69,7 @@ impl Page {
 }
 
 pub fn brand() -> Markup {
-    html! { a.brand href="/" { img src="/assets/icon.svg" alt="" width="26" height="26"; "Ottla" } }
+    html! { a.brand href="/" { img src={ (*DIRECTORY) "/icon.svg" } alt="" width="26" height="26"; "Ottla" } }
 }
 
 pub fn document(title: &str, body: Markup) -> Markup {
@@ -79,10 +80,10 @@ pub fn document(title: &str, body: Markup) -> Markup {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { (escape::line(title)) " · Ottla" }
-                link rel="icon" href="/assets/icon.svg";
-                link rel="stylesheet" href="/assets/base.css";
-                link rel="stylesheet" href="/assets/data.css";
-                script type="module" src="/assets/console.js" {}
+                link rel="icon" href={ (*DIRECTORY) "/icon.svg" };
+                link rel="stylesheet" href={ (*DIRECTORY) "/base.css" };
+                link rel="stylesheet" href={ (*DIRECTORY) "/data.css" };
+                script type="module" src={ (*DIRECTORY) "/console.js" } {}
             }
             body { (body) }
         }
