@@ -133,6 +133,8 @@ def test_check_finds_missing_permissions_and_what_is_not_copied(new_pair, tmp_pa
         return pair.json(f"check --mirror-config old.properties {options}", status)
 
     describe = acls.Acl(acls.DESCRIBE, principal="User:mirror")
+    of_topics = [acl for acl in reader_acls() if acl.resource_type == acls.TOPIC]
+    assert "may hide groups" in str(check(of_topics, "--topics orders", 1))
     report = check([describe, describe._replace(resource_type=acls.TOPIC, name="*")], "", 1)
     assert names(report, "blocker", "Read fails") == ["a.b-0", "orders-0"]
     assert names(report, "blocker", "DescribeConfigs") == ["a.b", "orders"]
