@@ -8,6 +8,7 @@ import { UNREACHABLE, fetchMain, find, parse, say, update } from "./dom.js";
  * @property {number} [place]
  * @property {number} [limit]
  * @property {string} [status]
+ * @property {string} [delay] Replaces the status while nothing happens.
  * @property {number} [progress]
  * @property {string[]} [warnings]
  * @property {string | null} [next] The URL of the next page.
@@ -42,7 +43,8 @@ function show(line) {
     rows.insertBefore(parse(line.row), rows.children[line.place ?? 0] ?? null);
     rows.children[line.limit ?? Infinity]?.remove();
   }
-  if (line.status) say(part("status"), line.status);
+  const status = line.status ?? line.delay;
+  if (status) say(part("status"), status);
   if (line.warnings) say(part("warnings"), line.warnings.join("\n"));
   if (line.progress !== undefined) find("progress", HTMLProgressElement).value = line.progress;
   if (line.next) Object.assign(part("next"), { href: line.next, hidden: false });
@@ -74,8 +76,10 @@ function onClick(event) {
 
 /** @param {KeyboardEvent} event */
 function onKey(event) {
-  const row = event.target instanceof Element && event.target.matches("summary") && event.target.parentElement;
-  const next = row && { ArrowDown: row.nextElementSibling, ArrowUp: row.previousElementSibling }[event.key];
+  if (!(event.target instanceof Element)) return;
+  const row = event.target.matches("summary") ? event.target.parentElement : null;
+  const below = event.target.matches("body, main") ? part("rows").firstElementChild : row?.nextElementSibling;
+  const next = { ArrowDown: below, ArrowUp: row?.previousElementSibling }[event.key];
   if (!next) return;
   event.preventDefault();
   find("summary", HTMLElement, next).focus();
@@ -84,7 +88,7 @@ function onKey(event) {
 export async function search() {
   const [results, stop] = [part("results"), new AbortController()];
   results.addEventListener("click", onClick);
-  results.addEventListener("keydown", onKey);
+  addEventListener("keydown", onKey);
   part("stop").addEventListener("click", () => stop.abort());
   addEventListener("keydown", (event) => event.key === "Escape" && stop.abort());
   addEventListener("pagehide", () => stop.abort());
@@ -97,6 +101,7 @@ export async function search() {
   }
   if (!last.done) {
     const searched = find("progress", HTMLProgressElement).position >= 0 ? part("status").textContent : "";
+    part("none").hidden = true;
     say(part("status"), `Stopped. ${searched}`);
     if (!stop.signal.aborted) say(part("failure"), last.error ?? `${UNREACHABLE} Then search again.`);
   }

@@ -41,6 +41,14 @@ impl Error {
         self.status == StatusCode::FORBIDDEN
     }
 
+    /// Names the permission in a denial.
+    pub fn needing(self, operation: &str) -> Self {
+        let denial = format!(
+            "You are not authorized: this needs {operation} on the topic. Ask an administrator for an ACL."
+        );
+        if self.is_denial() { Self::new(self.status, denial) } else { self }
+    }
+
     pub fn title(&self) -> &'static str {
         match self.status {
             StatusCode::NOT_FOUND => "Not found",
@@ -60,10 +68,7 @@ impl From<ClientError> for Error {
                 | GroupAuthorizationFailed
                 | ClusterAuthorizationFailed
                 | TransactionalIdAuthorizationFailed,
-            ) => (
-                StatusCode::FORBIDDEN,
-                " Ask an administrator for an ACL; the audit log names the missing permission.",
-            ),
+            ) => (StatusCode::FORBIDDEN, " Ask an administrator for an ACL."),
             Some(UnknownTopicOrPartition | GroupIdNotFound | TransactionalIdNotFound | ResourceNotFound) => {
                 (StatusCode::NOT_FOUND, " It may have been deleted.")
             }
@@ -72,7 +77,14 @@ impl From<ClientError> for Error {
             }
             _ => (StatusCode::BAD_REQUEST, ""),
         };
-        Self::new(status, format!("{}.{advice}", crate::view::format::capitalized(&error.to_string())))
+        let text = match &error {
+            // The advice in these errors is for a client outside the cluster.
+            ClientError::Connect { address, reason } | ClientError::Advertised { address, reason, .. } => {
+                format!("cannot connect to {address}: {reason}")
+            }
+            other => other.to_string().replace(". (", " ("),
+        };
+        Self::new(status, format!("{}.{advice}", crate::view::format::capitalized(&text)))
     }
 }
 

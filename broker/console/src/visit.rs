@@ -60,6 +60,14 @@ impl Visit {
         !self.app.gateway.config.is_read_only
     }
 
+    /// Adds to the advice of an empty list that ACLs may be the cause.
+    pub fn with_acl_hint(&self, advice: &str) -> String {
+        format!(
+            "{advice}{}",
+            if self.app.gateway.config.needs_login { " You see only what you may describe." } else { "" }
+        )
+    }
+
     /// The URL of this page, with some parameters replaced.
     pub fn url(&self, changes: &[(&str, &str)]) -> String {
         self.params.url(&self.path, changes)

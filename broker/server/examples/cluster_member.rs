@@ -5,5 +5,5 @@ use ottla_server::config::{BrokerConfig, Sources};
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     ottla_observability::abort_on_panic();
     let sources = Sources::of_process(None, std::env::args().skip(1).collect());
-    Ok(ottla_server::run(BrokerConfig::load(&sources)?)?)
+    Ok(ottla_server::run(BrokerConfig::load(&sources)?, None)?)
 }

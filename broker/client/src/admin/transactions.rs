@@ -53,7 +53,8 @@ impl Admin {
             .await
     }
 
-    pub(super) async fn list_transactions_of(
+    /// Like [`Admin::list_transactions`], for some coordinators and without retries.
+    pub async fn list_transactions_of(
         &self,
         brokers: impl IntoIterator<Item = i32>,
         filter: &TransactionFilter,

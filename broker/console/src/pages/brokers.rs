@@ -16,23 +16,28 @@ use ottla_client::{
     BrokerStatus, ClientError, ConfigResource, LogDir, PermitDecision, PermitRequest, ResourceKind,
 };
 use ottla_types::ErrorCode;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 const SHOWN_MOVES: usize = 50;
 
+type Disks = (Vec<LogDir>, BrokerReport);
+
 pub async fn list(visit: &Visit) -> Result<Page> {
-    let admin = visit.controller_admin().await?;
-    let status = admin.cluster_status().await?;
     let disks = visit.ask_brokers(async |id| disks_of(visit.admin(), id).await).await?;
+    let admin = match visit.controller_admin().await {
+        Ok(admin) => admin,
+        Err(error) => return without_controller(visit, &disks, &error).await,
+    };
+    let status = admin.cluster_status().await?;
     let mut rows = Vec::new();
     for broker in status.brokers.iter().chain(&status.controllers) {
         rows.push(html! { tr {
             td { a href={ "/brokers/" (broker.id) } { "Broker " (broker.id) } small { (broker.address) } }
-            td { (state(broker, status.controller)) }
+            td { @if visit.silent.borrow().contains(&broker.id) && !broker.fenced { (silent()) } @else { (state(broker, status.controller)) } }
             td { (or_dash(broker.rack.as_ref())) }
             (number_cell(Some(broker.leaders)))
             td.number { (number(broker.in_sync)) " of " (number(broker.replicas)) }
-            td { @if let Some((dirs, report)) = disks.get(&broker.id) { @for dir in dirs { (disk(dir, report)) } } @else { "–" } }
+            (disks_cell(disks.get(&broker.id)))
             td.wrap { (restart(&admin, broker).await) }
         } });
     }
@@ -44,7 +49,29 @@ pub async fn list(visit: &Visit) -> Result<Page> {
     Ok(Page::new("Brokers", body).live())
 }
 
-async fn disks_of(admin: &Admin, id: i32) -> std::result::Result<(Vec<LogDir>, BrokerReport), ClientError> {
+/// Shows what the brokers themselves can tell.
+async fn without_controller(visit: &Visit, disks: &BTreeMap<i32, Disks>, error: &Error) -> Result<Page> {
+    let rows = html! { @for broker in visit.admin().describe_cluster().await?.brokers { tr {
+        td { "Broker " (broker.id) small { (broker.host) ":" (broker.port) } }
+        td { @if disks.contains_key(&broker.id) { (badge(Tone::Neutral, "Running")) } @else { (silent()) } }
+        (disks_cell(disks.get(&broker.id)))
+    } } };
+    Ok(Page::new(
+        "Brokers",
+        html! { (notice(Tone::Bad, &error.message)) (table(&["Broker", "State", "Disks"], rows)) },
+    )
+    .live())
+}
+
+fn silent() -> Markup {
+    badge(Tone::Bad, "Does not respond")
+}
+
+fn disks_cell(disks: Option<&Disks>) -> Markup {
+    html! { td { @if let Some((dirs, report)) = disks { @for dir in dirs { (disk(dir, report)) } } @else { "–" } } }
+}
+
+async fn disks_of(admin: &Admin, id: i32) -> std::result::Result<Disks, ClientError> {
     Ok((admin.describe_log_dirs(id, Some(&[])).await?, admin.broker_report(id).await?))
 }
 

@@ -4,7 +4,7 @@ use super::{groups, topics};
 use crate::error::Result;
 use crate::view::format::{capitalized, number};
 use crate::view::layout::Page;
-use crate::view::{Tone, figures, graph, notice, prose, section, table, topic_link};
+use crate::view::{Tone, figures, form, format, graph, notice, prose, section, table, topic_link};
 use crate::visit::Visit;
 use maud::{Markup, html};
 use ottla_admin::health::{self, DEFAULT_MAX_LAG_SECONDS, Findings};
@@ -18,15 +18,13 @@ const MAX_FINDINGS: usize = 20;
 pub async fn page(visit: &Visit) -> Result<Page> {
     let period = graph::period(visit);
     let (health, read) = tokio::join!(check(visit), async {
-        let brokers = visit.admin().client().broker_ids().await?.len();
         Result::Ok((
-            brokers,
             visit.activity(Query::Traffic { topic: None, period }).await?,
             topics::list::rows(visit).await?,
             groups::all(visit).await?,
         ))
     });
-    let (brokers, history, mut topics, mut groups) = match read {
+    let (history, mut topics, mut groups) = match read {
         Ok(read) => read,
         Err(error) => {
             return Ok(
@@ -39,22 +37,27 @@ pub async fn page(visit: &Visit) -> Result<Page> {
         Reverse((row.activity.traffic.map(|[a, b]| a.saturating_add(b)), row.activity.bytes))
     });
     groups.sort_by_key(|group| Reverse(groups::total_lag(group)));
+    let size: Option<u64> = topics.iter().map(|row| row.is_measured.then_some(row.activity.bytes)).sum();
     let body = html! {
         (health)
         (figures(&[
-            ("Live brokers", number(brokers)),
+            ("Live brokers", number(history.len())),
             ("Topics", number(topics.len())),
             ("Partitions", number(topics.iter().map(|row| row.topic.partitions.len()).sum::<usize>())),
             ("Groups", number(groups.len())),
-            ("Size", text::bytes(topics.iter().map(|row| row.activity.bytes).sum())),
+            ("Size", format::or_dash(size.map(text::bytes))),
         ]))
         (graph::section(visit, "Traffic", html! {
             (graph::traffic(&history, period))
             @if history.iter().any(|it| !it.produce_p99_us.is_empty()) { (graph::latency(&history, period)) }
         }))
-        div.pair { (section("Busiest topics", busiest(&topics))) (section("Groups with the most lag", most_behind(&groups))) }
+        div.pair { (section("Busiest topics", busiest(visit, &topics))) (section("Groups with the most lag", most_behind(visit, &groups))) }
     };
-    Ok(Page::new("Overview", body).live())
+    let actions = html! {
+        p.muted { "Clients connect to" @for address in visit.app.gateway.client_addresses() { " " code { (address) } } }
+        @if topics.is_empty() { (form::link(visit, "New topic", "/new-topic")) }
+    };
+    Ok(Page::new("Overview", body).with_actions(actions).live())
 }
 
 async fn check(visit: &Visit) -> Markup {
@@ -78,10 +81,20 @@ async fn check(visit: &Visit) -> Markup {
         }
     };
     let list = html! {
-        @for problem in problems.iter().chain(&notices).take(MAX_FINDINGS) {
-            div.finding { p { b { (capitalized(&problem.summary)) } ": " (prose(&problem.detail)) } p.muted { "Next: " (prose(&problem.next)) } }
+        // The verdict has the summary of the first problem, and its first step.
+        @if let Some(first) = problems.first() {
+            div.finding {
+                p { (prose(&first.detail)) }
+                @if let Some((_, further)) = first.next.split_once("; ") { p.muted { "Also: " (prose(further)) } }
+            }
         }
-        @if problems.len() + notices.len() > MAX_FINDINGS { p.finding { code { "ottla cluster health" } " lists the rest." } }
+        @for problem in problems.iter().skip(1).chain(&notices).take(MAX_FINDINGS - 1) {
+            div.finding {
+                p { b { (capitalized(&problem.summary)) } ": " (prose(&problem.detail)) }
+                p.muted { "Next: " (prose(&problem.next)) }
+            }
+        }
+        @if problems.len() + notices.len() >= MAX_FINDINGS { p.finding { code { "ottla cluster health" } " lists all." } }
     };
     let advice = |next: &str| {
         format!(
@@ -105,11 +118,15 @@ fn verdict(tone: Tone, sentence: &str, details: Markup) -> Markup {
     html! { div.health.(tone) { p #verdict role="status" { (prose(sentence)) } (details) } }
 }
 
-fn busiest(topics: &[topics::list::Row]) -> Markup {
+fn busiest(visit: &Visit, topics: &[topics::list::Row]) -> Markup {
     let rows = html! { @for row in topics.iter().take(TOP_ROWS) { tr { td { (topic_link(&row.topic.name)) } (row.size_and_traffic()) } } };
-    if topics.is_empty() { topics::list::none() } else { table(&["Topic", "#Size", "#In", "#Out"], rows) }
+    if topics.is_empty() {
+        topics::list::none(visit)
+    } else {
+        table(&["Topic", "#Size", "#In", "#Out"], rows)
+    }
 }
 
-fn most_behind(groups: &[GroupActivity]) -> Markup {
-    if groups.is_empty() { groups::none() } else { groups::short_table(groups.iter().take(TOP_ROWS)) }
+fn most_behind(visit: &Visit, groups: &[GroupActivity]) -> Markup {
+    if groups.is_empty() { groups::none(visit) } else { groups::short_table(groups.iter().take(TOP_ROWS)) }
 }

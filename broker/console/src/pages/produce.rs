@@ -149,8 +149,10 @@ async fn send(visit: &Visit, record: OutgoingRecord) -> Result<Done> {
         request_timeout: DELIVERY_TIMEOUT,
         ..ProducerOptions::default()
     };
-    let producer = Producer::new(visit.admin().client().clone(), options).await?;
-    let stored = producer.send(record).await?.wait().await?;
+    let sent = async {
+        Producer::new(visit.admin().client().clone(), options).await?.send(record).await?.wait().await
+    };
+    let stored = sent.await.map_err(|error| Error::from(error).needing("Write"))?;
     Ok(Done::new(
         format!("/topics/{topic}"),
         format!("Stored the record in partition {} at offset {}.", stored.partition, stored.offset),

@@ -82,7 +82,10 @@ pub async fn page(visit: &Visit, topic: &str) -> Result<Page> {
             (tabs("View", &views))
             div.buttons {
                 a.button href=(visit.url(&[])) { "Link" }
-                @if !record.batch.is_control() { (form::link(visit, "Resend", &link("resend"))) (form::link(visit, "Edit and send", &link("produce"))) }
+                @if !record.batch.is_control() { (form::link(visit, "Resend", &link("resend")))
+                    @if [&record.key, &record.value].into_iter().flatten().all(|it| it.len() <= SHOWN_BYTES) {
+                        (form::link(visit, "Edit and send", &link("produce")))
+                    } }
             }
         }
         (part("Key", record.key.as_deref(), chosen.filter(|view| *view != "json"), &(link("download") + "&part=key")))

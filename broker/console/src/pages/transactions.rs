@@ -1,6 +1,6 @@
 //! Lists transactions, and ends those that block `read_committed` consumers.
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::params::url;
 use crate::view::format::or_dash;
 use crate::view::layout::Page;
@@ -13,6 +13,7 @@ use ottla_admin::time;
 use ottla_admin::transactions::{self, is_open};
 use ottla_client::{TransactionFilter, TransactionListing};
 use ottla_types::TopicPartition;
+use std::collections::BTreeMap;
 
 const BACK: &str = "/transactions";
 
@@ -28,11 +29,11 @@ const COLUMNS: [Column<TransactionListing>; 6] = [
 pub async fn list(visit: &Visit) -> Result<Page> {
     let (admin, shows_all) = (visit.admin(), visit.params.is_on("finished"));
     let states = transactions::OPEN_STATES.iter().filter(|_| !shows_all).map(ToString::to_string).collect();
-    let list = List::new(
-        visit,
-        &COLUMNS,
-        admin.list_transactions(&TransactionFilter { states, ..TransactionFilter::default() }).await?,
-    );
+    let filter = TransactionFilter { states, ..TransactionFilter::default() };
+    let listed = visit.ask_brokers(async |id| admin.list_transactions_of([id], &filter).await).await?;
+    let by_id: BTreeMap<_, _> =
+        listed.into_values().flatten().map(|it| (it.transactional_id.clone(), it)).collect();
+    let list = List::new(visit, &COLUMNS, by_id.into_values().collect());
     let open = join_all(
         list.rows
             .iter()
@@ -42,7 +43,7 @@ pub async fn list(visit: &Visit) -> Result<Page> {
     .await;
     let none = empty(
         if shows_all { "No transactions" } else { "No open transactions" },
-        "A producer with a `transactional.id` appears here. You see only the ids that you may describe.",
+        &visit.with_acl_hint("A producer with a `transactional.id` appears here."),
     );
     let body = html! {
         div.stack { (hanging(visit).await.unwrap_or_else(|error| notice(Tone::Neutral, &format!("Hanging transactions cannot be checked. {}", error.message)))) }
@@ -69,6 +70,9 @@ fn partitions(all: &[TopicPartition]) -> String {
 }
 
 async fn hanging(visit: &Visit) -> Result<Markup> {
+    if !visit.silent.borrow().is_empty() {
+        return Err(Error::unavailable("That needs every broker."));
+    }
     let admin = visit.patient_admin().await?;
     // Unlike the reports, this request is refused without a line in the audit log at every refresh.
     admin.check_metadata().await?;
@@ -84,15 +88,25 @@ async fn hanging(visit: &Visit) -> Result<Markup> {
     } })
 }
 
-fn confirmation(visit: &Visit, effect: Markup) -> Page {
-    Page::new("Abort the transaction", form::change(&visit.url(&[]), effect, form::destroy("Abort", BACK)))
+fn confirmation(action: &str, effect: Markup) -> Page {
+    Page::new("Abort the transaction", form::change(action, effect, form::destroy("Abort", BACK)))
         .under("Transactions", BACK)
 }
 
-pub async fn terminate_form(visit: &Visit) -> Result<Page> {
+/// Fails if the transaction has ended, or is a later one than that of the parameter `started`.
+async fn ongoing(visit: &Visit) -> Result<ottla_client::TransactionDescription> {
     let found = visit.admin().describe_transaction(visit.params.text("id")).await?;
+    let is_same = visit.params.optional("started")?.is_none_or(|shown| found.start_time_ms == Some(shown));
+    let ended = || {
+        Error::conflict("The transaction has ended meanwhile, and may have committed. Nothing was changed.")
+    };
+    if is_same && found.state == "Ongoing" { Ok(found) } else { Err(ended()) }
+}
+
+pub async fn terminate_form(visit: &Visit) -> Result<Page> {
+    let found = ongoing(visit).await?;
     Ok(confirmation(
-        visit,
+        &visit.url(&[("started", &or_dash(found.start_time_ms))]),
         html! {
             p { b { (name(&found.transactional_id)) } " is " (found.state) @if !found.partitions.is_empty() { " in " (partitions(&found.partitions)) } "." }
             (notice(Tone::Bad, "The records of its open transaction are discarded. Its producer is fenced, and fails until it is restarted."))
@@ -101,6 +115,7 @@ pub async fn terminate_form(visit: &Visit) -> Result<Page> {
 }
 
 pub async fn terminate(visit: &Visit) -> Result<Done> {
+    ongoing(visit).await?;
     transactions::terminate(visit.admin(), visit.params.text("id")).await?;
     Ok(Done::new(BACK, "The producer is fenced, and no transaction of it is open."))
 }
@@ -117,7 +132,7 @@ pub async fn abort_form(visit: &Visit) -> Result<Page> {
         "The records of producer {producer} in {} from offset {offset} on are discarded, and consumers continue.",
         state.partition
     );
-    Ok(confirmation(visit, notice(Tone::Bad, &effect)))
+    Ok(confirmation(&visit.url(&[]), notice(Tone::Bad, &effect)))
 }
 
 pub async fn abort(visit: &Visit) -> Result<Done> {

@@ -85,6 +85,16 @@ fn enclosed(text: &str, mark: char) -> Option<(&str, &str)> {
         .zip(inner.get(end + 1..).filter(|rest| rest.chars().next().is_none_or(char::is_whitespace)))
 }
 
+/// Matches the text as it is, and as JSON encoders write it that escape all but ASCII.
+fn literal_pattern(text: &str) -> String {
+    let escape = |unit: u16| match u8::try_from(unit) {
+        Ok(byte @ ..128) => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    let escaped = (!text.is_ascii()).then(|| String::from_iter(text.encode_utf16().map(escape)));
+    Vec::from_iter([text].into_iter().chain(escaped.as_deref()).map(regex::escape)).join("|")
+}
+
 impl Term {
     /// Returns the first term, and the text after it.
     fn parse(text: &str) -> Result<(Self, &str), String> {
@@ -100,7 +110,7 @@ impl Term {
             }
         };
         let is_literal = regex.is_none();
-        let pattern = RegexBuilder::new(&if is_literal { regex::escape(&operand) } else { operand.clone() })
+        let pattern = RegexBuilder::new(&if is_literal { literal_pattern(&operand) } else { operand.clone() })
             .case_insensitive(is_literal && !is_exact)
             .unicode(!operand.is_ascii())
             .size_limit(MAX_REGEX_BYTES)
@@ -117,7 +127,8 @@ impl Term {
         self.exact.as_ref().map_or_else(|| self.pattern.is_match(bytes), |exact| exact.as_bytes() == bytes)
     }
 
-    fn test_at(&self, bytes: &[u8], path: &[String]) -> bool {
+    fn test_at(&self, bytes: Option<&[u8]>, path: &[String]) -> bool {
+        let Some(bytes) = bytes else { return path.is_empty() && self.exact.as_deref() == Some("null") };
         if path.is_empty() {
             return self.test(bytes);
         }
@@ -129,8 +140,8 @@ impl Term {
 
     fn matches(&self, record: &RecordRef<'_>) -> bool {
         match &self.field {
-            Field::Key(path) => record.key.is_some_and(|key| self.test_at(key, path)),
-            Field::Value(path) => record.value.is_some_and(|value| self.test_at(value, path)),
+            Field::Key(path) => self.test_at(record.key, path),
+            Field::Value(path) => self.test_at(record.value, path),
             Field::Header(name) => record
                 .headers()
                 .any(|(key, value)| key == name.as_bytes() && self.test(value.unwrap_or_default())),
@@ -148,7 +159,7 @@ mod tests {
     use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 
     fn matches(search: &str) -> bool {
-        let value = r#"{"skip":{"id":1},"user":{"id":70,"name":"Zo\u00eb K"},"items":[{"sku":"a"},{"sku":"b"}],"url":"/x/y","city":"Århus"}"#;
+        let value = r#"{"skip":{"id":1},"user":{"id":70,"name":"Zo\u00eb K"},"items":[{"sku":"a"},{"sku":"b"}],"url":"/x/y","user.city":"Århus"}"#;
         let mut builder = RecordBatchBuilder::new(BuilderOptions::default());
         builder
             .append(0, Some(b"Order-17"), Some(value.as_bytes()), &[("trace.id", Some(&b"abc"[..]))])
@@ -160,11 +171,11 @@ mod tests {
     #[test]
     fn terms_select_by_key_header_field_and_text() {
         let matching = r#"|order|key:der-1|key=Order-17|key:/^O.*\d$/|header.trace.id=abc|header.trace.id:|ABC|århus|/x/y|"id":70
-            |value.user.id=70|value.user.name="Zoë K"|value.items.sku=b|value.items.1.sku=b|key:17 value.user.id:/^7/"#;
+            |zoë|value.user.city=Århus|value.user.id=70|value.user.name="Zoë K"|value.items.sku=b|value.items.1.sku=b|key:17 value.user.id:/^7/"#;
         for search in matching.split('|') {
             assert!(matches(search), "{search}");
         }
-        let other = "key=order-17|key=Order-1|key:/^order/|header.trace:|value:abc|value.id=1|value.user.id=7|value.items.0.sku=b|order none";
+        let other = "value=null|key=order-17|key=Order-1|key:/^order/|header.trace:|value:abc|value.id=1|value.user.id=7|value.items.0.sku=b|order none";
         for search in other.split('|') {
             assert!(!matches(search), "{search}");
         }

@@ -56,6 +56,15 @@ pub fn any_field(json: &[u8], path: &[String], test: &dyn Fn(&[u8]) -> bool) -> 
     tokens.next().is_some_and(|first| tokens.search(first, path, test, 0))
 }
 
+/// The rest of a path that begins with `key`, which may itself contain dots.
+fn after_key<'a>(path: &'a [String], key: &[u8]) -> Option<&'a [String]> {
+    let (name, rest) = path.split_first()?;
+    match key.strip_prefix(name.as_bytes())? {
+        [] => Some(rest),
+        more => after_key(rest, more.strip_prefix(b".")?),
+    }
+}
+
 impl<'a> Tokens<'a> {
     /// The next key or value; `None` at the end of an object or array.
     fn member(&mut self) -> Option<&'a [u8]> {
@@ -72,19 +81,17 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// Consumes the value that begins with `first`, unless the result is already known.
+    /// Consumes the value that begins with `first`, unless it matches.
     fn search(&mut self, first: &[u8], path: &[String], test: &dyn Fn(&[u8]) -> bool, depth: usize) -> bool {
         match (first, path) {
-            (b"{", [name, rest @ ..]) if depth < MAX_DEPTH => {
+            (b"{", [_, ..]) if depth < MAX_DEPTH => {
                 while let Some(key) = self.member()
                     && let Some(value) = self.member()
                 {
-                    if *unquoted(key) != *name.as_bytes() {
-                        self.skip_value(value);
-                    } else if self.search(value, rest, test, depth + 1) {
-                        return true;
-                    } else if depth == 0 {
-                        break;
+                    match after_key(path, &unquoted(key)) {
+                        Some(rest) if self.search(value, rest, test, depth + 1) => return true,
+                        Some(_) => {}
+                        None => self.skip_value(value),
                     }
                 }
             }

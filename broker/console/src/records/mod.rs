@@ -21,14 +21,17 @@ use query::Query;
 use reader::Reader;
 use search::Search;
 use serde_json::json;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 const SEARCHES_OF_USER: usize = 4;
 const QUEUED_LINES: usize = 16;
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
+const DISCONNECT_TIME: Duration = Duration::from_secs(2);
+const SLOW_AFTER: Duration = Duration::from_secs(3);
 const SESSION_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The users of the running searches.
@@ -56,11 +59,28 @@ impl Slots {
     }
 }
 
-struct Output(mpsc::Sender<Bytes>);
+struct Output {
+    lines: mpsc::Sender<Bytes>,
+    sent_at: Cell<Instant>,
+}
 
 impl Output {
+    /// These lines also keep a proxy from closing a silent response.
+    async fn explain_delays(&self) -> Result<()> {
+        loop {
+            tokio::time::sleep_until(self.sent_at.get() + SLOW_AFTER).await;
+            if self.sent_at.get().elapsed() >= SLOW_AFTER {
+                self.send(
+                    json!({"delay": "Waiting for a broker. A fetch quota or a slow disk may be the cause."}),
+                )
+                .await?;
+            }
+        }
+    }
+
     async fn send(&self, line: serde_json::Value) -> Result<()> {
-        let sent = self.0.send_timeout(format!("{line}\n").into(), SEND_TIMEOUT).await;
+        self.sent_at.set(Instant::now());
+        let sent = self.lines.send_timeout(format!("{line}\n").into(), SEND_TIMEOUT).await;
         sent.map_err(|_| Error::unavailable("The browser did not keep up. Search again."))
     }
 }
@@ -69,7 +89,7 @@ impl Output {
 pub fn stream(app: &Rc<App>, who: Identity, topic: &str, params: Params) -> Response {
     let (app, topic, (sender, lines)) = (app.clone(), topic.to_owned(), mpsc::channel(QUEUED_LINES));
     tokio::task::spawn_local(async move {
-        let output = Output(sender);
+        let output = Output { lines: sender, sent_at: Cell::new(Instant::now()) };
         let search = async {
             let _slot = app.searches.take(who.clone(), app.gateway.memory().console_searches())?;
             params.check_lengths(&topic)?;
@@ -84,11 +104,18 @@ pub fn stream(app: &Rc<App>, who: Identity, topic: &str, params: Params) -> Resp
         };
         let ended = tokio::select! {
             biased;
-            () = output.0.closed() => Ok(()),
+            () = output.lines.closed() => Ok(()),
+            failed = output.explain_delays() => failed,
             () = session_ended(&app, &who) => Err(Error::logged_out()),
             ended = search => ended,
         };
-        if let Err(error) = ended {
+        if let Err(mut error) = ended {
+            // `ottla user disconnect` may close a connection to another broker before it reaches this one.
+            if error.status.is_server_error()
+                && tokio::time::timeout(DISCONNECT_TIME, session_ended(&app, &who)).await.is_ok()
+            {
+                error = Error::logged_out();
+            }
             _ = output.send(json!({"error": ottla_admin::escape::line(&error.message)})).await;
         }
     });

@@ -1,6 +1,7 @@
 //! Reads ranges of one topic, and notes what it cannot read instead of failing as a whole.
 
 use crate::App;
+use crate::clients::UserClient;
 use crate::error::{Error, Result};
 use crate::login::Identity;
 use crate::visit::describe_topic;
@@ -10,10 +11,13 @@ use ottla_records::{BatchError, BatchHeader, RecordBatch, RecordRef};
 use ottla_types::{ErrorCode, TopicId, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 /// A quota can pause a connection for long.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// The probe only makes a denial prompt, because every fetch is authorized.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_WARNINGS: usize = 5;
 /// A search lets other requests run after this long.
 const TURN: Duration = Duration::from_millis(2);
@@ -41,6 +45,8 @@ pub struct Seen<'a> {
 
 pub struct Reader {
     admin: Admin,
+    /// Looks up offsets with a short timeout, so that a hung broker does not hold up the other partitions.
+    user: Rc<UserClient>,
     pub topic: String,
     id: Option<TopicId>,
     max_batch_bytes: usize,
@@ -52,18 +58,28 @@ pub struct Reader {
 
 impl Reader {
     /// Uses connections of its own, so that the user's pages do not wait behind its fetches.
-    pub async fn open(app: &App, who: &Identity, topic: &str, partition: Option<i32>) -> Result<Self> {
+    pub async fn open(app: &Rc<App>, who: &Identity, topic: &str, partition: Option<i32>) -> Result<Self> {
         let (admin, max_batch_bytes) =
             (app.connect(who, REQUEST_TIMEOUT).await?, app.gateway.memory().decompressed_bytes());
         let (id, bounds, unreachable, gaps) = Default::default();
-        let mut reader =
-            Self { admin, topic: topic.to_owned(), id, max_batch_bytes, bounds, unreachable, gaps };
+        let mut reader = Self {
+            admin,
+            user: app.client_of(who).await?,
+            topic: topic.to_owned(),
+            id,
+            max_batch_bytes,
+            bounds,
+            unreachable,
+            gaps,
+        };
         reader.refresh(partition).await?;
         Ok(reader)
     }
 
     /// Looks up the bounds of one partition or of all, and fails unless the user may read them.
     pub async fn refresh(&mut self, partition: Option<i32>) -> Result<()> {
+        // Each client has its own cache of leaders.
+        describe_topic(&self.user.admin, &self.topic).await?;
         let topic = describe_topic(&self.admin, &self.topic).await?;
         if *self.id.get_or_insert(topic.id) != topic.id {
             return Err(Error::conflict("The topic was deleted and created again. Search again."));
@@ -91,9 +107,13 @@ impl Reader {
         self.bounds = ends.into_iter().filter_map(bounds).collect();
         let Some((&index, &Bounds { end, .. })) = self.bounds.first_key_value() else { return Ok(()) };
         let at = TopicPartition::new(&self.topic, index);
-        let checked =
-            Batches::new(&self.admin, &at, end..end, Isolation::ReadUncommitted).check_access().await;
-        checked.err().map(Error::from).filter(Error::is_denial).map_or(Ok(()), Err)
+        let mut probe = Batches::new(&self.admin, &at, end..end, Isolation::ReadUncommitted);
+        let checked = tokio::time::timeout(PROBE_TIMEOUT, probe.check_access()).await.unwrap_or(Ok(()));
+        checked
+            .err()
+            .map(|error| Error::from(error).needing("Read"))
+            .filter(Error::is_denial)
+            .map_or(Ok(()), Err)
     }
 
     /// Leaves out the partitions whose leader does not answer.
@@ -105,7 +125,7 @@ impl Reader {
     ) -> BTreeMap<i32, i64> {
         let partitions: Vec<_> = indexes.map(|index| TopicPartition::new(&self.topic, *index)).collect();
         let mut found = BTreeMap::new();
-        for (at, offset) in self.admin.offsets_of(&partitions, spec, isolation).await {
+        for (at, offset) in self.user.admin.offsets_of(&partitions, spec, isolation).await {
             match offset {
                 Ok(offset) => _ = found.insert(at.partition, offset),
                 Err(code) => _ = self.unreachable.insert(at.partition, code),
@@ -126,7 +146,12 @@ impl Reader {
         let unreachable = self.unreachable.values().next().map(|code| {
             let indexes =
                 ottla_admin::text::abbreviate(&Vec::from_iter(self.unreachable.keys().map(i32::to_string)));
-            format!("Partition {indexes} is left out, because its leader does not answer ({code}).")
+            match self.unreachable.len() {
+                1 => format!("Partition {indexes} is left out, because its leader does not answer ({code})."),
+                _ => format!(
+                    "Partitions {indexes} are left out, because their leaders do not answer ({code})."
+                ),
+            }
         });
         unreachable.into_iter().chain(self.gaps.iter().cloned())
     }

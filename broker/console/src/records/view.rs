@@ -67,7 +67,10 @@ impl Row {
                     span.time { (format::timestamp(self.time_ms)) }
                     span.partition { (self.partition) }
                     span.offset { (self.offset) }
-                    span.key { (nullable(self.key.as_deref())) }
+                    span.key { @match self.key.as_deref() {
+                        Some(binary) if binary.contains(&0) => { "0x" (hex(binary).replace(' ', "")) },
+                        key => (nullable(key)),
+                    } }
                     span.value {
                         @if let Some(label) = self.label { (badge(Tone::Warning, label)) " " }
                         @if let Some(cause) = &self.cause { (badge(Tone::Bad, &line(cause))) " " }

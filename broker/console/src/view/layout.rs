@@ -57,9 +57,7 @@ impl Page {
 
     pub fn missing_brokers(self, silent: &BTreeSet<i32>) -> Self {
         let ids = text::ids(&Vec::from_iter(silent.iter().copied()));
-        let text = format!(
-            "This page is incomplete, because broker {ids} did not respond or runs an older version."
-        );
+        let text = format!("This page is incomplete, because broker {ids} did not respond.");
         // The element is always there, so that a refresh finds the others in their places.
         Self {
             body: html! { div hidden[silent.is_empty()] { @if !silent.is_empty() { (notice(Tone::Warning, &text)) } } (self.body) },

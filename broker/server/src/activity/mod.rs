@@ -177,11 +177,22 @@ impl Monitor {
     /// The history of a group's lag in the visible topics.
     pub fn group_lag(&self, group: &str, period: Period, is_visible: impl Fn(&str) -> bool) -> Activity {
         let (mut state, mut sum) = (self.state.lock(), Activity::default());
+        let mut unknown = Vec::new();
         state.watch(group);
         state.lag_watched_until_ms = self.lag.clock.now_ms() + WATCHED_FOR_MS;
         for (_, [lag]) in state.lags.iter().filter(|((id, topic), _)| id == group && is_visible(topic)) {
-            merge(&mut sum.lag, &lag.series(period, state.sampled_ms), u64::saturating_add);
+            let series = lag.series(period, state.sampled_ms);
+            unknown.extend(
+                series
+                    .iter()
+                    .enumerate()
+                    .skip_while(|(_, it)| it.is_none())
+                    .filter_map(|(at, it)| it.is_none().then_some(at)),
+            );
+            merge(&mut sum.lag, &series, u64::saturating_add);
         }
+        // A sum without one of the topics would look like progress.
+        unknown.into_iter().for_each(|at| sum.lag[at] = None);
         sum
     }
 }

@@ -21,6 +21,7 @@ use crate::bootstrap::discovery::{self, BootstrapMode, FoundingState};
 use crate::bootstrap::error::StartError;
 use crate::bootstrap::{quorum, rack};
 use crate::config::{BrokerConfig, NodeRole, Origin};
+use crate::console::Start;
 use crate::disk::{DirActivities, WatchedDisk};
 use crate::fetcher::ReplicaFetcherManager;
 use crate::membership::identity::Identity;
@@ -51,7 +52,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 /// Runs a broker as this process, blocking until a stop signal or a fatal error.
-pub fn run(mut config: BrokerConfig, start_console: crate::console::Start) -> Result<(), StartError> {
+pub fn run(mut config: BrokerConfig, start_console: Option<Start>) -> Result<(), StartError> {
     memory::tune_allocator();
     let levels = logging::init_with_audit(config.log_format, &config.log_level, &config.audit)?;
     match crate::network::raise_descriptor_limit() {
@@ -65,11 +66,7 @@ pub fn run(mut config: BrokerConfig, start_console: crate::console::Start) -> Re
     Pool::run(config.worker_threads, serve(config, levels, start_console))?
 }
 
-async fn serve(
-    config: BrokerConfig,
-    levels: Levels,
-    start_console: crate::console::Start,
-) -> Result<(), StartError> {
+async fn serve(config: BrokerConfig, levels: Levels, start_console: Option<Start>) -> Result<(), StartError> {
     let mut signals = StopSignals::install()?;
     let stop = Arc::new(Notify::new());
     let notifier = stop.clone();
@@ -82,7 +79,7 @@ async fn serve(
     let starting = async {
         let console = console::bind_explicit(config.console.as_ref())?;
         let broker = Broker::start(config, levels, Host::local()).await?;
-        broker.print_banner(broker.start_console(console, start_console).as_deref());
+        broker.print_banner(start_console.and_then(|start| broker.start_console(console, start)).as_deref());
         memory::drop_startup_pages();
         Ok(broker)
     };

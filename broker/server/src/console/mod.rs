@@ -45,6 +45,16 @@ impl Gateway {
         self.broker.node_id.0
     }
 
+    /// The addresses at which Kafka clients reach this broker.
+    pub fn client_addresses(&self) -> Vec<String> {
+        self.broker
+            .client_listeners()
+            .into_iter()
+            .filter_map(|name| self.broker.endpoint(name))
+            .map(Endpoint::address)
+            .collect()
+    }
+
     pub fn memory(&self) -> MemoryBudget {
         self.broker.memory
     }
@@ -105,9 +115,13 @@ impl UserDialer {
             return Connection::from_stream(stream, address.to_owned(), address, options).await;
         }
         let call = Call::Delegate { user: self.principal.name().to_owned(), address: self.peer };
-        match self.gateway.call(address, options, call).await? {
-            (connection, Reply::Delegated) => Ok(connection.without_reauthentication()),
-            _ => Err(closed("it is still starting".to_owned())),
+        match self.gateway.call(address, options, call).await {
+            Ok((connection, Reply::Delegated)) => Ok(connection.without_reauthentication()),
+            Ok(_) => Err(closed("it is still starting".to_owned())),
+            Err(ClientError::TimedOut { address, after, .. }) => {
+                Err(ClientError::TimedOut { address, what: "the console".to_owned(), after })
+            }
+            Err(error) => Err(error),
         }
     }
 }

@@ -99,7 +99,7 @@ pub(crate) fn run(args: BrokerArgs) -> anyhow::Result<()> {
     let load = || BrokerConfig::load(&sources).map_err(|_| ottla_server::check(&sources).1);
     ottla_server::run(
         if is_secure { secure::configure(sources.clone())? } else { load()? },
-        ottla_console::start,
+        Some(ottla_console::start),
     )?;
     Ok(())
 }

@@ -49,11 +49,12 @@ pub async fn list(visit: &Visit) -> Result<Page> {
         (list.table(empty("No users yet", "Clients of a listener with SASL log in as users. To try that, start `ottla broker --secure`."), |(user, (mechanisms, acls))| html! {
             td { (name(user)) (managed_badge(managed.get(user))) }
             td { @if mechanisms.is_empty() { span.muted { "None stored" } } @else { (mechanisms.join(", ")) } }
-            td.number { a href=(url(acls::LIST, &[("q", &format!("User:{user}"))])) { (count(*acls, "ACL")) } }
+            td.number { @if *acls == 0 { span.muted { "None" } } @else { a href=(url(acls::LIST, &[("q", &format!("User:{user}"))])) { (count(*acls, "ACL")) } } }
             td.number { @if !mechanisms.is_empty() && !managed.contains_key(user) {
                 (form::link(visit, "Set password", &url("/access/password", &[("id", user)]))) " " (form::link(visit, "Delete", &url("/access/delete", &[("id", user)])))
             } }
         }))
+        @if !list.rows.is_empty() { p.muted { "The users in " code { "super.users" } " need no ACLs." } }
     };
     Ok(super::frame(visit, body).with_actions(form::link(visit, "New user", "/access/password")))
 }

@@ -4,7 +4,7 @@ use crate::error::Result;
 use crate::view::format::{number, or_dash};
 use crate::view::layout::Page;
 use crate::view::list::{Column, List};
-use crate::view::{empty, figures, format, graph, name, number_cell, section, topic_link};
+use crate::view::{Tone, empty, figures, format, graph, name, notice, number_cell, section, topic_link};
 use crate::visit::Visit;
 use maud::{Markup, html};
 use ottla_admin::time;
@@ -119,13 +119,32 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     }
     let none =
         empty("No offsets yet", "Partitions appear when the group is assigned one, or commits an offset.");
+    let warnings = warnings(visit, &rows, is_queue).await;
     let list = List::new(visit, if is_queue { OF_QUEUE } else { OF_LOG }, rows);
     let body = html! {
+        div.stack { (warnings) }
         (figures(&totals))
         (graph::section(visit, "Over time", graph::draw("Lag", period, format::number, &[("Records", history(period).await)])))
         (section("Partitions", list.table(none, |row| cells(row, is_queue))))
     };
     Ok(super::frame(visit, &group, body).live())
+}
+
+async fn warnings(visit: &Visit, rows: &[Row], is_queue: bool) -> Markup {
+    let reachable: Vec<_> = rows.iter().filter(|row| row.end.is_some()).map(|row| row.at.clone()).collect();
+    let starts = visit.admin().offsets_of(&reachable, OffsetSpec::Earliest, Isolation::ReadUncommitted).await;
+    let deleted =
+        rows.iter().filter_map(|row| Some(starts.get(&row.at)?.ok()?.saturating_sub(row.offset?).max(0)));
+    let deleted = deleted.fold(0, i64::saturating_add);
+    let unknown = rows.iter().filter(|row| row.lag.is_none() && (is_queue || row.end.is_none())).count();
+    html! {
+        @if deleted > 0 {
+            (notice(Tone::Bad, &format!("The lag includes {} deleted before the group got there. Check the retention.", format::count(deleted, "record"))))
+        }
+        @if unknown > 0 {
+            (notice(Tone::Warning, &format!("The lag is unknown, because no leader answers for {}.", format::count(unknown, "partition"))))
+        }
+    }
 }
 
 fn cells(row: &Row, is_queue: bool) -> Markup {

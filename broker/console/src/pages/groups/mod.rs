@@ -69,11 +69,8 @@ fn state(state: &str) -> Markup {
     badge(tone, state)
 }
 
-pub fn none() -> Markup {
-    empty(
-        "No groups yet",
-        "A group appears when a consumer joins it. You see only the groups that you may describe.",
-    )
+pub fn none(visit: &Visit) -> Markup {
+    empty("No groups yet", &visit.with_acl_hint("A group appears when a consumer joins it."))
 }
 
 pub fn cells(group: &GroupActivity) -> Markup {
@@ -81,6 +78,7 @@ pub fn cells(group: &GroupActivity) -> Markup {
         td { (group_link(&group.id)) } td { (kind(&group.kind)) } td { (state(&group.state)) }
         td {
             @for (index, (topic, _)) in group.lags.iter().take(SHOWN_TOPICS).enumerate() { @if index > 0 { ", " } (topic_link(topic)) }
+            @if group.lags.is_empty() { span.muted { "No offsets" } }
             @if group.lags.len() > SHOWN_TOPICS { " and " (group.lags.len() - SHOWN_TOPICS) " more" }
         }
         (number_cell(Some(group.members))) (number_cell(total_lag(group)))
@@ -98,7 +96,7 @@ pub async fn list(visit: &Visit) -> Result<Page> {
     let list = List::new(visit, &COLUMNS, all(visit).await?);
     Ok(Page::new(
         "Groups and queues",
-        html! { (list.filter("Filter groups", html! {})) (list.table(none(), cells)) },
+        html! { (list.filter("Filter groups", html! {})) (list.table(none(visit), cells)) },
     )
     .live())
 }

@@ -91,6 +91,7 @@ fn effect(steps: &[Step], is_queue: bool) -> Markup {
         (table(&["Topic", "#Partition", "#Now", "#After", "#Change"], html! {
             @for step in steps { tr { td { (name(&step.0)) } td.number { (step.1) } td.number { (or_dash(step.2)) } td.number { (step.3) } (number_cell(shift(step))) } }
         }))
+        p.muted { "A target outside a partition becomes its first or its end offset. Deleted records count as skipped." }
         input type="hidden" name="plan" value=(serde_json::json!(steps));
     }
 }

@@ -72,8 +72,12 @@ pub async fn delete_form(visit: &Visit, name: &str) -> Result<Page> {
     let readers = groups::reading(visit, name).await?;
     let (offsets, partitions) =
         (count(activity.offsets, "record"), count(description.partitions.len(), "partition"));
+    let extent = match super::is_measured(visit, &description) {
+        true => format!("up to {offsets} ({}) in {partitions}", text::bytes(activity.bytes)),
+        false => format!("all records in {partitions}. Their number is unknown, because a leader is missing"),
+    };
     let fields = html! {
-        (notice(Tone::Bad, &format!("This deletes up to {offsets} ({}) in {partitions}. It cannot be undone.", text::bytes(activity.bytes))))
+        (notice(Tone::Bad, &format!("This deletes {extent}. It cannot be undone.")))
         @if let Some([rate @ (1..), _]) = activity.traffic { p { "Producers are still writing " (format::rate(rate)) "." } }
         @if !readers.is_empty() { p { "It also deletes the offsets of " (count(readers.len(), "group")) "." } (groups::short_table(readers.iter().take(10))) }
         (form::input("Type the topic's name to confirm", "confirmation", "", ""))

@@ -2,6 +2,7 @@
 
 use crate::error::Result;
 use crate::pages::groups;
+use crate::view::format::or_dash;
 use crate::view::layout::Page;
 use crate::view::list::{Column, List};
 use crate::view::{empty, form, managed_badge, number_cell, topic_link};
@@ -14,6 +15,7 @@ use ottla_client::activity::{ManagedKind, TopicActivity};
 pub struct Row {
     pub topic: TopicDescription,
     pub activity: TopicActivity,
+    pub is_measured: bool,
     /// The lag of the group that is furthest behind.
     lag: Option<u64>,
 }
@@ -31,7 +33,7 @@ const COLUMNS: [Column<Row>; 8] = [
 
 impl Row {
     pub fn size_and_traffic(&self) -> Markup {
-        html! { td.number { (text::bytes(self.activity.bytes)) } @for rate in super::rates(&self.activity) { td.number { (rate) } } }
+        html! { td.number { (or_dash(self.is_measured.then(|| text::bytes(self.activity.bytes)))) } @for rate in super::rates(&self.activity) { td.number { (rate) } } }
     }
 }
 
@@ -40,15 +42,17 @@ pub async fn rows(visit: &Visit) -> Result<Vec<Row>> {
     let (topics, mut activity) = (visit.admin().list_topics().await?, super::activity(visit, None).await?);
     Ok(topics
         .into_iter()
-        .map(|topic| Row { activity: activity.remove(&topic.name).unwrap_or_default(), topic, lag: None })
+        .map(|topic| Row {
+            activity: activity.remove(&topic.name).unwrap_or_default(),
+            is_measured: super::is_measured(visit, &topic),
+            topic,
+            lag: None,
+        })
         .collect())
 }
 
-pub fn none() -> Markup {
-    empty(
-        "No topics yet",
-        "Create one under Topics, or with `ottla topic create orders`. You see only the topics that you may describe.",
-    )
+pub fn none(visit: &Visit) -> Markup {
+    empty("No topics yet", &visit.with_acl_hint("Create one with New topic, or with `ottla topic create`."))
 }
 
 pub async fn page(visit: &Visit) -> Result<Page> {
@@ -67,11 +71,11 @@ pub async fn page(visit: &Visit) -> Result<Page> {
         .await?;
     let body = html! {
         (list.filter("Filter topics", form::checkbox("Internal topics", "internal", shows_internal)))
-        (list.table(none(), |row| html! {
+        (list.table(none(visit), |row| html! {
             td { (topic_link(&row.topic.name)) (managed_badge(managed.get(&row.topic.name))) (super::trouble(&row.topic.partitions)) }
             (number_cell(Some(row.topic.partitions.len())))
             (number_cell(Some(super::replicas(&row.topic))))
-            (number_cell(Some(row.activity.offsets)))
+            (number_cell(row.is_measured.then_some(row.activity.offsets)))
             (row.size_and_traffic())
             (number_cell(row.lag))
         }))

@@ -55,6 +55,11 @@ fn replicas(topic: &TopicDescription) -> usize {
     topic.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(0)
 }
 
+/// False if the size of a partition is unknown. The brokers must have been asked before.
+fn is_measured(visit: &Visit, topic: &TopicDescription) -> bool {
+    topic.partitions.iter().all(|it| it.leader >= 0 && !visit.silent.borrow().contains(&it.leader))
+}
+
 fn trouble(partitions: &[PartitionDescription]) -> Markup {
     html! {
         @if partitions.iter().any(|it| it.leader < 0) { " " (badge(Tone::Bad, "Offline")) }
@@ -88,7 +93,8 @@ impl Topic {
         let body = html! {
             p.summary {
                 span { (count(partitions.len(), "partition")) } span { (count(replicas(&self.description), "replica")) }
-                span { (text::bytes(self.activity.bytes)) } span { "In " (bytes_in) } span { "Out " (bytes_out) }
+                span { @if is_measured(visit, &self.description) { (text::bytes(self.activity.bytes)) } @else { "Size unknown" } }
+                span { "In " (bytes_in) } span { "Out " (bytes_out) }
                 (trouble(partitions))
             }
             @if let Some(advice) = &self.managed { (notice(Tone::Neutral, advice)) }
@@ -115,7 +121,7 @@ pub async fn records(visit: &Visit, name: &str) -> Result<Page> {
             "Every term must match. Use `:` instead of `=` to match a part, in any case.",
         ),
         ("offset" | "time", _) => empty("No records from there on", "Choose an earlier start."),
-        _ => empty("No records here", &format!("Send one with `ottla produce {name} hello`.")),
+        _ => empty("No records here", "Send one with Produce, or with any Kafka client."),
     };
     let body = html! {
         form.search role="search" {

@@ -39,8 +39,12 @@ pub async fn page(visit: &Visit, name: &str) -> Result<Page> {
     let list = List::new(visit, &[], topic.description.partitions.clone());
     let mut racks: BTreeMap<_, _> =
         list.rows.iter().flat_map(|it| &it.replicas).map(|id| (*id, Some("Down".to_owned()))).collect();
-    racks.extend(admin.describe_cluster().await?.brokers.into_iter().map(|it| (it.id, it.rack)));
-    let brokers = Vec::from_iter(racks.into_iter().map(|(id, rack)| (rack, id)).collect::<BTreeSet<_>>());
+    let live = admin.describe_cluster().await?.brokers;
+    let has_racks = live.iter().any(|it| it.rack.is_some());
+    racks.extend(live.into_iter().map(|it| (it.id, it.rack)));
+    let brokers = Vec::from_iter(
+        racks.into_iter().map(|(id, rack)| (rack.filter(|_| has_racks), id)).collect::<BTreeSet<_>>(),
+    );
     let reachable = list.rows.iter().filter(|it| !visit.silent.borrow().contains(&it.leader));
     let shown: Vec<_> = reachable.map(|it| TopicPartition::new(name, it.index)).collect();
     let find = |spec| admin.offsets_of(&shown, spec, Isolation::ReadUncommitted);
@@ -48,7 +52,7 @@ pub async fn page(visit: &Visit, name: &str) -> Result<Page> {
     let picture = html! {
         div.table { table.replicas {
             thead {
-                @if brokers.iter().any(|(rack, _)| rack.is_some()) {
+                @if has_racks {
                     tr {
                         th scope="row" { "Rack" }
                         @for rack in brokers.chunk_by(|a, b| a.0 == b.0) { th.place colspan=(rack.len()) scope="colgroup" { (or_dash(rack.first().and_then(|it| it.0.as_ref()))) } }

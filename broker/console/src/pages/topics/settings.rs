@@ -113,7 +113,9 @@ fn risk(key: &str) -> Option<&'static str> {
         "cleanup.policy" => {
             "With `delete`, records beyond the retention are deleted for good. With `compact`, only the latest of each key stays."
         }
-        "min.insync.replicas" => "Producers with `acks=all` fail while fewer replicas are in sync.",
+        "min.insync.replicas" => {
+            "Producers with `acks=all` fail while fewer replicas are in sync. Keep it below the number of replicas."
+        }
         "unclean.leader.election.enable" => "An unclean election loses acknowledged records.",
         "ottla.read.only" => "A read-only topic refuses all producers.",
         _ => return None,
