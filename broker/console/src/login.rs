@@ -74,9 +74,17 @@ pub fn page(request: &Parts, params: &Params) -> Markup {
             main.login data-continue=[retries.then(|| destination(params))] {
                 (layout::brand())
                 h1 { "Log in" }
-                (form::change(&url("/login", &[("next", destination(params))]), fields, html! { button.primary { "Log in" } }))
-                p.muted { "Use the name and password of a Kafka user. An administrator creates one with " code { "ottla user create" } "." }
-            p.muted { "With " code { "--secure" } ", the broker prints at its start where the first password is." }
+                (form::change(&url("/login", &[("next", destination(params))]), fields, html! {
+                    button.primary { "Log in" }
+                }))
+                p.muted {
+                    "Use the name and password of a Kafka user. An administrator creates one with "
+                    code { "ottla user create" }
+                    "."
+                }
+            p.muted {
+                "With " code { "--secure" } ", the broker prints at its start where the first password is."
+            }
             }
         },
     )

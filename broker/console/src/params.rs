@@ -29,7 +29,8 @@ impl Params {
         Ok(())
     }
 
-    /// Brokers close a connection at a longer string. Only the contents of records, a plan and a cursor may exceed it.
+    /// Brokers close a connection at a longer string. Only the contents of records, a plan and a cursor
+    /// may exceed it.
     pub fn check_lengths(&self, path: &str) -> Result<()> {
         let exempt: &[&str] =
             if path.ends_with("/produce") { &["key", "value", "headers"] } else { &["plan", "cursor"] };

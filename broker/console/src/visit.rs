@@ -116,7 +116,10 @@ impl Visit {
         let (title, plural) =
             if kind == ManagedKind::Topic { ("Topic", "topics") } else { ("User", "users") };
         Ok(resource.as_deref().and_then(|it| it.split_once('/')).map(|(namespace, name)| {
-            format!("The {title} resource {namespace}/{name} manages this. Change its manifest, or run `kubectl -n {namespace} edit {plural}.ottla.dev {name}`.")
+            format!(
+                "The {title} resource {namespace}/{name} manages this. Change its manifest, or run `kubectl \
+                 -n {namespace} edit {plural}.ottla.dev {name}`."
+            )
         }))
     }
 

@@ -33,7 +33,10 @@ pub async fn list(visit: &Visit) -> Result<Page> {
     for broker in status.brokers.iter().chain(&status.controllers) {
         rows.push(html! { tr {
             td { a href={ "/brokers/" (broker.id) } { "Broker " (broker.id) } small { (broker.address) } }
-            td { @if visit.silent.borrow().contains(&broker.id) && !broker.fenced { (silent()) } @else { (state(broker, status.controller)) } }
+            td {
+                @if visit.silent.borrow().contains(&broker.id) && !broker.fenced { (silent()) }
+                @else { (state(broker, status.controller)) }
+            }
             td { (or_dash(broker.rack.as_ref())) }
             (number_cell(Some(broker.leaders)))
             td.number { (number(broker.in_sync)) " of " (number(broker.replicas)) }
@@ -43,7 +46,9 @@ pub async fn list(visit: &Visit) -> Result<Page> {
     }
     let body = html! {
         p.summary { span { "Cluster " code { (status.cluster_id) } } }
-        (table(&["Broker", "State", "Rack", "#Leaders", "#In sync", "Disks", "Restart"], html! { @for row in rows { (row) } }))
+        (table(&["Broker", "State", "Rack", "#Leaders", "#In sync", "Disks", "Restart"], html! {
+            @for row in rows { (row) }
+        }))
         (section("Moves", moves(&admin).await?))
     };
     Ok(Page::new("Brokers", body).live())
@@ -68,7 +73,9 @@ fn silent() -> Markup {
 }
 
 fn disks_cell(disks: Option<&Disks>) -> Markup {
-    html! { td { @if let Some((dirs, report)) = disks { @for dir in dirs { (disk(dir, report)) } } @else { "–" } } }
+    html! {
+        td { @if let Some((dirs, report)) = disks { @for dir in dirs { (disk(dir, report)) } } @else { "–" } }
+    }
 }
 
 async fn disks_of(admin: &Admin, id: i32) -> std::result::Result<Disks, ClientError> {
@@ -91,7 +98,8 @@ fn disk(dir: &LogDir, report: &BrokerReport) -> Markup {
     let is_full = report.full_directories.contains(&dir.path);
     html! { div title=(dir.path) {
         @if dir.error != ErrorCode::None { (badge(Tone::Bad, "Offline")) } @else {
-            progress.warning[free < total / 10].bad[is_full] max=(total) value=(total.saturating_sub(free)) aria-label="Used space" {}
+            progress.warning[free < total / 10].bad[is_full]
+                max=(total) value=(total.saturating_sub(free)) aria-label="Used space" {}
             @if is_full { " " (badge(Tone::Bad, "Full")) }
             small { (text::bytes(free)) " free of " (text::bytes(total)) }
         }
@@ -102,7 +110,10 @@ fn disk(dir: &LogDir, report: &BrokerReport) -> Markup {
 async fn restart(admin: &Admin, broker: &BrokerStatus) -> Markup {
     if let Some(permit) = &broker.permit {
         let title = if permit.forced { "Holds a forced permit" } else { "Holds a permit" };
-        return html! { (badge(Tone::Warning, title)) small { (name(&permit.reason)) ", for " (time::format_duration(permit.expires_in_ms)) } };
+        return html! {
+            (badge(Tone::Warning, title))
+            small { (name(&permit.reason)) ", for " (time::format_duration(permit.expires_in_ms)) }
+        };
     }
     let question = PermitRequest {
         broker: broker.id,
@@ -116,7 +127,12 @@ async fn restart(admin: &Admin, broker: &BrokerStatus) -> Markup {
     html! { @match admin.ask_permit(question).await {
         Ok(PermitDecision::Refused(reasons)) => {
             (badge(Tone::Warning, "Must wait"))
-            @if let Some(first) = reasons.named.first() { small { (first.message) @if reasons.total > 1 { ", and " (count(reasons.total - 1, "more reason")) } } }
+            @if let Some(first) = reasons.named.first() {
+                small {
+                    (first.message)
+                    @if reasons.total > 1 { ", and " (count(reasons.total - 1, "more reason")) }
+                }
+            }
         },
         Ok(_) => "Permitted",
         Err(_) => "–",
@@ -133,17 +149,43 @@ async fn moves(admin: &Admin) -> Result<Markup> {
         moving.retain(|it| visible.contains(&it.partition.topic));
     }
     Ok(html! {
-        @if plans.is_empty() && moving.is_empty() { (empty("No replicas are moving", "`ottla cluster rebalance` shows whether moves would even out the brokers.")) }
-        @if !plans.is_empty() { (table(&["Plan", "State", "Progress", "#Rate limit"], html! { @for plan in &plans { tr {
-            td { (name(&plan.name)) small { (prose(&plan.reason)) } }
-            td { (badge(Tone::Neutral, &capitalized(plan.state.as_str()))) @if let Some(wait) = plan.wait { small { (wait) } } }
-            td { progress max=(plan.total) value=(plan.done + plan.skipped) aria-label="Progress" {} small { (plan.done) " of " (count(plan.total, "move")) " done, " (plan.moving) " running" } }
-            td.number { (format::rate(plan.bytes_per_second)) }
-        } } })) }
-        @if !moving.is_empty() { (table(&["Topic", "#Partition", "From brokers", "To brokers"], html! { @for it in moving.iter().take(SHOWN_MOVES) { tr {
-            td { (topic_link(&it.partition.topic)) } td.number { (it.partition.partition) } td { (text::ids(&it.removing)) } td { (text::ids(&it.adding)) }
-        } } })) }
-        @if moving.len() > SHOWN_MOVES { p.muted { "These are the first of " (count(moving.len(), "move")) "." } }
+        @if plans.is_empty() && moving.is_empty() {
+            (empty(
+                "No replicas are moving",
+                "`ottla cluster rebalance` shows whether moves would even out the brokers.",
+            ))
+        }
+        @if !plans.is_empty() {
+            (table(&["Plan", "State", "Progress", "#Rate limit"], html! {
+                @for plan in &plans { tr {
+                    td { (name(&plan.name)) small { (prose(&plan.reason)) } }
+                    td {
+                        (badge(Tone::Neutral, &capitalized(plan.state.as_str())))
+                        @if let Some(wait) = plan.wait { small { (wait) } }
+                    }
+                    td {
+                        progress max=(plan.total) value=(plan.done + plan.skipped) aria-label="Progress" {}
+                        small {
+                            (plan.done) " of " (count(plan.total, "move")) " done, " (plan.moving) " running"
+                        }
+                    }
+                    td.number { (format::rate(plan.bytes_per_second)) }
+                } }
+            }))
+        }
+        @if !moving.is_empty() {
+            (table(&["Topic", "#Partition", "From brokers", "To brokers"], html! {
+                @for it in moving.iter().take(SHOWN_MOVES) { tr {
+                    td { (topic_link(&it.partition.topic)) }
+                    td.number { (it.partition.partition) }
+                    td { (text::ids(&it.removing)) }
+                    td { (text::ids(&it.adding)) }
+                } }
+            }))
+        }
+        @if moving.len() > SHOWN_MOVES {
+            p.muted { "These are the first of " (count(moving.len(), "move")) "." }
+        }
     })
 }
 
@@ -160,15 +202,43 @@ pub async fn page(visit: &Visit, id: &str) -> Result<Page> {
             .describe_configs(&ConfigResource { kind: ResourceKind::Broker, name: id.to_owned() }, None, true)
             .await;
         Result::Ok(html! {
-            (graph::section(visit, "Traffic", html! { (graph::traffic(&history, period)) (graph::latency(&history, period)) }))
-            (section("Disks", table(&["Directory", "Space"], html! { @for dir in &dirs { tr { td { code { (dir.path) } } td { (disk(dir, &report)) } } } })))
-            (section("Settings", entries.map_or_else(|error| notice(Tone::Neutral, &Error::from(error).message), |all| settings::listing(visit, all, None))))
+            (graph::section(visit, "Traffic", html! {
+                (graph::traffic(&history, period)) (graph::latency(&history, period))
+            }))
+            (section(
+                "Disks",
+                table(&["Directory", "Space"], html! {
+                    @for dir in &dirs { tr { td { code { (dir.path) } } td { (disk(dir, &report)) } } }
+                }),
+            ))
+            (section(
+                "Settings",
+                entries.map_or_else(
+                    |error| notice(Tone::Neutral, &Error::from(error).message),
+                    |all| settings::listing(visit, all, None),
+                ),
+            ))
         })
     };
     let body = html! {
-        p.summary { (state(broker, status.controller)) span { (broker.address) } @if let Some(rack) = &broker.rack { span { "Rack " (rack) } } span { "Version " (broker.version) } }
-        @if broker.fenced { (empty("This broker is down", &format!("Its last heartbeat was {} ago. Start it, or check its log.", time::format_duration(broker.silent_ms)))) }
-        @else if status.controllers.contains(broker) { (empty("This node is only a controller", "It holds no partitions and serves no clients.")) }
+        p.summary {
+            (state(broker, status.controller))
+            span { (broker.address) }
+            @if let Some(rack) = &broker.rack { span { "Rack " (rack) } }
+            span { "Version " (broker.version) }
+        }
+        @if broker.fenced {
+            (empty(
+                "This broker is down",
+                &format!(
+                    "Its last heartbeat was {} ago. Start it, or check its log.",
+                    time::format_duration(broker.silent_ms),
+                ),
+            ))
+        }
+        @else if status.controllers.contains(broker) {
+            (empty("This node is only a controller", "It holds no partitions and serves no clients."))
+        }
         @else { (details.await?) }
     };
     Ok(Page::new(&format!("Broker {id}"), body).under("Brokers", "/brokers").live())

@@ -40,7 +40,9 @@ fn progress(visit: &Visit, mirror: &MirrorStatus) -> String {
 
 fn source(mirror: &MirrorStatus) -> Markup {
     html! {
-        (name(mirror.config.get("bootstrap.servers").and_then(Option::as_ref).unwrap_or(&mirror.source_cluster_id)))
+        (name(mirror.config.get("bootstrap.servers").and_then(Option::as_ref).unwrap_or(
+            &mirror.source_cluster_id
+        )))
         @if mirror.source_error.is_some() { " " (badge(Tone::Bad, "Unreachable")) }
     }
 }
@@ -59,7 +61,12 @@ pub async fn list(visit: &Visit) -> Result<Page> {
     let rows = html! { @for mirror in &mirrors { tr {
         td { a href=(url("/mirrors/show", &[("id", &mirror.name)])) { (name(&mirror.name)) } }
         td { (source(mirror)) }
-        td { (badge(mirror.topics.iter().map(TopicStatus::state).min().map_or(Tone::Neutral, tone), &states(mirror).to_lowercase())) }
+        td {
+            (badge(
+                mirror.topics.iter().map(TopicStatus::state).min().map_or(Tone::Neutral, tone),
+                &states(mirror).to_lowercase(),
+            ))
+        }
         td.wrap { (progress(visit, mirror)) }
     } } };
     let none = empty(
@@ -78,14 +85,29 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     let list = List::new(visit, &COLUMNS, mirror.topics.clone());
     let body = html! {
         p.summary { span { "From " (source(&mirror)) } span { (progress(visit, &mirror)) } }
-        div.stack { @for text in notices(&mirror).iter().take(SHOWN_NOTICES) { (notice(Tone::Warning, &capitalized(text))) } }
+        div.stack {
+            @for text in notices(&mirror).iter().take(SHOWN_NOTICES) {
+                (notice(Tone::Warning, &capitalized(text)))
+            }
+        }
         (list.filter("Filter topics", html! {}))
         (list.table(empty("No topics yet", "Choose them with `ottla mirror start`."), |topic| {
-            let copied: f64 = topic.partitions.iter().filter_map(|it| it.end_offset).map(|end| end as f64).sum();
+            let copied: f64 = topic.partitions.iter().filter_map(
+                |it| it.end_offset
+            ).map(|end| end as f64).sum();
             html! {
                 td { (topic_link(&topic.name)) }
-                td { (badge(tone(topic.state()), &capitalized(&topic.state().name().to_lowercase().replace('_', " ")))) }
-                td { @if let Some(lag) = lag(topic) { progress value=((copied + 1.0) / (copied + 1.0 + lag as f64)) aria-label="Copied" {} } }
+                td {
+                    (badge(
+                        tone(topic.state()),
+                        &capitalized(&topic.state().name().to_lowercase().replace('_', " ")),
+                    ))
+                }
+                td {
+                    @if let Some(lag) = lag(topic) {
+                        progress value=((copied + 1.0) / (copied + 1.0 + lag as f64)) aria-label="Copied" {}
+                    }
+                }
                 (number_cell(lag(topic)))
                 td.number { (or_dash(behind_ms(topic).map(time::format_duration))) }
             }

@@ -18,11 +18,11 @@ const MAX_FINDINGS: usize = 20;
 pub async fn page(visit: &Visit) -> Result<Page> {
     let period = graph::period(visit);
     let (health, read) = tokio::join!(check(visit), async {
-        Result::Ok((
-            visit.activity(Query::Traffic { topic: None, period }).await?,
-            topics::list::rows(visit).await?,
-            groups::all(visit).await?,
-        ))
+        tokio::try_join!(
+            visit.activity(Query::Traffic { topic: None, period }),
+            topics::list::rows(visit),
+            groups::all(visit),
+        )
     });
     let (history, mut topics, mut groups) = match read {
         Ok(read) => read,
@@ -51,10 +51,16 @@ pub async fn page(visit: &Visit) -> Result<Page> {
             (graph::traffic(&history, period))
             @if history.iter().any(|it| !it.produce_p99_us.is_empty()) { (graph::latency(&history, period)) }
         }))
-        div.pair { (section("Busiest topics", busiest(visit, &topics))) (section("Groups with the most lag", most_behind(visit, &groups))) }
+        div.pair {
+            (section("Busiest topics", busiest(visit, &topics)))
+            (section("Groups with the most lag", most_behind(visit, &groups)))
+        }
     };
     let actions = html! {
-        p.muted { "Clients connect to" @for address in visit.app.gateway.client_addresses() { " " code { (address) } } }
+        p.muted {
+            "Clients connect to"
+            @for address in visit.app.gateway.client_addresses() { " " code { (address) } }
+        }
         @if topics.is_empty() { (form::link(visit, "New topic", "/new-topic")) }
     };
     Ok(Page::new("Overview", body).with_actions(actions).live())
@@ -68,7 +74,8 @@ async fn check(visit: &Visit) -> Markup {
         Err(error) if error.is_denial() => {
             return verdict(
                 Tone::Neutral,
-                "You see your own topics and groups; the health of the cluster needs the permission Describe on it.",
+                "You see your own topics and groups; the health of the cluster needs the permission \
+                 Describe on it.",
                 html! {},
             );
         }
@@ -85,7 +92,9 @@ async fn check(visit: &Visit) -> Markup {
         @if let Some(first) = problems.first() {
             div.finding {
                 p { (prose(&first.detail)) }
-                @if let Some((_, further)) = first.next.split_once("; ") { p.muted { "Also: " (prose(further)) } }
+                @if let Some((_, further)) = first.next.split_once("; ") {
+                    p.muted { "Also: " (prose(further)) }
+                }
             }
         }
         @for problem in problems.iter().skip(1).chain(&notices).take(MAX_FINDINGS - 1) {
@@ -94,7 +103,9 @@ async fn check(visit: &Visit) -> Markup {
                 p.muted { "Next: " (prose(&problem.next)) }
             }
         }
-        @if problems.len() + notices.len() >= MAX_FINDINGS { p.finding { code { "ottla cluster health" } " lists all." } }
+        @if problems.len() + notices.len() >= MAX_FINDINGS {
+            p.finding { code { "ottla cluster health" } " lists all." }
+        }
     };
     let advice = |next: &str| {
         format!(
@@ -119,7 +130,11 @@ fn verdict(tone: Tone, sentence: &str, details: Markup) -> Markup {
 }
 
 fn busiest(visit: &Visit, topics: &[topics::list::Row]) -> Markup {
-    let rows = html! { @for row in topics.iter().take(TOP_ROWS) { tr { td { (topic_link(&row.topic.name)) } (row.size_and_traffic()) } } };
+    let rows = html! {
+        @for row in topics.iter().take(TOP_ROWS) {
+            tr { td { (topic_link(&row.topic.name)) } (row.size_and_traffic()) }
+        }
+    };
     if topics.is_empty() {
         topics::list::none(visit)
     } else {

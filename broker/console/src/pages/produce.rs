@@ -30,10 +30,19 @@ pub async fn produce_form(visit: &Visit, topic: &str) -> Result<Page> {
     let fields = html! {
         (field("Key", "key", original.map(|it| it.key.as_deref()), "Empty for no key")?)
         (field("Value", "value", original.map(|it| it.value.as_deref()), "")?)
-        (form::textarea("Headers, one on each line", "headers", &String::from_iter(headers.iter().flatten().cloned()), "source=console"))
-        @if headers.contains(&None) { (notice(Tone::Warning, "Headers that are not plain text are left out. Resend keeps them.")) }
+        (form::textarea(
+            "Headers, one on each line",
+            "headers",
+            &String::from_iter(headers.iter().flatten().cloned()),
+            "source=console",
+        ))
+        @if headers.contains(&None) {
+            (notice(Tone::Warning, "Headers that are not plain text are left out. Resend keeps them."))
+        }
         (form::input("Partition", "partition", "", "Chosen by the key"))
-        div data-when="value_format=null" { (notice(Tone::Warning, "In a compacted topic, a null value deletes its key.")) }
+        div data-when="value_format=null" {
+            (notice(Tone::Warning, "In a compacted topic, a null value deletes its key."))
+        }
     };
     Ok(Page::new("Produce a record", form::change(&visit.path, fields, form::submit("Send", &back)))
         .under(topic, &back))
@@ -51,9 +60,12 @@ fn field(label: &str, name: &str, original: Option<Option<&[u8]>>, hint: &str) -
             .filter(|it| !it.is_empty())
             .map_or_else(|| ("hex", hex(bytes)), |text| ("text", text.to_owned())),
     };
-    Ok(
-        html! { div.encoded { (form::textarea(label, name, &text, hint)) (form::select(&format!("{label} format"), &format!("{name}_format"), format, FORMATS)) } },
-    )
+    Ok(html! {
+        div.encoded {
+            (form::textarea(label, name, &text, hint))
+            (form::select(&format!("{label} format"), &format!("{name}_format"), format, FORMATS))
+        }
+    })
 }
 
 fn decode(params: &Params, name: &str) -> Result<Option<Bytes>> {
@@ -112,8 +124,14 @@ async fn original(visit: &Visit, topic: &str) -> Result<Stored> {
 pub async fn resend_form(visit: &Visit, topic: &str) -> Result<Page> {
     let Stored { partition, offset, value, label, .. } = original(visit, topic).await?;
     let fields = html! {
-        p { "This appends the key, value and headers of offset " (offset) " to partition " (partition) " again, with the current time. Every group reads the copy as a new record, and in a compacted topic it replaces later values of its key." }
-        @if label.is_some() { (notice(Tone::Warning, "The original is not committed, but the copy will be.")) }
+        p {
+            "This appends the key, value and headers of offset " (offset) " to partition " (partition)
+            " again, with the current time. Every group reads the copy as a new record, and in a compacted \
+             topic it replaces later values of its key."
+        }
+        @if label.is_some() {
+            (notice(Tone::Warning, "The original is not committed, but the copy will be."))
+        }
         @if let Some(value) = &value { pre { (as_text(prefix(value, 2_000))) } }
     };
     let body = form::change(

@@ -64,7 +64,8 @@ pub async fn read(visit: &Visit, topic: &str) -> Result<Stored> {
     }
     let gone = || {
         Error::not_found(format!(
-            "Partition {partition} has no record at offset {offset}. It was deleted or compacted, or is not written yet."
+            "Partition {partition} has no record at offset {offset}. It was deleted or compacted, or is not \
+             written yet."
         ))
     };
     found.ok_or_else(|| reader.warnings().next().map_or_else(gone, Error::unavailable))
@@ -88,14 +89,27 @@ pub async fn page(visit: &Visit, topic: &str) -> Result<Page> {
                     } }
             }
         }
-        (part("Key", record.key.as_deref(), chosen.filter(|view| *view != "json"), &(link("download") + "&part=key")))
+        (part(
+            "Key",
+            record.key.as_deref(),
+            chosen.filter(|view| *view != "json"),
+            &(link("download") + "&part=key"),
+        ))
         (part("Value", record.value.as_deref(), Some(current), &link("download")))
         (headers(&record))
         p.summary {
             @if let Some(label) = record.label { (badge(Tone::Warning, label)) }
-            span { (format::timestamp(record.time_ms)) " UTC (" (format!("{:?}", record.batch.timestamp_type())) ")" }
+            span {
+                (format::timestamp(record.time_ms)) " UTC (" (format!("{:?}", record.batch.timestamp_type()))
+                ")"
+            }
             span { "Compression: " (format!("{:?}", record.batch.compression()).to_lowercase()) }
-            @if record.batch.has_producer() { span { "Producer " (record.batch.producer_id) @if record.batch.is_transactional() { ", in a transaction" } } }
+            @if record.batch.has_producer() {
+                span {
+                    "Producer " (record.batch.producer_id)
+                    @if record.batch.is_transactional() { ", in a transaction" }
+                }
+            }
         }
     } };
     Ok(Page::new(&format!("Partition {}, offset {}", record.partition, record.offset), body)
@@ -121,22 +135,31 @@ fn part(title: &str, bytes: Option<&[u8]>, view: Option<&str>, download: &str) -
         }
         @match (view.unwrap_or_else(|| best_view(bytes)), json::validate(bytes)) {
             ("json", Ok(())) => pre { (view::as_json(shown)) },
-            ("json", Err(error)) => { (notice(Tone::Neutral, &format!("This is not JSON: {error}."))) pre { (view::as_text(shown)) } },
+            ("json", Err(error)) => {
+                (notice(Tone::Neutral, &format!("This is not JSON: {error}."))) pre { (view::as_text(shown)) }
+            },
             ("hex", _) => pre.hex { (view::as_hex(shown)) },
             _ => pre { (view::as_text(shown)) },
         }
-        @if shown.len() < bytes.len() { (notice(Tone::Neutral, "Only the first 64 KiB are shown. The download has all.")) }
+        @if shown.len() < bytes.len() {
+            (notice(Tone::Neutral, "Only the first 64 KiB are shown. The download has all."))
+        }
     }
 }
 
 fn headers(record: &Stored) -> Markup {
     let rows = html! { @for (key, value) in record.headers.iter().take(SHOWN_HEADERS) { tr {
         td { (name(key)) }
-        td.wrap { (nullable(value.as_deref().map(|it| prefix(it, SHOWN_HEADER_BYTES)))) @if value.as_ref().is_some_and(|it| it.len() > SHOWN_HEADER_BYTES) { "…" } }
+        td.wrap {
+            (nullable(value.as_deref().map(|it| prefix(it, SHOWN_HEADER_BYTES))))
+            @if value.as_ref().is_some_and(|it| it.len() > SHOWN_HEADER_BYTES) { "…" }
+        }
     } } };
     html! {
         @if record.header_count > 0 { (table(&["Header", "Value"], rows)) }
-        @if record.header_count > SHOWN_HEADERS { p.muted { "These are the first of " (count(record.header_count, "header")) "." } }
+        @if record.header_count > SHOWN_HEADERS {
+            p.muted { "These are the first of " (count(record.header_count, "header")) "." }
+        }
     }
 }
 

@@ -46,19 +46,30 @@ pub async fn list(visit: &Visit) -> Result<Page> {
         &visit.with_acl_hint("A producer with a `transactional.id` appears here."),
     );
     let body = html! {
-        div.stack { (hanging(visit).await.unwrap_or_else(|error| notice(Tone::Neutral, &format!("Hanging transactions cannot be checked. {}", error.message)))) }
+        div.stack {
+            (hanging(visit).await.unwrap_or_else(|error| notice(
+                Tone::Neutral,
+                &format!("Hanging transactions cannot be checked. {}", error.message),
+            )))
+        }
         (list.filter("Filter transactions", form::checkbox("Finished ones too", "finished", shows_all)))
         (list.table(none, |listed| {
             let id = &listed.transactional_id;
             let found = open.iter().flatten().find(|it| it.transactional_id == *id && is_open(&it.state));
-            let open_ms = found.and_then(|it| it.start_time_ms).map(|start| (time::now_ms() - start).max(0).unsigned_abs());
+            let open_ms = found.and_then(|it| it.start_time_ms).map(
+                |start| (time::now_ms() - start).max(0).unsigned_abs()
+            );
             html! {
                 td { (name(id)) }
                 td { (badge(if is_open(&listed.state) { Tone::Good } else { Tone::Neutral }, &listed.state)) }
                 td { (or_dash(open_ms.map(time::format_duration))) }
                 td.wrap { (or_dash(found.map(|it| partitions(&it.partitions)))) }
                 td.number { (listed.producer_id.0) }
-                td.number { @if found.is_some() { (form::link(visit, "Abort", &url("/transactions/terminate", &[("id", id)]))) } }
+                td.number {
+                    @if found.is_some() {
+                        (form::link(visit, "Abort", &url("/transactions/terminate", &[("id", id)])))
+                    }
+                }
             }
         }))
     };
@@ -79,11 +90,31 @@ async fn hanging(visit: &Visit) -> Result<Markup> {
     let reports = visit.ask_brokers(async |id| admin.broker_report(id).await).await?;
     let found = transactions::hanging(&admin, reports.values()).await?;
     Ok(html! { @if !found.is_empty() {
-        (notice(Tone::Bad, "These transactions hang: no coordinator will end them, and they block `read_committed` consumers."))
+        (notice(
+            Tone::Bad,
+            "These transactions hang: no coordinator will end them, and they block `read_committed` \
+             consumers.",
+        ))
         (table(&["Topic", "#Partition", "#First offset", "#Producer", ""], html! { @for state in &found { tr {
             @let (at, offset) = (&state.partition, or_dash(state.transaction_start_offset));
-            td { (topic_link(&at.topic)) } td.number { (at.partition) } td.number { (offset) } td.number { (state.producer.id.0) }
-            td.number { (form::link(visit, "Abort", &url("/transactions/abort", &[("topic", &at.topic), ("partition", &at.partition.to_string()), ("offset", &offset)]))) }
+            td { (topic_link(&at.topic)) }
+            td.number { (at.partition) }
+            td.number { (offset) }
+            td.number { (state.producer.id.0) }
+            td.number {
+                (form::link(
+                    visit,
+                    "Abort",
+                    &url(
+                        "/transactions/abort",
+                        &[
+                            ("topic", &at.topic),
+                            ("partition", &at.partition.to_string()),
+                            ("offset", &offset),
+                        ],
+                    ),
+                ))
+            }
         } } }))
     } })
 }
@@ -108,8 +139,17 @@ pub async fn terminate_form(visit: &Visit) -> Result<Page> {
     Ok(confirmation(
         &visit.url(&[("started", &or_dash(found.start_time_ms))]),
         html! {
-            p { b { (name(&found.transactional_id)) } " is " (found.state) @if !found.partitions.is_empty() { " in " (partitions(&found.partitions)) } "." }
-            (notice(Tone::Bad, "The records of its open transaction are discarded. Its producer is fenced, and fails until it is restarted."))
+            p {
+                b { (name(&found.transactional_id)) }
+                " is " (found.state)
+                @if !found.partitions.is_empty() { " in " (partitions(&found.partitions)) }
+                "."
+            }
+            (notice(
+                Tone::Bad,
+                "The records of its open transaction are discarded. Its producer is fenced, and fails until \
+                 it is restarted.",
+            ))
         },
     ))
 }
@@ -129,7 +169,8 @@ pub async fn abort_form(visit: &Visit) -> Result<Page> {
     let state = selected(visit).await?;
     let (producer, offset) = (state.producer.id.0, or_dash(state.transaction_start_offset));
     let effect = format!(
-        "The records of producer {producer} in {} from offset {offset} on are discarded, and consumers continue.",
+        "The records of producer {producer} in {} from offset {offset} on are discarded, and consumers \
+         continue.",
         state.partition
     );
     Ok(confirmation(&visit.url(&[]), notice(Tone::Bad, &effect)))

@@ -18,7 +18,8 @@ struct Term {
     pattern: Regex,
     /// The whole text that the field must have.
     exact: Option<String>,
-    is_literal: bool,
+    /// JSON without escapes can have the field only if it matches this, which is much faster to find out.
+    outline: Option<Regex>,
 }
 
 #[derive(Debug)]
@@ -95,6 +96,22 @@ fn literal_pattern(text: &str) -> String {
     Vec::from_iter([text].into_iter().chain(escaped.as_deref()).map(regex::escape)).join("|")
 }
 
+fn unusable(regex: &str, error: &regex::Error) -> String {
+    let reason = error.to_string().lines().last().unwrap_or_default().replace("error: ", "");
+    format!(
+        "/{regex}/ is not a usable regular expression: {}. Put it in quotes to search for the text.",
+        reason.trim_end_matches('.')
+    )
+}
+
+impl Field {
+    /// The end of a path into JSON, unless that may be an index.
+    fn last_name(&self) -> Option<&String> {
+        let (Self::Key(path) | Self::Value(path)) = self else { return None };
+        path.last().filter(|name| name.parse::<usize>().is_err())
+    }
+}
+
 impl Term {
     /// Returns the first term, and the text after it.
     fn parse(text: &str) -> Result<(Self, &str), String> {
@@ -110,17 +127,18 @@ impl Term {
             }
         };
         let is_literal = regex.is_none();
-        let pattern = RegexBuilder::new(&if is_literal { literal_pattern(&operand) } else { operand.clone() })
-            .case_insensitive(is_literal && !is_exact)
-            .unicode(!operand.is_ascii())
-            .size_limit(MAX_REGEX_BYTES)
-            .dfa_size_limit(MAX_REGEX_BYTES)
-            .build()
-            .map_err(|error| {
-                let reason = error.to_string().lines().last().unwrap_or_default().replace("error: ", "");
-                format!("/{operand}/ is not a usable regular expression: {}. Put it in quotes to search for the text.", reason.trim_end_matches('.'))
-            })?;
-        Ok((Self { field, pattern, exact: is_exact.then_some(operand), is_literal }, rest))
+        let source = if is_literal { literal_pattern(&operand) } else { operand.clone() };
+        let compile = |source: &str| {
+            let mut builder = RegexBuilder::new(source);
+            builder.case_insensitive(is_literal && !is_exact).unicode(!source.is_ascii());
+            builder.size_limit(MAX_REGEX_BYTES).dfa_size_limit(MAX_REGEX_BYTES).build()
+        };
+        let pattern = compile(&source).map_err(|error| unusable(&operand, &error))?;
+        let outline = field.last_name().filter(|_| is_literal).and_then(|name| {
+            let (name, before) = (regex::escape(name), if is_exact { "" } else { r#"(?-u:[^"])*"# });
+            compile(&format!(r#"(?-i:{name})"\s*:\s*(?:\[|"?{before}(?:{source}))"#)).ok()
+        });
+        Ok((Self { field, pattern, exact: is_exact.then_some(operand), outline }, rest))
     }
 
     fn test(&self, bytes: &[u8]) -> bool {
@@ -132,9 +150,8 @@ impl Term {
         if path.is_empty() {
             return self.test(bytes);
         }
-        // Without escapes, the text of a field occurs in the record as it is.
-        let may_match =
-            !self.is_literal || self.pattern.is_match(bytes) || memchr::memchr(b'\\', bytes).is_some();
+        let may_match = self.outline.as_ref().is_none_or(|outline| outline.is_match(bytes))
+            || memchr::memchr(b'\\', bytes).is_some();
         may_match && json::any_field(bytes, path, &|scalar| self.test(scalar))
     }
 
@@ -158,8 +175,17 @@ mod tests {
     use super::*;
     use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 
+    const VALUE: &str = r#"{"skip":{"id":1},"user":{"id":70,"name":"Zoë K"},"tags":[1,2],
+        "items":[{"sku":"a"},{"sku" : "b"}],"url":"/x/y","user.city":"Århus"}"#;
+
+    /// A record with an escape takes another path, which must agree.
     fn matches(search: &str) -> bool {
-        let value = r#"{"skip":{"id":1},"user":{"id":70,"name":"Zo\u00eb K"},"items":[{"sku":"a"},{"sku":"b"}],"url":"/x/y","user.city":"Århus"}"#;
+        let result = matches_value(search, VALUE);
+        assert_eq!(result, matches_value(search, &VALUE.replace('ë', r"\u00eb")), "{search}");
+        result
+    }
+
+    fn matches_value(search: &str, value: &str) -> bool {
         let mut builder = RecordBatchBuilder::new(BuilderOptions::default());
         builder
             .append(0, Some(b"Order-17"), Some(value.as_bytes()), &[("trace.id", Some(&b"abc"[..]))])
@@ -170,13 +196,44 @@ mod tests {
 
     #[test]
     fn terms_select_by_key_header_field_and_text() {
-        let matching = r#"|order|key:der-1|key=Order-17|key:/^O.*\d$/|header.trace.id=abc|header.trace.id:|ABC|århus|/x/y|"id":70
-            |zoë|value.user.city=Århus|value.user.id=70|value.user.name="Zoë K"|value.items.sku=b|value.items.1.sku=b|key:17 value.user.id:/^7/"#;
-        for search in matching.split('|') {
+        for search in [
+            "",
+            "order",
+            "key:der-1",
+            "key=Order-17",
+            r"key:/^O.*\d$/",
+            "header.trace.id=abc",
+            "header.trace.id:",
+            "ABC",
+            "århus",
+            "/x/y",
+            r#""id":70"#,
+            "zoë",
+            "value.user.city=Århus",
+            "value.user.id=70",
+            "value.user.id:0",
+            "value.url:X/",
+            "value.tags=2",
+            "value.tags.0=1",
+            r#"value.user.name="Zoë K""#,
+            "value.items.sku=b",
+            "value.items.1.sku=b",
+            "key:17 value.user.id:/^7/",
+        ] {
             assert!(matches(search), "{search}");
         }
-        let other = "value=null|key=order-17|key=Order-1|key:/^order/|header.trace:|value:abc|value.id=1|value.user.id=7|value.items.0.sku=b|order none";
-        for search in other.split('|') {
+        for search in [
+            "value=null",
+            "key=order-17",
+            "key=Order-1",
+            "key:/^order/",
+            "header.trace:",
+            "value:abc",
+            "value.id=1",
+            "value.user.id=7",
+            "value.items.0.sku=b",
+            "order none",
+        ] {
             assert!(!matches(search), "{search}");
         }
     }

@@ -4,6 +4,7 @@
 
 pub mod filter;
 pub mod json;
+mod pace;
 mod query;
 pub mod reader;
 mod search;
@@ -49,7 +50,8 @@ impl Slots {
             .filter(|it| it.principal == who.principal && it.peer.ip() == who.peer.ip());
         if own.count() >= SEARCHES_OF_USER || all.len() >= limit {
             let message = format!(
-                "A user may run {SEARCHES_OF_USER} searches or live tails at a time, and this broker {limit}. Stop one, or try again later."
+                "A user may run {SEARCHES_OF_USER} searches or live tails at a time, and this broker \
+                 {limit}. Stop one, or try again later."
             );
             return Err(Error::new(StatusCode::TOO_MANY_REQUESTS, message));
         }

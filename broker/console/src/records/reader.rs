@@ -1,5 +1,6 @@
 //! Reads ranges of one topic, and notes what it cannot read instead of failing as a whole.
 
+use super::pace;
 use crate::App;
 use crate::clients::UserClient;
 use crate::error::{Error, Result};
@@ -8,16 +9,19 @@ use crate::visit::describe_topic;
 use ottla_client::{Admin, Batches, Isolation, OffsetSpec};
 use ottla_records::control::{self, ControlRecord, Marker};
 use ottla_records::{BatchError, BatchHeader, RecordBatch, RecordRef};
+use ottla_server::console::Gateway;
 use ottla_types::{ErrorCode, TopicId, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A quota can pause a connection for long.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The probe only makes a denial prompt, because every fetch is authorized.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+const RECORDS_PER_CHECK: usize = 32;
 const MAX_WARNINGS: usize = 5;
 /// A search lets other requests run after this long.
 const TURN: Duration = Duration::from_millis(2);
@@ -49,7 +53,7 @@ pub struct Reader {
     user: Rc<UserClient>,
     pub topic: String,
     id: Option<TopicId>,
-    max_batch_bytes: usize,
+    gateway: Arc<Gateway>,
     pub bounds: BTreeMap<i32, Bounds>,
     /// The partitions that have no bounds, and why.
     pub unreachable: BTreeMap<i32, ErrorCode>,
@@ -59,15 +63,14 @@ pub struct Reader {
 impl Reader {
     /// Uses connections of its own, so that the user's pages do not wait behind its fetches.
     pub async fn open(app: &Rc<App>, who: &Identity, topic: &str, partition: Option<i32>) -> Result<Self> {
-        let (admin, max_batch_bytes) =
-            (app.connect(who, REQUEST_TIMEOUT).await?, app.gateway.memory().decompressed_bytes());
+        let (admin, gateway) = (app.connect(who, REQUEST_TIMEOUT).await?, app.gateway.clone());
         let (id, bounds, unreachable, gaps) = Default::default();
         let mut reader = Self {
             admin,
             user: app.client_of(who).await?,
             topic: topic.to_owned(),
             id,
-            max_batch_bytes,
+            gateway,
             bounds,
             unreachable,
             gaps,
@@ -169,14 +172,15 @@ impl Reader {
         for (part, isolation) in
             [(range.start..stable, Isolation::ReadCommitted), (stable..range.end, Isolation::ReadUncommitted)]
         {
+            let fetch_bytes = if self.gateway.has_producers() { pace::FETCH_BYTES } else { FETCH_BYTES };
             let mut batches = Batches::new(&admin, &at, part.clone(), isolation);
             batches.set_fetch_bytes(if part.end - part.start <= SHORT_RANGE {
                 SMALL_FETCH_BYTES
             } else {
-                FETCH_BYTES
+                fetch_bytes
             });
             while let Some((batch, is_aborted)) = batches.next_with_aborted().await? {
-                batches.set_fetch_bytes(FETCH_BYTES);
+                batches.set_fetch_bytes(fetch_bytes);
                 let label = is_aborted
                     .then_some("Aborted")
                     .or((isolation == Isolation::ReadUncommitted).then_some("Not stable"));
@@ -194,7 +198,11 @@ impl Reader {
                 }
             }
             if !batches.has_reached_end() {
-                self.warn(format!("Partition {index} returned nothing just below offset {}. It may be compacted, or its disk slow.", part.end));
+                self.warn(format!(
+                    "Partition {index} returned nothing just below offset {}. It may be compacted, or its \
+                     disk slow.",
+                    part.end,
+                ));
             }
         }
         Ok(())
@@ -211,14 +219,18 @@ impl Reader {
             return Ok(ControlFlow::Continue(()));
         }
         batch.verify_crc()?;
-        let (records, batch) = (batch.records(self.max_batch_bytes)?, &batch.header);
+        let (records, batch) = (batch.records(self.gateway.memory().decompressed_bytes())?, &batch.header);
         let marker =
             batch.is_control().then(|| match records.clone().next().map(|record| control::parse(&record?)) {
                 Some(Ok(ControlRecord::EndTransaction { marker: Marker::Commit, .. })) => "Commit marker",
                 Some(Ok(ControlRecord::EndTransaction { marker: Marker::Abort, .. })) => "Abort marker",
                 _ => "Control record",
             });
-        for record in records.refs() {
+        let is_paced = self.gateway.has_producers();
+        for (index, record) in records.refs().enumerate() {
+            if is_paced && index % RECORDS_PER_CHECK == 0 {
+                pace::rest_if_due();
+            }
             let record = record?;
             let offset = batch.base_offset.saturating_add(record.offset_delta.into());
             if range.contains(&offset)

@@ -143,7 +143,13 @@ impl Search<'_> {
             let is_short = began.elapsed() < WINDOW_TIME || length < 100 * first_length;
             lengths.insert(index, if is_short { length.saturating_mul(4) } else { length / 4 * 3 });
             for (place, row) in rows {
-                self.output.send(json!({"place": place, "limit": selection.limit, "row": row.render(&self.reader.topic).0})).await?;
+                self.output
+                    .send(json!({
+                        "place": place,
+                        "limit": selection.limit,
+                        "row": row.render(&self.reader.topic).0,
+                    }))
+                    .await?;
             }
             if reported.elapsed() > PROGRESS_INTERVAL && self.query.start != Start::Live {
                 let read = total - selection.unread();
@@ -153,7 +159,13 @@ impl Search<'_> {
                     count(total, "offset"),
                     selection.found()
                 );
-                self.output.send(json!({"status": status, "progress": read as f64 / total as f64, "warnings": self.warnings()})).await?;
+                self.output
+                    .send(json!({
+                        "status": status,
+                        "progress": read as f64 / total as f64,
+                        "warnings": self.warnings(),
+                    }))
+                    .await?;
                 reported = Instant::now();
             }
         }

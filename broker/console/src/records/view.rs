@@ -87,12 +87,22 @@ impl Row {
 pub fn results(url: &str, if_empty: Markup) -> Markup {
     html! {
         div #results data-url=(url) {
-            div.status { progress aria-label="Progress" {} span #status role="status" { "Reading…" } button #stop type="button" { "Stop" } }
+            div.status {
+                progress aria-label="Progress" {}
+                span #status role="status" { "Reading…" }
+                button #stop type="button" { "Stop" }
+            }
             p #failure .notice.bad role="alert" hidden {}
             p #warnings .notice.warning hidden {}
             noscript { p.notice.warning { "Enable JavaScript to see records." } }
             div.records {
-                div.columns aria-hidden="true" { span { "Time (UTC)" } span.partition { "Partition" } span.offset { "Offset" } span { "Key" } span { "Value" } }
+                div.columns aria-hidden="true" {
+                    span { "Time (UTC)" }
+                    span.partition { "Partition" }
+                    span.offset { "Offset" }
+                    span { "Key" }
+                    span { "Value" }
+                }
                 div #rows {}
             }
             div #none hidden { (if_empty) }
@@ -119,7 +129,9 @@ pub fn as_json(bytes: &[u8]) -> Markup {
             (space)
             @match token {
                 b"{" | b"}" | b"[" | b"]" | b"," | b":" => (line(token)),
-                _ => span class=(if is_key { "field" } else if token.starts_with(b"\"") { "string" } else { "literal" }) { (line(token)) },
+                _ => span class=(
+                    if is_key { "field" } else if token.starts_with(b"\"") { "string" } else { "literal" }
+                ) { (line(token)) },
             }
         }
     }

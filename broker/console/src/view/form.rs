@@ -6,16 +6,30 @@ use maud::{Markup, html};
 
 /// Names belong in the query of `action`, because a hidden field would alter their line breaks.
 pub fn change(action: &str, fields: Markup, buttons: Markup) -> Markup {
-    html! { form.card method="post" action=(action) { (fields) p.notice.bad role="alert" hidden {} div.buttons { (buttons) } } }
+    html! {
+        form.card method="post" action=(action) {
+            (fields) p.notice.bad role="alert" hidden {} div.buttons { (buttons) }
+        }
+    }
 }
 
 /// A form that reloads its page with the effect of what was entered. It keeps the parameters in `kept`.
 pub fn preview(params: &Params, kept: &[&str], fields: Markup, label: &str) -> Markup {
-    html! { form.card { (hidden(params, kept)) input type="hidden" name="preview" value="on"; (fields) div.buttons { button { (label) } } } }
+    html! {
+        form.card {
+            (hidden(params, kept)) input type="hidden" name="preview" value="on";
+            (fields)
+            div.buttons { button { (label) } }
+        }
+    }
 }
 
 pub fn hidden(params: &Params, names: &[&str]) -> Markup {
-    html! { @for name in names.iter().filter(|name| !params.text(name).is_empty()) { input type="hidden" name=(name) value=(params.text(name)); } }
+    html! {
+        @for name in names.iter().filter(|name| !params.text(name).is_empty()) {
+            input type="hidden" name=(name) value=(params.text(name));
+        }
+    }
 }
 
 pub fn submit(label: &str, back: &str) -> Markup {
@@ -32,7 +46,13 @@ pub fn link(visit: &Visit, label: &str, href: &str) -> Markup {
 }
 
 pub fn input(label: &str, name: &str, value: &str, hint: &str) -> Markup {
-    html! { label { (label) input name=(name) value=(value) placeholder=(hint) autocomplete="off" autocapitalize="none" spellcheck="false"; } }
+    html! {
+        label {
+            (label)
+            input name=(name) value=(value) placeholder=(hint)
+                autocomplete="off" autocapitalize="none" spellcheck="false";
+        }
+    }
 }
 
 pub fn textarea(label: &str, name: &str, value: &str, hint: &str) -> Markup {
@@ -47,7 +67,15 @@ pub fn select<'a>(
     selected: &str,
     options: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> Markup {
-    html! { label { (label) select name=(name) aria-label=(label) { @for (value, title) in options { option value=(value) selected[value == selected] { (title) } } } } }
+    html! {
+        label {
+            (label) select name=(name) aria-label=(label) {
+                @for (value, title) in options {
+                    option value=(value) selected[value == selected] { (title) }
+                }
+            }
+        }
+    }
 }
 
 pub fn checkbox(label: &str, name: &str, is_checked: bool) -> Markup {

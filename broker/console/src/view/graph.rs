@@ -71,19 +71,33 @@ pub fn draw(title: &str, period: Period, format: fn(u64) -> String, lines: &[(&s
         figure.graph {
             figcaption {
                 strong { (title) }
-                @for ((name, series), class) in lines.iter().zip(classes) { span.legend.(class) { (name) " " b { (value_at(series, POINTS - 1)) } } }
+                @for ((name, series), class) in lines.iter().zip(classes) {
+                    span.legend.(class) { (name) " " b { (value_at(series, POINTS - 1)) } }
+                }
             }
             @if let Some(peak) = peak {
-                div.scale aria-hidden="true" { @for value in [top, top / 2] { span { (format(value).replace(".0 ", " ")) } } span { "0" } }
-                svg viewBox={ "0 0 " (POINTS - 1) " 100" } preserveAspectRatio="none" role="img" aria-label={ (title) ", with a peak of " (format(peak)) } {
+                div.scale aria-hidden="true" {
+                    @for value in [top, top / 2] { span { (format(value).replace(".0 ", " ")) } } span { "0" }
+                }
+                svg viewBox={ "0 0 " (POINTS - 1) " 100" }
+                preserveAspectRatio="none" role="img" aria-label={
+                    (title) ", with a peak of " (format(peak))
+                } {
                     @for y in [0, 50, 100] { line x1="0" x2=(POINTS - 1) y1=(y) y2=(y) {} }
                     @for ((_, series), class) in lines.iter().zip(classes) {
                         @let (line, area) = paths(series, top, period);
                         g.(class) { path.area d=(area) {} path.line d=(line) {} }
                     }
-                    @for index in 0..POINTS { rect x=(index as f64 - 0.5) width="1" height="100" { title { (hint(index)) } } }
+                    @for index in 0..POINTS {
+                        rect x=(index as f64 - 0.5) width="1" height="100" { title { (hint(index)) } }
+                    }
                 }
-                div.times aria-hidden="true" { @for (_, _, title) in PERIODS.iter().filter(|it| it.0 == period) { span { (title) " ago" } } span { "now" } }
+                div.times aria-hidden="true" {
+                    @for (_, _, title) in PERIODS.iter().filter(|it| it.0 == period) {
+                        span { (title) " ago" }
+                    }
+                    span { "now" }
+                }
             } @else {
                 p.waiting { "Nothing was measured in this period. Brokers take a sample every 5 seconds." }
             }

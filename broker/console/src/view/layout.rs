@@ -60,7 +60,10 @@ impl Page {
         let text = format!("This page is incomplete, because broker {ids} did not respond.");
         // The element is always there, so that a refresh finds the others in their places.
         Self {
-            body: html! { div hidden[silent.is_empty()] { @if !silent.is_empty() { (notice(Tone::Warning, &text)) } } (self.body) },
+            body: html! {
+                div hidden[silent.is_empty()] { @if !silent.is_empty() { (notice(Tone::Warning, &text)) } }
+                (self.body)
+            },
             ..self
         }
     }
@@ -113,7 +116,9 @@ pub fn render(app: &App, who: &Identity, path: &str, page: Page) -> Markup {
                 main #main tabindex="-1" data-live[page.is_live] {
                     div.heading {
                         div {
-                            @if let Some((title, href)) = &page.parent { a.parent href=(href) { (name(title)) } }
+                            @if let Some((title, href)) = &page.parent {
+                                a.parent href=(href) { (name(title)) }
+                            }
                             h1 { (name(&page.title)) }
                         }
                         div.buttons { (page.actions) }
@@ -132,7 +137,9 @@ fn account(app: &App, who: &Identity) -> Markup {
             @if gateway.config.is_read_only { (badge(Tone::Warning, "Read-only")) }
             @if who.principal != *Principal::anonymous() { strong { (name(who.principal.name())) } }
             @if who.token.is_some() { form method="post" action="/logout" { button { "Log out" } } }
-            small title={ "Cluster " (gateway.cluster_id()) } { "Broker " (gateway.broker_id()) " · " (env!("CARGO_PKG_VERSION")) }
+            small title={ "Cluster " (gateway.cluster_id()) } {
+                "Broker " (gateway.broker_id()) " · " (env!("CARGO_PKG_VERSION"))
+            }
         }
     }
 }

@@ -72,7 +72,9 @@ impl<'a, T> List<'a, T> {
         let params = &self.visit.params;
         html! {
             form.filter role="search" {
-                input type="search" name="q" value=(params.text("q")) placeholder=(label) aria-label=(label) aria-keyshortcuts="/" autocomplete="off";
+                input type="search" name="q" value=(
+                    params.text("q")
+                ) placeholder=(label) aria-label=(label) aria-keyshortcuts="/" autocomplete="off";
                 (form::hidden(params, &["id", "sort", "order"]))
                 (fields)
             }
@@ -94,7 +96,9 @@ impl<'a, T> List<'a, T> {
             @else { (if_empty) }
             @if self.total > PAGE_ROWS {
                 nav.pages aria-label="Pages" {
-                    span.muted { (number(first + 1)) "–" (number(first + self.rows.len())) " of " (number(self.total)) }
+                    span.muted {
+                        (number(first + 1)) "–" (number(first + self.rows.len())) " of " (number(self.total))
+                    }
                     @if first > 0 { a.button href=(link(self.page)) { "Previous" } }
                     @if first + PAGE_ROWS < self.total { a.button href=(link(self.page + 2)) { "Next" } }
                 }
@@ -113,7 +117,13 @@ impl<'a, T> List<'a, T> {
             @if let Column::Plain(_) = column { th scope="col" { (title) } }
             @else {
                 th.number[is_number] scope="col" aria-sort=[is_descending.map(name)] {
-                    a href=(self.visit.url(&[("sort", &title.to_lowercase()), ("order", next), ("page", "")])) { (title) }
+                    a href=(self.visit.url(&[
+                        ("sort", &title.to_lowercase()),
+                        ("order", next),
+                        ("page", ""),
+                    ])) {
+                        (title)
+                    }
                 }
             }
         }

@@ -32,12 +32,20 @@ impl Render for Tone {
 
 /// A name that a client has chosen, shortened and with its invisible characters spelled out.
 pub fn name(text: &str) -> Markup {
-    html! { bdi.name { @if text.is_empty() { i { "(empty)" } } @else { (escape::line(&format::shortened(text, 300))) } } }
+    html! {
+        bdi.name {
+            @if text.is_empty() { i { "(empty)" } } @else { (escape::line(&format::shortened(text, 300))) }
+        }
+    }
 }
 
 /// Shows the parts of a message between backticks as code.
 pub fn prose(text: &str) -> Markup {
-    html! { @for (index, part) in escape::line(text).split('`').enumerate() { @if index % 2 == 1 { code { (part) } } @else { (part) } } }
+    html! {
+        @for (index, part) in escape::line(text).split('`').enumerate() {
+            @if index % 2 == 1 { code { (part) } } @else { (part) }
+        }
+    }
 }
 
 pub fn topic_link(topic: &str) -> Markup {
@@ -54,7 +62,11 @@ pub fn badge(tone: Tone, text: &str) -> Markup {
 
 /// Marks a topic or user, given the resource that manages it.
 pub fn managed_badge(resource: Option<&String>) -> Markup {
-    html! { @if let Some(resource) = resource { " " span.badge.neutral title={ "Managed by " (resource) } { "Kubernetes" } } }
+    html! {
+        @if let Some(resource) = resource {
+            " " span.badge.neutral title={ "Managed by " (resource) } { "Kubernetes" }
+        }
+    }
 }
 
 pub fn notice(tone: Tone, text: &str) -> Markup {
@@ -75,7 +87,11 @@ pub fn figures(figures: &[(&str, String)]) -> Markup {
 
 /// A heading that begins with `#` is that of a column of numbers.
 pub fn table(headings: &[&str], rows: Markup) -> Markup {
-    let cells = html! { @for heading in headings { th.number[heading.starts_with('#')] scope="col" { (heading.trim_start_matches('#')) } } };
+    let cells = html! {
+        @for heading in headings {
+            th.number[heading.starts_with('#')] scope="col" { (heading.trim_start_matches('#')) }
+        }
+    };
     table_with(cells, rows)
 }
 
@@ -89,5 +105,11 @@ pub fn number_cell(value: Option<impl TryInto<i128>>) -> Markup {
 
 /// Links of which one may be the current page.
 pub fn tabs(label: &str, links: &[(&str, String, bool)]) -> Markup {
-    html! { nav.tabs aria-label=(label) { @for (title, href, is_current) in links { a href=(href) aria-current=[is_current.then_some("page")] { (title) } } } }
+    html! {
+        nav.tabs aria-label=(label) {
+            @for (title, href, is_current) in links {
+                a href=(href) aria-current=[is_current.then_some("page")] { (title) }
+            }
+        }
+    }
 }

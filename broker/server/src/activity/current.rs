@@ -32,6 +32,14 @@ impl Monitor {
             .collect()
     }
 
+    pub(super) async fn count_offsets(&self) -> usize {
+        let mut count = 0;
+        for shard in self.groups.shards() {
+            _ = shard.inspect(|machine| count += machine.stats().offsets).await;
+        }
+        count
+    }
+
     pub async fn groups(&self) -> Vec<GroupActivity> {
         let (image, mut groups, mut offsets) = (self.lag.metadata.image(), BTreeMap::new(), Vec::new());
         for shard in self.groups.shards() {

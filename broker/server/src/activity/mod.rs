@@ -17,9 +17,11 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 const INTERVAL_MS: u64 = Period::TenMinutes.step_ms();
-/// The lag of more groups than `FEW_GROUPS` is measured only this often, unless someone looks at it.
-const IDLE_LAG_INTERVAL_MS: u64 = Period::TwoHours.step_ms();
-const FEW_GROUPS: usize = 20;
+/// Measuring lag asks every leader. Beyond this many committed offsets, it is done only once a minute unless
+/// someone looks at it,
+const FEW_OFFSETS: usize = 200;
+/// and beyond this many only after the console has first been used.
+const MANY_OFFSETS: usize = 1_000;
 const WATCHED_FOR_MS: u64 = 600_000;
 const MAX_WATCHED: usize = 32;
 /// With these limits, all histories take 0.8 MB.
@@ -33,7 +35,7 @@ pub struct Monitor {
     queues: Arc<Queues>,
     lag: LagMeter,
     state: Mutex<State>,
-    first_query: Notify,
+    enabled: Notify,
     pub managed: managed::Declarations,
 }
 
@@ -51,9 +53,16 @@ struct State {
     /// The topics and groups whose graphs were requested last.
     watched: VecDeque<String>,
     lag_watched_until_ms: u64,
+    was_queried: bool,
 }
 
 impl State {
+    fn is_lag_due(&self, offsets: usize, now_ms: u64, begins_minute: bool) -> bool {
+        offsets <= FEW_OFFSETS
+            || now_ms < self.lag_watched_until_ms
+            || begins_minute && (self.was_queried || offsets <= MANY_OFFSETS)
+    }
+
     fn watch(&mut self, name: &str) {
         self.watched.retain(|other| other != name);
         self.watched.push_front(name.to_owned());
@@ -74,18 +83,23 @@ impl Monitor {
         queues: Arc<Queues>,
         lag: LagMeter,
     ) -> Arc<Self> {
-        let (state, first_query, managed) = Default::default();
-        Arc::new(Self { metrics, groups, queues, lag, state, first_query, managed })
+        let (state, enabled, managed) = Default::default();
+        Arc::new(Self { metrics, groups, queues, lag, state, enabled, managed })
     }
 
     /// Lets [`Self::run`] begin, so that a cluster without any console takes no samples.
     pub fn enable(&self) {
-        self.first_query.notify_one();
+        self.enabled.notify_one();
+    }
+
+    pub fn record_query(&self) {
+        self.state.lock().was_queried = true;
+        self.enable();
     }
 
     pub async fn run(self: Arc<Self>) {
-        self.first_query.notified().await;
-        let (clock, mut before, mut has_many_groups) = (self.lag.clock, self.counters(), false);
+        self.enabled.notified().await;
+        let (clock, mut before, mut offsets) = (self.lag.clock, self.counters(), 0);
         loop {
             // All brokers sample at the same moments, so that their series line up.
             tokio::time::sleep(Duration::from_millis(
@@ -95,9 +109,12 @@ impl Monitor {
             let (time_ms, counters) = (clock.wall_ms().unsigned_abs(), self.counters());
             self.record_traffic(time_ms, &before, &counters);
             before = counters;
-            let is_watched = clock.now_ms() < self.state.lock().lag_watched_until_ms;
-            if is_watched || !has_many_groups || time_ms % IDLE_LAG_INTERVAL_MS < INTERVAL_MS {
-                has_many_groups = self.record_lags(time_ms).await > FEW_GROUPS;
+            let begins_minute = time_ms % Period::TwoHours.step_ms() < INTERVAL_MS;
+            if begins_minute || offsets <= FEW_OFFSETS {
+                offsets = self.count_offsets().await;
+            }
+            if self.state.lock().is_lag_due(offsets, clock.now_ms(), begins_minute) {
+                self.record_lags(time_ms).await;
             }
             self.state.lock().sampled_ms = time_ms;
         }
@@ -135,15 +152,13 @@ impl Monitor {
         });
     }
 
-    /// Returns the number of groups.
-    async fn record_lags(&self, time_ms: u64) -> usize {
+    async fn record_lags(&self, time_ms: u64) {
         let groups = self.groups().await;
         let samples = groups.iter().flat_map(|group| {
             group.lags.iter().map(|(topic, lag)| ((group.id.clone(), topic.clone()), [*lag]))
         });
         let State { lags, watched, .. } = &mut *self.state.lock();
         lags.record(time_ms, samples, |(group, _)| watched.contains(group));
-        groups.len()
     }
 
     /// The history of the whole broker.

@@ -49,6 +49,7 @@ impl Broker {
             authenticator: services.authenticator.clone(),
             sessions: services.console_sessions.clone(),
             peers: self.peers.clone(),
+            replicas: services.replicas.clone(),
             local: LocalConnector::new(&self.server),
             tls: self.server.tls_of(CONSOLE),
             searching_session: Default::default(),

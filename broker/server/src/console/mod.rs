@@ -12,6 +12,7 @@ use crate::config::{BrokerConfig, ConsoleConfig, Endpoint, MemoryBudget};
 use crate::network::delegation::{CONSOLE, LocalConnector};
 use crate::network::{ConnectionInfo, TlsListener};
 use crate::process::clock::Clock;
+use crate::replicas::Replicas;
 use crate::rpc::Peers;
 use futures::future::BoxFuture;
 use ottla_client::{Client, ClientError, ClientOptions, Connection, Dialer};
@@ -31,6 +32,7 @@ pub struct Gateway {
     pub(crate) authenticator: Arc<Authenticator>,
     pub(crate) sessions: Arc<sessions::Sessions>,
     pub(crate) peers: Arc<Peers>,
+    pub(crate) replicas: Arc<Replicas>,
     pub(crate) local: LocalConnector,
     pub(crate) tls: Option<Arc<TlsListener>>,
     pub(crate) searching_session: tokio::sync::Mutex<()>,
@@ -53,6 +55,11 @@ impl Gateway {
             .filter_map(|name| self.broker.endpoint(name))
             .map(Endpoint::address)
             .collect()
+    }
+
+    /// Whether this broker has received records within the last second or two.
+    pub fn has_producers(&self) -> bool {
+        self.replicas.pacing.has_producers(self.clock.now_ms())
     }
 
     pub fn memory(&self) -> MemoryBudget {

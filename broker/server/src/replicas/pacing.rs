@@ -22,9 +22,13 @@ impl Pacing {
         }
     }
 
+    pub fn has_producers(&self, now_ms: u64) -> bool {
+        now_ms / 1_000 < self.idle_from_s.load(Relaxed)
+    }
+
     /// The pause after an append that took `work`. A busier broker works longer, and so pauses longer.
     pub fn pause_after(&self, work: Duration, now_ms: u64) -> Option<Duration> {
-        (now_ms / 1_000 < self.idle_from_s.load(Relaxed)).then(|| (work * PAUSE_PER_WORK).min(MAX_PAUSE))
+        self.has_producers(now_ms).then(|| (work * PAUSE_PER_WORK).min(MAX_PAUSE))
     }
 }
 

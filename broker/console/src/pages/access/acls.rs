@@ -54,14 +54,27 @@ pub async fn list(visit: &Visit) -> Result<Page> {
     let managed = visit.managed(ManagedKind::User, users.collect()).await?;
     let body = html! {
         (list.filter("Filter ACLs", html! {}))
-        (list.table(empty("No ACLs yet", "Add one to give a user access to a topic or a group."), |acl| html! {
+        (list.table(empty(
+            "No ACLs yet",
+            "Add one to give a user access to a topic or a group.",
+        ), |acl| html! {
             @let resource = managed.get(user_of(&acl.principal));
             td { (name(&acl.principal)) (managed_badge(resource)) }
-            td { (badge(if acl.permission == Permission::Allow { Tone::Good } else { Tone::Bad }, acl.permission.name())) }
+            td {
+                (badge(
+                    if acl.permission == Permission::Allow { Tone::Good } else { Tone::Bad },
+                    acl.permission.name(),
+                ))
+            }
             td { (acl.operation) } td { (acl.resource_type) }
-            td { (name(&acl.resource_name)) @if acl.pattern_type == PatternType::Prefixed { " " (badge(Tone::Neutral, "Prefix")) } }
+            td {
+                (name(&acl.resource_name))
+                @if acl.pattern_type == PatternType::Prefixed { " " (badge(Tone::Neutral, "Prefix")) }
+            }
             td { (name(&acl.host)) }
-            td.number { @if resource.is_none() { (form::link(visit, "Remove", &acl_url("/access/acls/remove", acl))) } }
+            td.number {
+                @if resource.is_none() { (form::link(visit, "Remove", &acl_url("/access/acls/remove", acl))) }
+            }
         }))
     };
     Ok(super::frame(visit, body).with_actions(form::link(visit, "Add an ACL", "/access/acls/add")))
@@ -91,7 +104,10 @@ fn subject_fields(params: &Params) -> Markup {
     let field = |label, name, hint| form::input(label, name, params.text(name), hint);
     html! {
         div.pair { (field("User", "user", "alice")) (field("IP address", "host", "Any")) }
-        div.pair { (choice(params, "Type", "type", ["Topic", "Group", "TransactionalId", "Cluster"])) (field("Resource", "resource", "orders")) }
+        div.pair {
+            (choice(params, "Type", "type", ["Topic", "Group", "TransactionalId", "Cluster"]))
+            (field("Resource", "resource", "orders"))
+        }
     }
 }
 
@@ -129,7 +145,9 @@ fn entered(params: &Params) -> Result<Acl> {
 fn effect(acl: &Acl, is_added: bool) -> Markup {
     html! {
         p { @if is_added { "This adds: " } @else { "This removes: " } b { (name(&acl.to_string())) } }
-        @if is_added == (acl.permission == Permission::Deny) { (notice(Tone::Warning, "Clients that depend on this access fail at once.")) }
+        @if is_added == (acl.permission == Permission::Deny) {
+            (notice(Tone::Warning, "Clients that depend on this access fail at once."))
+        }
     }
 }
 
@@ -139,12 +157,19 @@ pub async fn add_form(visit: &Visit) -> Result<Page> {
     let fields = html! {
         (subject_fields(params))
         (form::checkbox("The resource is a prefix", "prefix", params.is_on("prefix")))
-        div.pair { (choice(params, "Permission", "permission", ["Allow", "Deny"])) (choice(params, "Operation", "operation", operations)) }
+        div.pair {
+            (choice(params, "Permission", "permission", ["Allow", "Deny"]))
+            (choice(params, "Operation", "operation", operations))
+        }
     };
     let body = html! {
         (form::preview(params, &[], fields, "Preview"))
         @if params.has("preview") { @match entered(params) {
-            Ok(acl) => (form::change(&acl_url(&visit.path, &acl), effect(&acl, true), form::submit("Add", LIST))),
+            Ok(acl) => (form::change(
+                &acl_url(&visit.path, &acl),
+                effect(&acl, true),
+                form::submit("Add", LIST),
+            )),
             Err(error) => (notice(Tone::Bad, &error.message)),
         } }
     };
@@ -181,13 +206,28 @@ pub async fn check(visit: &Visit) -> Result<Page> {
             &["Operation", "Decision", "Reason"],
             html! { @for operation in resource_type.operations() { tr {
                 @let rule = policy.decide(&principal, host, *operation, resource);
-                td { (operation) } td { @if rule.allows() { (badge(Tone::Good, "Allowed")) } @else { (badge(Tone::Bad, "Denied")) } } td { (name(&rule.to_string())) }
+                td { (operation) }
+                td {
+                    @if rule.allows() { (badge(Tone::Good, "Allowed")) }
+                    @else { (badge(Tone::Bad, "Denied")) }
+                }
+                td { (name(&rule.to_string())) }
             } } },
         ))
     };
     let body = html! {
-        (form::preview(&visit.params, &[], html! { p.muted { "See what a user may do with a resource, and which rule decides." } (subject_fields(&visit.params)) }, "Check"))
-        @if visit.params.has("preview") { (decisions.await.unwrap_or_else(|error| notice(Tone::Bad, &error.message))) }
+        (form::preview(
+            &visit.params,
+            &[],
+            html! {
+                p.muted { "See what a user may do with a resource, and which rule decides." }
+                (subject_fields(&visit.params))
+            },
+            "Check",
+        ))
+        @if visit.params.has("preview") {
+            (decisions.await.unwrap_or_else(|error| notice(Tone::Bad, &error.message)))
+        }
     };
     Ok(super::frame(visit, body))
 }

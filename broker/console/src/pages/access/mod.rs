@@ -15,7 +15,9 @@ const PAGES: [(&str, &str); 4] =
 fn frame(visit: &Visit, body: Markup) -> Page {
     Page::new(
         "Access",
-        html! { (tabs("Access", &PAGES.map(|(title, path)| (title, path.to_owned(), path == visit.path)))) (body) },
+        html! {
+            (tabs("Access", &PAGES.map(|(title, path)| (title, path.to_owned(), path == visit.path)))) (body)
+        },
     )
 }
 

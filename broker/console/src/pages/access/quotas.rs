@@ -54,13 +54,31 @@ pub async fn list(visit: &Visit) -> Result<Page> {
         .await?;
     let body = html! {
         (list.filter("Filter quotas", html! {}))
-        (list.table(empty("No quotas yet", "A quota keeps one client from using up a broker."), |(title, entity, limits)| html! {
+        (list.table(empty(
+            "No quotas yet",
+            "A quota keeps one client from using up a broker.",
+        ), |(title, entity, limits)| html! {
             @let resource = managed.get(sole_user(entity));
             td { (name(title)) (managed_badge(resource)) }
-            td { @for (key, label) in QuotaKey::ALL.iter().zip(LABELS) { @if let Some(limit) = limits.get(key) {
-                div { span.muted { (label) ": " } @if limit.fract() == 0.0 { (number(*limit as u64)) } @else { (limit) } }
+            td { @for (
+                key,
+                label,
+            ) in QuotaKey::ALL.iter().zip(LABELS) { @if let Some(limit) = limits.get(key) {
+                div {
+                    span.muted { (label) ": " }
+                    @if limit.fract() == 0.0 { (number(*limit as u64)) }
+                    @else { (limit) }
+                }
             } } }
-            td.number { @if resource.is_none() { (form::link(visit, "Change", &url(FORM, &[("id", &serde_json::json!(entity).to_string())]))) } }
+            td.number {
+                @if resource.is_none() {
+                    (form::link(
+                        visit,
+                        "Change",
+                        &url(FORM, &[("id", &serde_json::json!(entity).to_string())]),
+                    ))
+                }
+            }
         }))
     };
     Ok(super::frame(visit, body).with_actions(form::link(visit, "New quota", FORM)))
@@ -80,11 +98,26 @@ pub async fn set_form(visit: &Visit) -> Result<Page> {
         entity.as_ref().and_then(|it| all.get(it)?.get(key)).map(ToString::to_string).unwrap_or_default()
     };
     let fields = html! {
-        @if let Some(entity) = &entity { p { "The limits of " b { (name(&entity.to_string())) } ". Clear a field to remove its limit." } } @else {
-            p.muted { "Name a user, a client id, both, or an address. " code { (DEFAULT) } " stands for each that has no quota of its own." }
-            div.pair { (form::input("User", "user", "", "")) (form::input("Client id", "client_id", "", "")) (form::input("IP address", "ip", "", "")) }
+        @if let Some(entity) = &entity {
+            p { "The limits of " b { (name(&entity.to_string())) } ". Clear a field to remove its limit." }
         }
-        div.pair { @for (key, label) in QuotaKey::ALL.iter().zip(LABELS) { (form::input(label, key.name(), &limit(key), "No limit")) } }
+        @else {
+            p.muted {
+                "Name a user, a client id, both, or an address. "
+                code { (DEFAULT) }
+                " stands for each that has no quota of its own."
+            }
+            div.pair {
+                (form::input("User", "user", "", ""))
+                (form::input("Client id", "client_id", "", ""))
+                (form::input("IP address", "ip", "", ""))
+            }
+        }
+        div.pair {
+            @for (key, label) in QuotaKey::ALL.iter().zip(LABELS) {
+                (form::input(label, key.name(), &limit(key), "No limit"))
+            }
+        }
     };
     Ok(Page::new("Set a quota", form::change(&visit.url(&[]), fields, form::submit("Save", LIST)))
         .under("Access", LIST))

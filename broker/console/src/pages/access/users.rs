@@ -46,12 +46,23 @@ pub async fn list(visit: &Visit) -> Result<Page> {
         visit.managed(ManagedKind::User, list.rows.iter().map(|row| row.0.clone()).collect()).await?;
     let body = html! {
         (list.filter("Filter users", html! {}))
-        (list.table(empty("No users yet", "Clients of a listener with SASL log in as users. To try that, start `ottla broker --secure`."), |(user, (mechanisms, acls))| html! {
+        (list.table(empty(
+            "No users yet",
+            "Clients of a listener with SASL log in as users. To try that, start `ottla broker --secure`.",
+        ), |(user, (mechanisms, acls))| html! {
             td { (name(user)) (managed_badge(managed.get(user))) }
-            td { @if mechanisms.is_empty() { span.muted { "None stored" } } @else { (mechanisms.join(", ")) } }
-            td.number { @if *acls == 0 { span.muted { "None" } } @else { a href=(url(acls::LIST, &[("q", &format!("User:{user}"))])) { (count(*acls, "ACL")) } } }
+            td {
+                @if mechanisms.is_empty() { span.muted { "None stored" } } @else { (mechanisms.join(", ")) }
+            }
+            td.number {
+                @if *acls == 0 { span.muted { "None" } }
+                @else {
+                    a href=(url(acls::LIST, &[("q", &format!("User:{user}"))])) { (count(*acls, "ACL")) }
+                }
+            }
             td.number { @if !mechanisms.is_empty() && !managed.contains_key(user) {
-                (form::link(visit, "Set password", &url("/access/password", &[("id", user)]))) " " (form::link(visit, "Delete", &url("/access/delete", &[("id", user)])))
+                (form::link(visit, "Set password", &url("/access/password", &[("id", user)]))) " "
+                (form::link(visit, "Delete", &url("/access/delete", &[("id", user)])))
             } }
         }))
         @if !list.rows.is_empty() { p.muted { "The users in " code { "super.users" } " need no ACLs." } }
@@ -76,7 +87,11 @@ pub async fn password_form(visit: &Visit) -> Result<Page> {
     let is_new = !visit.params.has("id");
     let fields = html! {
         @if is_new { (form::input("Name", "name", "", "alice")) } @else {
-            p { "Clients of " b { (name(existing(visit).await?.0)) } " need the new password when they next connect. The user's console sessions end." }
+            p {
+                "Clients of "
+                b { (name(existing(visit).await?.0)) }
+                " need the new password when they next connect. The user's console sessions end."
+            }
         }
         label { "Password" input name="password" type="password" autocomplete="new-password" required; }
     };
@@ -117,8 +132,15 @@ async fn new_name(visit: &Visit) -> Result<&str> {
 pub async fn delete_form(visit: &Visit) -> Result<Page> {
     let (user, _) = existing(visit).await?;
     let effect = html! {
-        p { b { (name(user)) } " can no longer log in with a password. ACLs and quotas remain, and so do open connections until " code { "ottla user disconnect" } "." }
-        @if user == visit.who.principal.name() { (notice(Tone::Bad, "This is your own user. You will be logged out, and cannot log in again.")) }
+        p {
+            b { (name(user)) }
+            " can no longer log in with a password. ACLs and quotas remain, and so do open connections until "
+            code { "ottla user disconnect" }
+            "."
+        }
+        @if user == visit.who.principal.name() {
+            (notice(Tone::Bad, "This is your own user. You will be logged out, and cannot log in again."))
+        }
     };
     Ok(Page::new("Delete the user", form::change(&visit.url(&[]), effect, form::destroy("Delete", LIST)))
         .under("Access", LIST))

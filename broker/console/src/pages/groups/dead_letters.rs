@@ -26,10 +26,28 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     let search = format!("header.{DEAD_LETTER_HEADER_PREFIX}group={}", quoted(&group.id));
     let body = html! {
         @if let Some(topic) = topic {
-            div.heading { p.muted { "The letters of this queue in " (topic_link(&topic)) ", including those that were redriven." } (form::link(visit, "Redrive", &page_url(visit, "redrive"))) }
-            (results(&url(&format!("/topics/{topic}/search"), &[("q", &search)]), empty("No dead letters", "A record comes here when it is rejected, expires or runs out of deliveries.")))
+            div.heading {
+                p.muted {
+                    "The letters of this queue in " (topic_link(&topic))
+                    ", including those that were redriven."
+                }
+                (form::link(visit, "Redrive", &page_url(visit, "redrive")))
+            }
+            (results(
+                &url(&format!("/topics/{topic}/search"), &[("q", &search)]),
+                empty(
+                    "No dead letters",
+                    "A record comes here when it is rejected, expires or runs out of deliveries.",
+                ),
+            ))
         } @else {
-            (empty("This queue has no dead-letter topic", &format!("It keeps no list of the records that it gives up. Set `{DEAD_LETTER_TOPIC}` on the group.")))
+            (empty(
+                "This queue has no dead-letter topic",
+                &format!(
+                    "It keeps no list of the records that it gives up. Set `{DEAD_LETTER_TOPIC}` on the \
+                     group."
+                ),
+            ))
         }
     };
     Ok(super::frame(visit, &group, body))
@@ -54,10 +72,18 @@ pub async fn redrive_form(visit: &Visit) -> Result<Page> {
     let (report, back) = (run(visit, true, MAX_RECORDS).await?, page_url(visit, "dead-letters"));
     let total: u64 = report.redriven.values().sum();
     let effect = html! {
-        p { "This produces " b { (count(total, "record")) } " again. Every group of these topics reads them as new records." (skipped(&report)) }
-        @if total == MAX_RECORDS { (notice(Tone::Neutral, "This is the most for one step. Repeat it, or use `ottla group redrive`.")) }
+        p {
+            "This produces "
+            b { (count(total, "record")) }
+            " again. Every group of these topics reads them as new records." (skipped(&report))
+        }
+        @if total == MAX_RECORDS {
+            (notice(Tone::Neutral, "This is the most for one step. Repeat it, or use `ottla group redrive`."))
+        }
         (table(&["Topic", "#Partition", "#Records"], html! {
-            @for (at, records) in &report.redriven { tr { td { (name(&at.topic)) } td.number { (at.partition) } (number_cell(Some(*records))) } }
+            @for (at, records) in &report.redriven {
+                tr { td { (name(&at.topic)) } td.number { (at.partition) } (number_cell(Some(*records))) }
+            }
         }))
     };
     let body = match total {

@@ -124,7 +124,11 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     let body = html! {
         div.stack { (warnings) }
         (figures(&totals))
-        (graph::section(visit, "Over time", graph::draw("Lag", period, format::number, &[("Records", history(period).await)])))
+        (graph::section(
+            visit,
+            "Over time",
+            graph::draw("Lag", period, format::number, &[("Records", history(period).await)]),
+        ))
         (section("Partitions", list.table(none, |row| cells(row, is_queue))))
     };
     Ok(super::frame(visit, &group, body).live())
@@ -139,10 +143,22 @@ async fn warnings(visit: &Visit, rows: &[Row], is_queue: bool) -> Markup {
     let unknown = rows.iter().filter(|row| row.lag.is_none() && (is_queue || row.end.is_none())).count();
     html! {
         @if deleted > 0 {
-            (notice(Tone::Bad, &format!("The lag includes {} deleted before the group got there. Check the retention.", format::count(deleted, "record"))))
+            (notice(
+                Tone::Bad,
+                &format!(
+                    "The lag includes {} deleted before the group got there. Check the retention.",
+                    format::count(deleted, "record"),
+                ),
+            ))
         }
         @if unknown > 0 {
-            (notice(Tone::Warning, &format!("The lag is unknown, because no leader answers for {}.", format::count(unknown, "partition"))))
+            (notice(
+                Tone::Warning,
+                &format!(
+                    "The lag is unknown, because no leader answers for {}.",
+                    format::count(unknown, "partition"),
+                ),
+            ))
         }
     }
 }
@@ -151,12 +167,23 @@ fn cells(row: &Row, is_queue: bool) -> Markup {
     let TopicPartition { topic, partition } = &row.at;
     html! {
         td { (topic_link(topic)) } td.number { (partition) }
-        td.number { @if let Some(offset) = row.offset { a href={ "/topics/" (topic) "?from=offset&partition=" (partition) "&offset=" (offset) } { (offset) } } @else { "–" } }
+        td.number {
+            @if let Some(offset) = row.offset {
+                a href={ "/topics/" (topic) "?from=offset&partition=" (partition) "&offset=" (offset) } {
+                    (offset)
+                }
+            }
+            @else { "–" }
+        }
         @if is_queue {
             (number_cell(row.lag))
-            @for value in row.counts.map_or([None; 3], |it| [it.in_flight, it.delayed, it.dead].map(Some)) { (number_cell(value)) }
+            @for value in row.counts.map_or([None; 3], |it| [it.in_flight, it.delayed, it.dead].map(Some)) {
+                (number_cell(value))
+            }
         } @else {
-            td.number { (or_dash(row.end)) } (number_cell(row.lag)) td { (name(&or_dash(row.member.as_ref()))) }
+            td.number { (or_dash(row.end)) }
+            (number_cell(row.lag))
+            td { (name(&or_dash(row.member.as_ref()))) }
         }
     }
 }

@@ -77,7 +77,9 @@ pub fn cells(group: &GroupActivity) -> Markup {
     html! {
         td { (group_link(&group.id)) } td { (kind(&group.kind)) } td { (state(&group.state)) }
         td {
-            @for (index, (topic, _)) in group.lags.iter().take(SHOWN_TOPICS).enumerate() { @if index > 0 { ", " } (topic_link(topic)) }
+            @for (index, (topic, _)) in group.lags.iter().take(SHOWN_TOPICS).enumerate() {
+                @if index > 0 { ", " } (topic_link(topic))
+            }
             @if group.lags.is_empty() { span.muted { "No offsets" } }
             @if group.lags.len() > SHOWN_TOPICS { " and " (group.lags.len() - SHOWN_TOPICS) " more" }
         }
@@ -88,7 +90,15 @@ pub fn cells(group: &GroupActivity) -> Markup {
 pub fn short_table<'a>(groups: impl Iterator<Item = &'a GroupActivity>) -> Markup {
     table(
         &["Group", "State", "#Lag"],
-        html! { @for group in groups { tr { td { (group_link(&group.id)) } td { (state(&group.state)) } (number_cell(total_lag(group))) } } },
+        html! {
+            @for group in groups {
+                tr {
+                    td { (group_link(&group.id)) }
+                    td { (state(&group.state)) }
+                    (number_cell(total_lag(group)))
+                }
+            }
+        },
     )
 }
 
@@ -120,12 +130,23 @@ fn frame(visit: &Visit, group: &GroupDescription, body: Markup) -> Page {
     let body = html! {
         p.summary {
             (state(&group.state)) span { (kind(group.kind)) @if !is_queue(group) { " protocol" } }
-            span { (count(group.members.len(), "member")) } span { "Coordinated by broker " (group.coordinator) }
+            span { (count(group.members.len(), "member")) }
+            span { "Coordinated by broker " (group.coordinator) }
         }
-        (tabs("Group", &Vec::from_iter(pages.map(|(title, page)| (title, page_url(visit, page), visit.path.ends_with(page))))))
+        (tabs(
+            "Group",
+            &Vec::from_iter(pages.map(|(title, page)| (
+                title,
+                page_url(visit, page),
+                visit.path.ends_with(page),
+            ))),
+        ))
         (body)
     };
-    let actions = html! { (form::link(visit, "Reset offsets", &page_url(visit, "reset"))) (form::link(visit, "Delete", &page_url(visit, "delete"))) };
+    let actions = html! {
+        (form::link(visit, "Reset offsets", &page_url(visit, "reset")))
+        (form::link(visit, "Delete", &page_url(visit, "delete")))
+    };
     Page::new(&group.id, body).under("Groups and queues", "/groups").with_actions(actions)
 }
 
@@ -142,12 +163,22 @@ pub async fn members(visit: &Visit) -> Result<Page> {
         "Start a consumer with this group id. Its offsets can be reset while it has none.",
     );
     let body = List::new(visit, &COLUMNS, group.members.clone()).table(none, |member| {
-        let assigned = Vec::from_iter(member.assignment.iter().filter(|at| visible.contains(&at.topic)).collect::<BTreeSet<_>>());
+        let assigned = Vec::from_iter(
+            member.assignment.iter().filter(|at| visible.contains(&at.topic)).collect::<BTreeSet<_>>(),
+        );
         html! {
-            td { (name(&member.client_id)) small { (name(member.instance_id.as_ref().unwrap_or(&member.id))) } }
+            td {
+                (name(&member.client_id)) small { (name(member.instance_id.as_ref().unwrap_or(&member.id))) }
+            }
             td { (member.host.trim_start_matches('/')) }
-            td.wrap { @for run in assigned.chunk_by(|a, b| a.topic == b.topic) { @if let Some(first) = run.first() {
-                div { (topic_link(&first.topic)) " " (text::ids(&Vec::from_iter(run.iter().map(|at| at.partition)))) }
+            td.wrap { @for run in assigned.chunk_by(
+                |a,
+                b| a.topic == b.topic,
+            ) { @if let Some(first) = run.first() {
+                div {
+                    (topic_link(&first.topic)) " "
+                    (text::ids(&Vec::from_iter(run.iter().map(|at| at.partition))))
+                }
             } } }
         }
     });
@@ -155,7 +186,14 @@ pub async fn members(visit: &Visit) -> Result<Page> {
 }
 
 fn members_warning(group: &GroupDescription) -> Markup {
-    html! { @if !group.members.is_empty() { (notice(Tone::Warning, &format!("The group has {}. Stop its consumers first.", count(group.members.len(), "member")))) } }
+    html! {
+        @if !group.members.is_empty() {
+            (notice(
+                Tone::Warning,
+                &format!("The group has {}. Stop its consumers first.", count(group.members.len(), "member")),
+            ))
+        }
+    }
 }
 
 pub async fn delete_form(visit: &Visit) -> Result<Page> {

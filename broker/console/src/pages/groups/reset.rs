@@ -38,7 +38,11 @@ pub async fn reset_form(visit: &Visit) -> Result<Page> {
     let body = html! {
         (form::preview(params, &["id"], fields, "Preview"))
         @if params.has("preview") { @match plan(visit, &current).await {
-            Ok(steps) => (form::change(&page_url(visit, "reset"), effect(&steps, is_queue(&group)), form::destroy("Reset offsets", &back))),
+            Ok(steps) => (form::change(
+                &page_url(visit, "reset"),
+                effect(&steps, is_queue(&group)),
+                form::destroy("Reset offsets", &back),
+            )),
             Err(error) => (notice(Tone::Bad, &error.message)),
         } }
     };
@@ -87,11 +91,29 @@ fn effect(steps: &[Step], is_queue: bool) -> Markup {
     let [repeated, skipped] =
         [-1, 1].map(|sign| steps.iter().filter_map(shift).map(|it| (it * sign).max(0)).sum::<i128>());
     html! {
-        p { "The group will read " b { (count(repeated, "record")) } " again, and skip " b { (count(skipped, "record")) } "." @if is_queue { " It forgets what it has acknowledged in these partitions." } }
+        p {
+            "The group will read "
+            b { (count(repeated, "record")) }
+            " again, and skip "
+            b { (count(skipped, "record")) }
+            "."
+            @if is_queue { " It forgets what it has acknowledged in these partitions." }
+        }
         (table(&["Topic", "#Partition", "#Now", "#After", "#Change"], html! {
-            @for step in steps { tr { td { (name(&step.0)) } td.number { (step.1) } td.number { (or_dash(step.2)) } td.number { (step.3) } (number_cell(shift(step))) } }
+            @for step in steps {
+                tr {
+                    td { (name(&step.0)) }
+                    td.number { (step.1) }
+                    td.number { (or_dash(step.2)) }
+                    td.number { (step.3) }
+                    (number_cell(shift(step)))
+                }
+            }
         }))
-        p.muted { "A target outside a partition becomes its first or its end offset. Deleted records count as skipped." }
+        p.muted {
+            "A target outside a partition becomes its first or its end offset. Deleted records count as \
+             skipped."
+        }
         input type="hidden" name="plan" value=(serde_json::json!(steps));
     }
 }

@@ -16,7 +16,10 @@ use ottla_client::activity::ManagedKind;
 pub async fn create_form(visit: &Visit) -> Result<Page> {
     let fields = html! {
         (form::input("Name", "name", "", "orders"))
-        div.pair { (form::input("Partitions", "partitions", "", "The cluster's default")) (form::input("Replicas", "replicas", "", "The cluster's default")) }
+        div.pair {
+            (form::input("Partitions", "partitions", "", "The cluster's default"))
+            (form::input("Replicas", "replicas", "", "The cluster's default"))
+        }
         (form::textarea("Settings, one on each line", "settings", "", "cleanup.policy=compact"))
     };
     Ok(Page::new("New topic", form::change(&visit.path, fields, form::submit("Create", "/topics")))
@@ -53,7 +56,11 @@ pub async fn grow_form(visit: &Visit, name: &str) -> Result<Page> {
     let fields = html! {
         p { "The topic has " (count(partitions, "partition")) "." }
         (form::input("New total", "partitions", "", &format!("More than {partitions}")))
-        (notice(Tone::Warning, "Partitions cannot be removed again. Most keys will go to another partition, so their new records may be read before their old ones."))
+        (notice(
+            Tone::Warning,
+            "Partitions cannot be removed again. Most keys will go to another partition, so their new \
+             records may be read before their old ones.",
+        ))
     };
     Ok(Page::new("Add partitions", form::change(&visit.path, fields, form::submit("Add partitions", &back)))
         .under(name, &back))
@@ -78,8 +85,13 @@ pub async fn delete_form(visit: &Visit, name: &str) -> Result<Page> {
     };
     let fields = html! {
         (notice(Tone::Bad, &format!("This deletes {extent}. It cannot be undone.")))
-        @if let Some([rate @ (1..), _]) = activity.traffic { p { "Producers are still writing " (format::rate(rate)) "." } }
-        @if !readers.is_empty() { p { "It also deletes the offsets of " (count(readers.len(), "group")) "." } (groups::short_table(readers.iter().take(10))) }
+        @if let Some([rate @ (1..), _]) = activity.traffic {
+            p { "Producers are still writing " (format::rate(rate)) "." }
+        }
+        @if !readers.is_empty() {
+            p { "It also deletes the offsets of " (count(readers.len(), "group")) "." }
+            (groups::short_table(readers.iter().take(10)))
+        }
         (form::input("Type the topic's name to confirm", "confirmation", "", ""))
     };
     let action = url(&visit.path, &[("id", &description.id.to_string())]);

@@ -33,13 +33,17 @@ const COLUMNS: [Column<Row>; 8] = [
 
 impl Row {
     pub fn size_and_traffic(&self) -> Markup {
-        html! { td.number { (or_dash(self.is_measured.then(|| text::bytes(self.activity.bytes)))) } @for rate in super::rates(&self.activity) { td.number { (rate) } } }
+        html! {
+            td.number { (or_dash(self.is_measured.then(|| text::bytes(self.activity.bytes)))) }
+            @for rate in super::rates(&self.activity) { td.number { (rate) } }
+        }
     }
 }
 
 /// All topics that the user may describe, by name and without their lag.
 pub async fn rows(visit: &Visit) -> Result<Vec<Row>> {
-    let (topics, mut activity) = (visit.admin().list_topics().await?, super::activity(visit, None).await?);
+    let (topics, mut activity) =
+        tokio::try_join!(async { Ok(visit.admin().list_topics().await?) }, super::activity(visit, None),)?;
     Ok(topics
         .into_iter()
         .map(|topic| Row {
@@ -56,9 +60,10 @@ pub fn none(visit: &Visit) -> Markup {
 }
 
 pub async fn page(visit: &Visit) -> Result<Page> {
-    let (mut rows, shows_internal) = (rows(visit).await?, visit.params.is_on("internal"));
+    let (groups, mut rows) = tokio::try_join!(groups::all(visit), rows(visit))?;
+    let shows_internal = visit.params.is_on("internal");
     rows.retain(|row| shows_internal || !row.topic.is_internal);
-    for (topic, lag) in groups::all(visit).await?.iter().flat_map(|group| &group.lags) {
+    for (topic, lag) in groups.iter().flat_map(|group| &group.lags) {
         if let Some(row) =
             rows.binary_search_by(|row| row.topic.name.cmp(topic)).ok().and_then(|at| rows.get_mut(at))
         {
@@ -72,7 +77,11 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     let body = html! {
         (list.filter("Filter topics", form::checkbox("Internal topics", "internal", shows_internal)))
         (list.table(none(visit), |row| html! {
-            td { (topic_link(&row.topic.name)) (managed_badge(managed.get(&row.topic.name))) (super::trouble(&row.topic.partitions)) }
+            td {
+                (topic_link(&row.topic.name))
+                (managed_badge(managed.get(&row.topic.name)))
+                (super::trouble(&row.topic.partitions))
+            }
             (number_cell(Some(row.topic.partitions.len())))
             (number_cell(Some(super::replicas(&row.topic))))
             (number_cell(row.is_measured.then_some(row.activity.offsets)))

@@ -63,7 +63,9 @@ fn is_measured(visit: &Visit, topic: &TopicDescription) -> bool {
 fn trouble(partitions: &[PartitionDescription]) -> Markup {
     html! {
         @if partitions.iter().any(|it| it.leader < 0) { " " (badge(Tone::Bad, "Offline")) }
-        @else if partitions.iter().any(|it| it.isr.len() < it.replicas.len()) { " " (badge(Tone::Warning, "Not in sync")) }
+        @else if partitions.iter().any(|it| it.isr.len() < it.replicas.len()) {
+            " " (badge(Tone::Warning, "Not in sync"))
+        }
     }
 }
 
@@ -92,8 +94,12 @@ impl Topic {
         let [bytes_in, bytes_out] = rates(&self.activity);
         let body = html! {
             p.summary {
-                span { (count(partitions.len(), "partition")) } span { (count(replicas(&self.description), "replica")) }
-                span { @if is_measured(visit, &self.description) { (text::bytes(self.activity.bytes)) } @else { "Size unknown" } }
+                span { (count(partitions.len(), "partition")) }
+                span { (count(replicas(&self.description), "replica")) }
+                span {
+                    @if is_measured(visit, &self.description) { (text::bytes(self.activity.bytes)) }
+                    @else { "Size unknown" }
+                }
                 span { "In " (bytes_in) } span { "Out " (bytes_out) }
                 (trouble(partitions))
             }
@@ -103,7 +109,10 @@ impl Topic {
         };
         let actions = html! {
             @if !is_internal { (form::link(visit, "Produce", &path("/produce"))) }
-            @if self.is_editable() { (form::link(visit, "Add partitions", &path("/grow"))) (form::link(visit, "Delete", &path("/delete"))) }
+            @if self.is_editable() {
+                (form::link(visit, "Add partitions", &path("/grow")))
+                (form::link(visit, "Delete", &path("/delete")))
+            }
         };
         Page::new(name, body).under("Topics", "/topics").with_actions(actions)
     }
@@ -125,7 +134,11 @@ pub async fn records(visit: &Visit, name: &str) -> Result<Page> {
     };
     let body = html! {
         form.search role="search" {
-            label.wide { "Search" input type="search" name="q" value=(params.text("q")) placeholder="text   key=order-17   header.source:web   value.user.id=7   /regex/" aria-keyshortcuts="/" spellcheck="false" autocapitalize="none"; }
+            label.wide {
+                "Search" input type="search" name="q" value=(params.text("q"))
+                    placeholder="text   key=order-17   header.source:web   value.user.id=7   /regex/"
+                    aria-keyshortcuts="/" spellcheck="false" autocapitalize="none";
+            }
             (form::select("From", "from", params.text("from"), STARTS))
             div data-when="from=offset" { (field("Offset", "offset", "0")) }
             div data-when="from=time" { (field("Time (UTC) or age", "time", "2026-11-22 20:15, or 30m")) }
@@ -144,6 +157,9 @@ pub async fn traffic(visit: &Visit, name: &str) -> Result<Page> {
     let history = visit.activity(Query::Traffic { topic: Some(name.to_owned()), period }).await?;
     let readers = List::new(visit, &groups::COLUMNS, groups::reading(visit, name).await?);
     let none = empty("No group reads this topic", "A group appears here when it has committed an offset.");
-    let body = html! { (graph::section(visit, "Traffic", graph::traffic(&history, period))) (section("Groups", readers.table(none, groups::cells))) };
+    let body = html! {
+        (graph::section(visit, "Traffic", graph::traffic(&history, period)))
+        (section("Groups", readers.table(none, groups::cells)))
+    };
     Ok(topic.frame(visit, body).live())
 }

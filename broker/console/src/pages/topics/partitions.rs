@@ -55,24 +55,46 @@ pub async fn page(visit: &Visit, name: &str) -> Result<Page> {
                 @if has_racks {
                     tr {
                         th scope="row" { "Rack" }
-                        @for rack in brokers.chunk_by(|a, b| a.0 == b.0) { th.place colspan=(rack.len()) scope="colgroup" { (or_dash(rack.first().and_then(|it| it.0.as_ref()))) } }
+                        @for rack in brokers.chunk_by(|a, b| a.0 == b.0) {
+                            th.place colspan=(rack.len()) scope="colgroup" {
+                                (or_dash(rack.first().and_then(|it| it.0.as_ref())))
+                            }
+                        }
                         td colspan="3" {}
                     }
                 }
                 tr {
                     th scope="col" { "Partition" }
-                    @for (_, id) in &brokers { th.place scope="col" { a href={ "/brokers/" (id) } { "Broker " (id) } } }
+                    @for (_, id) in &brokers {
+                        th.place scope="col" { a href={ "/brokers/" (id) } { "Broker " (id) } }
+                    }
                     @for title in ["First offset", "End offset", "Size"] { th.number scope="col" { (title) } }
                 }
             }
             tbody { @for partition in &list.rows { tr {
-                td { a href={ "/topics/" (name) "?partition=" (partition.index) } { "Partition " (partition.index) } }
-                @for (_, id) in &brokers { td.place { @if let Some(role) = role(partition, *id) { (replica(role)) } } }
-                @for found in &offsets { td.number { (or_dash(found.get(&TopicPartition::new(name, partition.index)).and_then(|it| it.ok()))) } }
-                td.number { (or_dash(topic.activity.partition_bytes.get(&partition.index).copied().map(text::bytes))) }
+                td {
+                    a href={ "/topics/" (name) "?partition=" (partition.index) } {
+                        "Partition " (partition.index)
+                    }
+                }
+                @for (_, id) in &brokers {
+                    td.place { @if let Some(role) = role(partition, *id) { (replica(role)) } }
+                }
+                @for found in &offsets {
+                    td.number {
+                        (or_dash(
+                            found.get(&TopicPartition::new(name, partition.index)).and_then(|it| it.ok())
+                        ))
+                    }
+                }
+                td.number {
+                    (or_dash(topic.activity.partition_bytes.get(&partition.index).copied().map(text::bytes)))
+                }
             } } }
         } }
-        p.summary { @for role in [LEADER, IN_SYNC, BEHIND, OFFLINE] { span { (replica(role)) " " (role.2) } } }
+        p.summary {
+            @for role in [LEADER, IN_SYNC, BEHIND, OFFLINE] { span { (replica(role)) " " (role.2) } }
+        }
     };
     Ok(topic.frame(visit, list.paged(html! {}, picture)).live())
 }

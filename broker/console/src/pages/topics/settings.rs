@@ -27,14 +27,21 @@ pub fn listing(visit: &Visit, mut entries: Vec<ConfigEntry>, edit_path: Option<&
         (list.filter("Filter settings", html! {}))
         (list.table(html! {}, |entry| html! {
             td.wrap { code { (entry.key) } small { (entry.documentation.as_deref().unwrap_or_default()) } }
-            td { @if entry.is_sensitive { i.muted { "hidden" } } @else { (value(&entry.key, entry.value.as_deref())) } }
+            td {
+                @if entry.is_sensitive { i.muted { "hidden" } }
+                @else { (value(&entry.key, entry.value.as_deref())) }
+            }
             td { @match entry.source {
                 _ if entry.is_set() => (badge(Tone::Good, "Set here")),
                 "DEFAULT_CONFIG" => span.muted { "Default" },
                 "STATIC_BROKER_CONFIG" => (badge(Tone::Neutral, "Broker configuration")),
                 _ => (badge(Tone::Neutral, "Cluster default")),
             } }
-            td.number { @if let Some(path) = edit_path { (form::link(visit, "Change", &url(path, &[("key", &entry.key)]))) } }
+            td.number {
+                @if let Some(path) = edit_path {
+                    (form::link(visit, "Change", &url(path, &[("key", &entry.key)])))
+                }
+            }
         }))
     }
 }
@@ -89,12 +96,20 @@ pub async fn change_form(visit: &Visit, topic: &str) -> Result<Page> {
         p {
             code { (entry.key) } " changes from " b { (value(&entry.key, entry.value.as_deref())) } " to "
             @if !entered.is_empty() { b { (value(&entry.key, Some(entered))) } }
-            @else { b { "its default" } @if let Some(it) = inherited { ", " code { (it.key) } " = " (value(&it.key, it.value.as_deref())) } }
+            @else {
+                b { "its default" }
+                @if let Some(it) = inherited {
+                    ", " code { (it.key) } " = " (value(&it.key, it.value.as_deref()))
+                }
+            }
             "."
         }
         @if let Some(risk) = risk(&entry.key) { (notice(Tone::Warning, risk)) }
     };
-    let fields = html! { p.muted { (entry.documentation.as_deref().unwrap_or_default()) } (form::input("Value", "value", entered, "Empty for the default")) };
+    let fields = html! {
+        p.muted { (entry.documentation.as_deref().unwrap_or_default()) }
+        (form::input("Value", "value", entered, "Empty for the default"))
+    };
     let body = html! {
         (form::preview(params, &["key"], fields, "Preview"))
         @if params.has("preview") { @match alter(visit, topic, true).await {
@@ -111,10 +126,12 @@ fn risk(key: &str) -> Option<&'static str> {
             "Records beyond the new limit are deleted for good, whether or not they were read."
         }
         "cleanup.policy" => {
-            "With `delete`, records beyond the retention are deleted for good. With `compact`, only the latest of each key stays."
+            "With `delete`, records beyond the retention are deleted for good. With `compact`, only the \
+             latest of each key stays."
         }
         "min.insync.replicas" => {
-            "Producers with `acks=all` fail while fewer replicas are in sync. Keep it below the number of replicas."
+            "Producers with `acks=all` fail while fewer replicas are in sync. Keep it below the number of \
+             replicas."
         }
         "unclean.leader.election.enable" => "An unclean election loses acknowledged records.",
         "ottla.read.only" => "A read-only topic refuses all producers.",

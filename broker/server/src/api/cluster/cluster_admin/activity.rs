@@ -9,7 +9,7 @@ pub(super) async fn describe(context: &Context, query: Query) -> Activity {
     let sees_topic = |name: &str| context.may_describe_topic(name);
     let sees_group = |id: &str| context.may(Operation::Describe, Resource::group(id));
     let may_on_cluster = |operation| context.may(operation, Resource::CLUSTER);
-    monitor.enable();
+    monitor.record_query();
     match query {
         Query::Topics { name } => {
             let read =
