@@ -3,6 +3,7 @@
 import argparse
 import contextlib
 import functools
+import os
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -18,6 +19,7 @@ from .traffic import Numbers, Shape, prefixed
 
 LOCAL = Shape(1000)
 ALONE_SECONDS = 3
+SETTLE_SECONDS = 8
 TIMEOUT_SECONDS = 300
 # A copy is measured between these shares of its bytes, which leaves out the start of a connector or a mirror.
 FIRST_SHARE, LAST_SHARE = 0.05, 0.95
@@ -97,6 +99,9 @@ def _measuring(client: subprocess.Popen[str]) -> Iterator[None]:
 def _beside_local_load(system: str, topic: str, size_bytes: int) -> Numbers:
     with mirror_copiers.running(system, replicas=3) as copier:
         bootstrap = copier.cluster.bootstrap
+        # The removal of the previous copy would otherwise raise the latency that the ratio is based on.
+        os.sync()
+        time.sleep(SETTLE_SECONDS)
         alone = traffic.measure(LOCAL, bootstrap=bootstrap, seconds=ALONE_SECONDS)
         with traffic.started(LOCAL, bootstrap=bootstrap, gated=True, seconds=TIMEOUT_SECONDS) as client:
             systems.next_report(client)
