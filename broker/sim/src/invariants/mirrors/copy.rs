@@ -32,12 +32,20 @@ pub fn continues_source(copy: &Ledger, source: &Ledger, record: &Record) {
     }
 }
 
-/// The only cause in a run is the source's loss of a record that a leader here has appended.
+/// The causes in a run are the source's loss of a record that a leader here has appended, and a record that was
+/// written here after the promotion and before a failback. That can be a marker, and need not be committed yet.
 pub fn failure_has_cause(copy: &Ledger, source: &Ledger, failure: Option<&Failure>) {
     let mut kept = copy.appended.values().filter(|record| record.offset < copy.superseded_from(record.epoch));
     let is_lost =
         |record| !contains(&source.committed, record) && source.versions().any(|it| contains(it, record));
-    let has_cause = failure.is_some_and(|it| it.cause == FailureCause::Diverged) && kept.any(is_lost);
+    let is_late = |record: &Record| {
+        copy.writable_epochs.contains(&record.epoch)
+            && failure.is_some_and(|it| it.truncate_to == Some(record.offset))
+            && !contains(&source.committed, record)
+    };
+    let cause = kept.find(|record| is_lost(*record) || is_late(record));
+    tracing::info!(?cause, "{} has failed", copy.name);
+    let has_cause = failure.is_some_and(|it| it.cause == FailureCause::Diverged) && cause.is_some();
     assert!(has_cause, "{} has failed without a cause: {failure:?}", copy.name);
 }
 
