@@ -15,11 +15,13 @@ def test_a_stopped_broker_is_reported_and_returns_with_the_sessions(open_page, w
     with SecuredCluster() as cluster, Data(cluster.bootstrap) as data, open_page(cluster.nodes[0], "admin") as page:
         first, _, last = cluster.nodes
         data.write(data.create("replicated", 3), [b"still here"])
+        data.write(data.create("lonely", on=3), [b"not counted"])
         staying, leaving = Visitor(last).log_in(), Visitor(last).log_in()
         last.stop()
         assert leaving.at(first).post("/logout").status == 200
         page.goto("/brokers")
         expect(page.get_by_role("row").filter(has=page.get_by_role("link", name="Broker 3"))).to_contain_text("Down")
+        assert "Their number is unknown" in staying.at(first).get("/topics/lonely/delete").text
         page.goto("/topics/replicated")
         assert found(page) == ["still here"]
         shows(page, "Not in sync")

@@ -131,8 +131,22 @@ def test_the_users_quota_throttles_a_search(leader, shop, admin, user_with, name
     set_quota(shop.data.wire, {"user": name}, consumer_byte_rate=1000)
     user, before = user_with(Acl(READ, TOPIC, name)), throttles()
     assert admin.search(name)["done"] and throttles() == before
-    with user.stream(name, {}):
+    with user.stream(name, {}) as lines:
+        assert "quota" in wait_for_line(lines, "delay")
         eventually(lambda: throttles() > before, PATIENCE)
+
+
+def test_a_search_continues_where_retention_has_overtaken_it(shop, user_with, name):
+    for _ in range(12):
+        end = shop.data.write(name, [bytes(500_000)])
+    shop.data.write(name, [b"needle"])
+    set_quota(shop.data.wire, {"user": name}, consumer_byte_rate=150_000)
+    with user_with(Acl(READ, TOPIC, name)).stream(name, {"from": "oldest", "q": "needle"}) as lines:
+        wait_for_line(lines, "delay")
+        deleted = [{"Name": name, "Partitions": [{"PartitionIndex": 0, "Offset": end}]}]
+        shop.data.leader(name).call("DeleteRecords", Topics=deleted, TimeoutMs=PATIENCE * 1000)
+        assert "needle" in wait_for_line(lines, "row")
+        assert list(lines)[-1]["warnings"] == ["Old records of partition 0 were deleted during the search."]
 
 
 def test_the_audit_log_names_the_user_and_the_browser(leader, cluster, user_with, name):
@@ -161,7 +175,7 @@ def test_a_revoked_acl_ends_a_live_tail(leader, shop, user_with, name):
         acls.delete(wire, read)
         eventually(lambda: not acls.describe(wire, read), PATIENCE)
         shop.data.write(name, [b"too late"])
-        assert "ACL" in next(line for line in lines if "status" not in line)["error"]
+        assert "ACL" in next(line for line in lines if not {"status", "delay"} & line.keys())["error"]
 
 
 @pytest.mark.parametrize("cause", ["password", "disconnect", "logout"])

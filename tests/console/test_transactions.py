@@ -24,6 +24,7 @@ def test_an_open_transaction_is_aborted_only_through_its_coordinator(page, node,
     assert Visitor(node).post("/transactions/abort", topic=topic, partition=0, offset=0).status == 400
     abort(page, data, topic, "Its producer is fenced")
     assert producer.end(COMMIT) == "PRODUCER_FENCED"
+    assert Visitor(node).post("/transactions/terminate", id=topic).status == 409
 
 
 def test_a_hanging_transaction_is_found_and_aborted(page, data, topic):

@@ -28,7 +28,9 @@ pub fn check(request: &Parts, hosts: &[String], local: IpAddr) -> Result<()> {
     let is_link = is_read && header(request, "sec-fetch-dest") == "document";
     let is_from_elsewhere = ["cross-site", "same-site"].contains(&header(request, "sec-fetch-site"));
     if request.headers.contains_key("origin") && !has_own_origin || is_from_elsewhere && !is_link {
-        return forbidden("The console refuses requests from other origins.");
+        return forbidden(
+            "The console refuses requests from other origins. A proxy must keep the Host header.",
+        );
     }
     if !(is_read
         || request.headers.contains_key(CHANGE_HEADER)

@@ -5,7 +5,7 @@ use super::query::{Query, Start};
 use super::reader::{Bounds, Reader, Seen};
 use super::selection::{Direction, Selection};
 use super::view::Row;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::view::format::{count, number};
 use ottla_admin::time::format_duration;
 use ottla_client::{Isolation, OffsetSpec};
@@ -39,7 +39,7 @@ impl Search<'_> {
             let took = format_duration(began.elapsed().as_millis() as u64);
             status += &format!(
                 " found. Searched {} of {} in {took}.",
-                number(total - selection.unread()),
+                number(selection.searched()),
                 count(total, "offset")
             );
         }
@@ -134,8 +134,7 @@ impl Search<'_> {
                 Ok(rows) => rows,
                 Err(error) if error.is_denial() => return Err(error),
                 Err(error) => {
-                    self.reader.warn(format!("Partition {index} was not read to its end. {}", error.message));
-                    selection.give_up(index);
+                    self.recover(selection, index, &error).await;
                     continue;
                 }
             };
@@ -152,7 +151,7 @@ impl Search<'_> {
                     .await?;
             }
             if reported.elapsed() > PROGRESS_INTERVAL && self.query.start != Start::Live {
-                let read = total - selection.unread();
+                let read = selection.searched();
                 let status = format!(
                     "Searched {} of {}, and found {}.",
                     number(read),
@@ -170,6 +169,18 @@ impl Search<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Continues at the log start offset if retention has overtaken the search.
+    async fn recover(&mut self, selection: &mut Selection, index: i32, error: &Error) {
+        let starts =
+            self.reader.offsets([index].iter(), OffsetSpec::Earliest, Isolation::ReadUncommitted).await;
+        if starts.get(&index).is_some_and(|start| selection.skip_below(index, *start)) {
+            self.reader.warn(format!("Old records of partition {index} were deleted during the search."));
+        } else {
+            self.reader.warn(format!("Partition {index} was not read to its end. {}", error.message));
+            selection.give_up(index);
+        }
     }
 
     /// Returns the matches in `window` that enter the page, each with its place.

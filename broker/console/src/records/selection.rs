@@ -35,6 +35,7 @@ pub struct Selection {
     partitions: BTreeMap<i32, Partition>,
     /// The ranks of time, partition and offset, sorted.
     page: Vec<(i64, i32, i64)>,
+    searched: u64,
 }
 
 impl Selection {
@@ -42,7 +43,7 @@ impl Selection {
         let partitions = ranges
             .map(|(index, unread)| (index, Partition { unread, edge: i64::MIN, left_out: None }))
             .collect();
-        Self { direction, limit, partitions, page: Vec::new() }
+        Self { direction, limit, partitions, page: Vec::new(), searched: 0 }
     }
 
     /// The partition that may have the best unread match, and up to `length` of its offsets. `None` ends the search.
@@ -86,10 +87,12 @@ impl Selection {
 
     fn advance(&mut self, index: i32, offset: i64, time_ms: Option<i64>) -> Option<i64> {
         let partition = self.partitions.get_mut(&index)?;
-        match self.direction {
-            Direction::Forward => partition.unread.start = offset + 1,
-            Direction::Backward => partition.unread.end = offset,
-        }
+        let (position, reached) = match self.direction {
+            Direction::Forward => (&mut partition.unread.start, offset + 1),
+            Direction::Backward => (&mut partition.unread.end, offset),
+        };
+        self.searched = self.searched.saturating_add(position.abs_diff(reached));
+        *position = reached;
         partition.edge = partition.edge.max(time_ms.map_or(i64::MIN, |time| self.direction.rank(time)));
         Some(partition.edge)
     }
@@ -100,6 +103,16 @@ impl Selection {
             let reached = if self.direction == Direction::Forward { unread.start } else { unread.end };
             *unread = reached..reached;
         }
+    }
+
+    /// Leaves out the offsets below `start`, and returns whether any of them were unread.
+    pub fn skip_below(&mut self, index: i32, start: i64) -> bool {
+        let partition = self.partitions.get_mut(&index).filter(|it| it.unread.start < start);
+        partition.map(|it| it.unread.start = start.min(it.unread.end)).is_some()
+    }
+
+    pub fn searched(&self) -> u64 {
+        self.searched
     }
 
     pub fn found(&self) -> usize {
@@ -167,6 +180,17 @@ mod tests {
                 rows.sort_by_key(|(index, _)| *index);
                 assert_eq!(rows, expected);
             }
+        }
+    }
+
+    #[test]
+    fn deleted_offsets_are_skipped_and_do_not_count_as_searched() {
+        for direction in [Direction::Forward, Direction::Backward] {
+            let mut selection = Selection::new(direction, 7, [(0, 0..END)].into_iter());
+            assert!(!selection.skip_below(0, 0) && selection.skip_below(0, 30));
+            assert_eq!(selection.next_window(|_| END), Some((0, 30..END)));
+            selection.finish(0, &(30..END), None);
+            assert_eq!((selection.searched(), selection.unread()), (10, 0));
         }
     }
 

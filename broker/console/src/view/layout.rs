@@ -57,7 +57,10 @@ impl Page {
 
     pub fn missing_brokers(self, silent: &BTreeSet<i32>) -> Self {
         let ids = text::ids(&Vec::from_iter(silent.iter().copied()));
-        let text = format!("This page is incomplete, because broker {ids} did not respond.");
+        let text = format!(
+            "This page is incomplete, because broker {ids} did not respond. During an upgrade, it may still \
+             run a version without a console."
+        );
         // The element is always there, so that a refresh finds the others in their places.
         Self {
             body: html! {
