@@ -136,7 +136,7 @@ def test_the_users_quota_throttles_a_search(leader, shop, admin, user_with, name
         eventually(lambda: throttles() > before, PATIENCE)
 
 
-def test_a_search_continues_where_retention_has_overtaken_it(shop, user_with, name):
+def test_a_search_continues_where_retention_has_overtaken_it(leader, shop, user_with, name):
     for _ in range(12):
         end = shop.data.write(name, [bytes(500_000)])
     shop.data.write(name, [b"needle"])
