@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn keys_kafka_removed_or_never_had_are_unknown() {
-        for code in [-1, 4, 5, 6, 7, 93, 127, 128, 9_999, 10_009, i16::MIN, i16::MAX] {
+        for code in [-1, 4, 5, 6, 7, 93, 127, 128, 9_999, 10_010, i16::MIN, i16::MAX] {
             assert_eq!(ApiKey::from_code(code), None, "{code}");
         }
     }
