@@ -308,6 +308,8 @@ REFUSED = {
 # These show only over time or in a cluster. The value is the module whose tests depend on the setting.
 SHOWN_ELSEWHERE = {
     "max.connection.creation.rate": "test_security_quotas.py",
+    "ottla.console.listener": "../console/test_startup.py",
+    "ottla.console.tls": "../console/test_login.py",
     "ottla.quorum.listener": "test_cluster_kafka_setups.py",
     "ottla.sasl.inter.broker.users": "test_cluster_security_revocation.py",
     "ottla.sasl.require.current.metadata": "test_cluster_security_revocation.py",
@@ -344,7 +346,7 @@ def with_sources(settings):
 def test_every_setting_is_covered(table, request):
     assert {key for key in table if not PROTECTS_NOTHING.match(key)} == {*APPLIED, *REFUSED, *SHOWN_ELSEWHERE}
     for key, module in SHOWN_ELSEWHERE.items():
-        assert key in request.path.with_name(module).read_text()
+        assert key in (request.path.parent / module).read_text()
 
 
 @pytest.mark.parametrize(("key", "source"), with_sources(APPLIED))
