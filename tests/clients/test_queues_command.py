@@ -212,6 +212,18 @@ def test_a_redrive_continues_at_a_record_that_was_refused(queue):
     assert queue("ottla consume $T --from earliest -e").split() == [b"small", b"x" * 500]
 
 
+def test_a_dry_run_and_a_redrive_agree_on_a_deleted_partition(queue):
+    queue.enable_letters("true")
+    queue("ottla topic alter $T --partitions 2 && ottla produce $T -p 1 a")
+    queue.reject(1)
+    for change in ("ottla topic delete $T --yes", "ottla topic create $T --partitions 1"):
+        queue(change)
+        for option in ("--dry-run", ""):
+            assert b"-1: it does not exist; create it" in queue(f"ottla group redrive $G {option}", status=1)
+    queue("ottla topic alter $T --partitions 2")
+    assert queue.group("redrive", "redriven") == [1]
+
+
 def test_a_consumer_outlives_a_killed_leader_and_coordinator(tmp_path):
     with Cluster(settings=SETTINGS) as cluster:
         queue = Queue(tmp_path, cluster.bootstrap, "jobs", partitions=3)

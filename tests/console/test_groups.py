@@ -88,3 +88,41 @@ def test_dead_letters_are_redriven_once(page, data, topic):
     assert data.read(topic) == list("12312")
     page.goto(f"/groups/redrive?id={topic}")
     shows(page, "Nothing to redrive")
+
+
+def test_a_redrive_takes_only_the_letters_of_its_preview(open_page, node, watch, data, topic):
+    watch.allow_status(409)
+    data.write(topic, [b"1", b"2"])
+    data.reject(topic, topic, 2)
+    first, second = open_page(node), open_page(node)
+    for page in (first, second):
+        page.goto(f"/groups/redrive?id={topic}")
+    data.write(topic, [b"3"])
+    data.reject_next(topic, topic, range(2, 3))
+    submit(first, "Redrive")
+    submit_in_vain(second, "Redrive", "since the preview")
+    assert data.read(topic) == list("12312")
+    second.reload()
+    submit(second, "Redrive")
+    assert data.read(topic) == list("123123")
+
+
+def test_letters_of_a_deleted_topic_wait_until_it_is_created_again(page, node, watch, data, topic):
+    watch.allow_status(404)
+    data.write(topic, [b"1", b"2"])
+    data.reject(topic, topic, 2)
+    page.goto(f"/groups/redrive?id={topic}")
+    node.ottla("topic", "delete", topic, "--yes")
+    submit_in_vain(page, "Redrive", "does not exist; create it")
+    page.reload()
+    shows(page, "does not exist; create it")
+    data.create(topic)
+    page.reload()
+    submit(page, "Redrive")
+    assert data.read(topic) == list("12")
+
+
+def test_records_that_were_deleted_unread_are_named(page, node, group):
+    node.ottla("topic", "trim", group, "--before", "7")
+    page.goto(f"/groups/show?id={group}")
+    shows(page, "The lag includes 3 records deleted before the group got there")

@@ -19,6 +19,7 @@ const MAX_CLIENTS: usize = 16;
 /// A user whose quota delays each request must leave room for the others.
 const REQUESTS_OF_USER: usize = 4;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+pub const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct UserClient {

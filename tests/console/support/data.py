@@ -75,11 +75,14 @@ class Data(Client):
         letters = self.create(f"dlq.{topic}", configs={f"{prefix}.group.enable": "true"})
         settings = {f"{prefix}.topic.name": letters, f"{prefix}.copy.record.enable": "true"}
         queues.configure(self.wire, queue, settings)
+        self.reject_next(queue, topic, range(count))
+
+    def reject_next(self, queue, topic, offsets):
         member = queues.Member(self.addresses[0], queue, topic)
         with member.client:
-            assert list(eventually(lambda: member.fetch(count, 500), PATIENCE)) == list(range(count))
-            assert member.ack((0, count - 1, queues.REJECT)) == 0
-            eventually(lambda: self.end_offset(letters) == count, PATIENCE)
+            assert list(eventually(lambda: member.fetch(len(offsets), 500), PATIENCE)) == list(offsets)
+            assert member.ack((offsets[0], offsets[-1], queues.REJECT)) == 0
+            eventually(lambda: self.end_offset(f"dlq.{topic}") == offsets.stop, PATIENCE)
 
     def hang(self, topic):
         """Opens a transaction that no coordinator knows. The broker must not verify transactions."""

@@ -1,6 +1,7 @@
 //! Produces a new record, an edited one, or an exact copy.
 
 use super::record::{self, SHOWN_BYTES, Stored};
+use crate::clients::DELIVERY_TIMEOUT;
 use crate::error::{Error, Result};
 use crate::params::Params;
 use crate::records::json;
@@ -11,9 +12,7 @@ use crate::visit::{Done, Visit, describe_topic};
 use bytes::Bytes;
 use maud::{Markup, html};
 use ottla_client::{OutgoingRecord, Producer, ProducerOptions};
-use std::time::Duration;
 
-const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 const FORMATS: [(&str, &str); 4] =
     [("text", "Text"), ("json", "JSON, checked"), ("hex", "Hex"), ("null", "Null")];
 

@@ -6,12 +6,13 @@
 mod letter;
 mod read;
 
-use crate::{Admin, ClientError, Delivery, FetchedRecord, Producer, ProducerOptions};
-use ottla_types::TopicPartition;
+use crate::{Admin, ApiError, ClientError, Delivery, FetchedRecord, Producer, ProducerOptions};
 use ottla_types::share::DEAD_LETTER_TOPIC;
+use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
+use std::time::Duration;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -20,6 +21,8 @@ pub struct RedriveOptions {
     pub dry_run: bool,
     /// The limit on produced records.
     pub max_records: Option<u64>,
+    /// Replaces the default of [`ProducerOptions::delivery_timeout`].
+    pub delivery_timeout: Option<Duration>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -48,6 +51,8 @@ pub struct Redrive {
     /// Each offset has the hash of its copy, because a recreated topic uses it again.
     seen: BTreeMap<TopicPartition, BTreeSet<(i64, u64)>>,
     originals: read::Originals,
+    /// The source topics that this pass has looked up.
+    partition_counts: BTreeMap<String, usize>,
     report: RedriveReport,
 }
 
@@ -78,7 +83,11 @@ impl Admin {
             // This proves the permission to commit before anything is produced, and postpones the offsets' expiry.
             let starts = unread.iter().map(|(at, offsets)| (at.clone(), offsets.start)).collect();
             self.commit_group_offsets(&progress_group(group), &starts).await?;
-            let options = ProducerOptions { create_topics: false, ..ProducerOptions::default() };
+            let usual = ProducerOptions::default();
+            let delivery_timeout = options.delivery_timeout.unwrap_or(usual.delivery_timeout);
+            let request_timeout = usual.request_timeout.min(delivery_timeout);
+            let options =
+                ProducerOptions { create_topics: false, delivery_timeout, request_timeout, ..usual };
             producer = Some(Producer::new(self.client.clone(), options).await?);
         }
         Ok(Redrive {
@@ -89,6 +98,7 @@ impl Admin {
             remaining_records: options.max_records.unwrap_or(u64::MAX),
             seen: BTreeMap::new(),
             originals: read::Originals::default(),
+            partition_counts: BTreeMap::new(),
             report: RedriveReport { dead_letter_topic: topic, ..RedriveReport::default() },
         })
     }
@@ -99,6 +109,22 @@ impl Redrive {
     #[must_use]
     pub fn report(&self) -> &RedriveReport {
         &self.report
+    }
+
+    /// The offsets in the dead-letter topic that remain for this pass.
+    pub fn unread(&self) -> impl Iterator<Item = (&TopicPartition, &Range<i64>)> {
+        self.unread.iter().filter(|(_, offsets)| !offsets.is_empty())
+    }
+
+    /// Limits the pass to what was [unread](Self::unread) at the start of a dry run. Returns `false`, and leaves
+    /// nothing to read, if the pass would not begin at the same letters.
+    #[must_use]
+    pub fn confine(&mut self, previewed: BTreeMap<TopicPartition, Range<i64>>) -> bool {
+        let is_current = previewed.iter().all(|(at, then)| {
+            self.unread.get(at).is_some_and(|now| now.start == then.start && now.end >= then.end)
+        });
+        self.unread = if is_current { previewed } else { BTreeMap::new() };
+        is_current
     }
 
     /// Handles the letters of one fetch and commits the progress. Returns `false` when the pass has ended.
@@ -166,12 +192,35 @@ impl Redrive {
             };
             record = original;
         }
+        self.check_exists(&source).await?;
         let delivery = match &self.producer {
             Some(producer) => Some(producer.send(letter::outgoing(&source, record)).await?),
             None => None,
         };
         self.remaining_records -= 1;
         Ok(Some(Sent { letter_offset, source, delivery }))
+    }
+
+    /// Bypasses the client's cache, with which the producer would retry a deleted topic until its timeout.
+    async fn check_exists(&mut self, source: &TopicPartition) -> Result<(), ClientError> {
+        let code = ErrorCode::UnknownTopicOrPartition;
+        if !self.partition_counts.contains_key(&source.topic) {
+            let count = match self.admin.client.topic(&source.topic, false).await {
+                Ok(topic) => topic.partitions.len(),
+                Err(error) if error.code() == Some(code) => 0,
+                // A dry run needs no permission on the topic, and the producer reports any other error.
+                Err(_) => usize::MAX,
+            };
+            self.partition_counts.insert(source.topic.clone(), count);
+        }
+        if usize::try_from(source.partition).is_ok_and(|index| index < self.partition_counts[&source.topic]) {
+            return Ok(());
+        }
+        let message = format!(
+            "it does not exist; create it, or skip its letters by resetting the offsets of group {:?}",
+            progress_group(&self.group)
+        );
+        Err(ClientError::refused(format!("partition {source}"), ApiError { code, message: Some(message) }))
     }
 }
 

@@ -1,7 +1,8 @@
 //! Lists the dead letters of a queue, and returns them to their topics.
 
 use super::page_url;
-use crate::error::Result;
+use crate::clients::DELIVERY_TIMEOUT;
+use crate::error::{Error, Result};
 use crate::params::url;
 use crate::records::filter::quoted;
 use crate::records::view::results;
@@ -10,10 +11,15 @@ use crate::view::layout::Page;
 use crate::view::{Tone, empty, form, name, notice, number_cell, table, topic_link};
 use crate::visit::{Done, Visit};
 use maud::html;
-use ottla_client::{RedriveOptions, RedriveReport};
+use ottla_client::{Redrive, RedriveOptions, RedriveReport};
+use ottla_types::TopicPartition;
 use ottla_types::share::{DEAD_LETTER_HEADER_PREFIX, DEAD_LETTER_TOPIC};
+use serde_json::json;
 
 const MAX_RECORDS: u64 = 10_000;
+
+/// A topic, a partition, and the start and end offsets of the letters that a preview covers.
+type Letters = (String, i32, i64, i64);
 
 pub async fn page(visit: &Visit) -> Result<Page> {
     let group = super::describe(visit).await?;
@@ -53,12 +59,17 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     Ok(super::frame(visit, &group, body))
 }
 
-async fn run(visit: &Visit, dry_run: bool, max_records: u64) -> Result<RedriveReport> {
+async fn prepare(visit: &Visit, dry_run: bool) -> Result<Redrive> {
     let mut options = RedriveOptions::default();
-    (options.dry_run, options.max_records) = (dry_run, Some(max_records.min(MAX_RECORDS)));
-    let mut redrive = visit.patient_admin().await?.redrive(visit.params.text("id"), &options).await?;
+    options.dry_run = dry_run;
+    options.max_records = Some(MAX_RECORDS);
+    options.delivery_timeout = Some(DELIVERY_TIMEOUT);
+    Ok(visit.patient_admin().await?.redrive(visit.params.text("id"), &options).await?)
+}
+
+async fn finish(redrive: &mut Redrive) -> Result<()> {
     while redrive.advance().await? {}
-    Ok(redrive.report().clone())
+    Ok(())
 }
 
 fn skipped(report: &RedriveReport) -> String {
@@ -69,13 +80,20 @@ fn skipped(report: &RedriveReport) -> String {
 }
 
 pub async fn redrive_form(visit: &Visit) -> Result<Page> {
-    let (report, back) = (run(visit, true, MAX_RECORDS).await?, page_url(visit, "dead-letters"));
+    let mut dry_run = prepare(visit, true).await?;
+    let letters: Vec<Letters> = dry_run
+        .unread()
+        .map(|(at, offsets)| (at.topic.clone(), at.partition, offsets.start, offsets.end))
+        .collect();
+    finish(&mut dry_run).await?;
+    let (report, back) = (dry_run.report(), page_url(visit, "dead-letters"));
     let total: u64 = report.redriven.values().sum();
     let effect = html! {
+        input type="hidden" name="letters" value=(json!(letters));
         p {
             "This produces "
             b { (count(total, "record")) }
-            " again. Every group of these topics reads them as new records." (skipped(&report))
+            " again. Every group of these topics reads them as new records." (skipped(report))
         }
         @if total == MAX_RECORDS {
             (notice(Tone::Neutral, "This is the most for one step. Repeat it, or use `ottla group redrive`."))
@@ -89,13 +107,9 @@ pub async fn redrive_form(visit: &Visit) -> Result<Page> {
     let body = match total {
         0 => empty(
             "Nothing to redrive",
-            &format!("No record has been given up since the last redrive.{}", skipped(&report)),
+            &format!("No record has been given up since the last redrive.{}", skipped(report)),
         ),
-        _ => form::change(
-            &visit.url(&[("records", &total.to_string())]),
-            effect,
-            form::submit("Redrive", &back),
-        ),
+        _ => form::change(&page_url(visit, "redrive"), effect, form::submit("Redrive", &back)),
     };
     Ok(Page::new("Redrive dead letters", body).under(visit.params.text("id"), &back))
 }
@@ -103,9 +117,19 @@ pub async fn redrive_form(visit: &Visit) -> Result<Page> {
 pub async fn redrive(visit: &Visit) -> Result<Done> {
     // Two passes at once would produce each record twice.
     let _turn = visit.app.redriving.lock().await;
-    let report = run(visit, false, visit.params.required("records")?).await?;
-    Ok(Done::new(
-        page_url(visit, "show"),
-        format!("Redrove {}.{}", count(report.redriven.values().sum::<u64>(), "record"), skipped(&report)),
-    ))
+    let letters: Vec<Letters> =
+        serde_json::from_str(visit.params.text("letters")).map_err(|_| visit.params.invalid("letters"))?;
+    let previewed =
+        letters.iter().map(|(topic, index, start, end)| (TopicPartition::new(topic, *index), *start..*end));
+    let mut redrive = prepare(visit, false).await?;
+    if !redrive.confine(previewed.collect()) {
+        return Err(Error::conflict("Letters were redriven or deleted since the preview. Reload this page."));
+    }
+    let (result, report) = (finish(&mut redrive).await, redrive.report());
+    let done =
+        format!("Redrove {}.{}", count(report.redriven.values().sum::<u64>(), "record"), skipped(report));
+    match result {
+        Ok(()) => Ok(Done::new(page_url(visit, "show"), done)),
+        Err(error) => Err(Error::new(error.status, format!("{} {done}", error.message))),
+    }
 }
