@@ -71,6 +71,29 @@ def test_a_group_waits_for_an_offset_in_an_open_transaction(source, start_mirror
     assert take_one_and_leave(consumer) == b"e"
 
 
+def test_a_group_that_waits_for_its_members_at_the_source_is_named(source, start_mirror):
+    mirror = start_mirror(source, "t")
+    mirror.wait_copied("t")
+    old = member(source)
+    old.commit(old.poll(60), asynchronous=False)
+    new = member(mirror.target)
+    eventually(lambda: 'group "g" waits until its members have left' in str(mirror.describe()["warnings"]), 60)
+    assert new.poll(1) is None
+    old.close()
+    assert take_one_and_leave(new) == b"c"
+    eventually(lambda: "waits until" not in str(mirror.describe()["warnings"]), 60)
+
+
+def test_no_group_waits_after_the_stop_of_a_promoted_topic(source, start_mirror):
+    mirror = start_mirror(source, "t")
+    at.wait_committed(mirror.target, "g", "t", 1)
+    mirror.promote("t")
+    source.brokers[1].kill()
+    mirror.stop("t")
+    assert take_one_and_leave(member(mirror.target)) == b"b"
+    assert "a group waits" not in mirror.target.brokers[1].output(1000)
+
+
 def test_an_offset_beyond_the_copy_is_lowered_until_its_records_arrive(source, start_mirror):
     mirror = start_mirror(source, "t")
     mirror.wait_copied("t")

@@ -3,6 +3,7 @@
 import ssl
 
 import pytest
+from world import clock
 
 from harness import acls, sasl
 from harness.certificates import Authority
@@ -97,3 +98,16 @@ def test_a_trusted_certificate_logs_its_holder_in(tmp_path, client_auth):
             with pytest.raises((ssl.SSLError, ConnectionError)):
                 refused.get("/")
         assert client_auth == "required" or not bare.is_admitted()
+
+
+def test_a_session_lasts_for_eight_hours(tmp_path):
+    node = Node({**acls.AUTHORIZER, "super.users": "User:ANONYMOUS"})
+    wall = clock.Clock(clock.build(tmp_path), tmp_path / "clock")
+    node.environment |= wall.environment()
+    with node, node.wire() as wire:
+        sasl.set_password(wire, "admin", PASSWORD)
+        visitor = eventually(Visitor(node).log_in, PATIENCE)
+        wall.set(8 * 3600 - 300)
+        assert visitor.is_admitted()
+        wall.set(8 * 3600)
+        eventually(lambda: not visitor.is_admitted(), 10)

@@ -104,6 +104,11 @@ def test_a_user_who_may_describe_everything_can_change_nothing(admin, user_with)
     assert {path: (reply.status, reply.body) for path, reply in replies.items() if reply.status != 403} == {}
 
 
+def test_producing_needs_write(leader, user_with, name):
+    reply = user_with(Acl(DESCRIBE, TOPIC, name)).post(f"/topics/{name}/produce", value="unwanted")
+    assert reply.status == 403 and "needs Write on the topic" in reply.body
+
+
 def test_records_need_read(leader, admin, user_with, name):
     user = user_with(Acl(DESCRIBE, TOPIC, name))
     assert "ACL" in user.search(name)["error"]

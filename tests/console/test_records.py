@@ -160,3 +160,9 @@ def test_uncommitted_records_appear_only_on_request_and_with_a_label(page, data,
     submit(page, "Search")
     labelled = ["kept", "Commit marker", "Aborted dropped", "Abort marker", "Not stable open"]
     assert [value.strip() for value in found(page)] == labelled
+
+
+def test_tombstones_are_found(page, data, topic):
+    data.write(topic, [(b"kept", b"nullable"), (b"gone", None), (b"empty", b"")])
+    page.goto(f"/topics/{topic}?q=value=null")
+    assert found(page, "key") == ["gone"]
