@@ -100,10 +100,12 @@ def test_dedicated_controllers_hold_no_partitions_and_follow_the_defaults_of_the
 def test_a_setting_of_a_dedicated_controller_applies_or_is_named():
     controller, broker = nodes = kraft([CONTROLLER, BROKER])
     controller.settings |= {"delete.topic.enable": "false", "log.retention.hours": 9999}
+    controller.settings["ottla.console.read.only"] = "true"
     with running(nodes):
         broker.round_trip()
         assert "TOPIC_DELETION_DISABLED" in broker.failure("topic", "delete", "t", "--yes")
         assert "the brokers apply their own value" in controller.output(1000)
+        assert "a dedicated controller has no console" in controller.output(1000)
         report = check(controller.config_path, KAFKA_AUTHORIZER_CLASS_NAME=acls.AUTHORIZER["authorizer.class.name"])
         assert "super.users lacks User:ANONYMOUS" in str(report)
 

@@ -1,9 +1,14 @@
 """Open pages and sessions while a broker stops and returns."""
 
 import re
+import signal
 
 from playwright.sync_api import expect
 
+from harness.brokers import free_ports
+from harness.cluster import Cluster
+from harness.relays import RelayedCluster
+from harness.waiting import eventually
 from support.actions import found, shows
 from support.data import Data
 from support.nodes import PATIENCE, Node, SecuredCluster
@@ -46,3 +51,40 @@ def test_pages_report_the_outage_of_their_own_broker_and_recover(open_page, watc
         node.restart().ottla("topic", "create", "later")
         expect(page.locator("tbody td:first-child")).to_have_text(["before", "later"])
         expect(page.locator("#offline")).to_be_hidden()
+
+
+def test_a_broker_that_is_cut_off_warns_of_outdated_pages():
+    cluster = RelayedCluster(settings={"broker.session.timeout.ms": 3000, "broker.heartbeat.interval.ms": 300})
+    node = cluster.brokers[3]
+    (node.console_port,) = free_ports(1)
+    node.settings["ottla.console.listener"] = f"127.0.0.1:{node.console_port}"
+    visitor, warning = Visitor(node), "may be outdated, because broker 3"
+    with cluster, Data(cluster.bootstrap) as data:
+        data.create("t", on=3)
+        cluster.isolated.add(3)
+        eventually(lambda: warning in str(visitor.search("t")["warnings"]), PATIENCE)
+        groups = visitor.get("/groups").text
+        assert warning in groups and "None found" in groups
+        assert warning in visitor.get("/topics/unknown-here").text
+        cluster.isolated.clear()
+        eventually(lambda: "No groups yet" in visitor.get("/groups").text, PATIENCE)
+
+
+def test_the_brokers_are_listed_while_one_hangs_and_without_a_quorum():
+    with Cluster(settings={"broker.session.timeout.ms": 300_000}, make=Node) as cluster:
+        eventually(lambda: len(cluster.voters()) == 3, PATIENCE)
+        controller = cluster.brokers[cluster.controller()]
+        hung, other = (node for node in cluster.brokers.values() if node is not controller)
+        visitor = Visitor(controller)
+
+        def row_of(node):
+            return re.search(f"Broker {node.node_id}<.*?</tr>", visitor.get("/brokers").body)[0]
+
+        eventually(lambda: "Permitted" in row_of(other), PATIENCE)
+        hung.process.send_signal(signal.SIGSTOP)
+        assert re.search("(Better|Must) wait", row_of(other))
+        hung.kill()
+        cluster.wait_unlisted(hung.node_id)
+        other.kill()
+        eventually(lambda: "Running" in row_of(controller), PATIENCE)
+        assert "Down" in row_of(hung) and "Does not respond" in row_of(other)

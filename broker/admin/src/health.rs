@@ -67,10 +67,15 @@ pub async fn check(admin: Admin, max_lag_seconds: u32) -> Result<Findings, Clien
         let detail = "its metadata log is using up the reserved space";
         problem(format!("the disk of controller {id} is full"), detail, "free or add space on its volume")
     }));
-    let mut reports = BTreeMap::new();
+    let (mut reports, mut unchecked) = (BTreeMap::new(), Vec::new());
     for (id, result) in settled_reports(&admin, &status).await {
         match result {
             Ok(report) => drop(reports.insert(id, report)),
+            Err(ClientError::Unsupported { .. }) => unchecked.push(problem(
+                format!("broker {id} runs an older version"),
+                "its disks, followers and groups are not checked here",
+                "finish the upgrade; until then, `ottla cluster health` checks them",
+            )),
             Err(error) => problems.push(problem(
                 format!("broker {id} does not respond"),
                 error.to_string(),
@@ -92,7 +97,7 @@ pub async fn check(admin: Admin, max_lag_seconds: u32) -> Result<Findings, Clien
     {
         problems.extend(hanging_transactions(&admin, &reports).await);
     }
-    Ok(Findings { problems, notices: notices(&reports) })
+    Ok(Findings { problems, notices: unchecked.into_iter().chain(notices(&reports)).collect() })
 }
 
 fn stuck_mirror(mirror: &MirrorStatus) -> Option<Problem> {

@@ -14,6 +14,7 @@
 
 mod clients;
 mod error;
+mod gaps;
 mod http;
 mod login;
 mod pages;

@@ -1,6 +1,7 @@
 //! Takes a request through the checks, in their order, to its page or change.
 
 use crate::error::{Error, Result};
+use crate::gaps::cut_off_warning;
 use crate::http::response::{self, Response};
 use crate::http::{Connection, RECEIVE_TIMEOUT, assets, guard};
 use crate::login::{self, Identity};
@@ -51,7 +52,7 @@ async fn visit(app: &Rc<App>, who: Identity, path: &str, params: Params) -> Resu
         path: path.to_owned(),
         params,
         client,
-        silent: Default::default(),
+        missing: Default::default(),
         _turn,
     })
 }
@@ -75,7 +76,7 @@ async fn get(app: &Rc<App>, connection: &Connection, request: &Parts, params: Pa
         if let ["topics", topic, "download"] = pages::segments(path)[..] {
             return pages::record::download(&visit, topic).await;
         }
-        let page = pages::show(&visit).await?.missing_brokers(&visit.silent.take());
+        let page = pages::show(&visit).await?.with_warnings(&visit.warnings());
         Ok(response::html(StatusCode::OK, layout::render(app, &who, path, page)))
     };
     let late = |_| {
@@ -85,7 +86,8 @@ async fn get(app: &Rc<App>, connection: &Connection, request: &Parts, params: Pa
     };
     let rendered = timeout(PAGE_TIMEOUT, render).await.unwrap_or_else(late);
     Ok(rendered.unwrap_or_else(|error| {
-        response::html(error.status, layout::render(app, &who, path, Page::of_error(&error)))
+        let page = Page::of_error(&error).with_warnings(cut_off_warning(&app.gateway).as_slice());
+        response::html(error.status, layout::render(app, &who, path, page))
     }))
 }
 

@@ -3,13 +3,15 @@
 use crate::App;
 use crate::clients::{REQUEST_TIMEOUT, UserClient};
 use crate::error::{Error, Result, only};
+use crate::gaps::{Absence, MissingBrokers, cut_off_warning};
 use crate::login::Identity;
 use crate::params::Params;
+use crate::view::empty;
 use futures::future::join_all;
+use maud::Markup;
 use ottla_client::activity::{Activity, ManagedKind, ManagedResources, Query};
 use ottla_client::{Admin, ClientError, TopicDescription};
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -22,8 +24,7 @@ pub struct Visit {
     pub path: String,
     pub params: Params,
     pub client: Rc<UserClient>,
-    /// The brokers that have failed to answer during this request.
-    pub silent: RefCell<BTreeSet<i32>>,
+    pub missing: MissingBrokers,
     /// The request's place among those of its user, and among all.
     pub _turn: [Option<tokio::sync::OwnedSemaphorePermit>; 2],
 }
@@ -68,6 +69,20 @@ impl Visit {
         )
     }
 
+    /// The reasons why this page may lack something. The brokers must have been asked before.
+    pub fn warnings(&self) -> Vec<String> {
+        cut_off_warning(&self.app.gateway).into_iter().chain(self.missing.warnings()).collect()
+    }
+
+    /// The empty state of a list to which every broker contributes.
+    pub fn none_anywhere(&self, title: &str, advice: &str) -> Markup {
+        if self.warnings().is_empty() {
+            empty(title, &self.with_acl_hint(advice))
+        } else {
+            empty("None found", "There may be some on the brokers that this page leaves out.")
+        }
+    }
+
     /// The URL of this page, with some parameters replaced.
     pub fn url(&self, changes: &[(&str, &str)]) -> String {
         self.params.url(&self.path, changes)
@@ -79,14 +94,15 @@ impl Visit {
         ask: impl AsyncFn(i32) -> std::result::Result<T, ClientError>,
     ) -> Result<BTreeMap<i32, T>> {
         let mut ids = self.admin().client().broker_ids().await?;
-        ids.retain(|id| !self.silent.borrow().contains(id));
+        ids.retain(|id| !self.missing.contains(*id));
         let results = join_all(ids.iter().map(|id| tokio::time::timeout(BROKER_TIMEOUT, ask(*id)))).await;
         let mut answers = BTreeMap::new();
         for (id, result) in ids.into_iter().zip(results) {
-            match result.map(|answer| answer.map_err(Error::from)) {
+            match result.map(|answer| answer.map_err(|error| (Absence::of(&error), Error::from(error)))) {
                 Ok(Ok(answer)) => _ = answers.insert(id, answer),
-                Ok(Err(error)) if error.is_denial() => return Err(error),
-                _ => _ = self.silent.borrow_mut().insert(id),
+                Ok(Err((_, error))) if error.is_denial() => return Err(error),
+                Ok(Err((absence, _))) => self.missing.insert(id, absence),
+                Err(_) => self.missing.insert(id, Absence::Silent),
             }
         }
         Ok(answers)

@@ -112,8 +112,20 @@ impl Admin {
 
     /// Returns the cluster id and the live brokers.
     pub async fn describe_cluster(&self) -> Result<ClusterDescription, ClientError> {
-        let connection = self.client.any().await?;
-        let response = connection.send(DescribeClusterRequest::default()).await?;
+        self.describe_cluster_with(DescribeClusterRequest::default()).await
+    }
+
+    /// Lists the brokers, including the fenced ones. It needs no controller.
+    pub async fn registered_brokers(&self) -> Result<Vec<NodeDescription>, ClientError> {
+        let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
+        Ok(self.describe_cluster_with(request).await?.brokers)
+    }
+
+    async fn describe_cluster_with(
+        &self,
+        request: DescribeClusterRequest,
+    ) -> Result<ClusterDescription, ClientError> {
+        let response = self.client.any().await?.send(request).await?;
         let message = response.error_message.as_ref().map(|text| text.as_str());
         ApiError::check(response.error_code, message)
             .map_err(|error| ClientError::refused("the cluster's description", error))?;

@@ -120,7 +120,13 @@ impl Admin {
             }
         }
         let requests = by_leader.into_iter().map(|(broker, partitions)| async move {
-            list_offsets(&self.client.broker(broker).await?, &partitions, spec, isolation).await
+            match self.client.broker(broker).await {
+                Err(ClientError::Unsupported { .. }) => Ok(partitions
+                    .into_iter()
+                    .map(|(at, _)| (at, Err(ErrorCode::UnsupportedVersion)))
+                    .collect()),
+                connection => list_offsets(&connection?, &partitions, spec, isolation).await,
+            }
         });
         offsets.extend(join_all(requests).await.into_iter().flatten().flatten());
         offsets

@@ -2,6 +2,7 @@
 
 use super::topics::settings;
 use crate::error::{Error, Result};
+use crate::gaps::Absence;
 use crate::view::format::{capitalized, count, number, or_dash};
 use crate::view::layout::Page;
 use crate::view::{
@@ -34,14 +35,17 @@ pub async fn list(visit: &Visit) -> Result<Page> {
         rows.push(html! { tr {
             td { a href={ "/brokers/" (broker.id) } { "Broker " (broker.id) } small { (broker.address) } }
             td {
-                @if visit.silent.borrow().contains(&broker.id) && !broker.fenced { (silent()) }
-                @else { (state(broker, status.controller)) }
+                @match visit.missing.get(broker.id).filter(|_| !broker.fenced) {
+                    Some(Absence::Silent) => (silent()),
+                    Some(Absence::Older) => { (state(broker, status.controller)) " " (older()) },
+                    None => (state(broker, status.controller)),
+                }
             }
             td { (or_dash(broker.rack.as_ref())) }
             (number_cell(Some(broker.leaders)))
             td.number { (number(broker.in_sync)) " of " (number(broker.replicas)) }
             (disks_cell(disks.get(&broker.id)))
-            td.wrap { (restart(&admin, broker).await) }
+            td.wrap { (restart(visit, &admin, broker).await) }
         } });
     }
     let body = html! {
@@ -56,9 +60,14 @@ pub async fn list(visit: &Visit) -> Result<Page> {
 
 /// Shows what the brokers themselves can tell.
 async fn without_controller(visit: &Visit, disks: &BTreeMap<i32, Disks>, error: &Error) -> Result<Page> {
-    let rows = html! { @for broker in visit.admin().describe_cluster().await?.brokers { tr {
+    let rows = html! { @for broker in visit.admin().registered_brokers().await? { tr {
         td { "Broker " (broker.id) small { (broker.host) ":" (broker.port) } }
-        td { @if disks.contains_key(&broker.id) { (badge(Tone::Neutral, "Running")) } @else { (silent()) } }
+        td { @match visit.missing.get(broker.id) {
+            Some(Absence::Silent) => (silent()),
+            Some(Absence::Older) => (older()),
+            None if disks.contains_key(&broker.id) => (badge(Tone::Neutral, "Running")),
+            None => (badge(Tone::Bad, "Down")),
+        } }
         (disks_cell(disks.get(&broker.id)))
     } } };
     Ok(Page::new(
@@ -70,6 +79,10 @@ async fn without_controller(visit: &Visit, disks: &BTreeMap<i32, Disks>, error: 
 
 fn silent() -> Markup {
     badge(Tone::Bad, "Does not respond")
+}
+
+fn older() -> Markup {
+    badge(Tone::Neutral, "Older version")
 }
 
 fn disks_cell(disks: Option<&Disks>) -> Markup {
@@ -107,7 +120,7 @@ fn disk(dir: &LogDir, report: &BrokerReport) -> Markup {
 }
 
 /// The permit that a broker holds, or whether it would get one.
-async fn restart(admin: &Admin, broker: &BrokerStatus) -> Markup {
+async fn restart(visit: &Visit, admin: &Admin, broker: &BrokerStatus) -> Markup {
     if let Some(permit) = &broker.permit {
         let title = if permit.forced { "Holds a forced permit" } else { "Holds a permit" };
         return html! {
@@ -115,6 +128,7 @@ async fn restart(admin: &Admin, broker: &BrokerStatus) -> Markup {
             small { (name(&permit.reason)) ", for " (time::format_duration(permit.expires_in_ms)) }
         };
     }
+    let adds_no_outage = broker.fenced || visit.missing.ids(Absence::Silent) == [broker.id];
     let question = PermitRequest {
         broker: broker.id,
         broker_epoch: None,
@@ -134,7 +148,13 @@ async fn restart(admin: &Admin, broker: &BrokerStatus) -> Markup {
                 }
             }
         },
-        Ok(_) => "Permitted",
+        // The controller counts on a broker until it has missed its heartbeats.
+        Ok(_) => @match visit.missing.named(Absence::Silent).filter(|_| !adds_no_outage) {
+            Some(brokers) => {
+                (badge(Tone::Warning, "Better wait")) small { (brokers) " did not respond" }
+            },
+            None => "Permitted",
+        },
         Err(_) => "–",
     } }
 }

@@ -2,6 +2,7 @@
 
 use super::{groups, topics};
 use crate::error::Result;
+use crate::gaps::Absence;
 use crate::view::format::{capitalized, number};
 use crate::view::layout::Page;
 use crate::view::{Tone, figures, form, format, graph, notice, prose, section, table, topic_link};
@@ -41,10 +42,10 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     let body = html! {
         (health)
         (figures(&[
-            ("Live brokers", number(history.len())),
+            ("Live brokers", number(history.len() + visit.missing.ids(Absence::Older).len())),
             ("Topics", number(topics.len())),
             ("Partitions", number(topics.iter().map(|row| row.topic.partitions.len()).sum::<usize>())),
-            ("Groups", number(groups.len())),
+            ("Groups", format::or_dash(visit.missing.is_empty().then(|| number(groups.len())))),
             ("Size", format::or_dash(size.map(text::bytes))),
         ]))
         (graph::section(visit, "Traffic", html! {

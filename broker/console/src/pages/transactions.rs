@@ -5,7 +5,7 @@ use crate::params::url;
 use crate::view::format::or_dash;
 use crate::view::layout::Page;
 use crate::view::list::{Column, List};
-use crate::view::{Tone, badge, empty, form, format, name, notice, table, topic_link};
+use crate::view::{Tone, badge, form, format, name, notice, table, topic_link};
 use crate::visit::{Done, Visit};
 use futures::future::join_all;
 use maud::{Markup, html};
@@ -41,9 +41,9 @@ pub async fn list(visit: &Visit) -> Result<Page> {
             .map(|it| admin.describe_transaction(&it.transactional_id)),
     )
     .await;
-    let none = empty(
+    let none = visit.none_anywhere(
         if shows_all { "No transactions" } else { "No open transactions" },
-        &visit.with_acl_hint("A producer with a `transactional.id` appears here."),
+        "A producer with a `transactional.id` appears here.",
     );
     let body = html! {
         div.stack {
@@ -81,7 +81,7 @@ fn partitions(all: &[TopicPartition]) -> String {
 }
 
 async fn hanging(visit: &Visit) -> Result<Markup> {
-    if !visit.silent.borrow().is_empty() {
+    if !visit.missing.is_empty() {
         return Err(Error::unavailable("That needs every broker."));
     }
     let admin = visit.patient_admin().await?;

@@ -4,8 +4,10 @@ use super::pace;
 use crate::App;
 use crate::clients::UserClient;
 use crate::error::{Error, Result};
+use crate::gaps::cut_off_warning;
 use crate::login::Identity;
 use crate::visit::describe_topic;
+use ottla_admin::text::abbreviate;
 use ottla_client::{Admin, Batches, Isolation, OffsetSpec};
 use ottla_records::control::{self, ControlRecord, Marker};
 use ottla_records::{BatchError, BatchHeader, RecordBatch, RecordRef};
@@ -146,17 +148,22 @@ impl Reader {
     }
 
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        let unreachable = self.unreachable.values().next().map(|code| {
-            let indexes =
-                ottla_admin::text::abbreviate(&Vec::from_iter(self.unreachable.keys().map(i32::to_string)));
-            match self.unreachable.len() {
-                1 => format!("Partition {indexes} is left out, because its leader does not answer ({code})."),
-                _ => format!(
-                    "Partitions {indexes} are left out, because their leaders do not answer ({code})."
-                ),
-            }
+        let mut by_cause = BTreeMap::<_, Vec<_>>::new();
+        for (index, code) in &self.unreachable {
+            let cause = match code {
+                ErrorCode::UnsupportedVersion => "runs an older version".to_owned(),
+                code => format!("does not answer ({code})"),
+            };
+            by_cause.entry(cause).or_default().push(index.to_string());
+        }
+        let unreachable = by_cause.into_iter().map(|(cause, indexes)| match &indexes[..] {
+            [index] => format!("Partition {index} is left out, because its leader {cause}."),
+            _ => format!(
+                "Partitions {} are left out, because the leader of each {cause}.",
+                abbreviate(&indexes)
+            ),
         });
-        unreachable.into_iter().chain(self.gaps.iter().cloned())
+        cut_off_warning(&self.gateway).into_iter().chain(unreachable).chain(self.gaps.iter().cloned())
     }
 
     /// Shows every record and marker in `range` to `visit`, by ascending offset.

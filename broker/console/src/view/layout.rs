@@ -6,9 +6,8 @@ use crate::error::Error;
 use crate::http::assets::DIRECTORY;
 use crate::login::Identity;
 use maud::{DOCTYPE, Markup, html};
-use ottla_admin::{escape, text};
+use ottla_admin::escape;
 use ottla_types::security::Principal;
-use std::collections::BTreeSet;
 
 /// The title, the path and the icon of each part of the console.
 const SECTIONS: [(&str, &str, &str); 7] = [
@@ -55,16 +54,12 @@ impl Page {
         Self { is_live, ..Self::new(error.title(), html! { div #error { (empty(title, &error.message)) } }) }
     }
 
-    pub fn missing_brokers(self, silent: &BTreeSet<i32>) -> Self {
-        let ids = text::ids(&Vec::from_iter(silent.iter().copied()));
-        let text = format!(
-            "This page is incomplete, because broker {ids} did not respond. During an upgrade, it may still \
-             run a version without a console."
-        );
+    pub fn with_warnings(self, warnings: &[String]) -> Self {
+        let text = warnings.join(" ");
         // The element is always there, so that a refresh finds the others in their places.
         Self {
             body: html! {
-                div hidden[silent.is_empty()] { @if !silent.is_empty() { (notice(Tone::Warning, &text)) } }
+                div hidden[text.is_empty()] { @if !text.is_empty() { (notice(Tone::Warning, &text)) } }
                 (self.body)
             },
             ..self

@@ -50,6 +50,8 @@ impl Broker {
             sessions: services.console_sessions.clone(),
             peers: self.peers.clone(),
             replicas: services.replicas.clone(),
+            lease: services.registration.lease.clone(),
+            metadata: services.metadata.clone(),
             local: LocalConnector::new(&self.server),
             tls: self.server.tls_of(CONSOLE),
             searching_session: Default::default(),

@@ -78,6 +78,8 @@ impl BrokerConfig {
             key == "process.roles" && self.role() == NodeRole::Combined && self.settings.list(key).len() == 1;
         let reason = unkept_promise(key, value)
             .or(is_of_controller.then_some("only the value on the controllers applies"))
+            .or((is_of_broker && key.starts_with("ottla.console."))
+                .then_some("a dedicated controller has no console"))
             .or(is_of_broker.then_some("the brokers apply their own value"))
             .or(has_other_role
                 .then_some("this node has both roles, because it listens for both clients and the quorum"));

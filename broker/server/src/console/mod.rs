@@ -9,6 +9,8 @@ pub use sessions::SESSION_LIFETIME_MS;
 
 use crate::authentication::Authenticator;
 use crate::config::{BrokerConfig, ConsoleConfig, Endpoint, MemoryBudget};
+use crate::membership::lease::Lease;
+use crate::metadata::Metadata;
 use crate::network::delegation::{CONSOLE, LocalConnector};
 use crate::network::{ConnectionInfo, TlsListener};
 use crate::process::clock::Clock;
@@ -33,6 +35,8 @@ pub struct Gateway {
     pub(crate) sessions: Arc<sessions::Sessions>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) replicas: Arc<Replicas>,
+    pub(crate) lease: Arc<Lease>,
+    pub(crate) metadata: Arc<Metadata>,
     pub(crate) local: LocalConnector,
     pub(crate) tls: Option<Arc<TlsListener>>,
     pub(crate) searching_session: tokio::sync::Mutex<()>,
@@ -60,6 +64,11 @@ impl Gateway {
     /// Whether this broker has received records within the last second or two.
     pub fn has_producers(&self) -> bool {
         self.replicas.pacing.has_producers(self.clock.now_ms())
+    }
+
+    /// Whether the cluster may have changed, or replaced this broker, without its knowledge.
+    pub fn is_cut_off(&self) -> bool {
+        self.lease.check(&self.metadata.image()).is_err()
     }
 
     pub fn memory(&self) -> MemoryBudget {

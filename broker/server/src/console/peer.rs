@@ -60,21 +60,29 @@ pub fn serve(call: Call, sessions: Option<&Sessions>, connection: &ConnectionInf
 }
 
 impl Gateway {
-    /// Connects with this broker's own credentials, and makes one call.
+    /// Connects with this broker's own credentials, and makes one call. An older broker fails with `Unsupported`.
     pub(super) async fn call(
         &self,
         address: &str,
         options: &ClientOptions,
         call: Call,
     ) -> Result<(Connection, Reply), ClientError> {
-        let connection = Connection::open_raw(address, &self.peers.data.connector.secure(options)).await?;
+        let (key, options) = (ApiKey::PeerConsole, self.peers.data.connector.secure(options));
         let body = wire::to_json(&Request { cluster_id: self.cluster_id().to_owned(), call });
-        let reply = connection.exchange_raw(ApiKey::PeerConsole, 0, &body, options.connect_timeout).await?;
-        let refused = |_| ClientError::Closed {
-            address: address.to_owned(),
-            reason: Some("it does not accept this broker".to_owned()),
-        };
-        Ok((connection, wire::from_json(&reply).map_err(refused)?))
+        let mut connection = Connection::open_raw(address, &options).await?;
+        let mut reply = connection.exchange_raw(key, 0, &body, options.connect_timeout).await;
+        if let Err(ClientError::Closed { .. }) = reply {
+            // A broker that is stopping, or has too many connections, does not answer ApiVersions either.
+            connection = Connection::open(address, &options).await?;
+            reply = connection.exchange_raw(key, 0, &body, options.connect_timeout).await;
+        }
+        let address = address.to_owned();
+        if let Err(ClientError::Closed { .. }) = reply {
+            return Err(ClientError::Unsupported { address, key, offered: "none".to_owned() });
+        }
+        let refused =
+            |_| ClientError::Closed { address, reason: Some("it does not accept this broker".to_owned()) };
+        Ok((connection, wire::from_json(&reply?).map_err(refused)?))
     }
 
     /// Returns the replies of the other brokers that respond in time.

@@ -70,7 +70,7 @@ fn state(state: &str) -> Markup {
 }
 
 pub fn none(visit: &Visit) -> Markup {
-    empty("No groups yet", &visit.with_acl_hint("A group appears when a consumer joins it."))
+    visit.none_anywhere("No groups yet", "A group appears when a consumer joins it.")
 }
 
 pub fn cells(group: &GroupActivity) -> Markup {

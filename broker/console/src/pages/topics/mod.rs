@@ -57,7 +57,7 @@ fn replicas(topic: &TopicDescription) -> usize {
 
 /// False if the size of a partition is unknown. The brokers must have been asked before.
 fn is_measured(visit: &Visit, topic: &TopicDescription) -> bool {
-    topic.partitions.iter().all(|it| it.leader >= 0 && !visit.silent.borrow().contains(&it.leader))
+    topic.partitions.iter().all(|it| it.leader >= 0 && !visit.missing.contains(it.leader))
 }
 
 fn trouble(partitions: &[PartitionDescription]) -> Markup {
@@ -156,7 +156,8 @@ pub async fn traffic(visit: &Visit, name: &str) -> Result<Page> {
     let (topic, period) = (Topic::read(visit, name).await?, graph::period(visit));
     let history = visit.activity(Query::Traffic { topic: Some(name.to_owned()), period }).await?;
     let readers = List::new(visit, &groups::COLUMNS, groups::reading(visit, name).await?);
-    let none = empty("No group reads this topic", "A group appears here when it has committed an offset.");
+    let none = visit
+        .none_anywhere("No group reads this topic", "A group appears here when it has committed an offset.");
     let body = html! {
         (graph::section(visit, "Traffic", graph::traffic(&history, period)))
         (section("Groups", readers.table(none, groups::cells)))

@@ -45,7 +45,7 @@ pub async fn page(visit: &Visit, name: &str) -> Result<Page> {
     let brokers = Vec::from_iter(
         racks.into_iter().map(|(id, rack)| (rack.filter(|_| has_racks), id)).collect::<BTreeSet<_>>(),
     );
-    let reachable = list.rows.iter().filter(|it| !visit.silent.borrow().contains(&it.leader));
+    let reachable = list.rows.iter().filter(|it| !visit.missing.contains(it.leader));
     let shown: Vec<_> = reachable.map(|it| TopicPartition::new(name, it.index)).collect();
     let find = |spec| admin.offsets_of(&shown, spec, Isolation::ReadUncommitted);
     let offsets: [_; 2] = tokio::join!(find(OffsetSpec::Earliest), find(OffsetSpec::Latest)).into();
