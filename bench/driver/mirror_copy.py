@@ -66,6 +66,7 @@ def _measure(
         "cpu_s_per_gb": (destination.cpu + worker.cpu) / gigabytes,
         "worker_cpu_s_per_gb": worker.cpu / gigabytes,
         "source_cpu_s_per_gb": source.cpu / gigabytes,
+        "stolen_cores": source.steal / source.seconds,
     }
 
 

@@ -6,7 +6,7 @@ import statistics
 import time
 from pathlib import Path
 
-from . import clusters, mirror_copiers, mirror_source, systems, traffic
+from . import clusters, mirror_copiers, mirror_source, proc, systems, traffic
 from .mirror_copiers import Mirror
 from .mirror_source import PARTITIONS, RECORD_BYTES
 from .steady_scenarios import scratch_folder
@@ -28,17 +28,20 @@ def _under_load(system: str, shape: Shape, seconds: float, warmup_seconds: float
         mirror_source.wait_copied(copier.cluster, topic, PARTITIONS)
         # The source and three replicas store each record.
         systems.back_pages(int(4 * shape.rate * RECORD_BYTES * (seconds + warmup_seconds)))
-        seen = traffic.measure(
-            shape,
-            topic=topic,
-            bootstrap=mirror_source.broker().bootstrap,
-            copy_at=copier.cluster.bootstrap,
-            pids=",".join(map(str, [*idle, *copier.worker_pids])),
-            seconds=seconds,
-            warmup_seconds=warmup_seconds,
-        )
+        with proc.Cost() as cost:
+            seen = traffic.measure(
+                shape,
+                topic=topic,
+                bootstrap=mirror_source.broker().bootstrap,
+                copy_at=copier.cluster.bootstrap,
+                pids=",".join(map(str, [*idle, *copier.worker_pids])),
+                seconds=seconds,
+                warmup_seconds=warmup_seconds,
+            )
         return {
             **{key: seen[key] for key in ("lag_p50_ms", "lag_p99_ms", "e2e_p99_ms", "cores", "client_cores")},
+            "source_ack_p99_ms": seen["ack_p99_ms"],
+            "stolen_cores": cost.steal / cost.seconds,
             "sustained": seen["acks_per_s"] / shape.rate,
             "broker_mib": max(_kibibytes(pid, "VmHWM") - before for pid, before in idle.items()) / 1024,
             "worker_mib": sum(_kibibytes(pid, "VmRSS") for pid in copier.worker_pids) / 1024,
