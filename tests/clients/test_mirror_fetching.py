@@ -51,6 +51,26 @@ def test_a_copy_resumes_under_a_quota_that_admits_one_batch_at_a_time(source, st
     mirror.assert_equal(name)
 
 
+def test_a_copy_beside_a_producer_takes_batches_of_every_size(source, start_mirror, name):
+    def is_copied_beside_a_producer():
+        at.write(mirror.target, "local", "x")
+        return all(row["end_offset"] == len(sizes) for row in mirror.partitions(name))
+
+    sizes = [200_000, 900_000, 10, 300_000, 140_000] * 3
+    source.create(name, 2)
+    mirror = start_mirror(source, name)
+    mirror.target.create("local")
+    mirror.pause(name)
+    mirror.wait_state(name, "PAUSED")
+    for partition in range(2):
+        for size in sizes:
+            at.write(source, name, ["a" * size], partition)
+    assert not is_copied_beside_a_producer()
+    mirror.resume(name)
+    eventually(is_copied_beside_a_producer, 60)
+    mirror.assert_equal(name)
+
+
 def test_a_lost_session_is_replaced(source, start_mirror, name):
     def idle_session():
         request = proxy.seen("Fetch")[-1].request()

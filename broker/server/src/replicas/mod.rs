@@ -12,7 +12,7 @@ pub mod maintenance;
 pub mod mirror;
 pub mod move_dirs;
 mod move_quota;
-mod pacing;
+pub(crate) mod pacing;
 pub mod partition;
 pub mod quota;
 pub mod read;

@@ -5,8 +5,16 @@ use std::time::Duration;
 
 /// The source, the network and the followers spend several times as long on a batch as its append takes.
 const PAUSE_PER_WORK: u32 = 16;
-/// A fetcher appends about 1 MiB at a time, so pauses never take it below 20 MB/s.
-const MAX_PAUSE: Duration = Duration::from_millis(50);
+/// Pauses alone never take a fetcher below 25 MB/s, and small fetches alone never below 100 MB/s.
+const MAX_PAUSE_NS_PER_BYTE: u64 = 40;
+const FETCH_BYTES_PER_US: u128 = 100;
+const MIN_FETCH_BYTES: i32 = 256 << 10;
+
+/// The size of a fetch after a pause. A producer's request may wait behind all of it, here and at the followers,
+/// so it is as small as the distance to the source allows.
+pub fn paced_fetch_bytes(round_trip: Duration) -> i32 {
+    i32::try_from(round_trip.as_micros() * FETCH_BYTES_PER_US).unwrap_or(i32::MAX).max(MIN_FETCH_BYTES)
+}
 
 #[derive(Debug, Default)]
 pub struct Pacing {
@@ -27,8 +35,9 @@ impl Pacing {
     }
 
     /// The pause after an append that took `work`. A busier broker works longer, and so pauses longer.
-    pub fn pause_after(&self, work: Duration, now_ms: u64) -> Option<Duration> {
-        self.has_producers(now_ms).then(|| (work * PAUSE_PER_WORK).min(MAX_PAUSE))
+    pub fn pause_after(&self, work: Duration, bytes: usize, now_ms: u64) -> Option<Duration> {
+        let longest = Duration::from_nanos(bytes as u64 * MAX_PAUSE_NS_PER_BYTE);
+        self.has_producers(now_ms).then(|| (work * PAUSE_PER_WORK).min(longest))
     }
 }
 
@@ -39,10 +48,19 @@ mod tests {
     #[test]
     fn a_copy_pauses_only_beside_producers_and_never_for_long() {
         let (pacing, work) = (Pacing::default(), Duration::from_millis(1));
-        assert_eq!(pacing.pause_after(work, 0), None);
+        assert_eq!(pacing.pause_after(work, 1_000_000, 0), None);
         pacing.record_produce(5_900);
-        assert_eq!(pacing.pause_after(work, 6_900), Some(work * PAUSE_PER_WORK));
-        assert_eq!(pacing.pause_after(Duration::from_secs(1), 6_900), Some(MAX_PAUSE));
-        assert_eq!(pacing.pause_after(work, 7_000), None);
+        assert_eq!(pacing.pause_after(work, 1_000_000, 6_900), Some(work * PAUSE_PER_WORK));
+        assert_eq!(
+            pacing.pause_after(Duration::from_secs(1), 1_000_000, 6_900),
+            Some(Duration::from_millis(40))
+        );
+        assert_eq!(pacing.pause_after(work, 1_000_000, 7_000), None);
+    }
+
+    #[test]
+    fn a_distant_source_is_asked_for_more_at_a_time() {
+        let sizes = [1, 30, 60_000].map(|ms| paced_fetch_bytes(Duration::from_millis(ms)));
+        assert_eq!(sizes, [MIN_FETCH_BYTES, 3_000_000, i32::MAX]);
     }
 }

@@ -14,37 +14,43 @@ use tokio::time::Instant;
 
 /// A follower stays in the ISR only if it reaches the end of the log now and then.
 const MAX_UNREPLICATED_BYTES: usize = 8 << 20;
+const LARGE_APPEND_BYTES: usize = 128 << 10;
 
 impl SourceFetcher {
+    /// Returns true if it has paused for the producers of this broker.
     pub(super) async fn apply(
         &mut self,
         partitions: BTreeMap<TopicIdPartition, (FetchResult, Bytes)>,
         sent_ms: TimestampMs,
-    ) {
-        let mut postponed = Vec::new();
+    ) -> bool {
+        let (mut postponed, mut has_paused) = (Vec::new(), false);
         for (id, (fetched, records)) in partitions {
-            let is_large = records.len() > PARTITION_FETCH_BYTES as usize / 8;
-            let began = Instant::now();
+            let (bytes, began) = (records.len(), Instant::now());
             if let Some(append) =
                 self.attempt(id, |link, stream| stream.plan(link, &fetched, records, sent_ms))
             {
                 postponed.extend(self.append_or_report(id, append).map(|append| (id, append)));
             }
-            if is_large {
-                self.give_way(id, began).await;
+            if bytes > LARGE_APPEND_BYTES {
+                has_paused |= self.give_way(id, bytes, began).await;
             }
         }
         self.append_reported(postponed).await;
+        has_paused
     }
 
     /// A partition that has caught up, or for whose promotion producers wait, is not slowed.
-    async fn give_way(&self, id: TopicIdPartition, began: Instant) {
+    async fn give_way(&self, id: TopicIdPartition, bytes: usize, began: Instant) -> bool {
         let is_behind =
             |it: &Stream| it.position < it.source_end && it.copy.mirrored.state() == MirrorState::Mirroring;
-        match self.link.broker.replicas.pacing.pause_after(began.elapsed(), self.link.broker.clock.now_ms()) {
-            Some(pause) if self.streams.get(&id).is_some_and(is_behind) => tokio::time::sleep(pause).await,
-            _ => tokio::task::yield_now().await,
-        }
+        let broker = &self.link.broker;
+        let pause = broker.replicas.pacing.pause_after(began.elapsed(), bytes, broker.clock.now_ms());
+        let Some(pause) = pause.filter(|_| self.streams.get(&id).is_some_and(is_behind)) else {
+            tokio::task::yield_now().await;
+            return false;
+        };
+        tokio::time::sleep(pause).await;
+        true
     }
 
     /// Runs a step of a stream, and ends the stream if it objects.

@@ -13,6 +13,7 @@ use super::router::Assignment;
 use super::transitions::REPORTS_PER_REQUEST;
 use crate::replicas::Partition;
 use crate::replicas::mirror::LocalCopy;
+use crate::replicas::pacing::paced_fetch_bytes;
 use ottla_client::{ClientError, Connection};
 use ottla_core::controller::{MirrorCommand, PartitionEvent, PartitionReport};
 use ottla_core::fetch_session::{ClientSession, FetchPartition};
@@ -114,6 +115,8 @@ pub(super) struct SourceFetcher {
     upkeep_at: Instant,
     /// The last partition that had records. Without a session, the next request begins after it.
     served: Option<TopicIdPartition>,
+    /// The limit of the next fetch, while this fetcher gives way to producers.
+    paced_bytes: Option<i32>,
     share: Arc<()>,
 }
 
@@ -132,6 +135,7 @@ impl SourceFetcher {
             reports,
             upkeep_at,
             served: None,
+            paced_bytes: None,
             share,
         }
     }
@@ -197,7 +201,9 @@ impl SourceFetcher {
         let (mut request, sent_ms) = (self.session.request(), self.link.broker.clock.wall_ms());
         let served = request.partitions.partition_point(|(id, _)| Some(*id) <= self.served);
         request.partitions.rotate_left(served);
-        let response = wire.fetch(request, wait).await?;
+        let sent = Instant::now();
+        let response = wire.fetch(request, wait, self.paced_bytes).await?;
+        let round_trip = sent.elapsed();
         if self.session.handle_response(response.error, response.session_id).is_err() {
             self.explain_delay(&format!("a new fetch session ({})", response.error));
             sleep(SESSION_BACKOFF).await;
@@ -210,7 +216,8 @@ impl SourceFetcher {
         let last = with_records.map(|(id, _)| *id).max_by_key(|id| (Some(*id) <= self.served, *id));
         self.served = last.or(self.served);
         self.confirm(wire, &response, sent_ms).await?;
-        self.apply(response.partitions, sent_ms).await;
+        let has_paused = self.apply(response.partitions, sent_ms).await;
+        self.paced_bytes = has_paused.then(|| paced_fetch_bytes(round_trip));
         if !response.is_throttled && Instant::now() >= self.upkeep_at {
             self.upkeep(wire, sent_ms).await?;
         }

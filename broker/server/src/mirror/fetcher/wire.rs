@@ -75,7 +75,7 @@ impl Wire {
         let (request, mut attempts) =
             (SessionRequest { header: SessionHeader::LEGACY, partitions, forgotten: Vec::new() }, 0);
         loop {
-            let response = self.fetch(request.clone(), Duration::ZERO).await?;
+            let response = self.fetch(request.clone(), Duration::ZERO, None).await?;
             self.until_unthrottled().await;
             attempts += 1;
             if !response.is_throttled || !response.partitions.is_empty() || attempts == THROTTLED_PROBES {
@@ -95,6 +95,7 @@ impl Wire {
         &mut self,
         mut request: SessionRequest<TopicIdPartition>,
         wait: Duration,
+        paced_bytes: Option<i32>,
     ) -> Result<Response, ClientError> {
         self.until_unthrottled().await;
         let version = self.connection.version(ApiKey::Fetch, self.max_version)?;
@@ -107,7 +108,7 @@ impl Wire {
         let request = session_request(&request, |id| self.topics[&id].clone())
             .with_max_wait_ms(wait.as_millis() as i32)
             .with_min_bytes(1)
-            .with_max_bytes(self.max_bytes);
+            .with_max_bytes(self.max_bytes.min(paced_bytes.unwrap_or(i32::MAX)));
         let response = self.connection.send_with(request, version, wait).await?;
         let throttle = Duration::from_millis(response.throttle_time_ms.max(0).unsigned_abs().into());
         self.throttled_until = Instant::now() + throttle.min(MAX_THROTTLE);
