@@ -42,7 +42,9 @@ impl Guard {
     /// Returns the `response` of an AdmissionReview. A rollback that cannot be checked is refused.
     async fn review(&self, uid: &str, secret: &Secret) -> Value {
         let result = tokio::time::timeout(TIMEOUT, self.check(secret)).await;
-        let (mut objections, mut notes) = match result.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+        let late =
+            |_| Err(anyhow::anyhow!("the operator or the API server took over {TIMEOUT:?}; try again"));
+        let (mut objections, mut notes) = match result.unwrap_or_else(late) {
             Ok(rehearsal) => (rehearsal.objections, rehearsal.notes),
             Err(error) => (vec![format!("the revision cannot be checked: {error}")], Vec::new()),
         };
