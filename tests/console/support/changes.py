@@ -17,7 +17,7 @@ CHANGES = {
     "/topics/orders/resend": {"partition": 0, "offset": 3},
     "/groups/reset": {"id": "warehouse-export", "plan": '[["shipments",0,7,0]]'},
     "/groups/delete": {"id": "warehouse-export"},
-    "/groups/redrive": {"id": "mailers", "letters": "[]"},
+    "/groups/redrive": {"id": "mailers", "plan": "[]"},
     "/transactions/terminate": {"id": "ledger-writer"},
     "/transactions/abort": {"topic": "ledger", "partition": 0, "offset": 40},
     "/access/password": {"id": "support", "password": "unwanted"},

@@ -89,7 +89,7 @@ pub async fn redrive_form(visit: &Visit) -> Result<Page> {
     let (report, back) = (dry_run.report(), page_url(visit, "dead-letters"));
     let total: u64 = report.redriven.values().sum();
     let effect = html! {
-        input type="hidden" name="letters" value=(json!(letters));
+        input type="hidden" name="plan" value=(json!(letters));
         p {
             "This produces "
             b { (count(total, "record")) }
@@ -118,7 +118,7 @@ pub async fn redrive(visit: &Visit) -> Result<Done> {
     // Two passes at once would produce each record twice.
     let _turn = visit.app.redriving.lock().await;
     let letters: Vec<Letters> =
-        serde_json::from_str(visit.params.text("letters")).map_err(|_| visit.params.invalid("letters"))?;
+        serde_json::from_str(visit.params.text("plan")).map_err(|_| visit.params.invalid("plan"))?;
     let previewed =
         letters.iter().map(|(topic, index, start, end)| (TopicPartition::new(topic, *index), *start..*end));
     let mut redrive = prepare(visit, false).await?;
