@@ -5,9 +5,11 @@ from confluent_kafka import Consumer
 from world import clock
 
 from harness import partitions as at
+from harness.brokers import Ottla
 from harness.kafka_source import Source
 from harness.mirror import Mirror
-from harness.transactions import COMMIT, Client
+from harness.tools import run
+from harness.transactions import COMMIT, GROUP_KEY, Client, code
 from harness.waiting import eventually
 
 pytestmark = pytest.mark.ottla_only("Kafka has no mirrors")
@@ -82,6 +84,35 @@ def test_a_group_that_waits_for_its_members_at_the_source_is_named(source, start
     old.close()
     assert take_one_and_leave(new) == b"c"
     eventually(lambda: "waits until" not in str(mirror.describe()["warnings"]), 60)
+
+
+def test_a_group_waits_for_the_members_of_a_streams_group(start_source, start_mirror, tmp_path):
+    def heartbeat(**fields):
+        body = {"GroupId": "g", "MemberId": "old", **fields}
+        answer = client.request(lambda: client.coordinator("g", GROUP_KEY).call("StreamsGroupHeartbeat", body, 0))
+        assert code(answer) == "NONE", answer
+        return answer
+
+    source = start_source("4")
+    source.create("other")
+    source.create("t")
+    at.write(source, "t", "abc")
+    at.commit(source, "g", "t", 1)
+    mirror = start_mirror(source, "t")
+    mirror.wait_copied("t")
+    with Client(source.bootstrap) as client:
+        topology = {"Subtopologies": [{"SubtopologyId": "0", "SourceTopics": ["t"]}]}
+        tasks = {"ActiveTasks": [], "StandbyTasks": [], "WarmupTasks": []}
+        heartbeat(MemberEpoch=0, RebalanceTimeoutMs=60_000, ProcessId="old", Topology=topology, **tasks)
+        config = tmp_path / "source.properties"
+        config.write_text(f"bootstrap.servers={source.bootstrap}")
+        command = [Ottla.binary(), "mirror", "check", "--mirror-config", config, "--topics", "other"]
+        assert "need group.protocol=classic" in run([*command, "-b", mirror.target.bootstrap])
+        new = member(mirror.target)
+        eventually(lambda: "waits until its members have left" in str(mirror.describe()["warnings"]), 30)
+        assert new.poll(2) is None
+        heartbeat(MemberEpoch=-1)
+    assert take_one_and_leave(new) == b"b"
 
 
 def test_no_group_waits_after_the_stop_of_a_promoted_topic(source, start_mirror):

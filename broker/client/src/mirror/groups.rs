@@ -38,6 +38,10 @@ pub(super) fn is_share_group(group: &GroupListing) -> bool {
     group.kind.eq_ignore_ascii_case("share")
 }
 
+pub(super) fn is_streams_group(group: &GroupListing) -> bool {
+    group.kind.eq_ignore_ascii_case("streams")
+}
+
 async fn read(
     admin: &Admin,
     group: GroupListing,
@@ -52,7 +56,7 @@ async fn read(
     let is_assigned =
         members.iter().flat_map(|member| &member.assignment).any(|at| topics.contains(&at.topic));
     // This client cannot describe Kafka's streams groups (KIP-1071).
-    let is_active_streams = group.kind.eq_ignore_ascii_case("streams") && group.state != "Empty";
+    let is_active_streams = is_streams_group(&group) && group.state != "Empty";
     let group = Group { id: group.id, has_members: is_active_streams || !members.is_empty(), offsets };
     Ok((is_assigned || !group.offsets.is_empty()).then_some(group))
 }

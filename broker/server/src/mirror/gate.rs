@@ -166,9 +166,14 @@ impl Link {
             *departure = departure.and((!members.is_empty()).then_some(Departure::Incomplete));
             return None;
         }
-        let has_members = !members.is_empty() && self.config.waits_for_groups;
-        *departure = Some(if has_members { Departure::HasMembers } else { Departure::Incomplete });
-        let read_at = (!has_members).then(Instant::now)?;
+        *departure = Some(Departure::Incomplete);
+        let has_members = self.config.waits_for_groups
+            && (!members.is_empty() || source.is_active_streams_group(coordinator, group).await.ok()?);
+        if has_members {
+            *departure = Some(Departure::HasMembers);
+            return None;
+        }
+        let read_at = Instant::now();
         let stable = self.mirrored_offsets(source.group_offsets(coordinator, group, true).await.ok()?);
         let (limits, mut lowered) = (self.limits(stable.keys().copied().collect()).await, stable.clone());
         lower(&mut lowered, &limits);

@@ -4,7 +4,7 @@ use super::Check;
 use super::Level::{Blocker, Note, Warning};
 use crate::ClientError;
 use crate::mirror::fence::first_without_acl;
-use crate::mirror::groups::is_share_group;
+use crate::mirror::groups::{is_share_group, is_streams_group};
 use futures::{StreamExt, stream};
 use ottla_types::ErrorCode;
 use ottla_types::acl::AclFilter;
@@ -25,6 +25,11 @@ impl Check<'_> {
             } else if is_share_group(&group) {
                 self.report.add(Warning, "share groups, whose state is not copied").push(group.id);
             } else {
+                if is_streams_group(&group) {
+                    self.report
+                        .add(Warning, "streams groups, which need group.protocol=classic here")
+                        .push(group.id.clone());
+                }
                 selected.push(group.id);
             }
         }

@@ -2,10 +2,14 @@
 
 use super::Source;
 use crate::admin::groups;
-use crate::{ClientError, CommittedOffset, GroupListing, GroupMember};
+use crate::{ApiError, ClientError, CommittedOffset, GroupListing, GroupMember};
 use futures::future::join_all;
+use kafka_protocol::messages::ListGroupsRequest;
+use ottla_protocol::ApiKey;
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
+
+const TYPES_FROM: i16 = 5;
 
 impl Source {
     /// Lists the groups of each broker, so that one that fails does not hide those of the others.
@@ -33,5 +37,21 @@ impl Source {
             Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(Vec::new()),
             described => Ok(described?.members),
         }
+    }
+
+    /// True for a streams group (KIP-1071) with members, which [`Self::members`] does not find.
+    pub async fn is_active_streams_group(&self, coordinator: i32, group: &str) -> Result<bool, ClientError> {
+        let connection = self.admin.client().broker(coordinator).await?;
+        if connection.version(ApiKey::ListGroups, TYPES_FROM) != Ok(TYPES_FROM) {
+            return Ok(false);
+        }
+        let response =
+            connection.send(ListGroupsRequest::default().with_types_filter(vec!["streams".into()])).await?;
+        ApiError::check_code(response.error_code)
+            .map_err(|error| ClientError::refused(format!("groups of broker {coordinator}"), error))?;
+        Ok(response
+            .groups
+            .iter()
+            .any(|it| it.group_id.as_str() == group && it.group_state.as_str() != "Empty"))
     }
 }
