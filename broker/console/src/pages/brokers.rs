@@ -48,12 +48,13 @@ pub async fn list(visit: &Visit) -> Result<Page> {
             td.wrap { (restart(visit, &admin, broker).await) }
         } });
     }
+    let moves = moves(&admin).await.unwrap_or_else(|error| notice(Tone::Neutral, &error.message));
     let body = html! {
         p.summary { span { "Cluster " code { (status.cluster_id) } } }
         (table(&["Broker", "State", "Rack", "#Leaders", "#In sync", "Disks", "Restart"], html! {
             @for row in rows { (row) }
         }))
-        (section("Moves", moves(&admin).await?))
+        (section("Moves", moves))
     };
     Ok(Page::new("Brokers", body).live())
 }
