@@ -70,13 +70,22 @@ impl Admin {
     pub async fn list_groups(&self) -> Result<Vec<GroupListing>, ClientError> {
         let mut groups = BTreeMap::new();
         for broker in self.client.broker_ids().await? {
-            groups.extend(self.groups_of(broker).await?.into_iter().map(|group| (group.id.clone(), group)));
+            groups.extend(
+                self.groups_of(broker, &[]).await?.into_iter().map(|group| (group.id.clone(), group)),
+            );
         }
         Ok(groups.into_values().collect())
     }
 
-    pub(crate) async fn groups_of(&self, broker: i32) -> Result<Vec<GroupListing>, ClientError> {
-        let response = self.client.broker(broker).await?.send(ListGroupsRequest::default()).await?;
+    /// Empty `kinds` select all groups.
+    pub(crate) async fn groups_of(
+        &self,
+        broker: i32,
+        kinds: &[&str],
+    ) -> Result<Vec<GroupListing>, ClientError> {
+        let request =
+            ListGroupsRequest::default().with_types_filter(kinds.iter().map(|kind| text(kind)).collect());
+        let response = self.client.broker(broker).await?.send(request).await?;
         ApiError::check_code(response.error_code)
             .map_err(|error| ClientError::refused(format!("groups of broker {broker}"), error))?;
         let groups = response.groups.into_iter().map(|group| GroupListing {

@@ -42,6 +42,10 @@ pub(super) fn is_streams_group(group: &GroupListing) -> bool {
     group.kind.eq_ignore_ascii_case("streams")
 }
 
+pub(super) fn has_members(group: &GroupListing) -> bool {
+    group.state != "Empty"
+}
+
 async fn read(
     admin: &Admin,
     group: GroupListing,
@@ -56,7 +60,7 @@ async fn read(
     let is_assigned =
         members.iter().flat_map(|member| &member.assignment).any(|at| topics.contains(&at.topic));
     // This client cannot describe Kafka's streams groups (KIP-1071).
-    let is_active_streams = is_streams_group(&group) && group.state != "Empty";
+    let is_active_streams = is_streams_group(&group) && has_members(&group);
     let group = Group { id: group.id, has_members: is_active_streams || !members.is_empty(), offsets };
     Ok((is_assigned || !group.offsets.is_empty()).then_some(group))
 }

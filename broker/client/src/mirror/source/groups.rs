@@ -2,9 +2,9 @@
 
 use super::Source;
 use crate::admin::groups;
-use crate::{ApiError, ClientError, CommittedOffset, GroupListing, GroupMember};
+use crate::mirror::groups::has_members;
+use crate::{ClientError, CommittedOffset, GroupListing, GroupMember};
 use futures::future::join_all;
-use kafka_protocol::messages::ListGroupsRequest;
 use ottla_protocol::ApiKey;
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ const TYPES_FROM: i16 = 5;
 impl Source {
     /// Lists the groups of each broker, so that one that fails does not hide those of the others.
     pub async fn groups(&self, brokers: Vec<i32>) -> Vec<Result<Vec<GroupListing>, ClientError>> {
-        join_all(brokers.into_iter().map(|broker| self.admin.groups_of(broker))).await
+        join_all(brokers.into_iter().map(|broker| self.admin.groups_of(broker, &[]))).await
     }
 
     pub async fn coordinator(&self, group: &str) -> Result<i32, ClientError> {
@@ -45,13 +45,7 @@ impl Source {
         if connection.version(ApiKey::ListGroups, TYPES_FROM) != Ok(TYPES_FROM) {
             return Ok(false);
         }
-        let response =
-            connection.send(ListGroupsRequest::default().with_types_filter(vec!["streams".into()])).await?;
-        ApiError::check_code(response.error_code)
-            .map_err(|error| ClientError::refused(format!("groups of broker {coordinator}"), error))?;
-        Ok(response
-            .groups
-            .iter()
-            .any(|it| it.group_id.as_str() == group && it.group_state.as_str() != "Empty"))
+        let listed = self.admin.groups_of(coordinator, &["streams"]).await?;
+        Ok(listed.iter().any(|it| it.id == group && has_members(it)))
     }
 }
