@@ -76,6 +76,10 @@ pub struct QuorumReplica {
     pub last_caught_up: i64,
 }
 
+pub(super) fn with_fenced_brokers() -> DescribeClusterRequest {
+    DescribeClusterRequest::default().with_include_fenced_brokers(true)
+}
+
 impl Admin {
     /// Describes the metadata quorum as its leader sees it.
     pub async fn describe_quorum(&self) -> Result<QuorumDescription, ClientError> {
@@ -117,8 +121,7 @@ impl Admin {
 
     /// Lists the brokers, including the fenced ones. It needs no controller.
     pub async fn registered_brokers(&self) -> Result<Vec<NodeDescription>, ClientError> {
-        let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
-        Ok(self.describe_cluster_with(request).await?.brokers)
+        Ok(self.describe_cluster_with(with_fenced_brokers()).await?.brokers)
     }
 
     async fn describe_cluster_with(

@@ -3,11 +3,12 @@
 //! Any broker accepts these requests and forwards them to the active controller. A response reflects state
 //! confirmed by a majority of the voters. A timeout or error never implies consent; callers must retry.
 
+use super::cluster::with_fenced_brokers;
 use super::{Admin, check_error};
 use crate::client::Backoff;
 use crate::connection::Connection;
 use crate::error::{ApiError, ClientError};
-use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, UnregisterBrokerRequest};
+use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use ottla_protocol::ApiKey;
 use ottla_protocol::cluster_admin::{
     self, AdminRequest, AdminResponse, BrokerReport, ClusterStatus, Disconnected, MetadataState,
@@ -116,8 +117,7 @@ impl Admin {
 
     /// Connects to a broker even if it is fenced.
     async fn registered_broker(&self, id: i32) -> Result<Connection, ClientError> {
-        let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
-        let brokers = self.client().any().await?.send(request).await?.brokers;
+        let brokers = self.client().any().await?.send(with_fenced_brokers()).await?.brokers;
         match brokers.iter().find(|broker| broker.broker_id == id && broker.is_fenced) {
             Some(fenced) => self.client().open(&crate::client::address(&fenced.host, fenced.port)).await,
             None => self.client().broker(id).await,
