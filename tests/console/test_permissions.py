@@ -215,3 +215,9 @@ def test_a_client_cannot_make_the_calls_of_a_console_or_the_operator(cluster, na
             call("USERS", PEER_CONSOLE, body)
     declaration = {"declare_managed": {"kind": "topic", "resources": {"orders": "shop/orders"}}}
     assert call("USERS", CLUSTER_ADMIN, declaration)["failed"]["code"] == CLUSTER_DENIED
+
+
+def test_a_broker_of_another_cluster_gets_a_refusal(cluster):
+    with session(cluster.nodes[0].addresses["BROKERS"], SCRAM, "admin", PASSWORD) as wire:
+        body = {"cluster_id": "other", "call": {"find_session": [1] * 32}}
+        assert call_private(wire, PEER_CONSOLE, body) == "other_cluster"

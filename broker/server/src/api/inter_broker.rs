@@ -243,7 +243,11 @@ impl InterBrokerApi {
         let has_peers = self.metadata.get().is_none_or(|metadata| !metadata.is_standalone());
         let body = (has_peers && request.body.len() <= peer::MAX_REQUEST_BYTES)
             .then(|| wire::from_json::<peer::Request>(&request.body).ok());
-        match body.flatten().filter(|it| self.peers.cluster_id() == Some(&it.cluster_id)) {
+        match body.flatten() {
+            // The caller takes a closed connection for an older broker.
+            Some(body) if self.peers.cluster_id() != Some(&body.cluster_id) => {
+                reply(&request.header, &"other_cluster")
+            }
             Some(body) => reply(&request.header, &peer::serve(body.call, sessions, &request.connection)),
             None => Response::Close,
         }
