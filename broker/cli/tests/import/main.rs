@@ -85,3 +85,10 @@ fn unusable_input_prints_no_resource_and_no_secret() {
         assert!(report.contains(error) && !report.contains("hunter2"), "{report}");
     }
 }
+
+#[test]
+fn a_resource_outside_the_namespace_of_its_kafka_is_reported() {
+    let input = manifest("Kafka", "old", &json!({})) + &topic("a") + &topic("b").replace("shop", "other");
+    let (_, _, report) = import(&["-"], &input);
+    assert_eq!(report.matches("its Kafka is in another namespace").count(), 1, "{report}");
+}

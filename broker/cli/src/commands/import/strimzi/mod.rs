@@ -42,6 +42,11 @@ pub(super) fn convert(manifests: &mut [Manifest], cluster: Option<&str>) -> anyh
     let mut resources = Vec::new();
     for manifest in others {
         let kafka = kafkas.iter().find(|kafka| belongs_to(manifest, kafka)).unwrap_or(&Value::Null);
+        if kafka.is_null() && kafkas.iter().any(|it| it["metadata"]["name"].as_str() == kafka_name(manifest))
+        {
+            manifest
+                .note("its Kafka is in another namespace; move the result to the namespace of the Cluster");
+        }
         match resource(manifest, kafka, &mut pools, cluster) {
             Ok(resource) => resources.extend(resource),
             Err(error) => manifest.fail(&error),
