@@ -99,6 +99,7 @@ pub fn is_caught_up(status: &MirrorStatus) -> bool {
 
 pub fn summary(status: &MirrorStatus, trend: &Trend) -> String {
     let Some(lag) = total_lag(status) else { return "the lag is unknown".to_owned() };
+    let obstacle = partitions(status).find_map(|it| it.1.waiting_for.as_deref());
     let outlook = match trend.remaining_ms() {
         _ if is_caught_up(status) => "caught up".to_owned(),
         _ if lag == 0 || !partitions(status).any(|it| it.1.state.is_copying()) => states(status),
@@ -106,6 +107,7 @@ pub fn summary(status: &MirrorStatus, trend: &Trend) -> String {
             let percent = (100.0 * (1.0 - lag as f64 / trend.max_lag as f64)).floor();
             format!("{percent}% done, about {} remaining", time::format_duration(ms))
         }
+        None if obstacle.is_some() => format!("waiting: {}", obstacle.unwrap_or_default()),
         None if trend.samples.len() < WINDOW => "estimating the time".to_owned(),
         None => "the lag is not shrinking".to_owned(),
     };
@@ -138,11 +140,22 @@ pub fn notices(status: &MirrorStatus) -> Vec<String> {
             lines.push(format!("skipped: {}: the source deleted {offsets} before the copy", topic.name));
         }
     }
+    lines.extend(different_starts(status));
     lines.extend(status.warnings.iter().map(|warning| format!("warning: {warning}")));
     lines.extend(
         by_reason(status, |partition| partition.waiting_for.clone()).map(|line| format!("waiting: {line}")),
     );
     lines
+}
+
+/// Names the partitions whose oldest records only one of the clusters has.
+pub fn different_starts(status: &MirrorStatus) -> impl Iterator<Item = String> {
+    let reason = |it: &PartitionStatus| match (it.missing_offsets, it.kept_offsets) {
+        (0, 0) => None,
+        (0, _) => Some("only this cluster has the oldest records".to_owned()),
+        _ => Some("only the source has the oldest records".to_owned()),
+    };
+    by_reason(status, reason).map(|line| format!("note: {line}"))
 }
 
 pub fn failures(status: &MirrorStatus) -> Vec<String> {

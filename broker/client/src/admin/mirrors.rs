@@ -43,8 +43,8 @@ impl Admin {
     pub async fn alter_mirror(&self, name: &str, action: MirrorAction) -> Result<Altered, ClientError> {
         let (what, name) = (format!("mirror {name}"), name.to_owned());
         match self.control(&what, &AdminRequest::Mirror(MirrorRequest::Alter { name, action })).await? {
-            AdminResponse::Mirror(MirrorResponse::Altered { topics, warnings }) => {
-                Ok(Altered { topics, warnings })
+            AdminResponse::Mirror(MirrorResponse::Altered { topics, warnings, left_out }) => {
+                Ok(Altered { topics, warnings, left_out })
             }
             other => Err(unexpected(&what, &other)),
         }

@@ -28,7 +28,7 @@ pub struct MirrorConfig {
     pub groups: Filter,
     pub(super) acls: Filter,
     pub(super) copies_cluster_acls: bool,
-    pub(super) excluded_settings: Patterns,
+    pub excluded_settings: Patterns,
     pub start: StartPosition,
     pub waits_for_groups: bool,
     pub follows_truncation: bool,

@@ -5,6 +5,7 @@ mod config;
 pub mod copy_back;
 mod fence;
 pub mod groups;
+pub mod queues;
 mod selection;
 mod source;
 pub mod verify;
@@ -25,4 +26,6 @@ pub struct Altered {
     /// The topics that the action matched.
     pub topics: Vec<String>,
     pub warnings: Vec<String>,
+    /// The matching topics of the source that a start could not copy.
+    pub left_out: Vec<String>,
 }

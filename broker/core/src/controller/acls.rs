@@ -72,6 +72,7 @@ impl Controller {
         });
         let results = results.collect();
         let mut draft = self.draft();
+        self.remember_revocations(&mut draft, &deleted);
         for acl in deleted {
             draft.push(RemoveAccessControlEntry { entry: acl.into() });
         }

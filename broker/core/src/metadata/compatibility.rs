@@ -121,6 +121,7 @@ fn the_bytes_of_level_5_are_still_read_and_written() {
         diverged_offset: 6,
         era: 7,
         first_era: 4,
+        kept_below: 0,
         failure: Some(MirrorFailure { cause: 1, message: "why".into(), truncate_to: Some(8) }),
         stop_epoch: 9,
         stop_offset: Some(10),
@@ -139,6 +140,7 @@ fn the_bytes_of_level_5_are_still_read_and_written() {
         is_removed: true,
         acl: Some(Default::default()),
         retired_topic: Some("t".into()),
+        revoked_acl: None,
     };
     let records =
         [topics, [partition.into(), mirror.into(), item.into(), RemoveMirror { name: "m".into() }.into()]]

@@ -52,6 +52,9 @@ pub struct MirrorItem {
     /// A topic that was deleted after it had stopped.
     #[prost(string, optional, tag = "4")]
     pub retired_topic: Option<String>,
+    /// An ACL that a client has deleted in this cluster.
+    #[prost(message, optional, tag = "5")]
+    pub revoked_acl: Option<AccessControlEntry>,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -136,6 +139,9 @@ pub struct MirrorPartition {
     /// The offsets of earlier eras were committed while the partition was writable, and the source's replace them.
     #[prost(uint32, tag = "15")]
     pub first_era: u32,
+    /// The source's log start offset at a reversal. Earlier records exist only here, and stay until it advances.
+    #[prost(int64, tag = "16")]
+    pub kept_below: i64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message, serde::Serialize, serde::Deserialize)]

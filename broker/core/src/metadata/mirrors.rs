@@ -13,6 +13,8 @@ pub struct MirrorImage {
     pub record: Arc<Mirror>,
     /// The ACLs that the mirror has created, and so may delete.
     pub acls: OrdSet<Acl>,
+    /// The ACLs that clients have deleted here, and that the source may still have. The mirror does not restore them.
+    pub revoked: OrdSet<Acl>,
     /// The topics that were deleted after they had stopped, and must not be copied again.
     pub retired: OrdSet<String>,
 }
@@ -57,6 +59,11 @@ impl MirrorTopic {
     #[must_use]
     pub fn has_ended(&self) -> bool {
         self.phase() == MirrorPhase::Stopped
+    }
+
+    #[must_use]
+    pub fn has_failed_over(&self) -> bool {
+        self.has_ended() && self.promotion.is_none()
     }
 }
 
@@ -157,6 +164,13 @@ impl Image {
         self.mirror_topics().filter(|(_, it)| it.record.mirror == mirror).collect()
     }
 
+    /// True if the mirror has topics, and copies none of them any more.
+    #[must_use]
+    pub fn has_mirror_ended(&self, mirror: &str) -> bool {
+        let topics = self.topics_of_mirror(mirror);
+        !topics.is_empty() && topics.iter().all(|it| it.1.record.has_ended())
+    }
+
     #[must_use]
     pub fn mirrored(&self, id: TopicIdPartition) -> Option<Mirrored> {
         let topic = self.mirror_topics.get(&id.topic_id)?;
@@ -186,6 +200,11 @@ impl Image {
             } else {
                 mirror.acls.insert(acl.parse()?)
             };
+        }
+        if let Some(acl) = &item.revoked_acl {
+            let acl = acl.parse()?;
+            mirror.acls.remove(&acl);
+            _ = if item.is_removed { mirror.revoked.remove(&acl) } else { mirror.revoked.insert(acl) };
         }
         if let Some(name) = &item.retired_topic {
             _ = if item.is_removed {
@@ -225,6 +244,12 @@ impl Image {
             records.push(Mirror::clone(&mirror.record).into());
             records
                 .extend(mirror.acls.iter().map(|acl| MirrorItem { acl: Some(acl.into()), ..item() }.into()));
+            records.extend(
+                mirror
+                    .revoked
+                    .iter()
+                    .map(|acl| MirrorItem { revoked_acl: Some(acl.into()), ..item() }.into()),
+            );
             let retired = mirror.retired.iter().cloned().map(Some);
             records.extend(retired.map(|retired_topic| MirrorItem { retired_topic, ..item() }.into()));
         }

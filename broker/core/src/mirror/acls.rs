@@ -10,11 +10,15 @@ const MAX_CHANGES: usize = 1_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct AclChanges {
     pub create: Vec<Acl>,
-    /// Both clusters have these. After a reversal, the mirror takes them over, so that revocations follow.
+    /// Both clusters have these. After a reversal or a withdrawn revocation, the mirror takes them over, so that
+    /// the source's revocations follow.
     pub adopt: Vec<Acl>,
     pub delete: Vec<Acl>,
     /// The mirror no longer selects these, and leaves them to another owner.
     pub disown: Vec<Acl>,
+    /// These were revoked here, and the source can no longer restore them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub forget: Vec<Acl>,
 }
 
 impl AclChanges {
@@ -25,8 +29,10 @@ impl AclChanges {
         source: &BTreeSet<Acl>,
         selects: impl Fn(&Acl) -> bool,
     ) -> Self {
-        let mut create: Vec<_> =
-            source.iter().filter(|acl| selects(acl) && !image.acls().contains(acl)).collect();
+        let mut create: Vec<_> = source
+            .iter()
+            .filter(|acl| selects(acl) && !image.acls().contains(acl) && !mirror.revoked.contains(*acl))
+            .collect();
         // A partial copy must not allow more than the whole.
         create.sort_by_key(|acl| acl.permission != Permission::Deny);
         let (mut delete, disown): (Vec<_>, Vec<_>) = mirror.acls.iter().partition(|acl| selects(acl));
@@ -35,12 +41,21 @@ impl AclChanges {
         delete.retain(|acl| !has_moved && !source.contains(*acl));
         delete.sort_by_key(|acl| acl.permission == Permission::Deny);
         let is_reversed = is_reversed(image, mirror);
-        let adopt = source
-            .iter()
-            .filter(|acl| is_reversed && image.acls().contains(acl) && !mirror.acls.contains(*acl));
+        let adopt = source.iter().filter(|acl| {
+            (is_reversed || mirror.revoked.contains(*acl))
+                && image.acls().contains(acl)
+                && !mirror.acls.contains(*acl)
+        });
         let adopt = adopt.filter(|acl| selects(acl)).collect();
+        let forget = mirror.revoked.iter().filter(|acl| !source.contains(*acl)).collect();
         let first = |acls: Vec<&Acl>| acls.into_iter().take(MAX_CHANGES).cloned().collect();
-        Self { create: first(create), adopt: first(adopt), delete: first(delete), disown: first(disown) }
+        Self {
+            create: first(create),
+            adopt: first(adopt),
+            delete: first(delete),
+            disown: first(disown),
+            forget: first(forget),
+        }
     }
 }
 

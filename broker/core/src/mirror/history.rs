@@ -6,6 +6,7 @@ use ottla_types::TopicId;
 use ottla_types::mirror::{ExistingTopics, StopPoint, TopicOrigin};
 
 /// `theirs` is the origin of the source's topic. `None` means that the local topic stays as it is.
+/// After a reversal, `starts` is empty until the caller has read them from the source.
 #[must_use]
 pub fn shared_history(
     image: &Image,
@@ -32,6 +33,7 @@ pub fn shared_history(
                 stopped_ms,
                 generation,
                 ends,
+                starts: Vec::new(),
                 until_ms: theirs.stopped_ms,
                 may_truncate,
             })
@@ -40,7 +42,8 @@ pub fn shared_history(
             let stops = ours.origin(&local.name).stops?;
             let ends = stops.into_iter().map(|stop| StopPoint { source_epoch: -1, ..stop }).collect();
             let until_ms = ours.partitions.values().map(|it| it.complete_ms).min()?;
-            Some(SharedHistory { topic_id, stopped_ms, generation, ends, until_ms, may_truncate })
+            let starts = ours.partitions.values().map(|it| it.kept_below).collect();
+            Some(SharedHistory { topic_id, stopped_ms, generation, ends, starts, until_ms, may_truncate })
         }
         _ => None,
     }

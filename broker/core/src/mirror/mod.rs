@@ -3,6 +3,8 @@
 
 mod acls;
 mod batches;
+mod cleanup;
+mod commits;
 mod drain;
 mod history;
 mod progress;
@@ -12,6 +14,7 @@ mod validation;
 
 pub use acls::{AclChanges, lingering_acls};
 pub use batches::Append;
+pub use commits::{LocalCommit, LocalCommits};
 pub use drain::{Drain, SourceEnd, drain_version, draining};
 pub use history::shared_history;
 pub use progress::Progress;

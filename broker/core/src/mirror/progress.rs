@@ -20,6 +20,8 @@ pub struct Progress {
     complete_ms: TimestampMs,
     is_first_copy: bool,
     pub skipped_offsets: u64,
+    pub missing_offsets: u64,
+    pub kept_offsets: u64,
     pub waiting_for: Option<String>,
 }
 
@@ -74,18 +76,21 @@ impl Progress {
     #[must_use]
     pub fn status(&self, local_end: Offset, now: TimestampMs) -> PartitionStatus {
         let age = |since: TimestampMs| (now - since).max(0).unsigned_abs();
+        let is_first_copy = self.is_first_copy || local_end == 0;
         PartitionStatus {
             end_offset: Some(local_end),
             source_end_offset: self.source_end.map(|it| it.0),
             source_age_ms: self.source_end.map(|it| age(it.1)),
-            lag_ms: self.source_end.filter(|it| !self.is_first_copy || it.0 <= local_end).map(|(end, at)| {
-                match end <= local_end {
+            lag_ms: self.source_end.filter(|it| !is_first_copy || it.0 <= local_end).map(
+                |(end, at)| match end <= local_end {
                     true if now - at <= FRESH_MS => 0,
                     true => age(at),
                     false => age(self.complete_ms),
-                }
-            }),
+                },
+            ),
             skipped_offsets: self.skipped_offsets,
+            missing_offsets: self.missing_offsets,
+            kept_offsets: self.kept_offsets,
             waiting_for: self.waiting_for.clone(),
             ..PartitionStatus::default()
         }

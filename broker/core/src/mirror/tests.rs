@@ -118,3 +118,10 @@ fn a_drain_needs_quiet_a_complete_copy_and_no_open_transaction() {
     assert_eq!(obstacle(60, 6, 6, 5), "the copy to reach offset 6");
     assert_eq!(obstacle(60, 6, 6, 6), "");
 }
+
+#[test]
+fn a_new_copy_has_no_lag_in_time_before_its_first_fetch() {
+    let mut progress = Progress::from_checkpoint(1_000);
+    progress.observe(80_000, 0, 1_100);
+    assert_eq!(progress.status(0, 1_200).lag_ms, None);
+}

@@ -50,7 +50,7 @@ impl Cleaner {
         Some(Job { cleaner: self.clone(), candidate: best })
     }
 
-    /// Returns `None` if the log is being cleaned, backing off, uncleanable or offline.
+    /// Returns `None` if the log is being cleaned, backing off, uncleanable, offline or an unconfirmed copy.
     fn examine(&self, partition: Arc<Partition>, state: &State) -> Option<Candidate> {
         let is_excluded = |id: &TopicIdPartition| {
             state.busy.contains(id)
@@ -62,7 +62,7 @@ impl Cleaner {
         }
         let (log, high_watermark, replicated_offset) = {
             let guard = partition.lock();
-            (guard.log.clone().ok()?, guard.high_watermark(), guard.replicated_offset())
+            (guard.log.clone().ok()?, guard.compaction_limit()?, guard.replicated_offset())
         };
         let name = log.lock().partition().clone();
         let replicated_offset = self.dirs.replicated_offset(&name, replicated_offset);

@@ -10,6 +10,7 @@ impl Link {
     /// Returns warnings about the ACLs that were left out.
     pub async fn sync_acls(&self, survey: &Survey) -> Result<Vec<String>, ApiError> {
         if !self.copies_acls() {
+            self.forget_revocations(survey).await;
             return Ok(Vec::new());
         }
         let selects = |acl: &_| self.config.acl_exclusion(acl).is_none();
@@ -33,6 +34,9 @@ impl Link {
                 warnings.extend(lingering.map(|acl| {
                     format!("ACL {acl} exists only here; remove it if the source has revoked it")
                 }));
+                warnings.extend(mirror.revoked.iter().map(|acl| {
+                    format!("ACL {acl} was removed only here; remove it at the source, or add it here")
+                }));
                 return Ok(warnings);
             }
             warnings = self.submit(MirrorCommand::Acls(changes.clone())).await?;
@@ -40,11 +44,19 @@ impl Link {
         }
     }
 
+    /// An idle mirror remembers only the revocations that its source has yet to copy.
+    async fn forget_revocations(&self, survey: &Survey) -> Option<()> {
+        let image = self.broker.metadata.image();
+        let mirror = image.mirrors().get(&self.name).filter(|it| !it.revoked.is_empty())?;
+        let source = survey.source.acls().await.ok()?.into_iter().flatten().collect();
+        let AclChanges { forget, .. } = AclChanges::between(&image, mirror, &source, |_| true);
+        forget.first()?;
+        self.submit(MirrorCommand::Acls(AclChanges { forget, ..AclChanges::default() })).await.ok().map(drop)
+    }
+
     fn copies_acls(&self) -> bool {
         let image = self.broker.metadata.image();
-        let topics = image.topics_of_mirror(&self.name);
-        let is_over = !topics.is_empty() && topics.iter().all(|it| it.1.record.has_ended());
-        !is_over
+        !image.has_mirror_ended(&self.name)
             && image
                 .mirrors()
                 .get(&self.name)

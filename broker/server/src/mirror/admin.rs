@@ -2,14 +2,11 @@
 
 use super::Mirrors;
 use super::link::Link;
-use super::topics::Selection;
-use ottla_client::mirror::{Altered, ExistingTopics, MirrorAction, Patterns, Properties};
+use ottla_client::mirror::{Altered, MirrorAction, Patterns, Properties};
 use ottla_core::controller::{ApiError, MirrorCommand, Transition};
-use ottla_core::diagnostics::Examples;
-use ottla_core::metadata::MirrorImage;
 use ottla_core::metadata::record::Mirror;
-use ottla_core::mirror::{not_found, shared_history};
-use ottla_types::{ErrorCode, TopicIdPartition};
+use ottla_core::mirror::not_found;
+use ottla_types::ErrorCode;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,11 +17,11 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_QUIET_PERIOD_MS: u64 = 3_600_000;
 
-fn invalid(message: impl Into<String>) -> ApiError {
+pub(super) fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
-async fn in_time<T>(request: impl Future<Output = Result<T, ApiError>>) -> Result<T, ApiError> {
+pub(super) async fn in_time<T>(request: impl Future<Output = Result<T, ApiError>>) -> Result<T, ApiError> {
     let late = || {
         ApiError::new(
             ErrorCode::NetworkException,
@@ -127,93 +124,7 @@ impl Mirrors {
         Ok(Altered {
             warnings: self.broker.submit(&mirror.name, command).await?,
             topics: matched.into_keys().collect(),
+            left_out: Vec::new(),
         })
-    }
-
-    async fn start_topics(
-        &self,
-        mirror: &MirrorImage,
-        patterns: Vec<String>,
-        existing: ExistingTopics,
-    ) -> Result<Altered, ApiError> {
-        let compiled = Patterns::new(&patterns).map_err(invalid)?;
-        Patterns::new(&[&mirror.record.started[..], &patterns].concat()).map_err(invalid)?;
-        let link = Link::new(self.broker.clone(), &mirror.record, Arc::default())?;
-        let (survey, image) = (in_time(link.survey(None)).await?, self.broker.metadata.image());
-        let (mut topics, mut demoted) = (Vec::new(), Selection::new());
-        for (name, theirs) in
-            survey.topics().filter(|(name, _)| compiled.matches(name) && link.config.selects_topic(name))
-        {
-            let local = image
-                .topic_by_name(name)
-                .filter(|it| image.mirror_topic(it.id).is_none_or(|it| it.is_writable()));
-            let shared = local.and_then(|it| {
-                shared_history(&image, it, &link.cluster_id, theirs.id, survey.origins.get(name), existing)
-            });
-            if let Some(here) = local
-                .map(|it| it.partitions.len())
-                .filter(|here| shared.is_some() && *here > theirs.leaders.len())
-            {
-                let message = format!(
-                    "Topic {name} has {here} partitions here; add the missing ones at the source first."
-                );
-                return Err(ApiError::new(ErrorCode::PolicyViolation, message));
-            }
-            demoted.extend(shared.map(|shared| (name.clone(), Some(shared))));
-            topics.push(name.clone());
-        }
-        let unused = compiled.unused(topics.iter()).into_iter();
-        let mut warnings: Vec<_> = unused
-            .map(|index| format!("no selectable topic of the source matches {:?} yet", patterns[index]))
-            .collect();
-        match self.unshared_offsets(&demoted).await {
-            Some(lost) if existing == ExistingTopics::Truncate => warnings.push(format!("discarding {lost}")),
-            Some(lost) => {
-                let message = format!(
-                    "Only this cluster has {lost}. Save those records if you need them, then add --truncate."
-                );
-                return Err(ApiError::new(ErrorCode::PolicyViolation, message));
-            }
-            None => {}
-        }
-        let readmitted = mirror.retired.iter().filter(|name| compiled.matches(name)).cloned().collect();
-        link.submit(MirrorCommand::Start { patterns, readmitted }).await?;
-        warnings.extend(link.sync(&survey, demoted).await?);
-        warnings.extend(link.sync_acls(&survey).await?);
-        let (selection, left_out) = link.select(&survey, false);
-        warnings.extend(left_out.into_iter().chain(link.sync(&survey, selection).await?));
-        let image = self.broker.metadata.image();
-        let has_ended = |name: &String| {
-            let copy =
-                image.mirror_topic(image.topic_id(name)?).filter(|it| it.record.mirror == link.name)?;
-            Some(copy.record.has_ended())
-        };
-        let stopped =
-            topics.iter().filter(|name| has_ended(name) == Some(true) && existing == ExistingTopics::Align);
-        warnings.extend(stopped.map(|name| {
-            format!(
-                "topic {name} stays writable; only --truncate undoes its stop, and discards its later records"
-            )
-        }));
-        topics.retain(|name| has_ended(name) == Some(false));
-        Ok(Altered { topics, warnings })
-    }
-
-    /// Names the offsets that a failback is known to discard. The leaders check again once they are read-only.
-    async fn unshared_offsets(&self, demoted: &Selection) -> Option<String> {
-        let (image, mut ends) = (self.broker.metadata.image(), BTreeMap::new());
-        for shared in demoted.values().flatten() {
-            let Some(topic) = image.topic(shared.topic_id) else { continue };
-            for index in 0..topic.partitions.len() {
-                let id = TopicIdPartition { topic_id: topic.id, partition: index as i32 };
-                ends.insert(id, (&topic.name, shared.ends.get(index).map_or(0, |it| it.offset)));
-            }
-        }
-        let mut local = self.broker.lag.high_watermarks(ends.keys().copied().collect()).await;
-        local.retain(|id, end| *end > ends[id].1);
-        let ranges = local.iter().map(|(id, end)| {
-            format!("offsets {} to {} of {}-{}", ends[id].1, end - 1, ends[id].0, id.partition)
-        });
-        (!local.is_empty()).then(|| ranges.collect::<Examples>().to_string())
     }
 }

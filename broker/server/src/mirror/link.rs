@@ -8,9 +8,10 @@ use crate::rpc::connector::SILENCE_TIMEOUT;
 use ottla_client::ClientError;
 use ottla_client::mirror::{MirrorConfig, Patterns, Properties, Source, SourceMetadata};
 use ottla_core::controller::{ApiError, MirrorCommand};
+use ottla_core::metadata::Image;
 use ottla_core::metadata::record::Mirror;
 use ottla_core::mirror::{Progress, other_cluster};
-use ottla_types::{ErrorCode, LeaderEpoch, TopicIdPartition};
+use ottla_types::{ErrorCode, LeaderEpoch, TopicIdPartition, broker_key};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -118,6 +119,11 @@ impl Link {
             )),
             None => Ok(()),
         }
+    }
+
+    pub fn refresh_interval(&self, image: &Image) -> Duration {
+        let (config, key) = (&self.broker.config, broker_key!("mirror.metadata.refresh.interval.ms"));
+        Duration::from_millis(image.broker_config(key, config.node_id, &config.static_settings))
     }
 
     pub async fn submit(&self, command: MirrorCommand) -> Result<Vec<String>, ApiError> {

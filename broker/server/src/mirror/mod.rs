@@ -5,6 +5,7 @@
 
 mod acls;
 mod admin;
+mod cleanup;
 mod fetcher;
 mod gate;
 mod link;
@@ -12,6 +13,7 @@ mod metrics;
 mod offsets;
 mod router;
 mod source_ends;
+mod start;
 mod status;
 mod supervisor;
 mod topics;
@@ -125,6 +127,7 @@ impl Mirrors {
                 self.links.lock().insert(mirror.name.clone(), link.clone());
                 tasks.spawn(pooled(router::run(link.clone())));
                 tasks.spawn(pooled(offsets::run(link.clone())));
+                tasks.spawn(pooled(cleanup::run(link.clone())));
                 tasks.spawn(pooled(supervisor::run(link)));
             }
             Err(error) => {

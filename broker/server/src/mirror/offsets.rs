@@ -7,6 +7,7 @@ use ottla_client::CommittedOffset;
 use ottla_client::mirror::Source;
 use ottla_core::group::CoordinatorResult;
 use ottla_core::group::coordinator::CopiedOffsets;
+use ottla_core::mirror::LocalCommits;
 use ottla_types::mirror::MirrorState;
 use ottla_types::{ErrorCode, Offset, TopicIdPartition, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,18 +24,30 @@ struct Round<'a> {
     began: Instant,
     copied: BTreeSet<String>,
     problem: Option<String>,
+    /// Unlike a problem, this leaves the source's offsets known.
+    conflict: Option<String>,
+    local: &'a mut BTreeMap<String, LocalCommits>,
 }
 
 pub(super) async fn run(link: Arc<Link>) {
     let metadata = &link.broker.metadata;
+    let mut local = BTreeMap::new();
     loop {
         metadata.wait_until(|image| !image.topics_of_mirror(&link.name).is_empty()).await;
-        let mut round = Round { link: &link, began: Instant::now(), copied: BTreeSet::new(), problem: None };
+        let mut round = Round {
+            link: &link,
+            began: Instant::now(),
+            copied: BTreeSet::new(),
+            problem: None,
+            conflict: None,
+            local: &mut local,
+        };
         link.observed.arrivals.lock().begin_round(round.began);
         let is_active = metadata.image().mirrors().get(&link.name).is_some_and(|it| !it.record.is_paused);
         let is_complete = is_active && round.copy_all().await && round.problem.is_none();
         round.visit_others(is_complete).await;
-        link.observed.arrivals.lock().end_round(is_complete.then_some(round.began), round.problem);
+        let copied_at = (is_complete && round.conflict.is_none()).then_some(round.began);
+        link.observed.arrivals.lock().end_round(copied_at, round.problem.or(round.conflict));
         tokio::time::sleep(INTERVAL.saturating_sub(round.began.elapsed()).max(INTERVAL / 4)).await;
     }
 }
@@ -88,14 +101,7 @@ impl Round<'_> {
             .map(|(group, offsets)| link.store_offsets(group, Some(offsets), Some(self.began)))
             .collect();
         for ((group, offsets), stored) in read.iter().zip(join_all(writes).await) {
-            let image = link.broker.metadata.image();
-            if let Ok(shard) = link.broker.groups.shard_of(&image, group)
-                && shard.inspect(|it| it.hides_offsets(&image, &link.name, group, offsets)).await == Ok(true)
-            {
-                self.fail(&format!(
-                    "group {group:?} has committed a lower one here; delete it here to follow the source"
-                ));
-            }
+            self.check_local_commits(group, offsets).await;
             self.copied.insert((*group).clone());
             if let Some(code) = stored.err().filter(|code| *code != ErrorCode::CoordinatorLoadInProgress) {
                 self.fail(&format!("group {group:?} cannot store them ({code})"));
@@ -103,10 +109,24 @@ impl Round<'_> {
         }
     }
 
+    async fn check_local_commits(&mut self, group: &str, source: &CopiedOffsets) -> Option<()> {
+        let (link, image) = (self.link, self.link.broker.metadata.image());
+        let shard = link.broker.groups.shard_of(&image, group).ok()?;
+        let commits = shard.inspect(|it| it.local_commits(&image, &link.name, group)).await.ok()?;
+        commits.first()?;
+        let kind = self.local.entry(group.to_owned()).or_default().conflict(commits, source)?;
+        self.conflict = Some(format!(
+            "some committed offsets are not copied: group {group:?} has committed a {kind} one here; delete it \
+             here to follow the source"
+        ));
+        Some(())
+    }
+
     /// Lowers the offsets of the remaining groups after a truncation, and renews them unless the source lacks them.
-    async fn visit_others(&self, is_complete: bool) {
+    async fn visit_others(&mut self, is_complete: bool) {
         let (link, none) = (self.link, CopiedOffsets::new());
         let image = link.broker.metadata.image();
+        let mut existing = BTreeSet::new();
         for shard in link.broker.groups.shards() {
             let groups = shard
                 .inspect(|machine| machine.groups_in_mirror(&image, &link.name))
@@ -115,9 +135,14 @@ impl Round<'_> {
             for group in groups {
                 if !self.copied.contains(&*group) {
                     _ = link.store_offsets(&group, is_complete.then_some(&none), Some(self.began)).await;
+                    if is_complete {
+                        self.check_local_commits(&group, &none).await;
+                    }
                 }
+                existing.insert(group);
             }
         }
+        self.local.retain(|group, _| existing.contains(group.as_str()));
     }
 }
 
@@ -133,7 +158,7 @@ impl Link {
         let id = TopicIdPartition { topic_id: image.topic_id(&name.topic)?, partition: name.partition };
         let mirrored = image.mirrored(id).filter(|it| it.topic.mirror == self.name)?;
         // After a failover, the source may have other records at the same offsets.
-        let has_failed_over = mirrored.topic.has_ended() && mirrored.topic.promotion.is_none();
+        let has_failed_over = mirrored.topic.has_failed_over();
         (!has_failed_over && !matches!(mirrored.state(), MirrorState::Failed | MirrorState::LogAlignment))
             .then_some(id)
     }

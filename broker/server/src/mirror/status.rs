@@ -130,6 +130,7 @@ impl Mirrors {
         let mut topics: Vec<_> = topics
             .map(|(topic, copy)| TopicStatus {
                 name: topic.name.to_string(),
+                has_failed_over: copy.record.has_failed_over(),
                 partitions: copy.mirrored().map(&mut status).collect(),
             })
             .collect();
@@ -189,6 +190,8 @@ fn partition_status(
         state,
         waiting_for,
         lag_ms: status.lag_ms.filter(|_| state != MirrorState::Stopped),
+        missing_offsets: if state == MirrorState::Stopped { 0 } else { status.missing_offsets },
+        kept_offsets: if state == MirrorState::Stopped { 0 } else { status.kept_offsets },
         failure: record.to_failure(),
         stop_offset: record.stop_offset,
         aborted: aborted.collect(),

@@ -10,7 +10,7 @@ use ottla_core::metadata::record::MirrorPhase;
 use ottla_core::metadata::{Image, MirrorTopicImage};
 use ottla_core::mirror::{Drain, Objection, check_topic};
 use ottla_types::mirror::{Failure, FailureCause, MirrorState};
-use ottla_types::{ErrorCode, TopicId, broker_key};
+use ottla_types::{ErrorCode, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,7 +64,7 @@ pub(super) async fn run(link: Arc<Link>) {
             let result = supervisor.round().await;
             supervisor.conclude(result).await;
             tokio::time::sleep(DRAIN_INTERVAL).await;
-            let pause = supervisor.refresh_interval().min(INTERVAL).saturating_sub(DRAIN_INTERVAL);
+            let pause = link.refresh_interval(&metadata.image()).min(INTERVAL).saturating_sub(DRAIN_INTERVAL);
             _ = tokio::time::timeout(pause, metadata.wait_until(is_draining)).await;
         }
         *link.observed.findings.lock() = None;
@@ -76,15 +76,6 @@ impl Supervisor {
         change(self.link.observed.findings.lock().get_or_insert_default())
     }
 
-    fn refresh_interval(&self) -> Duration {
-        let (config, key) = (&self.link.broker.config, broker_key!("mirror.metadata.refresh.interval.ms"));
-        Duration::from_millis(self.link.broker.metadata.image().broker_config(
-            key,
-            config.node_id,
-            &config.static_settings,
-        ))
-    }
-
     async fn round(&mut self) -> Result<(), ApiError> {
         let image = self.link.broker.metadata.image();
         let Some(mirror) = image.mirrors().get(&self.link.name).map(|it| &it.record) else { return Ok(()) };
@@ -93,8 +84,9 @@ impl Supervisor {
         let survey = self.link.survey(Some(&names)).await?;
         self.check_topics(&image, &survey).await?;
         let size = names.len() + mirror.started.len();
-        let is_stale =
-            self.refreshed.is_none_or(|(at, known)| known != size || at.elapsed() >= self.refresh_interval());
+        let is_stale = self
+            .refreshed
+            .is_none_or(|(at, known)| known != size || at.elapsed() >= self.link.refresh_interval(&image));
         let complete = self.watch_ends(&image, &survey).await;
         // A promotion takes the last partitions, settings and ACLs along.
         let is_full = is_stale || !complete.is_empty();

@@ -87,6 +87,7 @@ impl Link {
                     .push(format!("topic {}: the source has partitions that were never copied", topic.name));
             }
         }
+        warnings.extend(self.retired(&image, survey));
         let names = survey.topics().map(|(name, _)| name).filter(|name| !survey.is_mirrored_back(name));
         for name in self.selected(&image, names) {
             match image.topic_id(name).map(|id| image.mirror_topic(id)) {
@@ -108,6 +109,18 @@ impl Link {
             }
         }
         (selection, warnings)
+    }
+
+    /// Warns of the source's topics whose copies were deleted after a stop, unless all other topics have stopped.
+    fn retired(&self, image: &Image, survey: &Survey) -> Vec<String> {
+        let mirror = image.mirrors().get(&self.name).filter(|_| !image.has_mirror_ended(&self.name));
+        let retired = mirror.into_iter().flat_map(|it| &it.retired).filter(|name| {
+            survey.metadata.topic(name).is_ok()
+                && !survey.is_mirrored_back(name)
+                && self.config.selects_topic(name)
+                && image.topic_id(name).is_none()
+        });
+        retired.map(|name| format!("topic {name} was deleted here after its stop, and has no copy; start it, or add it to topics.exclude")).collect()
     }
 
     /// Returns warnings about the topics and settings that were left out.

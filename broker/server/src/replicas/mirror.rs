@@ -55,6 +55,14 @@ impl LocalCopy {
     }
 }
 
+impl ReplicaState {
+    /// The offset below which the cleaner may compact, or `None` while the settings may be outdated.
+    pub fn compaction_limit(&self) -> Option<Offset> {
+        let limit = if self.mirrored.is_some() { self.confirmed_offset? } else { Offset::MAX };
+        Some(limit.min(self.high_watermark()))
+    }
+}
+
 impl Partition {
     pub fn local_copy(&self) -> Option<LocalCopy> {
         LocalCopy::of(&*self.lock_unless_hung()?)

@@ -48,6 +48,8 @@ pub struct ReplicaState {
     pub unclean_epoch: Option<LeaderEpoch>,
     /// Present while only a mirror may write to the partition.
     pub mirrored: Option<ottla_core::metadata::Mirrored>,
+    /// The high watermark when the source last confirmed the settings of a mirror partition. It limits cleanup.
+    pub confirmed_offset: Option<Offset>,
     /// Producers waiting for the high watermark.
     pub committed: OffsetWaiters,
     /// Coordinators waiting for the high watermark. Unlike producers, they keep waiting below min ISR.
@@ -146,6 +148,7 @@ impl Partition {
             replicated: Replicated { partition_epoch: -1, offset: 0 },
             unclean_epoch: None,
             mirrored: None,
+            confirmed_offset: None,
             committed: OffsetWaiters::default(),
             coordinated: OffsetWaiters::default(),
             flushed: OffsetWaiters::default(),

@@ -24,7 +24,9 @@ impl Partition {
         let state = &mut *guard;
         let high_watermark = state.high_watermark();
         let Ok(mut log) = lock_log(&state.log) else { return };
-        let limit = high_watermark;
+        let limit = state.mirrored.as_ref().map_or(high_watermark, |mirrored| {
+            mirrored.retention_limit(log.log_start_offset(), state.confirmed_offset).min(high_watermark)
+        });
         fail_point!("expire-uncommitted", let limit = log.log_end_offset());
         let cleaned = log.apply_retention(limit, now.wall_ms);
         probe!(RetentionApplied { id: self.id, log: &log, high_watermark });

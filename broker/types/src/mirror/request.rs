@@ -101,5 +101,7 @@ pub enum MirrorResponse {
     Altered {
         topics: Vec<String>,
         warnings: Vec<String>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        left_out: Vec<String>,
     },
 }

@@ -5,6 +5,9 @@ use crate::settings::{topic, unkept_promise};
 /// The topic setting with which a promotion fences an Ottla source.
 pub const READ_ONLY: &str = "ottla.read.only";
 
+/// These decide when the start of a log is deleted.
+pub const RETENTION: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
+
 /// These decide which records a topic accepts and keeps, so they are copied even if a broker default sets them.
 const EFFECTIVE: [&str; 11] = [
     "cleanup.policy",

@@ -82,6 +82,8 @@ pub struct MirrorStatus {
 #[serde(default)]
 pub struct TopicStatus {
     pub name: String,
+    /// The topic became writable through a stop, and not through a promotion.
+    pub has_failed_over: bool,
     pub partitions: Vec<PartitionStatus>,
 }
 
@@ -108,6 +110,10 @@ pub struct PartitionStatus {
     pub lag_ms: Option<u64>,
     /// The offsets that the source deleted before this leader could copy them.
     pub skipped_offsets: u64,
+    /// The offsets that the source has before the start of the copy.
+    pub missing_offsets: u64,
+    /// The offsets that the copy keeps before the start of the source's log.
+    pub kept_offsets: u64,
     /// The condition that delays the copy or the promotion.
     pub waiting_for: Option<String>,
     pub failure: Option<Failure>,

@@ -3,6 +3,7 @@
 use super::config;
 use super::target::{Selection, Target, abbreviate};
 use crate::output;
+use anyhow::ensure;
 use clap::Args;
 use ottla_client::mirror::{Altered, ExistingTopics, MirrorAction, Properties};
 use serde_json::json;
@@ -52,7 +53,13 @@ pub(super) async fn start(StartArgs { truncate, selection }: StartArgs) -> anyho
     let (target, action) =
         (&selection.target, MirrorAction::Start { topics: selection.patterns(), existing });
     let altered = target.alter(&target.admin().await?, action).await?;
-    print(target, &altered, if altered.topics.is_empty() { "started no topic" } else { "started" })
+    print(target, &altered, if altered.topics.is_empty() { "started no topic" } else { "started" })?;
+    ensure!(
+        existing == ExistingTopics::Keep || altered.left_out.is_empty(),
+        "not started: {}",
+        abbreviate(&altered.left_out)
+    );
+    Ok(())
 }
 
 pub(super) async fn recover(RecoverArgs { truncate, selection }: RecoverArgs) -> anyhow::Result<()> {
@@ -69,7 +76,7 @@ pub(super) async fn run(target: &Target, action: MirrorAction, done: &str) -> an
 
 pub(super) fn print(
     target: &Target,
-    Altered { topics, warnings }: &Altered,
+    Altered { topics, warnings, .. }: &Altered,
     done: &str,
 ) -> anyhow::Result<()> {
     if target.output.is_json() {

@@ -3,15 +3,18 @@
 use super::config::SourceArgs;
 use super::reverse::Reversal;
 use super::target::{Selection, abbreviate, required, topic_names};
-use super::{alter, wait};
+use super::{alter, verify, wait};
 use crate::output::note;
 use crate::time;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use ottla_admin::mirror::different_starts;
 use ottla_client::Admin;
 use ottla_client::mirror::{Altered, MirrorAction, MirrorState, MirrorStatus, Source};
 use std::path::PathBuf;
 
+/// The topics that the source creates during a drain need a further one.
+const MAX_DRAINS: usize = 5;
 const STILL_FENCED: &str =
     "the source stays fenced; run the command again, or lift the fence with --cancel --fence-source";
 
@@ -27,6 +30,9 @@ pub(super) struct PromoteArgs {
     /// Return all topics of the promotion to mirroring. With --fence-source, also lift their fence.
     #[arg(long, conflicts_with_all = ["quiet_period", "no_wait"])]
     cancel: bool,
+    /// Continue although `stop` has made some of the topics writable, which may lack records of the source.
+    #[arg(long, conflicts_with_all = ["cancel", "reverse"])]
+    accept_stopped: bool,
     /// First make the source refuse writes to the topics. Kafka needs an authorizer, and exempts its super users.
     #[arg(long)]
     fence_source: bool,
@@ -50,12 +56,30 @@ pub(super) async fn run(args: PromoteArgs) -> anyhow::Result<()> {
         return cancel(&args, &admin, &status).await;
     }
     status.warnings.iter().for_each(|warning| note!("warning: {warning}"));
+    different_starts(&status).for_each(|line| note!("{line}"));
+    if !args.reverse && !args.accept_stopped {
+        refuse_stopped(&status, &topic_names(&status), "add --accept-stopped")?;
+    }
     let altered = if args.fence_source || args.reverse {
         promote_fenced(&args, &admin, &status).await?
     } else {
         promote(&args, &admin, None).await?
     };
     alter::print(target, &altered, if args.no_wait { "draining" } else { "promoted" })
+}
+
+/// A topic of a drill has other records than the source, so promoting the rest would not complete the move.
+pub(super) fn refuse_stopped(status: &MirrorStatus, topics: &[String], to_keep: &str) -> anyhow::Result<()> {
+    let stopped = status.topics.iter().filter(|it| it.has_failed_over && topics.contains(&it.name));
+    let stopped: Vec<_> = stopped.map(|it| it.name.clone()).collect();
+    ensure!(
+        stopped.is_empty(),
+        "stopped without a promotion: {}; to end a drill, run `ottla mirror start {} --topics TOPICS --truncate` \
+         here; to keep their records, {to_keep}",
+        abbreviate(&stopped),
+        status.name
+    );
+    Ok(())
 }
 
 async fn promote_fenced(args: &PromoteArgs, admin: &Admin, status: &MirrorStatus) -> anyhow::Result<Altered> {
@@ -76,12 +100,24 @@ async fn promote_fenced(args: &PromoteArgs, admin: &Admin, status: &MirrorStatus
     };
     fence(&source, reversal.as_ref().map_or(&topics, |reversal| &reversal.pending)).await?;
     let altered = promote(args, admin, Some((&source, &topics))).await.context(STILL_FENCED)?;
-    if let Some(reversal) = reversal {
+    if let Some(mut reversal) = reversal {
+        reversal.pending.extend(altered.topics.iter().filter(|topic| !topics.contains(topic)).cloned());
         let unfinished =
             "the topics are writable here, but the source does not mirror them; run the command again";
         reversal.finish(args.selection.patterns()).await.context(unfinished)?;
     }
+    if let Err(error) = name_remainder(args, admin, &source).await {
+        note!("warning: cannot check for topics that only the source has: {error}");
+    }
     Ok(altered)
+}
+
+async fn name_remainder(args: &PromoteArgs, admin: &Admin, source: &Source) -> anyhow::Result<()> {
+    let names = verify::not_mirrored(source, &args.selection.status(admin).await?, &args.selection).await?;
+    if !names.is_empty() {
+        note!("warning: not mirrored, and so not promoted: {}", abbreviate(&names));
+    }
+    Ok(())
 }
 
 async fn fence(source: &Source, topics: &[String]) -> anyhow::Result<()> {
@@ -98,19 +134,27 @@ async fn promote(
     fenced: Option<(&Source, &[String])>,
 ) -> anyhow::Result<Altered> {
     let (target, quiet_period_ms) = (&args.selection.target, args.quiet_period.unsigned_abs());
-    let altered = target
-        .alter(admin, MirrorAction::Promote { topics: args.selection.patterns(), quiet_period_ms })
-        .await?;
-    if let Some((source, fenced)) = fenced {
-        // The mirror may have found another matching topic meanwhile.
-        let added: Vec<_> = altered.topics.iter().filter(|topic| !fenced.contains(topic)).cloned().collect();
-        fence(source, &added).await?;
-    }
-    if !args.no_wait {
+    let (action, mut promoted) =
+        (MirrorAction::Promote { topics: args.selection.patterns(), quiet_period_ms }, Vec::new());
+    for _ in 0..MAX_DRAINS {
+        let altered = target.alter(admin, action.clone()).await?;
+        if altered.topics == promoted {
+            return Ok(altered);
+        }
+        if let Some((source, fenced)) = fenced {
+            // The mirror may have found another matching topic meanwhile.
+            let added: Vec<_> =
+                altered.topics.iter().filter(|topic| !fenced.contains(topic)).cloned().collect();
+            fence(source, &added).await?;
+        }
+        if args.no_wait {
+            return Ok(altered);
+        }
         note!("draining; the promotion continues if this command is interrupted, and --cancel ends it");
         wait::until_stopped(admin, &target.name, &altered.topics).await?;
+        promoted = altered.topics;
     }
-    Ok(altered)
+    bail!("promoted {}, but the source keeps creating topics that match", abbreviate(&promoted))
 }
 
 async fn cancel(args: &PromoteArgs, admin: &Admin, status: &MirrorStatus) -> anyhow::Result<()> {

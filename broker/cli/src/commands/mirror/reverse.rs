@@ -3,15 +3,18 @@
 //! Everything that can be refused precedes the fence. The progress is read from both clusters, and not stored.
 
 use super::config;
+use super::promote::refuse_stopped;
 use super::target::{abbreviate, topic_names};
 use crate::args::ConnectArgs;
 use crate::output::note;
 use anyhow::{Context, bail, ensure};
 use ottla_client::Admin;
 use ottla_client::mirror::groups::{self, Group};
+use ottla_client::mirror::queues::{self, Queue};
 use ottla_client::mirror::{
-    ExistingTopics, Filter, MirrorAction, MirrorConfig, MirrorState, MirrorStatus, Properties, Source,
+    ExistingTopics, MirrorAction, MirrorConfig, MirrorState, MirrorStatus, Properties, Source,
 };
+use ottla_types::mirror::settings::RETENTION;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -24,7 +27,7 @@ pub(super) struct Reversal<'a> {
     source: &'a Source,
     /// The name of the source's mirror of this cluster.
     opposite: String,
-    groups: Filter,
+    config: MirrorConfig,
     /// The topics that the source does not mirror yet.
     pub(super) pending: Vec<String>,
 }
@@ -49,9 +52,11 @@ impl<'a> Reversal<'a> {
         pending.retain(|topic| !mirrors.iter().any(|mirror| is_mirroring(mirror, topic)));
         let existing = mirrors.iter().find(|mirror| mirror.name == status.name).or(mirrors.first());
         let opposite = existing.unwrap_or(status).name.clone();
-        let reversal = Self { admin, source, opposite, groups: config::filters(status)?.groups, pending };
+        let reversal = Self { admin, source, opposite, config: config::filters(status)?, pending };
         reversal.check_direction(&cluster_id).await?;
+        refuse_stopped(status, &reversal.pending, "first start them at the source, as in a failback")?;
         reversal.idle_groups().await?;
+        reversal.idle_queues().await?;
         if let Some(mirror) = existing {
             ensure!(!mirror.is_paused, "mirror {} at the source is paused; resume it first", mirror.name);
             reversal.check_selection(&config::filters(mirror)?)?;
@@ -81,6 +86,12 @@ impl<'a> Reversal<'a> {
     }
 
     fn check_selection(&self, config: &MirrorConfig) -> anyhow::Result<()> {
+        for key in RETENTION {
+            ensure!(
+                config.excluded_settings.matches(key) || !self.config.excluded_settings.matches(key),
+                "the opposite mirror would replace the source's own {key}; add it to its topic.properties.exclude"
+            );
+        }
         match self.pending.iter().find(|topic| !config.selects_topic(topic)) {
             Some(topic) => {
                 bail!("topics.include and topics.exclude of the opposite mirror do not select {topic}")
@@ -103,7 +114,7 @@ impl<'a> Reversal<'a> {
 
     /// Returns the source's groups, and fails if one has members.
     async fn idle_groups(&self) -> anyhow::Result<Vec<Group>> {
-        let groups = groups::of_topics(self.source.admin(), &self.groups, &self.pending).await?;
+        let groups = groups::of_topics(self.source.admin(), &self.config.groups, &self.pending).await?;
         let active: Vec<_> =
             groups.iter().filter(|group| group.has_members).map(|group| group.id.clone()).collect();
         ensure!(
@@ -113,6 +124,29 @@ impl<'a> Reversal<'a> {
             abbreviate(&active)
         );
         Ok(groups)
+    }
+
+    /// Returns the source's share groups, and fails if one has members in either cluster.
+    async fn idle_queues(&self) -> anyhow::Result<Vec<Queue>> {
+        let queues = queues::of_topics(self.source.admin(), &self.config.groups, &self.pending).await?;
+        let busy = if queues.is_empty() { Vec::new() } else { queues::with_members(self.admin).await? };
+        let active = queues.iter().filter(|it| it.has_members || busy.contains(&it.id));
+        let active: Vec<_> = active.map(|it| it.id.clone()).collect();
+        ensure!(
+            active.is_empty(),
+            "share groups have members: {}; stop them in both clusters, so that their start offsets can move",
+            abbreviate(&active)
+        );
+        Ok(queues)
+    }
+
+    /// Without this, a queue would skip the records that waited at the source.
+    async fn move_queues(&self) -> anyhow::Result<()> {
+        for Queue { id, start_offsets, .. } in self.idle_queues().await? {
+            self.admin.alter_share_group_offsets(&id, &start_offsets).await?;
+            note!("share group {id} continues here with its first unfinished records");
+        }
+        Ok(())
     }
 
     /// The opposite mirror replaces the source's offsets, so their last values must arrive here first.
@@ -143,6 +177,7 @@ impl<'a> Reversal<'a> {
 
     /// Starts the opposite mirror, which also clears the fence.
     pub(super) async fn finish(self, topics: Vec<String>) -> anyhow::Result<()> {
+        self.move_queues().await?;
         self.await_offsets().await?;
         let (remote, deadline) = (self.source.admin(), Instant::now() + SETTLE_TIMEOUT);
         let start = MirrorAction::Start { topics, existing: ExistingTopics::Align };

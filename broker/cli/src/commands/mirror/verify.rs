@@ -27,8 +27,10 @@ pub(super) async fn run(VerifyArgs { source, selection }: VerifyArgs) -> anyhow:
     let source = source.connect(&status).await?;
     let not_mirrored = not_mirrored(&source, &status, &selection).await?;
     let (mut reports, mut different, mut unreadable, mut printed) = (Vec::new(), 0, 0, Ok(()));
+    let mut partial = 0;
     let report = |at, result: Result<Comparison, _>| {
         different += usize::from(result.as_ref().is_ok_and(|comparison| comparison.difference.is_some()));
+        partial += usize::from(result.as_ref().is_ok_and(|comparison| !comparison.not_compared.is_empty()));
         unreadable += usize::from(result.is_err());
         if is_json {
             reports.push(to_json(&at, &result));
@@ -45,12 +47,15 @@ pub(super) async fn run(VerifyArgs { source, selection }: VerifyArgs) -> anyhow:
     }
     let all = count(partitions(&status).count(), "partition");
     ensure!(different + unreadable == 0, "{all}: {different} different, {unreadable} unreadable");
-    note!("no difference in {all}");
+    match partial {
+        0 => note!("no difference in {all}"),
+        _ => note!("no difference in {all}, but in {partial} of them some offsets were not compared"),
+    }
     Ok(())
 }
 
 /// The selected topics and partitions that only the source has.
-async fn not_mirrored(
+pub(super) async fn not_mirrored(
     source: &Source,
     status: &MirrorStatus,
     selection: &Selection,

@@ -2,6 +2,7 @@
 //!
 //! The controller never contacts a source. Brokers report what they find there.
 
+mod acls;
 mod guards;
 mod reports;
 mod topics;
@@ -13,8 +14,8 @@ pub use transitions::Transition;
 
 use super::draft::Draft;
 use super::{ApiError, Controller, ControllerResult, Reply, is_valid_topic_name};
-use crate::metadata::record::{Mirror, MirrorItem, ProducerIds, RemoveAccessControlEntry, RemoveMirror};
-use crate::metadata::{MirrorImage, feature};
+use crate::metadata::feature;
+use crate::metadata::record::{Mirror, MirrorItem, ProducerIds, RemoveMirror};
 use crate::mirror::AclChanges;
 use ottla_types::mirror::{MAX_MIRRORS, Properties};
 use ottla_types::{ErrorCode, TimestampMs, TopicId};
@@ -153,31 +154,6 @@ impl Controller {
         draft.push(mirror);
         Ok(())
     }
-
-    fn sync_acls(&self, draft: &mut Draft, mirror: &MirrorImage, changes: &AclChanges) -> Vec<String> {
-        let item = |acl, is_removed| MirrorItem {
-            mirror: mirror.record.name.clone(),
-            is_removed,
-            acl: Some(acl),
-            retired_topic: None,
-        };
-        for acl in
-            changes.delete.iter().filter(|acl| mirror.acls.contains(*acl) && self.image.acls().contains(acl))
-        {
-            draft.push(RemoveAccessControlEntry { entry: acl.into() });
-        }
-        changes.delete.iter().chain(&changes.disown).for_each(|acl| draft.push(item(acl.into(), true)));
-        changes.adopt.iter().for_each(|acl| draft.push(item(acl.into(), false)));
-        let mut warnings = Vec::new();
-        for acl in &changes.create {
-            match self.create_acl(draft, acl) {
-                Ok(true) => draft.push(item(acl.into(), false)),
-                Ok(false) => {}
-                Err(error) => warnings.push(format!("ACL {acl} is not copied: {error}")),
-            }
-        }
-        warnings
-    }
 }
 
 fn start(
@@ -200,7 +176,12 @@ fn start(
         return refuse(format!("The topic patterns of a mirror have at most {MAX_PATTERN_BYTES} bytes."));
     }
     for retired_topic in readmitted.into_iter().map(Some) {
-        draft.push(MirrorItem { mirror: mirror.name.clone(), is_removed: true, acl: None, retired_topic });
+        draft.push(MirrorItem {
+            mirror: mirror.name.clone(),
+            is_removed: true,
+            retired_topic,
+            ..MirrorItem::default()
+        });
     }
     draft.push(mirror);
     Ok(())

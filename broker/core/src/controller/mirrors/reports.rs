@@ -94,13 +94,14 @@ pub(super) fn diverge(draft: &mut Draft, record: &mut MirrorPartition, offset: O
     // Compaction may have removed earlier values in favour of the discarded ones.
     let is_compacted =
         draft.image.mirrored(record.id()).is_some_and(|it| it.topic.tombstone_retention_ms.is_some());
-    align(draft, record, if is_compacted { 0 } else { offset });
+    align(draft, record, if is_compacted { record.kept_below.min(offset) } else { offset });
     (record.diverged_offset, record.era) = (offset, record.era + 1);
 }
 
 /// Voids the records from `offset` on, in every replica.
 pub(super) fn align(draft: &mut Draft, record: &mut MirrorPartition, offset: Offset) {
     let epoch = raise_leader_epoch(draft, record.id());
+    record.kept_below = record.kept_below.min(offset);
     record.alignments.retain(|it| it.offset < offset);
     record.alignments.push(EpochOffset { epoch, offset });
     record.alignments.drain(..record.alignments.len().saturating_sub(MAX_ALIGNMENTS));

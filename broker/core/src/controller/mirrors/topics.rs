@@ -7,7 +7,7 @@ use crate::metadata::record::{EpochOffset, Mirror, MirrorPartition, MirrorTopic}
 use crate::metadata::{ConfigResource, Image, MirrorImage};
 use ottla_types::mirror::StopPoint;
 use ottla_types::mirror::settings::{READ_ONLY, is_copied};
-use ottla_types::{TimestampMs, TopicId, TopicIdPartition};
+use ottla_types::{Offset, TimestampMs, TopicId, TopicIdPartition};
 use std::collections::BTreeMap;
 
 /// The most partitions that one request creates.
@@ -35,6 +35,9 @@ pub struct SharedHistory {
     pub generation: u32,
     /// The epochs are this cluster's. Further partitions share nothing.
     pub ends: Vec<StopPoint>,
+    /// For each partition, the offset below which only this cluster has records.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub starts: Vec<Offset>,
     /// The time at which the two topics parted.
     pub until_ms: TimestampMs,
     pub may_truncate: bool,
@@ -191,6 +194,7 @@ fn demote(draft: &mut Draft, topic: &SyncedTopic, shared: &SharedHistory) -> Res
             version: before.map_or(0, |it| it.partition.version + 1),
             shared_end: Some(EpochOffset { epoch: end.source_epoch, offset: end.offset }),
             may_truncate: shared.may_truncate,
+            kept_below: shared.starts.get(partition as usize).map_or(0, |start| end.offset.min(*start)),
             complete_ms: shared.until_ms,
             ..MirrorPartition::default()
         });

@@ -156,6 +156,7 @@ fn a_write_that_races_with_a_failback_fails_the_partition_instead_of_being_disca
         stopped_ms: 0,
         generation: 2,
         ends,
+        starts: Vec::new(),
         until_ms: 1,
         may_truncate: false,
     });

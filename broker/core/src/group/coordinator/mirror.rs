@@ -5,6 +5,7 @@ use crate::group::context::CoordinatorResult;
 use crate::group::offsets::{CommitPartition, CommitRequest, CommitTopic, Committer};
 use crate::group::records::{OffsetKey, OffsetValue, Record};
 use crate::metadata::{Image, Mirrored};
+use crate::mirror::LocalCommit;
 use ottla_types::{ErrorCode, Offset, TimestampMs, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -95,7 +96,7 @@ impl Shard {
     ) -> Result<MirroredGroup, ErrorCode> {
         self.check_active()?;
         let has_moved = |(mirrored, value): (Mirrored, &OffsetValue)| {
-            is_local(value, &mirrored) || mirrored.topic.has_ended() && mirrored.topic.promotion.is_none()
+            is_local(value, &mirrored) || mirrored.topic.has_failed_over()
         };
         let offsets = || self.offsets_in_mirror(image, mirror, group);
         Ok(if self.groups.get(group).is_some_and(|it| it.member_count() > 0) || offsets().any(has_moved) {
@@ -107,15 +108,18 @@ impl Shard {
         })
     }
 
-    /// True if the group is idle here, and a local commit keeps it from following a higher offset of the source.
+    /// The offsets that an idle group has committed here in topics that are still copied.
     #[must_use]
-    pub fn hides_offsets(&self, image: &Image, mirror: &str, group: &str, source: &CopiedOffsets) -> bool {
-        let hides = |(mirrored, value): (Mirrored, &OffsetValue)| {
-            let is_behind = source.get(&mirrored.partition.id()).is_some_and(|it| it.0 > value.offset);
-            is_behind && is_local(value, &mirrored) && !mirrored.topic.has_ended()
-        };
-        self.groups.get(group).is_none_or(|it| it.member_count() == 0)
-            && self.offsets_in_mirror(image, mirror, group).any(hides)
+    pub fn local_commits(&self, image: &Image, mirror: &str, group: &str) -> Vec<LocalCommit> {
+        let is_idle = self.groups.get(group).is_none_or(|it| it.member_count() == 0);
+        self.offsets_in_mirror(image, mirror, group)
+            .filter(|(mirrored, value)| is_idle && is_local(value, mirrored) && !mirrored.topic.has_ended())
+            .map(|(mirrored, value)| LocalCommit {
+                id: mirrored.partition.id(),
+                offset: value.offset,
+                at: value.commit_timestamp_ms,
+            })
+            .collect()
     }
 
     /// `source` is `None` if it could not be read, which keeps the stored copies from expiring.

@@ -154,9 +154,12 @@ impl Stream {
 
     /// Notes that the source had the known offsets at that time.
     pub(super) fn observe(&self, link: &Link, at: TimestampMs) {
-        self.replica.follow_log_start(&self.copy, self.source_start);
+        self.replica.follow_log_start(&self.copy, self.log_start());
         link.with_progress(&self.copy, |progress| {
             progress.waiting_for = None;
+            let ahead = self.log_start() - self.source_start;
+            (progress.missing_offsets, progress.kept_offsets) =
+                (ahead.max(0).unsigned_abs(), ahead.min(0).unsigned_abs());
             progress.observe(self.source_end, self.copy.high_watermark, at);
         });
     }
@@ -164,7 +167,7 @@ impl Stream {
     fn check_tombstones(&self, link: &Link, append: &Append) -> Result<(), Objection> {
         let now = link.broker.clock.wall_ms();
         link.with_progress(&self.copy, |progress| {
-            if self.copy.start.max(self.source_start) >= self.copy.end {
+            if self.log_start() >= self.copy.end {
                 progress.begin_empty(now);
             }
             let gap = append.first_gap.zip(self.tombstone_retention_ms());
@@ -196,7 +199,7 @@ impl Stream {
         self.unreplicated_bytes =
             bytes + if before.high_watermark < before.end { self.unreplicated_bytes } else { 0 };
         (self.position, self.stalls) = (self.copy.end, 0);
-        self.replica.follow_log_start(&self.copy, self.source_start);
+        self.replica.follow_log_start(&self.copy, self.log_start());
         Ok(())
     }
 }

@@ -47,6 +47,8 @@ struct Stream {
     copy: LocalCopy,
     /// Beyond the end of the copy if offsets are to be skipped.
     position: Offset,
+    /// The end of the offsets that this stream has skipped, or 0.
+    skipped_to: Offset,
     source_epoch: LeaderEpoch,
     source_start: Offset,
     source_end: Offset,
@@ -77,6 +79,17 @@ impl Stream {
                 last_fetched_epoch,
             },
         )
+    }
+
+    fn skip_to(&mut self, offset: Offset) {
+        if offset > self.position {
+            (self.position, self.skipped_to) = (offset, offset);
+        }
+    }
+
+    /// The log start offset that the copy has, or takes once its records are committed.
+    fn log_start(&self) -> Offset {
+        self.copy.mirrored.followed_start(self.source_start, self.skipped_to).max(self.copy.start)
     }
 
     /// `None` unless the source compacts the topic.

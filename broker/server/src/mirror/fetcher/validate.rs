@@ -115,6 +115,7 @@ impl SourceFetcher {
                 copy,
                 position,
                 source_epoch,
+                skipped_to: 0,
                 source_start: 0,
                 source_end: 0,
                 unreplicated_bytes: 0,
@@ -173,7 +174,7 @@ impl SourceFetcher {
         self.retain(streams, |stream| {
             let (fetched, _) = response.partitions.get(&stream.replica.id).ok_or_else(unanswered)?;
             (stream.source_start, stream.source_end) = (stream.offset_in(&starts)?, stream.offset_in(&ends)?);
-            stream.position = stream.copy.end.max(stream.source_start);
+            stream.skip_to(stream.source_start);
             let probe = EndProbe {
                 error: fetched.error,
                 diverging: fetched.diverging,
@@ -250,8 +251,7 @@ impl SourceFetcher {
                 let offset = Some(stream.offset_in(&found)?)
                     .filter(|offset| *offset >= 0)
                     .unwrap_or(stream.source_end);
-                stream.position = stream.position.max(offset);
-                stream.source_start = stream.position;
+                stream.skip_to(offset);
             }
             Ok(())
         });

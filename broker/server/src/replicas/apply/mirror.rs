@@ -16,7 +16,9 @@ impl ReplicaApplier {
         state: &mut ReplicaState,
     ) -> bool {
         state.mirrored = image.mirrored(replica.id).filter(|it| it.state() != MirrorState::Stopped);
+        state.confirmed_offset.take_if(|_| state.mirrored.is_none());
         let Some(offset) = pending_alignment(state) else { return true };
+        state.confirmed_offset = None;
         self.fetchers.unfollow(&replica.id);
         let known = self.known_high_watermark(replica, state);
         let Ok(mut log) = lock_log(&state.log) else { return true };

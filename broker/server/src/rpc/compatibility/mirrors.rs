@@ -26,6 +26,7 @@ pub(super) fn samples() -> Vec<Sample> {
             stopped_ms: 4,
             generation: 2,
             ends,
+            starts: Vec::new(),
             until_ms: 7,
             may_truncate: true,
         }),

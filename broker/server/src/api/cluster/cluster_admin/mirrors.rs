@@ -78,5 +78,9 @@ async fn alter(context: &Context, name: &str, action: MirrorAction) -> Result<Mi
     {
         audit.conclude(altered.is_ok());
     }
-    altered.map(|it| MirrorResponse::Altered { topics: it.topics, warnings: it.warnings })
+    altered.map(|it| MirrorResponse::Altered {
+        topics: it.topics,
+        warnings: it.warnings,
+        left_out: it.left_out,
+    })
 }

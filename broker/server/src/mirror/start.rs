@@ -1,0 +1,151 @@
+//! Starts topics, including the writable ones that a failback turns into copies.
+
+use super::Mirrors;
+use super::admin::{in_time, invalid};
+use super::link::Link;
+use super::topics::{Selection, Survey};
+use ottla_client::mirror::{Altered, ExistingTopics, Patterns};
+use ottla_client::{Isolation, OffsetSpec};
+use ottla_core::controller::{ApiError, MirrorCommand};
+use ottla_core::diagnostics::Examples;
+use ottla_core::metadata::{ConfigResource, Image, MirrorImage};
+use ottla_core::mirror::shared_history;
+use ottla_types::mirror::settings::RETENTION;
+use ottla_types::{ErrorCode, TopicIdPartition, TopicPartition};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+impl Mirrors {
+    pub(super) async fn start_topics(
+        &self,
+        mirror: &MirrorImage,
+        patterns: Vec<String>,
+        existing: ExistingTopics,
+    ) -> Result<Altered, ApiError> {
+        let compiled = Patterns::new(&patterns).map_err(invalid)?;
+        Patterns::new(&[&mirror.record.started[..], &patterns].concat()).map_err(invalid)?;
+        let link = Link::new(self.broker.clone(), &mirror.record, Arc::default())?;
+        let (survey, image) = (in_time(link.survey(None)).await?, self.broker.metadata.image());
+        let (mut topics, mut demoted) = (Vec::new(), Selection::new());
+        for (name, theirs) in
+            survey.topics().filter(|(name, _)| compiled.matches(name) && link.config.selects_topic(name))
+        {
+            let local = image
+                .topic_by_name(name)
+                .filter(|it| image.mirror_topic(it.id).is_none_or(|it| it.is_writable()));
+            let shared = local.and_then(|it| {
+                shared_history(&image, it, &link.cluster_id, theirs.id, survey.origins.get(name), existing)
+            });
+            if let Some(here) = local
+                .map(|it| it.partitions.len())
+                .filter(|here| shared.is_some() && *here > theirs.leaders.len())
+            {
+                let message = format!(
+                    "Topic {name} has {here} partitions here; add the missing ones at the source first."
+                );
+                return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+            }
+            demoted.extend(shared.map(|shared| (name.clone(), Some(shared))));
+            topics.push(name.clone());
+        }
+        let unused = compiled.unused(topics.iter()).into_iter();
+        let mut warnings: Vec<_> = unused
+            .map(|index| format!("no selectable topic of the source matches {:?} yet", patterns[index]))
+            .collect();
+        match self.unshared_offsets(&demoted).await {
+            Some(lost) if existing == ExistingTopics::Truncate => warnings.push(format!("discarding {lost}")),
+            Some(lost) => {
+                let message = format!(
+                    "Only this cluster has {lost}. Save those records if you need them, then add --truncate."
+                );
+                return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+            }
+            None => {}
+        }
+        in_time(read_starts(&survey, &mut demoted)).await?;
+        let reversed: Vec<_> =
+            demoted.keys().filter(|name| survey.origins.contains_key(*name)).cloned().collect();
+        let readmitted = mirror.retired.iter().filter(|name| compiled.matches(name)).cloned().collect();
+        link.submit(MirrorCommand::Start { patterns, readmitted }).await?;
+        warnings.extend(link.sync(&survey, demoted).await?);
+        warnings.extend(link.sync_acls(&survey).await?);
+        let (selection, left_out) = link.select(&survey, false);
+        warnings.extend(left_out.into_iter().chain(link.sync(&survey, selection).await?));
+        let (before, image) = (image, self.broker.metadata.image());
+        warnings.extend(restored(&before, &image, &reversed));
+        let has_ended = |name: &String| {
+            let copy =
+                image.mirror_topic(image.topic_id(name)?).filter(|it| it.record.mirror == link.name)?;
+            Some(copy.record.has_ended())
+        };
+        let stopped =
+            topics.iter().filter(|name| has_ended(name) == Some(true) && existing == ExistingTopics::Align);
+        warnings.extend(stopped.map(|name| {
+            format!(
+                "topic {name} stays writable; only --truncate undoes its stop, and discards its later records"
+            )
+        }));
+        let others = topics.extract_if(.., |name| has_ended(name) != Some(false));
+        let left_out = others.filter(|name| !survey.is_mirrored_back(name)).collect();
+        Ok(Altered { topics, warnings, left_out })
+    }
+
+    /// Names the offsets that a failback is known to discard. The leaders check again once they are read-only.
+    async fn unshared_offsets(&self, demoted: &Selection) -> Option<String> {
+        let (image, mut ends) = (self.broker.metadata.image(), BTreeMap::new());
+        for shared in demoted.values().flatten() {
+            let Some(topic) = image.topic(shared.topic_id) else { continue };
+            for index in 0..topic.partitions.len() {
+                let id = TopicIdPartition { topic_id: topic.id, partition: index as i32 };
+                ends.insert(id, (&topic.name, shared.ends.get(index).map_or(0, |it| it.offset)));
+            }
+        }
+        let mut local = self.broker.lag.high_watermarks(ends.keys().copied().collect()).await;
+        local.retain(|id, end| *end > ends[id].1);
+        let ranges = local.iter().map(|(id, end)| {
+            format!("offsets {} to {} of {}-{}", ends[id].1, end - 1, ends[id].0, id.partition)
+        });
+        (!local.is_empty()).then(|| ranges.collect::<Examples>().to_string())
+    }
+}
+
+/// Adds the source's log start offsets to the topics that are reversed.
+async fn read_starts(survey: &Survey, demoted: &mut Selection) -> Result<(), ApiError> {
+    let mut partitions = Vec::new();
+    for (name, shared) in &*demoted {
+        let count = shared.as_ref().filter(|it| it.starts.is_empty()).map_or(0, |it| it.ends.len() as i32);
+        partitions.extend((0..count).map(|index| TopicPartition::new(name, index)));
+    }
+    let starts = survey
+        .source
+        .offsets(&survey.metadata, &partitions, OffsetSpec::Earliest, Isolation::ReadUncommitted)
+        .await;
+    for at in partitions {
+        let unknown = |code| {
+            ApiError::new(
+                ErrorCode::NetworkException,
+                format!("the source: no first offset of {at} ({code})"),
+            )
+        };
+        if let Some(Some(shared)) = demoted.get_mut(&at.topic) {
+            shared.starts.push(starts[&at].map_err(unknown)?);
+        }
+    }
+    Ok(())
+}
+
+/// Names the ACLs and retention settings that a reversal has brought. The source may have missed later changes.
+fn restored(before: &Image, after: &Image, reversed: &[String]) -> Vec<String> {
+    let added = after.acls().iter().filter(|acl| !reversed.is_empty() && !before.acls().contains(acl));
+    let mut warnings: Vec<_> = added
+        .map(|acl| format!("ACL {acl} is new here; remove it at the source if it was revoked"))
+        .collect();
+    for name in reversed {
+        let resource = ConfigResource::topic(name);
+        warnings.extend(RETENTION.into_iter().filter_map(|key| {
+            let (old, new) = (before.config(&resource)?.get(key)?, after.config(&resource)?.get(key)?);
+            (old != new).then(|| format!("topic {name}: {key} was {old} here, and is now the source's {new}"))
+        }));
+    }
+    warnings
+}
