@@ -7,6 +7,7 @@ import re
 import pytest
 
 from harness.cluster import Cluster, Topic
+from harness.kafka import running_kafka
 from harness.kubectl import Refused, condition, is_ready
 from harness.release import CHART, ROOT
 from harness.security import SCRAM, put_secret, secret
@@ -104,6 +105,35 @@ def test_topics_are_copied_promoted_with_a_fence_and_failed_over(source, other_c
     public = json.dumps([seen, namespace.events("Mirror", name), logs])
     assert "SourceFenced" in public
     assert not [it for it in PASSWORDS if it in public or base64.b64encode(it.encode()).decode() in public]
+
+
+@pytest.mark.long
+def test_records_and_offsets_move_from_apache_kafka_which_is_fenced(other_cluster, name, tmp_path):
+    target, namespace = other_cluster.create(**other_cluster.spec, replicas=1), other_cluster.namespace
+    target.wait_settled(1)
+
+    def expect(kind):
+        eventually(lambda: condition(namespace.get(KIND, name), kind)[:2] == ("True", kind), what=kind)
+
+    with running_kafka(tmp_path, namespace.get("pod", f"{target.name}-0")) as address:
+
+        def in_kafka(line):
+            return target.ottla(*line.split(), "-b", address)
+
+        in_kafka("topic create orders")
+        in_kafka("acl add --principal User:* --operation all --topic orders")
+        in_kafka("produce orders a b")
+        in_kafka("group reset-offsets billing -t orders --to-offset 1 --execute")
+        with namespace.having(resource("Mirror", name, target, source={"bootstrapServers": [address]})):
+            expect("CaughtUp")
+            namespace.patch(KIND, name, {"spec": {"promote": [{"topics": ["orders"], "fenceSource": True}]}})
+            expect("Promoted")
+            with pytest.raises(Refused, match="TOPIC_AUTHORIZATION_FAILED"):
+                in_kafka("produce orders late")
+    target.ottla("produce", "orders", "c")
+    assert target.read("orders") == ["a", "b", "c"]
+    exported = target.ottla("group", "reset-offsets", "billing", "--all-topics", "--to-current", "--export")
+    assert exported.strip() == "orders,0,1"
 
 
 def test_the_api_server_accepts_what_is_imported_from_strimzi(other_namespace):

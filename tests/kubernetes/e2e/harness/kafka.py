@@ -1,0 +1,51 @@
+"""An Apache Kafka broker on the host of the tests, which pods can reach."""
+
+import contextlib
+import os
+import socket
+import subprocess
+
+from confluent_kafka.admin import AdminClient
+
+LOGIN = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="p" user_node="p";'
+
+
+def _free_address(host):
+    with socket.create_server((host, 0)) as server:
+        return f"{host}:{server.getsockname()[1]}"
+
+
+@contextlib.contextmanager
+def running_kafka(folder, pod):
+    """Yields the address, which is on the route to `pod`. A resource without ACLs is open to everyone."""
+    with socket.socket(type=socket.SOCK_DGRAM) as route:
+        route.connect((pod["status"]["podIP"], 9092))
+        address, controller = _free_address(route.getsockname()[0]), _free_address("127.0.0.1")
+    settings = {
+        "node.id": 1,
+        "process.roles": "broker,controller",
+        "listeners": f"PLAINTEXT://{address},CONTROLLER://{controller}",
+        "controller.listener.names": "CONTROLLER",
+        "controller.quorum.voters": f"1@{controller}",
+        "log.dirs": folder / "data",
+        "offsets.topic.replication.factor": 1,
+        "offsets.topic.num.partitions": 1,
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found": "true",
+        # Kafka starts only if its own requests are a super user's, and a fence would not stop such clients.
+        "super.users": "User:node",
+        "sasl.mechanism.controller.protocol": "PLAIN",
+        "sasl.enabled.mechanisms": "PLAIN",
+        "listener.name.controller.plain.sasl.jaas.config": LOGIN,
+        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
+    }
+    config = folder / "server.properties"
+    config.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+    java = ["java", "-Xmx512m", "-cp", f"{os.environ['OTTLA_KAFKA_LIBS']}/*"]
+    subprocess.run([*java, "kafka.tools.StorageTool", "format", "-t", "B" * 21 + "A", "-c", config], check=True)
+    with subprocess.Popen([*java, "kafka.Kafka", config]) as process:
+        try:
+            AdminClient({"bootstrap.servers": address}).list_topics(timeout=120)
+            yield address
+        finally:
+            process.kill()
