@@ -37,6 +37,7 @@ def test_a_queue_receives_the_records_that_replace_those_of_a_drill(mirror):
     write(mirror.source, 4)
     assert "stays writable" in mirror.alter("start", topics=["t"], existing="align")["warnings"][0]
     mirror.start("t", existing="truncate").assert_equal("t")
+    assert member.progress()[0] == 2
     assert sorted(eventually(Member(mirror.target.bootstrap, "g", "t").fetch)) == [2, 3, 4, 5]
 
 

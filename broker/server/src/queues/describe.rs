@@ -51,7 +51,8 @@ impl Queues {
         if live.is_some() {
             return Ok(live);
         }
-        let mut stored = SharePartition::restore(&state, Offset::MAX, config, &MemoryQuota::new(0));
+        let valid_end = self.end_of_history(&replica, state.leader_epoch)?.unwrap_or(Offset::MAX);
+        let mut stored = SharePartition::restore(&state, valid_end, config, &MemoryQuota::new(0));
         if stored.has_pending() {
             self.open(key, replica)?;
         }

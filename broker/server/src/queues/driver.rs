@@ -3,6 +3,7 @@
 use super::partition::{LedPartition, State};
 use super::{Queues, dead_letters};
 use crate::network::RepeatLimit;
+use crate::replicas::Partition;
 use ottla_core::diagnostics::quote;
 use ottla_core::group::Timestamps;
 use ottla_core::share::{
@@ -34,6 +35,24 @@ pub(super) async fn run(queues: Arc<Queues>, partition: Arc<LedPartition>) {
     }
     queues.partitions.lock().remove(&partition.key);
     partition.close();
+}
+
+impl Queues {
+    /// After an unclean election or a mirror's truncation, later offsets may belong to other records than the state
+    /// that was stored in `epoch` refers to.
+    pub(super) fn end_of_history(
+        &self,
+        replica: &Partition,
+        epoch: LeaderEpoch,
+    ) -> Result<Option<Offset>, ErrorCode> {
+        let state = replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?;
+        let was_unclean = state.unclean_epoch.is_some_and(|unclean| unclean > epoch);
+        let (log, mirrored) = (state.log()?, self.broker.metadata.image().mirrored(replica.id));
+        // The replica learns of a truncation before the image is published.
+        let has_diverged = state.mirrored.iter().chain(&mirrored).any(|it| it.partition.era > 0);
+        let end = || log.end_offset_for_epoch(epoch).map_or(log.log_start_offset(), |(_, end)| end);
+        Ok((!epoch.is_none() && (was_unclean || has_diverged)).then(end))
+    }
 }
 
 struct Driver<'a> {
@@ -150,20 +169,11 @@ impl Driver<'_> {
         Some(version)
     }
 
-    /// After an unclean election or a mirror's truncation, later offsets may belong to other records than the stored
-    /// state refers to.
     fn valid_end(&self, stored: &Update) -> Option<Offset> {
-        let replica = self.partition.replica.lock_unless_hung()?;
-        let (log, epoch) = (replica.log().ok()?, stored.leader_epoch);
-        let was_unclean = replica.unclean_epoch.is_some_and(|unclean| unclean > epoch);
-        let mirrored = self.queues.broker.metadata.image().mirrored(self.partition.key.id);
-        // The replica learns of a truncation before the image is published.
-        let has_diverged = replica.mirrored.iter().chain(&mirrored).any(|it| it.partition.era > 0);
-        Some(match !epoch.is_none() && (was_unclean || has_diverged) {
-            true => log.end_offset_for_epoch(epoch).map_or(log.log_start_offset(), |(_, end)| end),
-            false if stored.start_offset == UNRESOLVED => Offset::MAX,
-            false => log.log_end_offset(),
-        })
+        let replica = &self.partition.replica;
+        let end = self.queues.end_of_history(replica, stored.leader_epoch).ok()?;
+        let log_end = replica.lock_unless_hung()?.log().ok()?.log_end_offset();
+        Some(end.unwrap_or(if stored.start_offset == UNRESOLVED { Offset::MAX } else { log_end }))
     }
 
     fn resolve_start(&self, config: &Config) -> Option<Offset> {
