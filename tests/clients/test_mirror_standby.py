@@ -57,6 +57,10 @@ def sides(start_source, tmp_path_factory):
     return start
 
 
+def commit(group, offset):
+    return f"ottla group reset-offsets {group} -t t --to-offset {offset} --execute"
+
+
 def write_one_key(cluster, topic):
     """Four values, whose timestamps give each its own segment."""
     end = offset_range(cluster, topic)[1]
@@ -216,7 +220,7 @@ def test_a_higher_commit_on_a_standby_is_reported_if_its_group_continues_at_the_
     east, west = sides()
     east("ottla topic create t && seq 999 | ottla produce t")
     west.mirror.start().wait_copied("t")
-    commit, offsets = "ottla group reset-offsets {} -t t --to-offset {} --execute".format, iter(range(999))
+    offsets = iter(range(999))
     east(commit("moved", 1))
     west(f"{commit('moved', 999)} && {commit('drill', 999)}")
     [warning] = eventually(lambda: east(commit("drill", next(offsets))) and west.mirror.describe()["warnings"])
@@ -237,6 +241,71 @@ def test_a_queue_continues_with_its_unfinished_records_after_each_switch(sides):
     east.mirror.wait_copied("t")
     east(SWITCH)
     assert east.shell("ottla consume t --queue g -n 1") == b"d\n"
+
+
+def test_a_switch_names_the_groups_that_need_records_from_before_the_copy(sides):
+    east, west = sides({"ottla.mirror.start": "latest"})
+    east.cluster.create("t", configs=FOR_EVER)
+    Member(east.cluster.bootstrap, "q", "t").start().close()
+    at.write(east.cluster, "t", "ab", timestamps=OLD)
+    east(commit("g", 1))
+    west.mirror.start().wait_copied("t")
+    assert "share group q has unfinished records in t-0 before offset 2" in west(SWITCH, status=1)
+    east("ottla consume t --queue q -n 2")
+    assert "group g has not read t-0 up to offset 2" in west(SWITCH)
+
+
+def test_a_copy_has_the_segments_of_a_source_with_other_defaults(start_source, start_mirror):
+    source = start_source(settings={"log.segment.bytes": 1 << 20})
+    source.create("t")
+    for _ in range(3):
+        at.write(source, "t", [(b"k", bytes(600_000))])
+    mirror = start_mirror(source, "t")
+    mirror.wait_copied("t")
+    assert len(mirror.target.brokers[1].segments("t")) == 3
+
+
+def test_a_drill_on_the_former_source_does_not_change_the_cluster_in_use(sides):
+    east, west = sides(authorizer=True)
+    east(f"ottla topic create t && ottla produce t a b c && {commit('g', 1)}")
+    west.mirror.start().wait_copied("t")
+    west(SWITCH)
+    east.mirror.wait_copied("t")
+    east.mirror.stop("t")
+    west.wait_notice("writable in both clusters")
+    east(f"{commit('g', 3)} && {acl('add', 'drill')} && ottla topic create changelog")
+    west.wait_notice("changelog exists only at the source")
+    assert west.shell("kcat -b $OTTLA_BOOTSTRAP -G g -eq t") == b"b\nc\n"
+    assert "User:drill" not in west("ottla acl list")
+    west("ottla topic create changelog")
+
+
+def test_a_source_that_returns_after_a_failover_is_copied_only_on_request(sides):
+    east, west = sides()
+    east.cluster.create("t")
+    west.mirror.start().stop("t")
+    east("ottla topic create late && ottla produce late a")
+    west.wait_notice("late exists only at the source")
+    west.mirror.start("late").assert_equal("late")
+
+
+def test_switches_continue_after_a_standby_has_deleted_its_copy(sides):
+    east, west = sides()
+    east("ottla topic create t && ottla produce t a")
+    west.mirror.start()
+    for standby in (west, east):
+        standby.mirror.wait_copied("t")
+        standby(SWITCH)
+    west("ottla topic delete t -y")
+    west.mirror.wait_copied("t")
+    west.mirror.stop("t")
+    assert "has taken over topic t" in east(SWITCH, status=1)
+    west.mirror.start("t", existing="truncate").wait_state("t", "MIRRORING")
+    for standby, value in ((west, "b"), (east, "c")):
+        standby.mirror.wait_copied("t")
+        standby(f"{SWITCH} && ottla produce t {value}")
+    west.mirror.wait_copied("t")
+    assert at.text(west.cluster, "t") == "abc"
 
 
 def acl(verb, user):

@@ -105,6 +105,7 @@ fn the_bytes_of_level_5_are_still_read_and_written() {
                 quiet_period_ms: 4,
                 settings: vec!["k".into()],
                 tombstone_retention_ms: Some(5),
+                is_reversed: false,
                 stopped_ms: 7,
             })
         });

@@ -85,6 +85,9 @@ pub struct MirrorTopic {
     pub tombstone_retention_ms: Option<i64>,
     #[prost(int64, tag = "11")]
     pub stopped_ms: i64,
+    /// The source has become a copy of this topic since the stop.
+    #[prost(bool, tag = "12")]
+    pub is_reversed: bool,
 }
 
 /// The state that an administrator has requested for a topic.

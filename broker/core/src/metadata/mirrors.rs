@@ -65,6 +65,12 @@ impl MirrorTopic {
     pub fn has_failed_over(&self) -> bool {
         self.has_ended() && self.promotion.is_none()
     }
+
+    /// True once no application is expected to move here from the source, whose commits then do not count.
+    #[must_use]
+    pub fn has_left_source(&self) -> bool {
+        self.has_failed_over() || self.is_reversed
+    }
 }
 
 impl MirrorPartition {
@@ -169,6 +175,13 @@ impl Image {
     pub fn has_mirror_ended(&self, mirror: &str) -> bool {
         let topics = self.topics_of_mirror(mirror);
         !topics.is_empty() && topics.iter().all(|it| it.1.record.has_ended())
+    }
+
+    /// True if a failover or a switch has ended the mirror, so that its source is no longer the cluster in use.
+    #[must_use]
+    pub fn is_mirror_dormant(&self, mirror: &str) -> bool {
+        let last = self.topics_of_mirror(mirror).into_iter().max_by_key(|it| it.1.record.stopped_ms);
+        last.is_some_and(|it| it.1.record.has_left_source()) && self.has_mirror_ended(mirror)
     }
 
     #[must_use]

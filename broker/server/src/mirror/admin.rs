@@ -2,6 +2,7 @@
 
 use super::Mirrors;
 use super::link::Link;
+use super::topics::Scope;
 use ottla_client::mirror::{Altered, MirrorAction, Patterns, Properties};
 use ottla_core::controller::{ApiError, MirrorCommand, Transition};
 use ottla_core::metadata::record::Mirror;
@@ -67,7 +68,7 @@ impl Mirrors {
     async fn discover(&self, name: &str) -> Result<(), ApiError> {
         let link = self.links.lock().get(name).cloned().ok_or_else(not_found)?;
         let survey = link.survey(None).await?;
-        let (selection, _) = link.select(&survey, false);
+        let (selection, _) = link.select(&survey, Scope::New);
         if !selection.is_empty() {
             link.sync_acls(&survey).await?;
             link.sync(&survey, selection).await?;

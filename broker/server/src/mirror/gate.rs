@@ -97,7 +97,10 @@ impl Mirrors {
         for link in self.links() {
             let new = topics.iter().filter(|name| image.topic_id(name).is_none());
             let names: Vec<_> = link.selected(&image, new).into_iter().cloned().collect();
-            if names.is_empty() || link.observed.arrivals.lock().is_silent() {
+            if names.is_empty()
+                || image.is_mirror_dormant(&link.name)
+                || link.observed.arrivals.lock().is_silent()
+            {
                 continue;
             }
             if let Ok(Ok(survey)) = timeout(SHORT_ATTEMPT, Box::pin(link.survey(Some(&names)))).await {

@@ -157,10 +157,10 @@ impl Link {
         let image = self.broker.metadata.image();
         let id = TopicIdPartition { topic_id: image.topic_id(&name.topic)?, partition: name.partition };
         let mirrored = image.mirrored(id).filter(|it| it.topic.mirror == self.name)?;
-        // After a failover, the source may have other records at the same offsets.
-        let has_failed_over = mirrored.topic.has_failed_over();
-        (!has_failed_over && !matches!(mirrored.state(), MirrorState::Failed | MirrorState::LogAlignment))
-            .then_some(id)
+        // After a failover, the source may have other records at the same offsets. A standby has drills.
+        (!mirrored.topic.has_left_source()
+            && !matches!(mirrored.state(), MirrorState::Failed | MirrorState::LogAlignment))
+        .then_some(id)
     }
 
     pub fn mirrored_offsets(&self, offsets: BTreeMap<TopicPartition, CommittedOffset>) -> CopiedOffsets {

@@ -80,7 +80,7 @@ fn watched(
 ) -> (Vec<(TopicPartition, Mirrored)>, BTreeSet<TopicId>) {
     let (mut watched, mut reversed) = (Vec::new(), BTreeSet::new());
     for (topic, copy) in image.topics_of_mirror(mirror) {
-        if survey.origins.get(&*topic.name).is_some_and(|it| it.generation > copy.record.generation) {
+        if survey.has_reversed(&topic.name, &copy.record) {
             reversed.insert(topic.id);
         }
         let partitions = copy.mirrored().filter(|it| it.state() != MirrorState::Mirroring);

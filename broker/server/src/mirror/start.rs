@@ -3,7 +3,7 @@
 use super::Mirrors;
 use super::admin::{in_time, invalid};
 use super::link::Link;
-use super::topics::{Selection, Survey};
+use super::topics::{Scope, Selection, Survey};
 use ottla_client::mirror::{Altered, ExistingTopics, Patterns};
 use ottla_client::{Isolation, OffsetSpec};
 use ottla_core::controller::{ApiError, MirrorCommand};
@@ -69,7 +69,7 @@ impl Mirrors {
         link.submit(MirrorCommand::Start { patterns, readmitted }).await?;
         warnings.extend(link.sync(&survey, demoted).await?);
         warnings.extend(link.sync_acls(&survey).await?);
-        let (selection, left_out) = link.select(&survey, false);
+        let (selection, left_out) = link.select(&survey, Scope::Start);
         warnings.extend(left_out.into_iter().chain(link.sync(&survey, selection).await?));
         let (before, image) = (image, self.broker.metadata.image());
         warnings.extend(restored(&before, &image, &reversed));

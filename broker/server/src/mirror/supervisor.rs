@@ -4,7 +4,7 @@
 
 use super::link::{Link, text};
 use super::source_ends::SourceEnds;
-use super::topics::Survey;
+use super::topics::{Scope, Survey};
 use ottla_core::controller::{ApiError, MirrorCommand, Transition};
 use ottla_core::metadata::record::MirrorPhase;
 use ottla_core::metadata::{Image, MirrorTopicImage};
@@ -83,6 +83,7 @@ impl Supervisor {
             image.topics_of_mirror(&mirror.name).iter().map(|it| it.0.name.to_string()).collect();
         let survey = self.link.survey(Some(&names)).await?;
         self.check_topics(&image, &survey).await?;
+        self.record_reversals(&image, &survey).await?;
         let size = names.len() + mirror.started.len();
         let is_stale = self
             .refreshed
@@ -139,6 +140,20 @@ impl Supervisor {
         Ok(())
     }
 
+    async fn record_reversals(&self, image: &Image, survey: &Survey) -> Result<(), ApiError> {
+        let mut found = image.topics_of_mirror(&self.link.name);
+        found.retain(|(topic, copy)| {
+            copy.record.has_ended()
+                && !copy.record.is_reversed
+                && survey.has_reversed(&topic.name, &copy.record)
+        });
+        if !found.is_empty() {
+            let topics = found.iter().map(|it| it.0.id).collect();
+            self.link.submit(MirrorCommand::Transition { topics, transition: Transition::Reversed }).await?;
+        }
+        Ok(())
+    }
+
     async fn fail(&self, topics: &[&MirrorTopicImage], failure: Failure) -> Result<(), ApiError> {
         let is_new = |it: &MirrorTopicImage| {
             it.partitions.values().any(|it| it.to_failure().as_ref() != Some(&failure))
@@ -158,7 +173,8 @@ impl Supervisor {
 
     async fn discover(&mut self, is_full: bool) -> Result<(), ApiError> {
         let survey = self.link.survey(None).await?;
-        let (selection, mut warnings) = self.link.select(&survey, is_full);
+        let (selection, mut warnings) =
+            self.link.select(&survey, if is_full { Scope::All } else { Scope::New });
         if is_full {
             // Records must not become readable before the ACLs that protect them.
             let mut lasting = self.link.sync_acls(&survey).await?;

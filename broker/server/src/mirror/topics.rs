@@ -4,6 +4,7 @@ use super::link::{Link, source_error};
 use ottla_client::mirror::{Patterns, Source, SourceMetadata, SourceTopic, TopicOrigin};
 use ottla_core::controller::{ApiError, CreateTopic, MirrorCommand, SharedHistory, SyncedTopic};
 use ottla_core::metadata::Image;
+use ottla_core::metadata::record::MirrorTopic;
 use std::collections::BTreeMap;
 
 const TOPICS_PER_REQUEST: usize = 100;
@@ -20,9 +21,27 @@ pub(super) struct Survey {
 /// The topics to submit, each with the history that it shares if it is writable here.
 pub(super) type Selection = BTreeMap<String, Option<SharedHistory>>;
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// The topics that are new or have grown.
+    New,
+    /// Those, even if the mirror is dormant.
+    Start,
+    /// Also all that are copied, for their settings.
+    All,
+}
+
 impl Survey {
     pub fn topics(&self) -> impl Iterator<Item = (&String, &SourceTopic)> {
         self.metadata.topics.iter().filter_map(|(name, topic)| Some((name, topic.as_ref().ok()?)))
+    }
+
+    /// True if the source has mirrored a topic back since `ours` began, also into a topic that it created anew.
+    pub fn has_reversed(&self, name: &str, ours: &MirrorTopic) -> bool {
+        let is_new = self.metadata.topic(name).is_ok_and(|it| !ours.may_have_source(it.id));
+        self.origins
+            .get(name)
+            .is_some_and(|it| it.source_topic_id == ours.id() && (is_new || it.generation > ours.generation))
     }
 
     pub fn is_mirrored_back(&self, topic: &str) -> bool {
@@ -62,12 +81,13 @@ impl Link {
         compiled.1.clone()
     }
 
-    /// The topics that are new or have grown, or `with_settings` all that are copied, and warnings about others.
-    pub fn select(&self, survey: &Survey, with_settings: bool) -> (Selection, Vec<String>) {
+    /// Returns the topics to submit, and warnings about others.
+    pub fn select(&self, survey: &Survey, scope: Scope) -> (Selection, Vec<String>) {
         let (image, mut selection, mut warnings) =
             (self.broker.metadata.image(), Selection::new(), Vec::new());
         for (topic, copy) in image.topics_of_mirror(&self.name) {
             if copy.record.has_ended()
+                && !survey.has_reversed(&topic.name, &copy.record)
                 && survey.metadata.topic(&topic.name).is_ok_and(|it| !copy.record.may_have_source(it.id))
             {
                 warnings.push(format!("topic {}: the source has another topic of this name; to copy it, delete this one and start it", topic.name));
@@ -78,26 +98,24 @@ impl Link {
                 continue;
             };
             let has_grown = theirs.leaders.len() > copy.partitions.len();
-            if !copy.record.has_ended() && (with_settings || has_grown) {
+            if !copy.record.has_ended() && (scope == Scope::All || has_grown) {
                 selection.insert(topic.name.to_string(), None);
-            } else if has_grown
-                && survey.origins.get(&*topic.name).is_none_or(|it| it.generation < copy.record.generation)
-            {
+            } else if has_grown && !survey.has_reversed(&topic.name, &copy.record) {
                 warnings
                     .push(format!("topic {}: the source has partitions that were never copied", topic.name));
             }
         }
         warnings.extend(self.retired(&image, survey));
         let names = survey.topics().map(|(name, _)| name).filter(|name| !survey.is_mirrored_back(name));
+        let is_dormant = scope != Scope::Start && image.is_mirror_dormant(&self.name);
         for name in self.selected(&image, names) {
             match image.topic_id(name).map(|id| image.mirror_topic(id)) {
+                None if is_dormant => {
+                    warnings.push(format!("topic {name} exists only at the source; `start` would copy it"))
+                }
                 None => _ = selection.insert(name.clone(), None),
                 Some(Some(copy))
-                    if copy.record.mirror == self.name
-                        && survey
-                            .origins
-                            .get(name)
-                            .is_none_or(|it| it.generation <= copy.record.generation) => {}
+                    if copy.record.mirror == self.name && !survey.has_reversed(name, &copy.record) => {}
                 Some(_) if survey.origins.contains_key(name) => {
                     warnings.push(format!(
                         "topic {name} is writable in both clusters; name it in `start --topics` to fail back"

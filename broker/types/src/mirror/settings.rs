@@ -41,3 +41,11 @@ pub fn is_copied(key: &str, value: &str, is_override: bool) -> Result<bool, Stri
     let violation = setting.violation(value).map(|reason| format!("it {reason}"));
     violation.or(unkept_promise(key, value).map(str::to_owned)).map_or(Ok(true), Err)
 }
+
+/// True for a limit of segments that differs from Kafka's default. Retention and compaction work on whole segments,
+/// so a copy with larger ones would need more space than its source.
+#[must_use]
+pub fn is_custom_segment_limit(key: &str, value: &str) -> bool {
+    matches!(key, "segment.bytes" | "segment.ms")
+        && topic::lookup(key).is_some_and(|it| it.default != Some(value))
+}

@@ -4,17 +4,19 @@
 
 use super::config;
 use super::promote::refuse_stopped;
-use super::target::{abbreviate, topic_names};
+use super::target::{abbreviate, partitions, topic_names};
 use crate::args::ConnectArgs;
 use crate::output::note;
 use anyhow::{Context, bail, ensure};
-use ottla_client::Admin;
 use ottla_client::mirror::groups::{self, Group};
 use ottla_client::mirror::queues::{self, Queue};
 use ottla_client::mirror::{
-    ExistingTopics, MirrorAction, MirrorConfig, MirrorState, MirrorStatus, Properties, Source,
+    ExistingTopics, MirrorAction, MirrorConfig, MirrorState, MirrorStatus, Properties, Source, TopicOrigin,
 };
+use ottla_client::{Admin, Isolation};
+use ottla_types::TopicPartition;
 use ottla_types::mirror::settings::RETENTION;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -55,8 +57,7 @@ impl<'a> Reversal<'a> {
         let reversal = Self { admin, source, opposite, config: config::filters(status)?, pending };
         reversal.check_direction(&cluster_id).await?;
         refuse_stopped(status, &reversal.pending, "first start them at the source, as in a failback")?;
-        reversal.idle_groups().await?;
-        reversal.idle_queues().await?;
+        reversal.check_backlogs(status).await?;
         if let Some(mirror) = existing {
             ensure!(!mirror.is_paused, "mirror {} at the source is paused; resume it first", mirror.name);
             reversal.check_selection(&config::filters(mirror)?)?;
@@ -74,13 +75,44 @@ impl<'a> Reversal<'a> {
     /// After a failover in the other direction, a fence would stop the cluster that is in use.
     async fn check_direction(&self, cluster_id: &str) -> anyhow::Result<()> {
         let ours = self.admin.topic_origins().await?;
-        for theirs in self.source.origins().await? {
-            let is_newer = ours.iter().any(|it| it.name == theirs.name && it.generation < theirs.generation);
+        let topics = [self.admin.list_topics().await?, self.source.admin().list_topics().await?].concat();
+        let ids: BTreeSet<_> = topics.iter().map(|topic| topic.id).collect();
+        // Generations begin again when a cluster deletes its copy, and copies the topic anew.
+        let is_current = |it: &TopicOrigin| ids.contains(&it.source_topic_id);
+        for theirs in self.source.origins().await?.into_iter().filter(is_current) {
+            let is_newer = ours
+                .iter()
+                .any(|it| it.name == theirs.name && (it.generation < theirs.generation || !is_current(it)));
             ensure!(
                 !(is_newer && theirs.source_cluster_id == cluster_id && self.pending.contains(&theirs.name)),
                 "the source has taken over topic {} since it was promoted here; mirror it first",
                 theirs.name
             );
+        }
+        Ok(())
+    }
+
+    /// Finds the groups that have yet to read records from before the start of the copy.
+    async fn check_backlogs(&self, status: &MirrorStatus) -> anyhow::Result<()> {
+        let (groups, queues) = (self.idle_groups().await?, self.idle_queues().await?);
+        for (topic, partition) in partitions(status).filter(|it| it.1.missing_offsets > 0) {
+            let at = TopicPartition::new(topic, partition.partition);
+            let start = self.admin.log_range(&at, Isolation::ReadUncommitted).await?.start;
+            if let Some(queue) =
+                queues.iter().find(|it| it.start_offsets.get(&at).is_some_and(|it| *it < start))
+            {
+                bail!(
+                    "share group {} has unfinished records in {at} before offset {start}, where the copy begins; \
+                     finish them at the source, or reset the group there",
+                    queue.id
+                );
+            }
+            for group in groups.iter().filter(|it| it.offsets.get(&at).is_some_and(|it| it.offset < start)) {
+                note!(
+                    "warning: group {} has not read {at} up to offset {start}, where the copy begins",
+                    group.id
+                );
+            }
         }
         Ok(())
     }

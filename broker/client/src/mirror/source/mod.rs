@@ -116,7 +116,9 @@ fn select(config: &MirrorConfig, result: &DescribeConfigsResult) -> CopiedSettin
         for key in keys.into_iter().filter(|key| !config.excluded_settings.matches(key)) {
             // Falling back to the local default would delete records that the source keeps for ever.
             let value = if key == "retention.ms" && value.starts_with('-') { "-1" } else { value };
-            match settings::is_copied(key, value, entry.config_source == TOPIC_OVERRIDE) {
+            let is_override =
+                entry.config_source == TOPIC_OVERRIDE || settings::is_custom_segment_limit(key, value);
+            match settings::is_copied(key, value, is_override) {
                 Ok(true) => _ = selected.copied.insert(key.to_owned(), value.to_owned()),
                 Ok(false) => {}
                 Err(reason) => selected.refused.push(format!("{key}={value} is not copied: {reason}")),

@@ -24,6 +24,8 @@ pub enum Transition {
     Stop,
     /// The source no longer has this topic.
     Fail(Failure),
+    /// The source copies this topic back.
+    Reversed,
 }
 
 /// `promotion` is a new id, which only `Promote` uses.
@@ -53,7 +55,10 @@ pub(super) fn apply(
             }
             // The groups of a promoted topic then no longer wait for the source.
             (Transition::Stop, MirrorPhase::Stopped) => draft.push(enter(MirrorPhase::Stopped)),
-            (_, MirrorPhase::Stopped) => {}
+            (Transition::Reversed, MirrorPhase::Stopped) => {
+                draft.push(MirrorTopic { is_reversed: true, ..MirrorTopic::clone(&topic.record) })
+            }
+            (_, MirrorPhase::Stopped) | (Transition::Reversed, _) => {}
             (Transition::Pause, MirrorPhase::Draining) => {
                 warnings.push(format!("the promotion of topic {name} is cancelled"));
                 cancel(draft, topic.record.promotion);

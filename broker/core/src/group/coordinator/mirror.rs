@@ -19,7 +19,7 @@ pub enum MirroredGroup {
     Unknown,
     /// All its offsets are the source's.
     Copied,
-    /// The group has members here, has committed here, or its topics have failed over.
+    /// The group has members here, has committed here, or its topics have failed over or are mirrored back.
     Moved,
 }
 
@@ -96,7 +96,7 @@ impl Shard {
     ) -> Result<MirroredGroup, ErrorCode> {
         self.check_active()?;
         let has_moved = |(mirrored, value): (Mirrored, &OffsetValue)| {
-            is_local(value, &mirrored) || mirrored.topic.has_failed_over()
+            is_local(value, &mirrored) || mirrored.topic.has_left_source()
         };
         let offsets = || self.offsets_in_mirror(image, mirror, group);
         Ok(if self.groups.get(group).is_some_and(|it| it.member_count() > 0) || offsets().any(has_moved) {
