@@ -272,7 +272,7 @@ def test_a_drill_on_the_former_source_does_not_change_the_cluster_in_use(sides):
     west(SWITCH)
     east.mirror.wait_copied("t")
     east.mirror.stop("t")
-    west.wait_notice("writable in both clusters")
+    west.wait_notice("a copy in neither cluster")
     east(f"{commit('g', 3)} && {acl('add', 'drill')} && ottla topic create changelog")
     west.wait_notice("changelog exists only at the source")
     assert west.shell("kcat -b $OTTLA_BOOTSTRAP -G g -eq t") == b"b\nc\n"
@@ -306,6 +306,50 @@ def test_switches_continue_after_a_standby_has_deleted_its_copy(sides):
         standby(f"{SWITCH} && ottla produce t {value}")
     west.mirror.wait_copied("t")
     assert at.text(west.cluster, "t") == "abc"
+
+
+def test_a_queue_receives_a_partition_that_was_added_while_it_was_idle(sides):
+    east, west = sides()
+    east.cluster.create("t")
+    Member(east.cluster.bootstrap, "g", "t").start().close()
+    east("ottla topic alter t -p 2 && ottla produce t -p 1 job")
+    west.mirror.start()
+    west(SWITCH)
+    assert west.shell("ottla consume t --queue g -n 1") == b"job\n"
+
+
+def test_the_last_partial_switch_gives_new_topics_a_copy(sides):
+    east, west = sides()
+    east("ottla topic create t u")
+    west.mirror.start()
+    for topic, started in (("t", ["t"]), ("u", ["t", "u", ".*"])):
+        west(SWITCH.replace(".*", topic))
+        assert east.mirror.describe()["started"] == started
+    assert "the source copies the matching topics" in west("ottla mirror start old --topics t --truncate", status=1)
+    west("ottla topic create new && ottla produce new a")
+    east.mirror.assert_equal("new")
+
+
+def test_a_switch_refuses_late_writes_before_it_fences(sides):
+    east, west = sides()
+    east("ottla topic create t u")
+    west.mirror.start().promote("t")
+    east("ottla produce t late")
+    west.wait_notice("late writes")
+    assert "has received records in t after its promotion" in west(SWITCH, status=1)
+    east("ottla produce u a && ottla mirror start old --topics t --truncate")
+    west(SWITCH)
+
+
+def test_a_transaction_cannot_commit_after_its_topic_has_become_a_copy(sides):
+    east, west = sides()
+    east.cluster.create("t")
+    west.mirror.start().stop("t")
+    with Client(west.cluster.bootstrap) as client:
+        producer = client.producer("drill")
+        producer.write("t", "discarded")
+        assert 'aborted the open transaction "drill"' in west("ottla mirror start old --topics t --truncate")
+        assert producer.end(COMMIT) == "PRODUCER_FENCED"
 
 
 def acl(verb, user):
@@ -343,3 +387,13 @@ def test_a_failback_does_not_restore_an_acl_whose_revocation_the_standby_missed(
     eventually(lambda: "User:later" in east("ottla acl list"))
     west(acl("remove", "revoked"))
     eventually(lambda: "User:revoked" not in east("ottla acl list"))
+
+
+def test_the_revocation_of_an_acl_that_both_clusters_had_granted_is_reported(sides):
+    east, west = sides(authorizer=True)
+    east(acl("add", "both"))
+    west(f"{acl('add', 'both')} && {acl('add', 'local')}")
+    west.mirror.start()
+    east(acl("remove", "both"))
+    [warning] = eventually(lambda: west.mirror.describe()["warnings"])
+    assert "User:both" in warning and "User:both" in west("ottla acl list")

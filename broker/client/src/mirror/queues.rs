@@ -2,9 +2,9 @@
 
 use super::Filter;
 use super::groups::{has_members, is_share_group};
-use crate::{Admin, ClientError};
+use crate::{Admin, ClientError, Isolation};
 use ottla_types::{Offset, TopicPartition};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Queue {
@@ -20,19 +20,34 @@ pub async fn of_topics(admin: &Admin, filter: &Filter, topics: &[String]) -> Res
     for group in
         admin.list_groups().await?.into_iter().filter(|it| is_share_group(it) && filter.selects(&it.id))
     {
-        let mut start_offsets = BTreeMap::new();
-        for (at, offset) in admin.share_group_offsets(&group.id).await? {
-            if topics.contains(&at.topic) {
-                let refused =
-                    |error| ClientError::refused(format!("share group {:?} in {at}", group.id), error);
-                start_offsets.extend(offset.map_err(refused)?.start_offset.map(|start| (at, start)));
-            }
-        }
+        let start_offsets = start_offsets(admin, &group.id, topics).await?;
         if !start_offsets.is_empty() {
             queues.push(Queue { has_members: has_members(&group), id: group.id, start_offsets });
         }
     }
     Ok(queues)
+}
+
+async fn start_offsets(
+    admin: &Admin,
+    group: &str,
+    topics: &[String],
+) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
+    let (mut stored, mut starts) = (admin.share_group_offsets(group).await?, BTreeMap::new());
+    let used: BTreeSet<_> = stored.keys().map(|at| at.topic.clone()).collect();
+    for topic in topics.iter().filter(|topic| used.contains(*topic)) {
+        for partition in 0..admin.client().topic(topic, false).await?.partitions.len() {
+            let at = TopicPartition::new(topic, partition as i32);
+            let refused = |error| ClientError::refused(format!("share group {group:?} in {at}"), error);
+            let start = match stored.remove(&at) {
+                Some(offset) => offset.map_err(refused)?.start_offset,
+                // A partition that was added to a topic in use starts at its first record.
+                None => Some(admin.log_range(&at, Isolation::ReadUncommitted).await?.start),
+            };
+            starts.extend(start.map(|start| (at, start)));
+        }
+    }
+    Ok(starts)
 }
 
 /// The ids of the share groups that have members.

@@ -142,6 +142,7 @@ fn the_bytes_of_level_5_are_still_read_and_written() {
         acl: Some(Default::default()),
         retired_topic: Some("t".into()),
         revoked_acl: None,
+        shared_acl: None,
     };
     let records =
         [topics, [partition.into(), mirror.into(), item.into(), RemoveMirror { name: "m".into() }.into()]]

@@ -55,6 +55,9 @@ pub struct MirrorItem {
     /// An ACL that a client has deleted in this cluster.
     #[prost(message, optional, tag = "5")]
     pub revoked_acl: Option<AccessControlEntry>,
+    /// An ACL of this cluster that the source has had too.
+    #[prost(message, optional, tag = "6")]
+    pub shared_acl: Option<AccessControlEntry>,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]

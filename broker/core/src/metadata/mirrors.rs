@@ -15,6 +15,8 @@ pub struct MirrorImage {
     pub acls: OrdSet<Acl>,
     /// The ACLs that clients have deleted here, and that the source may still have. The mirror does not restore them.
     pub revoked: OrdSet<Acl>,
+    /// This cluster's own ACLs that the source has had too. The mirror reports their revocation there.
+    pub shared: OrdSet<Acl>,
     /// The topics that were deleted after they had stopped, and must not be copied again.
     pub retired: OrdSet<String>,
 }
@@ -207,17 +209,17 @@ impl Image {
 
     pub(super) fn set_mirror_item(&mut self, item: &MirrorItem) -> Result<(), ReplayError> {
         let Some(mirror) = self.mirrors.get_mut(&item.mirror) else { return Ok(()) };
-        if let Some(acl) = &item.acl {
-            _ = if item.is_removed {
-                mirror.acls.remove(&acl.parse()?)
-            } else {
-                mirror.acls.insert(acl.parse()?)
-            };
-        }
         if let Some(acl) = &item.revoked_acl {
-            let acl = acl.parse()?;
-            mirror.acls.remove(&acl);
-            _ = if item.is_removed { mirror.revoked.remove(&acl) } else { mirror.revoked.insert(acl) };
+            mirror.acls.remove(&acl.parse()?);
+        }
+        for (entry, set) in [
+            (&item.acl, &mut mirror.acls),
+            (&item.revoked_acl, &mut mirror.revoked),
+            (&item.shared_acl, &mut mirror.shared),
+        ] {
+            if let Some(acl) = entry {
+                _ = if item.is_removed { set.remove(&acl.parse()?) } else { set.insert(acl.parse()?) };
+            }
         }
         if let Some(name) = &item.retired_topic {
             _ = if item.is_removed {
@@ -262,6 +264,9 @@ impl Image {
                     .revoked
                     .iter()
                     .map(|acl| MirrorItem { revoked_acl: Some(acl.into()), ..item() }.into()),
+            );
+            records.extend(
+                mirror.shared.iter().map(|acl| MirrorItem { shared_acl: Some(acl.into()), ..item() }.into()),
             );
             let retired = mirror.retired.iter().cloned().map(Some);
             records.extend(retired.map(|retired_topic| MirrorItem { retired_topic, ..item() }.into()));

@@ -19,6 +19,9 @@ pub struct AclChanges {
     /// These were revoked here, and the source can no longer restore them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forget: Vec<Acl>,
+    /// These enter [`MirrorImage::shared`] if they exist here, and otherwise leave it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shared: Vec<Acl>,
 }
 
 impl AclChanges {
@@ -48,6 +51,13 @@ impl AclChanges {
         });
         let adopt = adopt.filter(|acl| selects(acl)).collect();
         let forget = mirror.revoked.iter().filter(|acl| !source.contains(*acl)).collect();
+        let found = source.iter().filter(|acl| {
+            !is_reversed
+                && image.acls().contains(acl)
+                && !mirror.acls.contains(*acl)
+                && !mirror.shared.contains(*acl)
+        });
+        let shared = found.chain(mirror.shared.iter().filter(|acl| !image.acls().contains(acl))).collect();
         let first = |acls: Vec<&Acl>| acls.into_iter().take(MAX_CHANGES).cloned().collect();
         Self {
             create: first(create),
@@ -55,6 +65,7 @@ impl AclChanges {
             delete: first(delete),
             disown: first(disown),
             forget: first(forget),
+            shared: first(shared),
         }
     }
 }
@@ -70,8 +81,7 @@ pub fn lingering_acls<'a>(
     source: &BTreeSet<Acl>,
 ) -> impl Iterator<Item = &'a Acl> {
     let is_reversed = is_reversed(image, mirror);
-    image
-        .acls()
-        .iter()
-        .filter(move |acl| !source.contains(*acl) && (is_reversed || mirror.acls.contains(*acl)))
+    image.acls().iter().filter(move |acl| {
+        !source.contains(*acl) && (is_reversed || mirror.acls.contains(*acl) || mirror.shared.contains(*acl))
+    })
 }

@@ -32,7 +32,7 @@ impl Link {
             if changes == previous || changes == AclChanges::default() {
                 let lingering = lingering_acls(&image, mirror, &source).filter(|acl| selects(acl));
                 warnings.extend(lingering.map(|acl| {
-                    format!("ACL {acl} exists only here; remove it if the source has revoked it")
+                    format!("ACL {acl} exists only here; remove it if the source has revoked it, or add it to acls.exclude")
                 }));
                 warnings.extend(mirror.revoked.iter().map(|acl| {
                     format!("ACL {acl} was removed only here; remove it at the source, or add it here")

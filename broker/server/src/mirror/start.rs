@@ -86,7 +86,12 @@ impl Mirrors {
             )
         }));
         let others = topics.extract_if(.., |name| has_ended(name) != Some(false));
-        let left_out = others.filter(|name| !survey.is_mirrored_back(name)).collect();
+        let (copied_back, mut left_out): (Vec<_>, Vec<_>) =
+            others.partition(|name| survey.is_mirrored_back(name));
+        if topics.is_empty() && !copied_back.is_empty() {
+            warnings.push("the source copies the matching topics from this cluster".to_owned());
+            left_out.extend(copied_back);
+        }
         Ok(Altered { topics, warnings, left_out })
     }
 

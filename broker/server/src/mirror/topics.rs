@@ -116,9 +116,9 @@ impl Link {
                 None => _ = selection.insert(name.clone(), None),
                 Some(Some(copy))
                     if copy.record.mirror == self.name && !survey.has_reversed(name, &copy.record) => {}
-                Some(_) if survey.origins.contains_key(name) => {
+                Some(_) if survey.origins.get(name).map(|it| it.source_topic_id) == image.topic_id(name) => {
                     warnings.push(format!(
-                        "topic {name} is writable in both clusters; name it in `start --topics` to fail back"
+                        "topic {name} is a copy in neither cluster; name it in `start --topics` to fail back"
                     ));
                 }
                 Some(_) => {

@@ -2,10 +2,11 @@
 
 use super::config;
 use super::target::{Selection, Target, abbreviate};
-use crate::output;
+use crate::output::{self, note};
 use anyhow::ensure;
 use clap::Args;
 use ottla_client::mirror::{Altered, ExistingTopics, MirrorAction, Properties};
+use ottla_client::{Admin, ClientError, TransactionFilter, TransactionListing};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -52,13 +53,32 @@ pub(super) async fn start(StartArgs { truncate, selection }: StartArgs) -> anyho
     };
     let (target, action) =
         (&selection.target, MirrorAction::Start { topics: selection.patterns(), existing });
-    let altered = target.alter(&target.admin().await?, action).await?;
+    let admin = target.admin().await?;
+    let altered = target.alter(&admin, action).await?;
+    if existing != ExistingTopics::Keep
+        && let Err(error) = abort_transactions(&admin, &altered.topics).await
+    {
+        note!("warning: cannot check for open transactions in these topics: {error}");
+    }
     print(target, &altered, if altered.topics.is_empty() { "started no topic" } else { "started" })?;
     ensure!(
         existing == ExistingTopics::Keep || altered.left_out.is_empty(),
         "not started: {}",
         abbreviate(&altered.left_out)
     );
+    Ok(())
+}
+
+/// A commit would otherwise succeed, although the topics have become copies without its records.
+async fn abort_transactions(admin: &Admin, topics: &[String]) -> Result<(), ClientError> {
+    let open = TransactionFilter { states: vec!["Ongoing".to_owned()], ..TransactionFilter::default() };
+    for TransactionListing { transactional_id: id, .. } in admin.list_transactions(&open).await? {
+        let transaction = admin.describe_transaction(&id).await?;
+        if transaction.partitions.iter().any(|at| topics.contains(&at.topic)) {
+            admin.fence_producer(&id, transaction.timeout_ms).await?;
+            note!("warning: aborted the open transaction {id:?}");
+        }
+    }
     Ok(())
 }
 

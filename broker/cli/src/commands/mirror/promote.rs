@@ -104,7 +104,7 @@ async fn promote_fenced(args: &PromoteArgs, admin: &Admin, status: &MirrorStatus
         reversal.pending.extend(altered.topics.iter().filter(|topic| !topics.contains(topic)).cloned());
         let unfinished =
             "the topics are writable here, but the source does not mirror them; run the command again";
-        reversal.finish(args.selection.patterns()).await.context(unfinished)?;
+        reversal.finish(&status.name, args.selection.patterns()).await.context(unfinished)?;
     }
     if let Err(error) = name_remainder(args, admin, &source).await {
         note!("warning: cannot check for topics that only the source has: {error}");
@@ -151,6 +151,9 @@ async fn promote(
             return Ok(altered);
         }
         note!("draining; the promotion continues if this command is interrupted, and --cancel ends it");
+        if args.reverse {
+            note!("only this command completes the switch, so repeat it after an interruption");
+        }
         wait::until_stopped(admin, &target.name, &altered.topics).await?;
         promoted = altered.topics;
     }

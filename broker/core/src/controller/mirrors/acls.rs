@@ -42,6 +42,9 @@ impl Controller {
             draft.push(MirrorItem { revoked_acl: Some(acl.into()), ..item(mirror, true) });
         }
         adopted.for_each(|acl| draft.push(owned(acl, false)));
+        for acl in &changes.shared {
+            draft.push(MirrorItem { shared_acl: Some(acl.into()), ..item(mirror, !exists(&acl)) });
+        }
         let mut warnings = Vec::new();
         for acl in changes.create.iter().filter(|acl| !mirror.revoked.contains(*acl)) {
             match self.create_acl(draft, acl) {

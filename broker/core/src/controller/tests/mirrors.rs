@@ -1,6 +1,7 @@
 use super::*;
 use crate::metadata::{ImageDelta, Mirrored};
-use crate::mirror::{drain_version, draining};
+use crate::mirror::{AclChanges, drain_version, draining};
+use ottla_types::acl::{Acl, Operation, Resource};
 use ottla_types::mirror::{Failure, FailureCause, MirrorState, Properties, StopPoint};
 use ottla_types::{ErrorCode, LeaderEpoch, TopicId};
 
@@ -186,4 +187,17 @@ fn a_stopped_topic_stays_deleted_and_its_origin_outlives_the_mirror() {
     command(&mut controller, MirrorCommand::Delete).unwrap();
     let origin = controller.image().mirror_topics().next().unwrap().1.origin("a");
     assert_eq!(origin.stops, Some(vec![StopPoint { offset: 4, source_epoch: -1 }]));
+}
+
+#[test]
+fn a_delayed_copy_does_not_restore_a_revoked_acl() {
+    let mut controller = mirroring(&[]);
+    let [revoked, shared] =
+        ["User:a", "User:b"].map(|it| Acl::allow(it, Operation::Read, Resource::topic("t")));
+    let create = vec![revoked.clone(), shared.clone()];
+    let changes = AclChanges { create, shared: vec![shared.clone()], ..AclChanges::default() };
+    command(&mut controller, MirrorCommand::Acls(changes.clone())).unwrap();
+    _ = controller.handle(0, Request::DeleteAcls { filters: vec![revoked.into()] });
+    command(&mut controller, MirrorCommand::Acls(changes)).unwrap();
+    assert_eq!(controller.image().acls().iter().collect::<Vec<_>>(), [&shared]);
 }

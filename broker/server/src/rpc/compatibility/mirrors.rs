@@ -72,6 +72,7 @@ pub(super) fn samples() -> Vec<Sample> {
         sample("reply.mirror", Reply::Mirror(Ok(vec!["why".into()]))),
         sample("mirror.commands", commands),
         sample("mirror.transitions", transitions),
+        sample("mirror.reversed", Transition::Reversed),
         sample("mirror.events", events),
         sample("mirror.causes", [1, 2, 3, 4, 5, 6, 7, 8].map(FailureCause::from_code)),
     ]

@@ -2,19 +2,18 @@
 //!
 //! Everything that can be refused precedes the fence. The progress is read from both clusters, and not stored.
 
+mod consumers;
+
 use super::config;
 use super::promote::refuse_stopped;
 use super::target::{abbreviate, partitions, topic_names};
 use crate::args::ConnectArgs;
 use crate::output::note;
 use anyhow::{Context, bail, ensure};
-use ottla_client::mirror::groups::{self, Group};
-use ottla_client::mirror::queues::{self, Queue};
+use ottla_client::Admin;
 use ottla_client::mirror::{
     ExistingTopics, MirrorAction, MirrorConfig, MirrorState, MirrorStatus, Properties, Source, TopicOrigin,
 };
-use ottla_client::{Admin, Isolation};
-use ottla_types::TopicPartition;
 use ottla_types::mirror::settings::RETENTION;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -57,6 +56,7 @@ impl<'a> Reversal<'a> {
         let reversal = Self { admin, source, opposite, config: config::filters(status)?, pending };
         reversal.check_direction(&cluster_id).await?;
         refuse_stopped(status, &reversal.pending, "first start them at the source, as in a failback")?;
+        reversal.check_late_writes(status)?;
         reversal.check_backlogs(status).await?;
         if let Some(mirror) = existing {
             ensure!(!mirror.is_paused, "mirror {} at the source is paused; resume it first", mirror.name);
@@ -92,29 +92,16 @@ impl<'a> Reversal<'a> {
         Ok(())
     }
 
-    /// Finds the groups that have yet to read records from before the start of the copy.
-    async fn check_backlogs(&self, status: &MirrorStatus) -> anyhow::Result<()> {
-        let (groups, queues) = (self.idle_groups().await?, self.idle_queues().await?);
-        for (topic, partition) in partitions(status).filter(|it| it.1.missing_offsets > 0) {
-            let at = TopicPartition::new(topic, partition.partition);
-            let start = self.admin.log_range(&at, Isolation::ReadUncommitted).await?.start;
-            if let Some(queue) =
-                queues.iter().find(|it| it.start_offsets.get(&at).is_some_and(|it| *it < start))
-            {
-                bail!(
-                    "share group {} has unfinished records in {at} before offset {start}, where the copy begins; \
-                     finish them at the source, or reset the group there",
-                    queue.id
-                );
-            }
-            for group in groups.iter().filter(|it| it.offsets.get(&at).is_some_and(|it| it.offset < start)) {
-                note!(
-                    "warning: group {} has not read {at} up to offset {start}, where the copy begins",
-                    group.id
-                );
-            }
+    /// The opposite mirror would have to discard what the source received after an earlier promotion.
+    fn check_late_writes(&self, status: &MirrorStatus) -> anyhow::Result<()> {
+        let mut late = partitions(status).filter(|(_, it)| it.stop_offset.is_some() && it.lag() > Some(0));
+        match late.find(|(topic, _)| self.pending.iter().any(|it| it == topic)) {
+            Some((topic, _)) => bail!(
+                "the source has received records in {topic} after its promotion; save them, and start the topic \
+                 there with --truncate, as in a failback"
+            ),
+            None => Ok(()),
         }
-        Ok(())
     }
 
     fn check_selection(&self, config: &MirrorConfig) -> anyhow::Result<()> {
@@ -144,71 +131,8 @@ impl<'a> Reversal<'a> {
         Ok(())
     }
 
-    /// Returns the source's groups, and fails if one has members.
-    async fn idle_groups(&self) -> anyhow::Result<Vec<Group>> {
-        let groups = groups::of_topics(self.source.admin(), &self.config.groups, &self.pending).await?;
-        let active: Vec<_> =
-            groups.iter().filter(|group| group.has_members).map(|group| group.id.clone()).collect();
-        ensure!(
-            active.is_empty(),
-            "groups have members at the source: {}; move or stop them first, because the opposite mirror would \
-             never replace the offsets that they commit there",
-            abbreviate(&active)
-        );
-        Ok(groups)
-    }
-
-    /// Returns the source's share groups, and fails if one has members in either cluster.
-    async fn idle_queues(&self) -> anyhow::Result<Vec<Queue>> {
-        let queues = queues::of_topics(self.source.admin(), &self.config.groups, &self.pending).await?;
-        let busy = if queues.is_empty() { Vec::new() } else { queues::with_members(self.admin).await? };
-        let active = queues.iter().filter(|it| it.has_members || busy.contains(&it.id));
-        let active: Vec<_> = active.map(|it| it.id.clone()).collect();
-        ensure!(
-            active.is_empty(),
-            "share groups have members: {}; stop them in both clusters, so that their start offsets can move",
-            abbreviate(&active)
-        );
-        Ok(queues)
-    }
-
-    /// Without this, a queue would skip the records that waited at the source.
-    async fn move_queues(&self) -> anyhow::Result<()> {
-        for Queue { id, start_offsets, .. } in self.idle_queues().await? {
-            self.admin.alter_share_group_offsets(&id, &start_offsets).await?;
-            note!("share group {id} continues here with its first unfinished records");
-        }
-        Ok(())
-    }
-
-    /// The opposite mirror replaces the source's offsets, so their last values must arrive here first.
-    async fn await_offsets(&self) -> anyhow::Result<()> {
-        let deadline = Instant::now() + SETTLE_TIMEOUT;
-        for group in self.idle_groups().await? {
-            loop {
-                let here = self.admin.group_offsets(&group.id).await?;
-                if group
-                    .offsets
-                    .iter()
-                    .all(|(at, there)| here.get(at).is_some_and(|it| it.offset >= there.offset))
-                {
-                    break;
-                }
-                if Instant::now() >= deadline {
-                    note!(
-                        "warning: group {} has lower offsets here than at the source, and may repeat records",
-                        group.id
-                    );
-                    break;
-                }
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-        }
-        Ok(())
-    }
-
     /// Starts the opposite mirror, which also clears the fence.
-    pub(super) async fn finish(self, topics: Vec<String>) -> anyhow::Result<()> {
+    pub(super) async fn finish(self, name: &str, topics: Vec<String>) -> anyhow::Result<()> {
         self.move_queues().await?;
         self.await_offsets().await?;
         let (remote, deadline) = (self.source.admin(), Instant::now() + SETTLE_TIMEOUT);
@@ -220,11 +144,23 @@ impl<'a> Reversal<'a> {
             let Some(missing) = self.pending.iter().find(|topic| !is_mirroring(&status, topic)) else {
                 warnings.iter().for_each(|warning| note!("warning: at the source: {warning}"));
                 note!("mirror {} at the former source now copies from this cluster", self.opposite);
-                return Ok(());
+                return self.pass_patterns(name, &status).await;
             };
             ensure!(Instant::now() < deadline, "topic {missing} was left out: {}", warnings.join("; "));
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// After the last of several partial switches, the former source must also copy new topics.
+    async fn pass_patterns(&self, name: &str, opposite: &MirrorStatus) -> anyhow::Result<()> {
+        let MirrorStatus { mut started, topics, .. } = self.admin.mirror(name).await?;
+        started.retain(|pattern| !opposite.started.contains(pattern));
+        if !started.is_empty() && topics.iter().all(|topic| is_mirroring(opposite, &topic.name)) {
+            note!("all topics have switched, so it also copies {}", abbreviate(&started));
+            let start = MirrorAction::Start { topics: started, existing: ExistingTopics::Keep };
+            self.source.admin().alter_mirror(&self.opposite, start).await?;
+        }
+        Ok(())
     }
 }
 
