@@ -118,6 +118,10 @@ impl World {
             }
         }
         self.read_replies();
+        // As in Kafka, a group that has expired begins again with the first generation.
+        if matches!(step, Step::Advance(_)) && find_classic_group(&self.harness.shard, "g").is_none() {
+            self.owners.clear();
+        }
     }
 
     fn crash(&mut self, index: usize) {
@@ -255,6 +259,17 @@ impl World {
     fn is_stable(&self) -> bool {
         find_classic_group(&self.harness.shard, "g")
             .is_some_and(|group| group.state() == super::State::Stable)
+    }
+}
+
+#[test]
+fn an_expired_group_uses_its_generations_again() {
+    let mut world = World::new();
+    for client in [1, 3] {
+        [Step::Join(client), Step::Advance(1_000), Step::Sync(client)].iter().for_each(|it| world.apply(it));
+        assert_eq!(world.owners[&(1, 0)], format!("static{client}"));
+        (0..10).for_each(|_| world.apply(&Step::Advance(60_000)));
+        assert!(find_classic_group(&world.harness.shard, "g").is_none());
     }
 }
 
