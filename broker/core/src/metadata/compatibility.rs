@@ -1,4 +1,4 @@
-//! Pins the records of metadata versions 3 to 5 and the snapshot, and requires a fixture for every kind of record.
+//! Pins the records of metadata versions 3 to 6 and the snapshot, and requires a fixture for every kind of record.
 //!
 //! The fixtures never change. Up to level 3, they have the bytes of the released build 4633718.
 
@@ -17,6 +17,7 @@ const LEVELS: [&[u8]; METADATA_VERSION_MAX as usize] = [
     include_bytes!("fixtures/level-3.bin"),
     include_bytes!("fixtures/level-4.bin"),
     include_bytes!("fixtures/level-5.bin"),
+    include_bytes!("fixtures/level-6.bin"),
 ];
 
 fn level_3() -> Vec<MetadataRecord> {
@@ -149,6 +150,14 @@ fn the_bytes_of_level_5_are_still_read_and_written() {
             .concat();
     assert_eq!(decode(Bytes::from_static(LEVELS[4])).unwrap(), records);
     assert_eq!(encode(&records), LEVELS[4]);
+}
+
+#[test]
+fn the_bytes_of_level_6_are_still_read_and_written() {
+    let records =
+        [IntendedReplicas { topic_id: vec![9; 16].into(), partition: 4, replicas: vec![3, 1] }.into()];
+    assert_eq!(decode(Bytes::from_static(LEVELS[5])).unwrap(), records);
+    assert_eq!(encode(&records), LEVELS[5]);
 }
 
 #[test]

@@ -35,6 +35,8 @@ pub struct ImageDelta {
     pub acls: bool,
     /// A move plan or one of its moves changed.
     pub move_plans: bool,
+    /// The intended replicas of a partition were set or removed.
+    pub displaced: bool,
     /// A mirror changed. Partitions whose mirroring changed are in `partitions`.
     pub mirrors: bool,
 }
@@ -65,6 +67,7 @@ impl ImageDelta {
         self.permits |= later.permits;
         self.acls |= later.acls;
         self.move_plans |= later.move_plans;
+        self.displaced |= later.displaced;
         self.mirrors |= later.mirrors;
     }
 
@@ -86,6 +89,7 @@ impl ImageDelta {
             permits: old.permits != new.permits,
             acls: old.acls != new.acls,
             move_plans: old.move_plans != new.move_plans,
+            displaced: old.displaced != new.displaced,
             mirrors: old.mirrors != new.mirrors,
             ..Self::default()
         };
@@ -138,6 +142,7 @@ impl ImageDelta {
             Kind::VotePreference(record) => {
                 self.brokers.insert(BrokerId(record.broker_id));
             }
+            Kind::IntendedReplicas(_) => self.displaced = true,
             Kind::Topic(topic) => {
                 self.topics_created.insert(parse_topic_id(&topic.topic_id)?);
             }

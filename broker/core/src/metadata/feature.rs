@@ -11,8 +11,15 @@ pub const METADATA_VERSION_MIN: i32 = 1;
 
 /// The highest supported level of [`METADATA_VERSION`]. Level 1 has the records with tags 1 to 13; level 2
 /// adds [`super::record::VotePreference`]; level 3 adds the records of [`SECURITY_RECORDS`], level 4
-/// those of [`MOVE_PLANS`], and level 5 those of [`MIRRORS`].
-pub const METADATA_VERSION_MAX: i32 = 5;
+/// those of [`MOVE_PLANS`], level 5 those of [`MIRRORS`], and level 6 those of [`PLACEMENT`].
+pub const METADATA_VERSION_MAX: i32 = 6;
+
+/// The first level that stores the intended replicas of displaced partitions, and the racks of a topic.
+pub const PLACEMENT: i32 = 6;
+
+/// The first level at which the promotion of a mirror writes no marker of its own into the log.
+pub const UNMARKED_PROMOTION: i32 = 6;
+
 /// The first level with mirrors, reset markers and read-only topics.
 pub const MIRRORS: i32 = ottla_types::mirror::FEATURE_LEVEL as i32;
 

@@ -8,6 +8,7 @@ use super::acls::Acls;
 use super::membership::{Membership, NodeId};
 use super::mirrors::{MirrorImage, MirrorTopicImage};
 use super::move_plans::MovePlanImage;
+use super::placement::Loads;
 use super::record::{Endpoint, FeatureRange, Preference};
 use super::resource::ConfigResource;
 use super::scram::ScramUser;
@@ -36,6 +37,8 @@ pub struct Image {
     pub(super) by_broker: OrdMap<BrokerId, OrdSet<TopicIdPartition>>,
     pub(super) leaderless: OrdSet<TopicIdPartition>,
     pub(super) reassigning: OrdSet<TopicIdPartition>,
+    pub(super) loads: Loads,
+    pub(super) displaced: OrdMap<TopicIdPartition, Vec<BrokerId>>,
     pub(super) move_plans: OrdMap<u64, MovePlanImage>,
     pub(super) mirrors: OrdMap<String, MirrorImage>,
     pub(super) mirror_topics: OrdMap<TopicId, MirrorTopicImage>,
@@ -179,6 +182,12 @@ impl PartitionImage {
     #[must_use]
     pub fn is_reassigning(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
+    }
+
+    /// The replicas once the reassignment, if there is one, has completed.
+    #[must_use]
+    pub fn target_replicas(&self) -> Vec<BrokerId> {
+        self.replicas.iter().copied().filter(|broker| !self.removing.contains(broker)).collect()
     }
 
     /// The data directory of a replica; zero if not known.

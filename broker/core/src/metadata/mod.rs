@@ -25,6 +25,7 @@ mod mirror_record;
 mod mirrors;
 mod move_plans;
 mod move_record;
+mod placement;
 mod quota_record;
 pub mod record;
 mod replay;

@@ -1,4 +1,4 @@
-//! The metadata records for move plans. They require metadata version 4.
+//! The metadata records for move plans, which require metadata version 4, and for their causes.
 
 use bytes::Bytes;
 
@@ -66,4 +66,16 @@ pub enum MoveStage {
 pub struct RemoveMovePlan {
     #[prost(uint64, tag = "1")]
     pub plan_id: u64,
+}
+
+/// Remembers where a partition that an outage has displaced belongs. Requires metadata version 6.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct IntendedReplicas {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub topic_id: Bytes,
+    #[prost(int32, tag = "2")]
+    pub partition: i32,
+    /// The replicas, preferred leader first. An empty list removes the intention.
+    #[prost(int32, repeated, tag = "3")]
+    pub replicas: Vec<i32>,
 }

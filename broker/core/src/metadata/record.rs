@@ -15,7 +15,7 @@ use ottla_types::{BrokerId, DirectoryId, TopicId, Uuid};
 pub use super::mirror_record::{
     EpochOffset, Mirror, MirrorFailure, MirrorItem, MirrorPartition, MirrorPhase, MirrorTopic, RemoveMirror,
 };
-pub use super::move_record::{MoveChange, MovePlan, MoveStage, PlanState, RemoveMovePlan};
+pub use super::move_record::{IntendedReplicas, MoveChange, MovePlan, MoveStage, PlanState, RemoveMovePlan};
 pub use super::quota_record::{ClientQuota, QuotaEntityPart, QuotaLimit};
 
 /// One change to the cluster metadata.
@@ -24,7 +24,7 @@ pub struct MetadataRecord {
     /// `None` only while a record of a newer version is being decoded.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28"
     )]
     pub kind: Option<Kind>,
 }
@@ -72,6 +72,7 @@ kinds! {
     "25" MirrorItem,
     "26" MirrorTopic,
     "27" MirrorPartition,
+    "28" IntendedReplicas,
 }
 
 /// The identity of the cluster; the first record of its log.

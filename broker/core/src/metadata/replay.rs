@@ -109,6 +109,7 @@ impl Image {
             Kind::MovePlan(plan) => self.set_move_plan(plan)?,
             Kind::MoveChange(change) => self.change_move(change)?,
             Kind::RemoveMovePlan(removal) => _ = self.move_plans.remove(&removal.plan_id),
+            Kind::IntendedReplicas(record) => self.set_intended_replicas(record)?,
             Kind::Mirror(mirror) => self.set_mirror(mirror),
             Kind::RemoveMirror(removal) => self.remove_mirror(&removal.name),
             Kind::MirrorItem(item) => self.set_mirror_item(item)?,
@@ -210,6 +211,7 @@ impl Image {
             }
             set_member(&mut self.leaderless, key, partition.leader.is_none());
             set_member(&mut self.reassigning, key, partition.is_reassigning());
+            self.loads.count(&partition, None, 1);
             topic.partitions.push_back(Arc::new(partition));
             self.partition_count += 1;
         }
@@ -232,7 +234,16 @@ impl Image {
                     self.by_broker.entry(BrokerId(new)).or_default().insert(key);
                 }
             }
+            // Most changes concern only the leader and the ISR, on which no load depends.
+            let changes_loads =
+                change.replicas.is_some() || change.removing.is_some() || change.directories.is_some();
+            if changes_loads {
+                self.loads.count(partition, self.displaced.get(&key), -1);
+            }
             change_partition(partition, change)?;
+            if changes_loads {
+                self.loads.count(partition, self.displaced.get(&key), 1);
+            }
             set_member(&mut self.leaderless, key, partition.leader.is_none());
             set_member(&mut self.reassigning, key, partition.is_reassigning());
         }
@@ -247,6 +258,8 @@ impl Image {
             for replica in &partition.replicas {
                 unindex(&mut self.by_broker, *replica, &key);
             }
+            let intended = self.displaced.remove(&key);
+            self.loads.count(partition, intended.as_ref(), -1);
             set_member(&mut self.leaderless, key, false);
             set_member(&mut self.reassigning, key, false);
         }

@@ -118,6 +118,7 @@ impl Image {
             };
             records.push(grant.into());
         }
+        records.extend(self.displaced_records());
         self.move_plan_records(&mut records);
         self.mirror_records(&mut records);
         records

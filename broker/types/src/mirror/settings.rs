@@ -1,6 +1,6 @@
 //! Decides which topic settings a mirror copies.
 
-use crate::settings::{topic, unkept_promise};
+use crate::settings::{PLACEMENT_RACKS, topic, unkept_promise};
 
 /// The topic setting with which a promotion fences an Ottla source.
 pub const READ_ONLY: &str = "ottla.read.only";
@@ -24,10 +24,11 @@ const EFFECTIVE: [&str; 11] = [
 ];
 
 /// These describe the replicas of one cluster.
-const LOCAL: [&str; 5] = [
+const LOCAL: [&str; 6] = [
     "follower.replication.throttled.replicas",
     "leader.replication.throttled.replicas",
     "min.insync.replicas",
+    PLACEMENT_RACKS,
     READ_ONLY,
     "unclean.leader.election.enable",
 ];

@@ -21,6 +21,12 @@ pub use unkept::unkept_promise;
 /// The broker setting with which a recovery suspends retention and compaction.
 pub const CLEANUP_PAUSED: &str = "ottla.cleanup.paused";
 
+/// The topic setting that restricts the topic's replicas to some racks.
+pub const PLACEMENT_RACKS: &str = "ottla.placement.racks";
+
+/// The broker setting that enables the controller's repair of displaced replicas.
+pub const PLACEMENT_REPAIR: &str = "ottla.placement.repair.enable";
+
 /// The definition of a setting (Kafka's `ConfigDef.ConfigKey`).
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Setting {

@@ -3,7 +3,7 @@
 use super::{ANY, at_least, between, row};
 use crate::settings::Importance::Medium;
 use crate::settings::UpdateMode::{ClusterWide, ReadOnly};
-use crate::settings::{CLEANUP_PAUSED, Kind, Setting, Valid};
+use crate::settings::{CLEANUP_PAUSED, Kind, PLACEMENT_REPAIR, Setting, Valid};
 
 pub const ROWS: &[Setting] = &[
     row("ottla.audit.log.file", Kind::String, "", ANY, Medium, ReadOnly)
@@ -21,6 +21,8 @@ pub const ROWS: &[Setting] = &[
     .applied("Format of the audit log file: text or json."),
     row("ottla.audit.log.lines.per.second", Kind::Long, "100", between(0, 1_000_000), Medium, ReadOnly)
         .applied("Maximum decisions, and failed logins, logged per second for one client; 0 means no limit."),
+    row("ottla.broker.reconnect.timeout.ms", Kind::Long, "2000", between(0, 3_600_000), Medium, ReadOnly)
+        .applied("Time within which a broker that lost its connection to the controller must reconnect."),
     row(CLEANUP_PAUSED, Kind::Boolean, "false", ANY, Medium, ClusterWide).applied(
         "Whether retention and compaction are suspended, except in internal topics; a recovery sets this.",
     ),
@@ -71,6 +73,8 @@ pub const ROWS: &[Setting] = &[
         .applied("Time without progress after which a partly received request times out."),
     row("ottla.oauthbearer.any.audience", Kind::Boolean, "false", ANY, Medium, ReadOnly)
         .applied("Whether OAUTHBEARER may run without sasl.oauthbearer.expected.audience."),
+    row("ottla.permit.same.rack", Kind::Boolean, "false", ANY, Medium, ClusterWide)
+        .applied("Whether brokers of one rack may hold restart permits at the same time, if that is safe."),
     row(
         "ottla.permit.single.replica",
         Kind::String,
@@ -80,6 +84,8 @@ pub const ROWS: &[Setting] = &[
         ReadOnly,
     )
     .applied("How a restart permit treats partitions whose only replica is on the broker."),
+    row(PLACEMENT_REPAIR, Kind::Boolean, "true", ANY, Medium, ClusterWide)
+        .applied("Whether replicas that were placed elsewhere during an outage are moved back afterwards."),
     row(
         "ottla.produce.validation",
         Kind::String,

@@ -3,7 +3,7 @@
 use super::{ANY, at_least, between, row};
 use crate::settings::Importance::Medium;
 use crate::settings::UpdateMode::ClusterWide;
-use crate::settings::{Kind, Setting, Valid};
+use crate::settings::{Kind, PLACEMENT_RACKS, Setting, Valid};
 
 const TIERED: &str = "Configures tiered storage; Ottla keeps all data on local disks.";
 
@@ -91,6 +91,8 @@ pub const ROWS: &[Setting] = &[
         .applied("Longest delay that a record may request from share groups in a header; 0 disables delays."),
     row("ottla.delivery.ttl.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .applied("Whether share groups apply the ottla-ttl header."),
+    row(PLACEMENT_RACKS, Kind::List, "", ANY, Medium, ClusterWide)
+        .applied("Racks whose brokers may receive replicas of the topic; empty allows all."),
     row("ottla.read.only", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .applied("Whether produce requests are refused; open transactions can still end."),
     row("preallocate", Kind::Boolean, "false", ANY, Medium, ClusterWide)
