@@ -2,8 +2,8 @@
 # The steps of `tests/run --long`. Each draws its inputs from OTTLA_TEST_SEED, and leaves the logs and the data of a
 # failure in $LOGS.
 
-# The build from which a rolling upgrade must work, in both directions.
-RELEASED_COMMIT=4633718
+# The builds from which a rolling upgrade must work, in both directions: 0.3.0 and 0.4.0.
+RELEASED_COMMITS=(4633718 b5b65aa7)
 
 step_simulation() {
   cargo run -q --locked --profile sim -p ottla-sim -- --seconds "${OTTLA_TEST_SIM_SECONDS:-300}" --from "$OTTLA_TEST_SEED"
@@ -60,14 +60,21 @@ step_release() { tests/release/run ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}; }
 # Type-checks the broker and the CLI for the platforms on which the tests do not run.
 step_platforms() { tests/release/platforms; }
 
-# Builds RELEASED_COMMIT from the repository's history once; sets OTTLA_TEST_RELEASED_BIN.
+# Builds RELEASED_COMMITS from the repository's history once; lists their binaries in OTTLA_TEST_RELEASED_BIN.
 build_released() {
   [ -z "${OTTLA_TEST_RELEASED_BIN:-}" ] || return 0
-  local folder=$CACHE/released/$RELEASED_COMMIT
-  export OTTLA_TEST_RELEASED_BIN=$folder/ottla
-  [ ! -x "$OTTLA_TEST_RELEASED_BIN" ] || return 0
-  mkdir -p "$folder/source"
-  git archive "$RELEASED_COMMIT" | tar -x -C "$folder/source" || return
-  (cd "$folder/source" && CARGO_TARGET_DIR=target CARGO_INCREMENTAL=0 cargo build -q --locked -p ottla-cli) || return
-  mv "$folder/source/target/debug/ottla" "$OTTLA_TEST_RELEASED_BIN" && rm -rf "$folder/source"
+  local commit folder binaries=
+  for commit in "${RELEASED_COMMITS[@]}"; do
+    folder=$CACHE/released/$commit
+    [ -x "$folder/ottla" ] || build_commit "$commit" "$folder" || return
+    binaries+=:$folder/ottla
+  done
+  export OTTLA_TEST_RELEASED_BIN=${binaries#:}
+}
+
+build_commit() { # commit, folder for its binary
+  mkdir -p "$2/source"
+  git archive "$1" | tar -x -C "$2/source" || return
+  (cd "$2/source" && CARGO_TARGET_DIR=target CARGO_INCREMENTAL=0 cargo build -q --locked -p ottla-cli) || return
+  mv "$2/source/target/debug/ottla" "$2/ottla" && rm -rf "$2/source"
 }

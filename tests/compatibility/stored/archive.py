@@ -5,6 +5,7 @@ on an archive in the same way in whichever year a test runs.
 """
 
 import fcntl
+import functools
 import io
 import json
 import re
@@ -12,7 +13,7 @@ import tarfile
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -27,15 +28,20 @@ from harness.wire import alter_config
 
 ARCHIVES = Path(__file__).with_name("archives")
 # The released builds that have archives, with their metadata version.
-RELEASES = {"ed53f8b": 2, "4633718": 3}
+RELEASES = {"ed53f8b": 2, "4633718": 3, "b5b65aa7": 5}
 # The build that introduced this level also introduced transactions and the flush journal.
 SECURITY_LEVEL = 3
+# The release that introduced this level also introduced queues and move plans.
+MIRROR_LEVEL = 5
 # The generator starts at 2021-01-01T00:00:00Z, and ends before the time at which a test starts.
 WRITTEN_MS = 1_609_459_200_000
 REOPENED_MS = WRITTEN_MS + 300_000
 # The metadata contains each broker's address, so it must be the same in every run.
 NETWORK, PORT, SASL_PORT = "127.79.84", 9592, 9593
-BOOT_FILES = {".ottla_boot", ".ottla_registration"}
+SOURCE_HOST = f"{NETWORK}.9"
+# The topics of unfinished move plans, and the broker whose new replicas are not in sync.
+MOVING_PREFIX, MOVE_TARGET = "moving-", 3
+BOOT_FILES = {".ottla_boot", ".ottla_registration", ".ottla_volume"}
 FLUSH_JOURNAL = ".ottla_flush_journal"
 STORED_BOOT_ID = b"00000000-0000-4000-8000-000000000000"
 SNAPSHOT_BYTES = "metadata.log.max.record.bytes.between.snapshots"
@@ -46,6 +52,16 @@ SETTINGS = {
     "log.cleaner.backoff.ms": 100,
     "offsets.topic.num.partitions": 2,
     "transaction.state.log.num.partitions": 2,
+}
+MIRROR_LEVEL_SETTINGS = {
+    "group.share.assignment.interval.ms": 0,
+    "group.share.max.record.lock.duration.ms": 900_000,
+    "group.share.max.session.timeout.ms": 900_000,
+    "group.share.record.lock.duration.ms": 900_000,
+    "group.share.session.timeout.ms": 900_000,
+    # A throttled move then copies one batch at a time.
+    "replica.fetch.max.bytes": 1024,
+    "share.coordinator.state.topic.num.partitions": 2,
 }
 
 
@@ -84,28 +100,37 @@ def _lose_journaled_batches(journal: Path) -> None:
 
 
 class StoredCluster(Cluster):
-    """A cluster at the fixed addresses, whose clock starts at `now_ms`."""
+    """A cluster at the fixed addresses, whose clock starts at `now_ms`. Its mirrors copy from `source`."""
 
     def __init__(self, executable: str, layout: Layout, folder: Path, now_ms: int) -> None:
         self.folder, self.offset_seconds = folder, now_ms / 1000 - time.time()
-        shifted = clock.Clock(clock.build(folder), folder / "clock")
-        assert shifted.works, "a C compiler is needed to set the brokers' clock"
-        shifted.set(self.offset_seconds)
+        self.clock = clock.Clock(clock.build(folder), folder / "clock")
+        assert self.clock.works, "a C compiler is needed to set the brokers' clock"
+        self.clock.set(self.offset_seconds)
 
-        def make(settings: dict[str, Any], node_id: int) -> BrokerOfBuild:
-            dirs = [folder / f"broker-{node_id}" / f"data-{index}" for index in range(layout.log_dirs)]
-            options = {"folder": dirs[0].parent, "data_dirs": dirs, "environment": shifted.environment()}
+        def place(name: str, host: str, settings: dict[str, Any], node_id: int) -> BrokerOfBuild:
+            dirs = [folder / name / f"data-{index}" for index in range(layout.log_dirs)]
+            options = {"folder": dirs[0].parent, "data_dirs": dirs, "environment": self.clock.environment()}
             broker = BrokerOfBuild(executable, settings, node_id=node_id, **options)
-            broker.bootstrap = f"{NETWORK}.{node_id}:{PORT}"
+            broker.bootstrap = f"{host}:{PORT}"
             return broker
 
+        def make(settings: dict[str, Any], node_id: int) -> BrokerOfBuild:
+            return place(f"broker-{node_id}", f"{NETWORK}.{node_id}", settings, node_id)
+
         super().__init__(layout.brokers, SETTINGS, make, defaults={})
-        if layout.brokers == 1:
-            del self.brokers[1].settings["controller.quorum.bootstrap.servers"]
+        self.source = Cluster(1, SETTINGS, functools.partial(place, "source", SOURCE_HOST), defaults={})
+        for cluster in (self, self.source):
+            if len(cluster.brokers) == 1:
+                del cluster.brokers[1].settings["controller.quorum.bootstrap.servers"]
 
     def now_ms(self) -> int:
         """The time on the brokers' clock."""
         return int((time.time() + self.offset_seconds) * 1000)
+
+    def advance_clock(self, duration_ms: int) -> None:
+        self.offset_seconds += duration_ms / 1000
+        self.clock.set(self.offset_seconds)
 
     def configure(self, settings: dict[str, Any]) -> None:
         """Changes the settings of every broker for its next start."""
@@ -120,12 +145,16 @@ class StoredCluster(Cluster):
         self.configure({"super.users": "User:ANONYMOUS", "sasl.enabled.mechanisms": "SCRAM-SHA-256,SCRAM-SHA-512"})
 
     def wait_until_whole(self) -> None:
-        """Waits until every broker reports a leader and a full ISR for every partition."""
+        """Waits until every broker reports a leader and a full ISR for every partition that is not moving."""
+
+        def is_in_sync(topic: str, row: Any) -> bool:
+            lagging = set(row["ReplicaNodes"]) - set(row["IsrNodes"])
+            return row["LeaderId"] > 0 and lagging <= ({MOVE_TARGET} if topic.startswith(MOVING_PREFIX) else set())
 
         def is_whole(broker: BrokerOfBuild) -> bool:
             with broker.wire() as wire:
-                rows = [row for topic in wire.call("Metadata", Topics=None)["Topics"] for row in topic["Partitions"]]
-            return all(row["LeaderId"] > 0 and set(row["IsrNodes"]) == set(row["ReplicaNodes"]) for row in rows)
+                topics = wire.call("Metadata", Topics=None)["Topics"]
+            return all(is_in_sync(topic["Name"], row) for topic in topics for row in topic["Partitions"])
 
         eventually(lambda: all(map(is_whole, self.brokers.values())), 60)
 
@@ -163,7 +192,7 @@ class StoredCluster(Cluster):
     def pack(self, archive: Path, written: dict[str, Any]) -> None:
         """Stores the data directories without the owners, times and boot id of this machine."""
         contents: dict[str, bytes | None] = {"written.json": json.dumps(written, indent=1).encode()}
-        for root in (root for broker in self.brokers.values() for root in broker.data_dirs):
+        for root in sorted(self.folder.glob("*/data-*")):
             for path in [root, *sorted(root.rglob("*"))]:
                 content = path.read_bytes() if path.is_file() else None
                 if content and path.name in BOOT_FILES:
@@ -183,7 +212,7 @@ class StoredCluster(Cluster):
         with tarfile.open(archive) as tar:
             tar.extraction_filter = getattr(tarfile, "data_filter", None)
             tar.extractall(self.folder)
-        for path in self.folder.glob("broker-*/data-*/.*"):
+        for path in self.folder.glob("*/data-*/.*"):
             if path.name in BOOT_FILES and not is_rebooted:
                 path.write_bytes(path.read_bytes().replace(STORED_BOOT_ID, _boot_id()))
         if is_rebooted:
@@ -197,9 +226,8 @@ def stored_cluster(executable: str, layout: Layout, now_ms: int) -> Iterator[Sto
     """Yields a cluster that has not been started. Concurrent runs take turns, because they share the addresses."""
     with open(Path(tempfile.gettempdir()) / "ottla-stored-cluster.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        with tempfile.TemporaryDirectory(prefix="ottla-test-") as folder:
+        with tempfile.TemporaryDirectory(prefix="ottla-test-") as folder, ExitStack() as cleanup:
             cluster = StoredCluster(executable, layout, Path(folder), now_ms)
-            try:
-                yield cluster
-            finally:
-                cluster.destroy()
+            cleanup.callback(cluster.source.destroy)
+            cleanup.callback(cluster.destroy)
+            yield cluster

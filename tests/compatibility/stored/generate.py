@@ -16,11 +16,13 @@ from harness.transactions import Client
 from harness.waiting import eventually
 from harness.wire import Wire
 
-from . import records, state
+from . import mirrors, moves, queues, records, state
 from .archive import (
     ARCHIVES,
     FLUSH_JOURNAL,
     LAYOUTS,
+    MIRROR_LEVEL,
+    MIRROR_LEVEL_SETTINGS,
     REOPENED_MS,
     SECURITY_LEVEL,
     SNAPSHOT_BYTES,
@@ -32,15 +34,20 @@ from .archive import (
 from .workload import Workload
 
 
-def fill(workload: Workload, wire: Wire, phase: int, has_security: bool) -> None:
+def fill(workload: Workload, wire: Wire, phase: int, level: int) -> None:
     workload.topics(wire, phase)
     workload.plain_records(phase)
     workload.compacted_records(phase)
     workload.idle_groups(wire, phase)
-    if has_security:
+    if level >= SECURITY_LEVEL:
         workload.security(wire, phase)
         workload.finished_transactions(phase)
         workload.open_transactions(phase)
+    if level >= MIRROR_LEVEL:
+        mirrors.fill(workload, phase)
+        if len(workload.cluster.brokers) > 1:
+            moves.fill(workload, phase)
+        queues.fill(workload, phase)
 
 
 def describe_acknowledged(cluster: StoredCluster, workload: Workload) -> Any:
@@ -63,13 +70,16 @@ def generate(executable: str, layout: Layout, archive: Path) -> None:
         workload = Workload(cluster, cleanup.enter_context(Client(cluster.bootstrap)), cleanup)
         cluster.configure({SNAPSHOT_BYTES: 1})
         with cluster.start().anyone() as wire:
-            has_security = finalized_levels(wire)[METADATA_VERSION] >= SECURITY_LEVEL
-        if has_security:
+            level = finalized_levels(wire)[METADATA_VERSION]
+        if level >= MIRROR_LEVEL:
+            cluster.configure(MIRROR_LEVEL_SETTINGS)
+            cluster.source.start()
+        if level >= SECURITY_LEVEL:
             cluster.end(layout.is_killed)
             cluster.secure()
             cluster.start()
         with cluster.anyone() as wire:
-            fill(workload, wire, 0, has_security)
+            fill(workload, wire, 0, level)
         cluster.force_snapshots()
         cluster.end(layout.is_killed)
         workload.client.disconnect()
@@ -77,18 +87,20 @@ def generate(executable: str, layout: Layout, archive: Path) -> None:
         cluster.start().wait_until_whole()
         before = cluster.snapshots()
         with cluster.anyone() as wire:
-            fill(workload, wire, 1, has_security)
+            fill(workload, wire, 1, level)
         workload.active_groups()
         records.verify(cluster.bootstrap, workload.logs, workload.outcomes)
         workload.flushed_records()
         found = eventually(lambda: describe_acknowledged(cluster, workload), 60)
         cluster.end(layout.is_killed)
+        if level >= MIRROR_LEVEL:
+            assert cluster.source.brokers[1].stop()[1] == 0
         assert cluster.snapshots() == before, "the second phase must be in the metadata log only"
-        if has_security and layout == LAYOUTS["killed"]:
+        if level >= SECURITY_LEVEL and layout == LAYOUTS["killed"]:
             assert (cluster.brokers[1].data_dirs[0] / FLUSH_JOURNAL).exists()
         assert cluster.now_ms() < REOPENED_MS, "the generator took too long"
         written = {"logs": workload.logs, "outcomes": workload.outcomes, "open": workload.open, "state": found}
-        cluster.pack(archive, written)
+        cluster.pack(archive, written | {"open_at_source": workload.open_at_source})
 
 
 def main() -> None:

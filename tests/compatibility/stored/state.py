@@ -8,13 +8,15 @@ import hashlib
 import json
 from typing import Any
 
-from builds import BROKER, GROUP, TOPIC, finalized_levels, succeed
+from builds import BROKER, GROUP, METADATA_VERSION, TOPIC, finalized_levels, succeed
 
 from harness import acls, batches, quotas, schema
+from harness.mirror import CLUSTER_ADMIN
 from harness.transactions import GROUP_KEY, READ_COMMITTED, Client
-from harness.wire import Wire, describe_config, list_offset
+from harness.waiting import eventually
+from harness.wire import Wire, call_private, describe_config, list_offset
 
-from .archive import StoredCluster
+from .archive import MIRROR_LEVEL, StoredCluster
 
 # DescribeConfigs reports these sources for the settings of a topic, a broker, all brokers and a group.
 DYNAMIC_SOURCES = {1, 2, 3, 8}
@@ -107,6 +109,20 @@ def _consumer_group(wire: Wire, name: str) -> dict[str, Any]:
     return pick(group, "GroupState", "GroupEpoch", "AssignmentEpoch", "AssignorName") | {"members": members}
 
 
+def _share_group(wire: Wire, name: str) -> dict[str, Any]:
+    group = succeed(wire.call("ShareGroupDescribe", GroupIds=[name])["Groups"])[0]
+    members = {row["MemberId"]: pick(row, "MemberEpoch", "SubscribedTopicNames") for row in group["Members"]}
+
+    def progress() -> dict[str, Any]:
+        answer = wire.call("DescribeShareGroupOffsets", Groups=[{"GroupId": name, "Topics": None}])
+        topics = succeed(answer["Groups"])[0]["Topics"]
+        rows = ((topic["TopicName"], row) for topic in topics for row in succeed(topic["Partitions"]))
+        return {f"{topic}/{row['PartitionIndex']}": pick(row, "StartOffset", "Lag") for topic, row in rows}
+
+    # The share coordinator may still be loading.
+    return pick(group, "GroupState", "GroupEpoch") | {"members": members, "progress": eventually(progress, 60)}
+
+
 def _group(client: Client, name: str, kind: str) -> dict[str, Any]:
     def offsets(is_stable: bool) -> dict[str, Any]:
         body = {"GroupId": name, "Topics": None, "RequireStable": is_stable}
@@ -115,9 +131,11 @@ def _group(client: Client, name: str, kind: str) -> dict[str, Any]:
         rows = ((topic["Name"], row) for topic in succeed([answer])[0]["Topics"] for row in topic["Partitions"])
         return {f"{topic}/{row['PartitionIndex']}": pick(row, *fields) for topic, row in rows}
 
-    found = {"type": kind, "offsets": offsets(False), "stable_offsets": offsets(True)}
+    found: dict[str, Any] = {"type": kind, "offsets": {}}
+    if kind != "share":
+        found |= {"offsets": offsets(False), "stable_offsets": offsets(True)}
     wire = client.coordinator(name, GROUP_KEY)
-    describe = _consumer_group if kind == "consumer" else _classic_group
+    describe = {"classic": _classic_group, "consumer": _consumer_group, "share": _share_group}[kind]
     return found | describe(wire, name) | {"settings": _settings(wire, GROUP, name)}
 
 
@@ -138,6 +156,45 @@ def _security(wire: Wire) -> dict[str, Any]:
     }
 
 
+def administer(cluster: StoredCluster, request: Any) -> Any:
+    """Repeats a request of the ClusterAdmin API until it succeeds, since the controller may be changing."""
+
+    def attempt() -> Any:
+        with cluster.anyone() as wire:
+            answer = call_private(wire, CLUSTER_ADMIN, request)
+        assert "failed" not in answer, answer
+        return answer
+
+    return eventually(attempt, 60)
+
+
+def move_plans(cluster: StoredCluster) -> dict[str, Any]:
+    fields = ("id", "reason", "state", "limits", "total", "pending", "moving", "done", "skipped")
+    plans = administer(cluster, {"describe_move_plans": {}})["move_plans"]["plans"]
+    return {plan["name"]: pick(plan, *fields) for plan in plans}
+
+
+def _mirrors(cluster: StoredCluster) -> dict[str, Any]:
+    def topic(row: dict[str, Any]) -> dict[str, Any]:
+        partitions = [pick(partition, "state", "failure", "stop_offset", "aborted") for partition in row["partitions"]]
+        return pick(row, "has_failed_over") | {"partitions": partitions}
+
+    def mirror(row: dict[str, Any]) -> dict[str, Any]:
+        topics = {item["name"]: topic(item) for item in row["topics"]}
+        return pick(row, "source_cluster_id", "config", "started", "is_paused") | {"topics": topics}
+
+    return {row["name"]: mirror(row) for row in administer(cluster, {"mirror": {"describe": {}}})["mirror"]["mirrors"]}
+
+
+def _origins(cluster: StoredCluster) -> dict[str, Any]:
+    def origin(row: dict[str, Any]) -> dict[str, Any]:
+        stops = [pick(stop, "offset", "source_epoch") for stop in row["stops"] or []]
+        return pick(row, "source_cluster_id", "source_topic_id", "generation", "stopped_ms") | {"stops": stops}
+
+    rows = administer(cluster, {"mirror": {"describe_origins": {}}})["mirror"]["origins"]
+    return {row["name"]: origin(row) for row in rows}
+
+
 def _listed(client: Client, wire: Wire, api: str, field: str) -> Any:
     """Waits until the broker's coordinators have loaded their partitions, and lists their content."""
     return succeed([client.request(lambda: wire.call(api, {}))])[0][field] if _serves(wire, api) else []
@@ -151,6 +208,8 @@ def describe(cluster: StoredCluster) -> Any:
         state["cluster"] = {"id": metadata["ClusterId"], "levels": finalized_levels(wire)}
         state["topics"] = {topic["Name"]: _topic(wire, topic) for topic in succeed(metadata["Topics"])}
         state["security"] = _security(wire)
+        if state["cluster"]["levels"][METADATA_VERSION] >= MIRROR_LEVEL:
+            state |= {"move_plans": move_plans(cluster), "mirrors": _mirrors(cluster), "origins": _origins(cluster)}
         for node_id, broker in cluster.brokers.items():
             with broker.wire() as own:
                 state["brokers"][node_id] = _settings(own, BROKER, str(node_id))

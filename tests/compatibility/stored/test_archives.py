@@ -1,13 +1,16 @@
 """The data of each released build opens whole in the build under test, and stays usable."""
 
+import json
+import tarfile
+
 import pytest
 from builds import METADATA_VERSION, finalized_levels, raise_levels
 
 from harness.brokers import Ottla
 from harness.waiting import eventually
 
-from . import records, state
-from .archive import LAYOUTS, RELEASES, REOPENED_MS
+from . import queues, records, state
+from .archive import ARCHIVES, LAYOUTS, RELEASES, REOPENED_MS
 from .usage import reopened
 
 TEN_YEARS_MS = 10 * 365 * 86_400_000
@@ -30,17 +33,36 @@ def test_an_archive_opens_whole_and_stays_usable(release, layout, is_rebooted):
         usage.allocate_producer_ids()
         usage.resume_group_members()
         usage.finish_open_transactions()
+        usage.resume_mirrors()
         usage.write_everywhere()
+        usage.resume_queues()
         with cluster.anyone() as wire:
             assert finalized_levels(wire) == usage.state["cluster"]["levels"], "only an administrator raises a level"
         raise_levels(cluster)
         usage.use_newest_features()
+        usage.finish_move_plans()
+        usage.end_mirrors()
 
         before = state.describe(cluster)
         cluster.end(LAYOUTS[layout].is_killed)
         cluster.start().wait_until_whole()
         state.assert_same(state.describe(cluster), before)
+        usage.queues.deliver_after_four_hours()
         usage.verify_records()
+
+
+def test_the_archive_of_0_4_0_has_unfinished_work_of_every_kind():
+    with tarfile.open(ARCHIVES / "b5b65aa7-cluster.tar.xz") as tar:
+        stored = json.load(tar.extractfile("written.json"))["state"]
+    plans = [(plan["state"], plan["done"], plan["moving"], plan["pending"]) for plan in stored["move_plans"].values()]
+    assert sorted(plans) == [("paused", 1, 1, 1), ("running", 1, 1, 1)]
+    states = {
+        name: [row["state"] for topic in mirror["topics"].values() for row in topic["partitions"]]
+        for name, mirror in stored["mirrors"].items()
+    }
+    assert states == {"running": ["MIRRORING"] * 2, "promoted": ["STOPPED"] * 2}
+    for name in queues.NAMES:
+        assert stored["groups"][name]["progress"] == {f"{name}/0": {"StartOffset": queues.RETRIED, "Lag": 5}}
 
 
 def test_ten_years_later_open_transactions_time_out_and_unlimited_retention_holds():

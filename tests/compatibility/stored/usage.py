@@ -12,8 +12,10 @@ from harness.security import Profile
 from harness.transactions import ABORT, COMMIT, GROUP_KEY, TV2, Client, code
 from harness.wire import Wire, fetch, produce, topic_id
 
-from . import records, state
-from .archive import ARCHIVES, LAYOUTS, StoredCluster, sasl_address, stored_cluster
+from . import moves, records, state
+from .archive import ARCHIVES, LAYOUTS, MIRROR_LEVEL_SETTINGS, StoredCluster, sasl_address, stored_cluster
+from .mirrors import RUNNING, Mirrors
+from .queues import Queues
 from .records import ABORTED, COMMITTED, RawProducer, Writer, record
 from .workload import PASSWORD, PROTOCOLS
 
@@ -24,6 +26,8 @@ class Usage:
     def __init__(self, cluster: StoredCluster, client: Client, written: Any) -> None:
         self.cluster, self.client, self.state = cluster, client, written["state"]
         self.logs, self.outcomes, self.open = written["logs"], written["outcomes"], written["open"]
+        self.queues = Queues(cluster, client, self.logs, self.state["groups"])
+        self.mirrors = Mirrors(cluster, written) if "mirrors" in self.state else None
 
     def verify_records(self) -> None:
         records.verify(self.cluster.bootstrap, self.logs, self.outcomes)
@@ -113,14 +117,36 @@ class Usage:
             assert (answer["ThrottleTimeMs"] > 0) == has_quota, client_id
 
     def write_everywhere(self) -> None:
-        """Appends to each partition, and waits until the cleaner has merged old and new compacted segments."""
+        """Appends to each writable partition, and waits until the cleaner has merged old and new compacted segments."""
         now = self.cluster.now_ms()
-        Writer(self.cluster.bootstrap, self.logs).write_all({name: [record(now, "key-7", "new")] for name in self.logs})
+        writable = [name for name in self.logs if not name.startswith(RUNNING)]
+        Writer(self.cluster.bootstrap, self.logs).write_all({name: [record(now, "key-7", "new")] for name in writable})
         assert abs(self.logs["stamped/0"][-1]["timestamp"] - now) < 60_000, "the broker's clock is not set"
         table = self.logs["table/0"]
         table[:] = records.compacted(table, table[-1]["offset"])
         self.cluster.wait_until_compacted("table", len(table))
         self.verify_records()
+
+    def resume_mirrors(self) -> None:
+        """One topic of the running mirror is promoted, and the other one stays a copy."""
+        if self.mirrors:
+            self.mirrors.write_past_the_markers()
+            self.mirrors.continue_copying()
+            self.mirrors.promote(0)
+
+    def end_mirrors(self) -> None:
+        if self.mirrors:
+            self.mirrors.promote(1)
+            self.mirrors.fail_back()
+
+    def resume_queues(self) -> None:
+        """Advances the clock, so transactions must have ended. One delayed record of each group keeps waiting."""
+        self.queues.resume_members()
+        self.queues.deliver_available_records()
+        self.queues.deliver_after_two_hours()
+
+    def finish_move_plans(self) -> None:
+        moves.finish(self.cluster, self.state.get("move_plans", {}))
 
     def use_newest_features(self) -> None:
         """Runs transactions, and stores a user with an ACL and a quota."""
@@ -145,6 +171,9 @@ def reopened(executable: str, archive: str, now_ms: int, is_rebooted: bool, sett
     with stored_cluster(executable, LAYOUTS[archive.split("-")[1]], now_ms) as cluster:
         written = cluster.unpack(ARCHIVES / f"{archive}.tar.xz", is_rebooted)
         cluster.secure()
+        if "mirrors" in written["state"]:
+            cluster.configure(MIRROR_LEVEL_SETTINGS)
+            cluster.source.start()
         cluster.configure({"connection.failed.authentication.delay.ms": 0} | (settings or {}))
         cluster.start().wait_until_whole()
         with Client(cluster.bootstrap) as client:

@@ -1,4 +1,4 @@
-"""Fills a cluster with every kind of data that its build can store."""
+"""Fills a cluster with topics, records, consumer groups, transactions, users and their rights."""
 
 import itertools
 import multiprocessing
@@ -51,12 +51,14 @@ class Workload:
         self.offsets: dict[str, dict[str, int]] = {}
         # The producers that have an open transaction, by transactional id.
         self.open: dict[str, dict[str, Any]] = {}
+        # The topic and the producer of a transaction that is open at the source of a mirror.
+        self.open_at_source: dict[str, Any] = {}
         self.timestamps = itertools.count(WRITTEN_MS - 40 * SEGMENT_MS, 7)
 
     def _writer(self, settings: dict[str, Any] | None = None) -> Writer:
         return Writer(self.cluster.bootstrap, self.logs, settings)
 
-    def _create(self, topic: str, partitions: int = 1, configs: dict[str, Any] | None = None) -> None:
+    def create(self, topic: str, partitions: int = 1, configs: dict[str, Any] | None = None) -> None:
         self.cluster.create(topic, partitions, len(self.cluster.brokers), configs)
         self.logs |= {f"{topic}/{index}": [] for index in range(partitions)}
 
@@ -74,23 +76,23 @@ class Workload:
     def topics(self, wire: Wire, phase: int) -> None:
         if phase == 0:
             succeed([alter_config(wire, BROKER, "", {"log.retention.ms": -1, "message.max.bytes": 500_000})])
-            self._create("orders", 2, SEGMENTED | {"max.message.bytes": 400_000, "retention.bytes": 1 << 30})
-            self._create("trimmed", 1, SEGMENTED)
-            self._create("table", 1, SEGMENTED | {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0.001})
-            self._create("stamped", 1, {"message.timestamp.type": "LogAppendTime", "compression.type": "zstd"})
-            self._create("flushed", FLUSHED_PARTITIONS, {"flush.messages": 1})
-            self._create("payments", 2, SEGMENTED)
-            self._create("recreated")
+            self.create("orders", 2, SEGMENTED | {"max.message.bytes": 400_000, "retention.bytes": 1 << 30})
+            self.create("trimmed", 1, SEGMENTED)
+            self.create("table", 1, SEGMENTED | {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0.001})
+            self.create("stamped", 1, {"message.timestamp.type": "LogAppendTime", "compression.type": "zstd"})
+            self.create("flushed", FLUSHED_PARTITIONS, {"flush.messages": 1})
+            self.create("payments", 2, SEGMENTED)
+            self.create("recreated")
         else:
             succeed([alter_config(wire, BROKER, "", {"message.max.bytes": None, "log.index.interval.bytes": 2048})])
             succeed([alter_config(wire, TOPIC, "orders", {"max.message.bytes": 300_000, "retention.bytes": None})])
             grown = [{"Name": "orders", "Count": 3, "Assignments": None}]
             succeed(wire.call("CreatePartitions", Topics=grown, TimeoutMs=30_000)["Results"])
             self._delete(wire, "recreated")
-            self._create("recreated")
+            self.create("recreated")
         with self.cluster.brokers[1].wire() as own:
             succeed([alter_config(own, BROKER, "1", {["log.retention.bytes", "log.roll.ms"][phase]: 1 << 40})])
-        self._create(f"deleted-{phase}")
+        self.create(f"deleted-{phase}")
         self._writer().write(f"deleted-{phase}/0", self._records(3))
         self._delete(wire, f"deleted-{phase}")
         self.cluster.wait_until_whole()

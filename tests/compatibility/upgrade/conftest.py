@@ -1,16 +1,27 @@
-"""Provides the binary of the released build."""
+"""Runs each test with the binary of every released build in OTTLA_TEST_RELEASED_BIN."""
 
 import filecmp
 import os
+from pathlib import Path
 
 import pytest
+from builds import METADATA_VERSION, BrokerOfBuild, finalized_levels
 
 from harness.brokers import Ottla
 
+PATHS = os.environ.get("OTTLA_TEST_RELEASED_BIN", "").split(os.pathsep)
 
-@pytest.fixture(scope="session")
-def released():
-    path = os.environ.get("OTTLA_TEST_RELEASED_BIN")
-    assert path, "set OTTLA_TEST_RELEASED_BIN to the `ottla` binary of a released build"
+
+@pytest.fixture(scope="session", params=PATHS, ids=lambda path: Path(path).parent.name)
+def released(request):
+    path = request.param
+    assert path, "set OTTLA_TEST_RELEASED_BIN to the `ottla` binaries of released builds, separated by colons"
     assert not filecmp.cmp(path, Ottla.binary(), shallow=False), "OTTLA_BIN is the released binary"
     return path
+
+
+@pytest.fixture(scope="session")
+def released_level(released):
+    """The highest metadata version of the released build."""
+    with BrokerOfBuild(released, {}) as broker, broker.wire() as wire:
+        return finalized_levels(wire)[METADATA_VERSION]

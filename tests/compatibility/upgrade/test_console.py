@@ -10,8 +10,11 @@ from harness.brokers import Ottla, free_ports
 from harness.cluster import Cluster
 from harness.waiting import eventually
 
+# The metadata version of the first release with a console.
+CONSOLE_LEVEL = 5
 
-def test_an_older_broker_is_not_taken_for_a_failed_one(released):
+
+def test_an_older_broker_is_not_taken_for_a_failed_one(released, released_level):
     def read(path):
         with urllib.request.urlopen(f"http://{address}{path}", timeout=60) as response:
             return " ".join(re.sub("<[^>]*>", " ", response.read().decode()).split())
@@ -24,6 +27,11 @@ def test_an_older_broker_is_not_taken_for_a_failed_one(released):
         upgraded.executable = Ottla.binary()
         upgraded.settings["ottla.console.listener"] = address
         upgraded.restart()
+        if released_level >= CONSOLE_LEVEL:
+            eventually(lambda: "The cluster is healthy" in read("/") and "Live brokers 3" in read("/"), 60)
+            for path in ("/", "/brokers", "/topics", "/topics/t/search"):
+                assert not re.search("older version|not respond|leaves out", read(path), re.IGNORECASE), path
+            return
         eventually(lambda: "The cluster is healthy, but broker 2 runs an older version" in read("/"), 60)
         assert "Live brokers 3" in read("/")
         brokers = read("/brokers")

@@ -10,8 +10,10 @@ from harness.tools import run
 from harness.waiting import eventually
 from harness.wire import describe_config
 
+MOVE_PLAN_LEVEL = 4
 
-def test_replicas_move_before_and_after_the_level_is_raised(released):
+
+def test_replicas_move_before_and_after_the_level_is_raised(released, released_level):
     with Cluster(3, {}, functools.partial(BrokerOfBuild, released)) as cluster:
 
         def ottla(words, check=True):
@@ -27,12 +29,19 @@ def test_replicas_move_before_and_after_the_level_is_raised(released):
             ottla("cluster moves --cancel")
             return ottla("cluster plans", check=False)[1]
 
-        assert "require ottla.metadata.version 4" in move("released")
+        def assert_plans(output, count):
+            """Each call of `move` completes two plans, if the cluster's level has them."""
+            if released_level >= MOVE_PLAN_LEVEL:
+                assert output.count("completed") == count
+            else:
+                assert f"require ottla.metadata.version {MOVE_PLAN_LEVEL}" in output
+
+        assert_plans(move("released"), 2)
         for broker in cluster.brokers.values():
             broker.stop(120)
             broker.executable = Ottla.binary()
             broker.restart()
             eventually(lambda: cluster.is_whole("released"), 60)
-        assert "require ottla.metadata.version 4" in move("upgraded")
+        assert_plans(move("upgraded"), 4)
         raise_levels(cluster)
-        assert move("raised").count("completed") == 2
+        assert move("raised").count("completed") == (6 if released_level >= MOVE_PLAN_LEVEL else 2)

@@ -1,7 +1,6 @@
 """A released build opens data that the build under test has changed, as long as no feature level was raised."""
 
 import pytest
-from builds import METADATA_VERSION, BrokerOfBuild, finalized_levels
 from stored import state
 from stored.archive import LAYOUTS, RELEASES, REOPENED_MS, SECURITY_LEVEL, SNAPSHOT_BYTES
 from stored.usage import reopened
@@ -12,11 +11,9 @@ SECURITY_KEYS = {"listeners", "advertised.listeners", "authorizer.class.name", "
 
 
 @pytest.fixture(scope="module")
-def release(released):
+def release(released_level):
     """The name of the released build's archives."""
-    with BrokerOfBuild(released, {}) as broker, broker.wire() as wire:
-        level = finalized_levels(wire)[METADATA_VERSION]
-    return next(name for name, written in RELEASES.items() if written == level)
+    return next(name for name, written in RELEASES.items() if written == released_level)
 
 
 @pytest.mark.parametrize("layout", LAYOUTS)
@@ -26,7 +23,9 @@ def test_the_released_build_opens_what_this_build_wrote(released, release, layou
         usage.resume_idempotent_producers()
         usage.resume_group_members()
         usage.finish_open_transactions()
+        usage.resume_mirrors()
         usage.write_everywhere()
+        usage.resume_queues()
         cluster.force_snapshots()
         before = state.describe(cluster)
         cluster.end(LAYOUTS[layout].is_killed)
@@ -37,4 +36,7 @@ def test_the_released_build_opens_what_this_build_wrote(released, release, layou
                 broker.settings = {key: value for key, value in broker.settings.items() if key not in SECURITY_KEYS}
         cluster.start().wait_until_whole()
         state.assert_same(state.describe(cluster), before)
+        usage.finish_move_plans()
+        usage.end_mirrors()
+        usage.queues.deliver_after_four_hours()
         usage.verify_records()
