@@ -14,6 +14,8 @@ pub const MAX_PLAN_REASON_BYTES: usize = 1_024;
 pub const DEFAULT_MAX_MOVES: u32 = 50;
 /// Leaves most of the bandwidth of a small cloud volume to the clients.
 pub const DEFAULT_MOVE_BYTES_PER_SECOND: u64 = 10 << 20;
+/// The name of the plan with which the controller moves back what an outage has displaced.
+pub const REPAIR_PLAN: &str = "auto/repair";
 
 /// The reassignment of one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

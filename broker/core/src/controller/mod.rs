@@ -101,6 +101,8 @@ pub struct Controller {
     since_ms: u64,
     /// The time of the next automatic preferred leader election.
     balance_at_ms: Option<u64>,
+    /// The earliest time of the next search for displaced partitions that can move back.
+    repair_at_ms: u64,
     /// Since when each partition in unclean recovery has had enough reports, monotonic milliseconds.
     recoverable_since_ms: BTreeMap<TopicIdPartition, u64>,
 }
@@ -128,6 +130,7 @@ impl Controller {
             permit_deadlines,
             balance_at_ms,
             since_ms: now_ms,
+            repair_at_ms: now_ms,
             recoverable_since_ms: BTreeMap::new(),
         };
         controller.observe_permits(now_ms);
@@ -249,8 +252,12 @@ impl Controller {
         let unfenced = |id| self.image.broker(id).is_some_and(|broker| !broker.fenced);
         let sessions = self.sessions.iter().filter(|(id, _)| unfenced(*id));
         let sessions = sessions.map(|(_, session)| session.deadline_ms(&self.config));
-        let timers =
-            [self.permit_deadlines.poll_timeout(), self.balance_at_ms, self.move_pace.poll_timeout()];
+        let timers = [
+            self.permit_deadlines.poll_timeout(),
+            self.balance_at_ms,
+            self.move_pace.poll_timeout(),
+            self.repair_timeout(),
+        ];
         sessions.chain(timers.into_iter().flatten()).min()
     }
 
@@ -270,6 +277,7 @@ impl Controller {
         }
         self.move_pace.recover(now_ms, &mut draft);
         self.advance_plans(now_ms, &mut draft);
+        self.repair_placement(now_ms, &mut draft);
         self.end_permits(now_ms, &mut draft);
         let outcome = self.finish(draft, Reply::Done);
         self.move_pace.observe(now_ms, &self.image, !outcome.records.is_empty());

@@ -41,13 +41,14 @@ impl Controller {
             is_single.then(|| TopicPartition::new(topic.name.to_string(), key.partition))
         });
         let moving: Vec<TopicPartition> = unreplicated.take(MAX_MOVES_PER_REQUEST).collect();
-        let mut brokers = topics::brokers(image, None);
-        brokers.retain(|other| other.availability == Availability::Active && other.id != broker);
-        let seed = self.random.next_u64();
-        // Without another active broker nothing can move. The refusal names the blocking partitions.
-        let Ok(targets) = placement::place(&brokers, moving.len(), 1, seed) else { return };
-        for (partition, target) in moving.iter().zip(targets) {
-            if let Err(error) = self.reassign_one(draft, partition, Some(target), false) {
+        for partition in &moving {
+            let allowed = draft.image.allowed_racks(&partition.topic);
+            let mut brokers = topics::brokers(&draft.image, None);
+            brokers.retain(|other| other.availability == Availability::Active && other.id != broker);
+            brokers.retain(|other| placement::is_allowed(&allowed, other.rack.as_deref()));
+            // Without another active broker nothing can move. The refusal names the blocking partitions.
+            let Ok(mut targets) = placement::place(&brokers, 1, 1, self.random.next_u64()) else { continue };
+            if let Err(error) = self.reassign_one(draft, partition, targets.pop(), false) {
                 debug_assert!(false, "{partition}: {error}");
             }
         }

@@ -6,11 +6,11 @@
 use super::draft::Draft;
 use super::error::ApiError;
 use super::partition::Election;
-use super::topics::{self, Assignment};
+use super::topics::{self, AddedReplicas, Assignment, racks};
 use super::{Controller, ControllerResult, Reply};
 use super::{moves, sweep};
 use crate::metadata::{Image, PartitionImage};
-use ottla_types::{BrokerId, DirectoryId, ErrorCode, TopicIdPartition, TopicPartition};
+use ottla_types::{BrokerId, ErrorCode, TopicIdPartition, TopicPartition};
 
 /// A partition and its target replicas; `None` cancels its reassignment.
 pub type ReassignmentTarget = (TopicPartition, Option<Vec<BrokerId>>);
@@ -30,7 +30,7 @@ impl Controller {
         self.finish(draft, Reply::Reassign(results))
     }
 
-    /// Starts or cancels a reassignment, which supersedes any planned move of the partition.
+    /// Starts or cancels a reassignment, which supersedes any planned move or repair of the partition.
     pub(super) fn reassign_one(
         &self,
         draft: &mut Draft,
@@ -40,6 +40,7 @@ impl Controller {
     ) -> Result<(), ApiError> {
         let key = self.change_assignment(draft, name, target, allow_replication_factor_change)?;
         moves::release(draft, key);
+        moves::forget_intention(draft, key);
         Ok(())
     }
 
@@ -68,7 +69,10 @@ impl Controller {
             Some(target) => {
                 let plan = ReassignmentPlan::new(partition, target);
                 plan.check(&draft.image, name, partition, allow_replication_factor_change)?;
-                update.assigned = plan.new_directories(&draft.image, partition, name.partition);
+                let mut added = AddedReplicas::new();
+                let assign =
+                    |&broker: &BrokerId| (broker, self.new_directory(&draft.image, broker, &mut added));
+                update.assigned = plan.new_brokers(partition).map(assign).collect();
                 (update.replicas, update.adding, update.removing) =
                     (plan.replicas, plan.adding, plan.removing);
             }
@@ -134,6 +138,7 @@ impl ReassignmentPlan {
     ) -> Result<(), ApiError> {
         let assignment = Assignment { partition: name.partition, brokers: self.target.clone() };
         topics::check_assignment(image, &assignment, None)?;
+        racks::check(image, &image.allowed_racks(&name.topic), self.new_brokers(partition))?;
         let before = partition.replicas.len() - partition.adding.len();
         if !allow_replication_factor_change && self.target.len() != before {
             let message = format!(
@@ -145,14 +150,9 @@ impl ReassignmentPlan {
         Ok(())
     }
 
-    fn new_directories(
-        &self,
-        image: &Image,
-        partition: &PartitionImage,
-        index: i32,
-    ) -> Vec<(BrokerId, DirectoryId)> {
-        let new = self.target.iter().filter(|broker| !partition.replicas.contains(broker));
-        new.map(|&broker| (broker, topics::new_directory(image, broker, index))).collect()
+    /// The brokers that have no replica of the partition yet.
+    fn new_brokers(&self, partition: &PartitionImage) -> impl Iterator<Item = &BrokerId> {
+        self.target.iter().filter(|broker| !partition.replicas.contains(broker))
     }
 }
 

@@ -6,9 +6,10 @@
 
 use super::record::{IntendedReplicas, MetadataRecord, broker_list, parse_topic_id, topic_id_bytes};
 use super::replay::broker_ids;
-use super::{Image, PartitionImage, ReplayError};
+use super::{Image, PartitionImage, ReplayError, StaticSettings};
 use imbl::OrdMap;
-use ottla_types::{BrokerId, DirectoryId, TopicIdPartition};
+use ottla_types::settings::PLACEMENT_RACKS;
+use ottla_types::{BrokerId, DirectoryId, TopicIdPartition, topic_key};
 
 /// An index that is derived from the partitions. It has no zeros, so that equal images compare equal.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -85,6 +86,13 @@ impl Image {
     #[must_use]
     pub fn directory_replica_count(&self, broker: BrokerId, directory: DirectoryId) -> u32 {
         self.loads.directories.get(&(broker, directory)).copied().unwrap_or(0)
+    }
+
+    /// The racks to which the replicas of a topic are restricted; empty if they are not.
+    #[must_use]
+    pub fn allowed_racks(&self, topic: &str) -> Vec<String> {
+        // No broker setting provides a default, so neither a broker nor its file matters.
+        self.topic_config(topic, topic_key!(PLACEMENT_RACKS), BrokerId::NONE, &StaticSettings::new())
     }
 
     pub(super) fn set_intended_replicas(&mut self, record: &IntendedReplicas) -> Result<(), ReplayError> {

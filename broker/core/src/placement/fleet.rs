@@ -1,17 +1,22 @@
 //! An indexed model of brokers and replica sets, which the reassignment planners modify.
 
-use super::{Availability, Broker};
+use super::{AllowedRacks, Availability, Broker, PlacementError, is_allowed};
 use ottla_types::BrokerId;
 use ottla_types::random::mix;
 use std::collections::BTreeMap;
 
 /// Brokers and replica sets, both by index.
-pub(super) struct Fleet {
+pub(super) struct Fleet<'a> {
     ids: Vec<BrokerId>,
     racks: Vec<usize>,
-    rack_count: usize,
-    /// Whether each broker accepts new replicas.
-    is_open: Vec<bool>,
+    /// The name of each rack.
+    rack_names: Vec<Option<&'a str>>,
+    availability: Vec<Availability>,
+    allowed: AllowedRacks<'a>,
+    /// The replicas of each broker that belong to no set.
+    other_loads: Vec<usize>,
+    /// Balancing moves only followers.
+    pins_leaders: bool,
     /// The replica sets, the preferred leader first.
     pub sets: Vec<Vec<usize>>,
     /// The sets that each broker belongs to, unordered.
@@ -30,9 +35,14 @@ pub struct Move {
     pub replicas: Vec<BrokerId>,
 }
 
-impl Fleet {
-    /// Brokers that appear only in `partitions` are included, but accept no new replicas.
-    pub fn new(brokers: &[Broker], partitions: &[Vec<BrokerId>], seed: u64) -> Self {
+impl<'a> Fleet<'a> {
+    /// Brokers that appear only in `partitions` are included as cordoned ones without a rack.
+    pub fn new(
+        brokers: &'a [Broker],
+        partitions: &[Vec<BrokerId>],
+        allowed: &AllowedRacks<'a>,
+        seed: u64,
+    ) -> Self {
         let mut index: BTreeMap<BrokerId, usize> = BTreeMap::new();
         let known = brokers.iter().map(|broker| broker.id).chain(partitions.iter().flatten().copied());
         for id in known {
@@ -43,13 +53,17 @@ impl Fleet {
         for (id, at) in &index {
             ids[*at] = *id;
         }
-        let mut rack_names: BTreeMap<Option<&String>, usize> = BTreeMap::new();
+        let mut rack_names = vec![None];
         let mut racks = vec![0; ids.len()];
-        let mut is_open = vec![false; ids.len()];
+        let mut availability = vec![Availability::Cordoned; ids.len()];
         for broker in brokers {
-            let next = rack_names.len();
-            racks[index[&broker.id]] = *rack_names.entry(broker.rack.as_ref()).or_insert(next);
-            is_open[index[&broker.id]] = broker.availability == Availability::Active;
+            let name = broker.rack.as_deref();
+            let rack = rack_names.iter().position(|known| *known == name).unwrap_or(rack_names.len());
+            if rack == rack_names.len() {
+                rack_names.push(name);
+            }
+            racks[index[&broker.id]] = rack;
+            availability[index[&broker.id]] = broker.availability;
         }
         let sets: Vec<Vec<usize>> =
             partitions.iter().map(|set| set.iter().map(|id| index[id]).collect()).collect();
@@ -59,20 +73,41 @@ impl Fleet {
                 sets_by_broker[member].push(set);
             }
         }
-        let rack_count = rack_names.len().max(1);
-        let crossable = vec![vec![0; rack_count]; ids.len()];
-        let mut fleet = Self { ids, racks, rack_count, is_open, sets, sets_by_broker, crossable, seed };
+        let mut fleet = Self {
+            crossable: vec![vec![0; rack_names.len()]; ids.len()],
+            other_loads: vec![0; ids.len()],
+            allowed: allowed.clone(),
+            pins_leaders: false,
+            ids,
+            racks,
+            rack_names,
+            availability,
+            sets,
+            sets_by_broker,
+            seed,
+        };
         for set in 0..fleet.sets.len() {
             fleet.count_crossings(set, 1);
         }
         fleet
     }
 
+    pub fn pin_leaders(&mut self) {
+        self.pins_leaders = true;
+    }
+
+    /// Counts replicas that cannot move, given in the order of the brokers.
+    pub fn add_other_loads(&mut self, loads: impl Iterator<Item = usize>) {
+        for (other, load) in self.other_loads.iter_mut().zip(loads) {
+            *other += load;
+        }
+    }
+
     /// Adds a set's contribution to `crossable`, or subtracts it if `sign` is -1.
     fn count_crossings(&mut self, set: usize, sign: i32) {
         let in_racks = self.in_racks(set);
         for &member in &self.sets[set] {
-            for rack in 0..self.rack_count {
+            for rack in 0..self.rack_names.len() {
                 if in_racks[rack] < in_racks[self.racks[member]] {
                     let count = &mut self.crossable[member][rack];
                     *count = count.wrapping_add_signed(sign);
@@ -90,23 +125,41 @@ impl Fleet {
     }
 
     pub fn close(&mut self, broker: usize) {
-        self.is_open[broker] = false;
+        self.availability[broker] = Availability::Cordoned;
     }
 
+    /// True if the broker is active and accepts new replicas.
     pub fn is_open(&self, broker: usize) -> bool {
-        self.is_open[broker]
+        self.availability[broker] == Availability::Active
+    }
+
+    pub fn is_cordoned(&self, broker: usize) -> bool {
+        self.availability[broker] == Availability::Cordoned
+    }
+
+    /// True if the broker is in one of the set's allowed racks.
+    pub fn allows(&self, set: usize, broker: usize) -> bool {
+        is_allowed(self.allowed.of(set), self.rack_names[self.racks[broker]])
+    }
+
+    /// The reason why no broker can take another replica of a set.
+    pub fn shortage(&self, set: usize, replication_factor: usize) -> PlacementError {
+        match self.allowed.of(set) {
+            [] => PlacementError::TooFewBrokers { replication_factor, brokers: self.open().count() },
+            racks => PlacementError::TooFewAllowedBrokers { replication_factor, racks: racks.to_vec() },
+        }
     }
 
     pub fn open(&self) -> impl Iterator<Item = usize> + '_ {
-        (0..self.ids.len()).filter(|&broker| self.is_open[broker])
+        (0..self.ids.len()).filter(|&broker| self.is_open(broker))
     }
 
     pub fn may_lead(&self) -> Vec<bool> {
-        self.is_open.clone()
+        (0..self.len()).map(|broker| self.is_open(broker)).collect()
     }
 
     pub fn load(&self, broker: usize) -> usize {
-        self.sets_by_broker[broker].len()
+        self.sets_by_broker[broker].len() + self.other_loads[broker]
     }
 
     /// The sets that a broker is in, in no order.
@@ -116,7 +169,7 @@ impl Fleet {
 
     /// Replicas of a set in each rack.
     pub fn in_racks(&self, set: usize) -> Vec<u32> {
-        let mut counts = vec![0; self.rack_count];
+        let mut counts = vec![0; self.rack_names.len()];
         for &member in &self.sets[set] {
             counts[self.racks[member]] += 1;
         }
@@ -127,17 +180,34 @@ impl Fleet {
         self.racks[broker]
     }
 
-    /// Chooses the broker for a set's next replica, by rack diversity and then by load. `leaving` is the
+    /// Chooses the active broker for a set's next replica, by rack diversity and then by load. `leaving` is the
     /// member being replaced.
+    pub fn best_active_for(&self, set: usize, leaving: Option<usize>) -> Option<usize> {
+        self.best_among(self.open(), set, leaving)
+    }
+
+    /// As [`Self::best_active_for`], but prefers an inactive broker that spans the racks better. Its move then
+    /// waits for the end of the outage, instead of leaving the partition in too few racks for good.
     pub fn best_for(&self, set: usize, leaving: Option<usize>) -> Option<usize> {
+        self.best_active_for(set, leaving)?;
+        self.best_among((0..self.len()).filter(|&broker| !self.is_cordoned(broker)), set, leaving)
+    }
+
+    fn best_among(
+        &self,
+        brokers: impl Iterator<Item = usize>,
+        set: usize,
+        leaving: Option<usize>,
+    ) -> Option<usize> {
         let mut in_racks = self.in_racks(set);
         if let Some(leaving) = leaving {
             in_racks[self.racks[leaving]] -= 1;
         }
         let seed = mix(self.seed ^ set as u64);
-        let free = self.open().filter(|broker| !self.sets[set].contains(broker));
+        let free = brokers.filter(|&broker| !self.sets[set].contains(&broker) && self.allows(set, broker));
         free.min_by_key(|&broker| {
-            (in_racks[self.racks[broker]], self.load(broker), mix(seed ^ self.ids[broker].0 as u64))
+            let tie_breaker = mix(seed ^ self.ids[broker].0 as u64);
+            (in_racks[self.racks[broker]], !self.is_open(broker), self.load(broker), tie_breaker)
         })
     }
 
@@ -151,7 +221,9 @@ impl Fleet {
         let is_movable = |set: &usize| {
             let members = &self.sets[*set];
             let count = |rack| members.iter().filter(|&&member| self.racks[member] == rack).count();
-            !members.contains(&to) && (old == new || count(new) < count(old))
+            let is_pinned = self.pins_leaders && members[0] == from;
+            let keeps_diversity = old == new || count(new) < count(old);
+            !is_pinned && !members.contains(&to) && keeps_diversity && self.allows(*set, to)
         };
         self.sets_by_broker[from].iter().rev().copied().find(is_movable)
     }

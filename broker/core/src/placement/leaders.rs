@@ -3,9 +3,10 @@
 use std::collections::VecDeque;
 
 /// Reorders replica sets until no augmenting path leads from a broker to one with at least two fewer leaders.
-/// Brokers are indexes into `may_lead`, and `leaders` counts what they lead outside `sets`.
-pub fn balance_leaders(sets: &mut [Vec<usize>], may_lead: &[bool], mut leaders: Vec<u32>) {
+/// Brokers are indexes into `may_lead`.
+pub(super) fn balance_leaders(sets: &mut [Vec<usize>], may_lead: &[bool]) {
     let count = may_lead.len();
+    let mut leaders: Vec<u32> = vec![0; count];
     // `led[broker]` lists the sets whose preferred leader is `broker`.
     let mut led: Vec<Vec<usize>> = vec![Vec::new(); count];
     for (index, set) in sets.iter().enumerate() {

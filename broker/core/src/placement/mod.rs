@@ -5,27 +5,28 @@
 //!
 //! Invariants:
 //! - A replica set has no duplicate broker and spans as many racks as possible.
-//! - A cordoned broker receives no new replicas.
+//! - A cordoned broker receives no new replicas, and neither does one outside a partition's allowed racks.
 
 mod fleet;
 mod leaders;
 mod place;
 mod plan;
+mod stand_ins;
 #[cfg(test)]
 mod tests;
 
 pub use fleet::Move;
-pub use leaders::balance_leaders;
-pub use place::place;
-pub use plan::{change_replication_factor, drain, rebalance};
+pub use place::{Demand, Placed, place, place_with_intentions};
+pub use plan::{change_replication_factor, drain, rebalance, spread};
 
 use ottla_types::{BrokerId, ErrorCode};
+use std::collections::BTreeMap;
 
 /// Whether a broker can be given replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Availability {
     Active,
-    /// Fenced or shutting down: receives replicas only if active brokers are too few, and never leads.
+    /// Fenced or shutting down: receives a replica only if no active broker spans the racks as well.
     Inactive,
     /// Cordoned or being drained: receives no replicas.
     Cordoned,
@@ -64,6 +65,30 @@ impl Broker {
     }
 }
 
+/// True if a topic whose replicas are restricted to the racks `allowed` may use a broker in `rack`. An empty
+/// list restricts nothing.
+#[must_use]
+pub fn is_allowed(allowed: &[String], rack: Option<&str>) -> bool {
+    allowed.is_empty() || allowed.iter().any(|name| Some(name.as_str()) == rack)
+}
+
+/// The allowed racks of a planner's partitions. It is collected from one list for each partition, in their
+/// order; an empty list restricts nothing, and neither does the default.
+#[derive(Debug, Clone, Default)]
+pub struct AllowedRacks<'a>(BTreeMap<usize, &'a [String]>);
+
+impl<'a> AllowedRacks<'a> {
+    fn of(&self, partition: usize) -> &'a [String] {
+        self.0.get(&partition).copied().unwrap_or_default()
+    }
+}
+
+impl<'a> FromIterator<&'a [String]> for AllowedRacks<'a> {
+    fn from_iter<I: IntoIterator<Item = &'a [String]>>(lists: I) -> Self {
+        Self(lists.into_iter().enumerate().filter(|(_, racks)| !racks.is_empty()).collect())
+    }
+}
+
 /// The requested replication factor cannot be satisfied.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PlacementError {
@@ -73,6 +98,11 @@ pub enum PlacementError {
         "the replication factor {replication_factor} cannot be reached: {brokers} broker(s) can take replicas"
     )]
     TooFewBrokers { replication_factor: usize, brokers: usize },
+    #[error(
+        "the replication factor {replication_factor} cannot be reached in the racks {}, to which a topic is restricted",
+        racks.join(", ")
+    )]
+    TooFewAllowedBrokers { replication_factor: usize, racks: Vec<String> },
     #[error("the replication factor must be at least 1")]
     NoReplicas,
 }

@@ -2,24 +2,40 @@
 
 use super::fleet::{Fleet, Move};
 use super::leaders::balance_leaders;
-use super::{Broker, PlacementError};
+use super::{AllowedRacks, Broker, PlacementError};
 use ottla_types::BrokerId;
 use std::collections::VecDeque;
 
 /// Plans an even distribution of `partitions` over the active brokers.
 ///
-/// The plan first maximizes rack diversity. It then moves replicas until the brokers' counts differ by at
+/// The plan first moves replicas into their allowed racks, and maximizes rack diversity. It then moves replicas until the brokers' counts differ by at
 /// most one, as far as racks allow, and finally balances the preferred leaders. Inactive and cordoned brokers
 /// keep their replicas.
 #[must_use]
-pub fn rebalance(brokers: &[Broker], partitions: &[Vec<BrokerId>], seed: u64) -> Vec<Move> {
-    let mut fleet = Fleet::new(brokers, partitions, seed);
-    for set in 0..fleet.sets.len() {
-        spread_over_racks(&mut fleet, set);
-    }
+pub fn rebalance(
+    brokers: &[Broker],
+    partitions: &[Vec<BrokerId>],
+    allowed: &AllowedRacks<'_>,
+    seed: u64,
+) -> Vec<Move> {
+    let mut fleet = Fleet::new(brokers, partitions, allowed, seed);
+    spread_all(&mut fleet);
     balance_replicas(&mut fleet);
-    let (may_lead, other_leaders) = (fleet.may_lead(), vec![0; fleet.len()]);
-    balance_leaders(&mut fleet.sets, &may_lead, other_leaders);
+    let may_lead = fleet.may_lead();
+    balance_leaders(&mut fleet.sets, &may_lead);
+    fleet.moves(partitions)
+}
+
+/// Plans only the moves that bring `partitions` into their allowed racks, and maximize their rack diversity.
+#[must_use]
+pub fn spread(
+    brokers: &[Broker],
+    partitions: &[Vec<BrokerId>],
+    allowed: &AllowedRacks<'_>,
+    seed: u64,
+) -> Vec<Move> {
+    let mut fleet = Fleet::new(brokers, partitions, allowed, seed);
+    spread_all(&mut fleet);
     fleet.moves(partitions)
 }
 
@@ -30,10 +46,11 @@ pub fn rebalance(brokers: &[Broker], partitions: &[Vec<BrokerId>], seed: u64) ->
 pub fn drain(
     brokers: &[Broker],
     partitions: &[Vec<BrokerId>],
+    allowed: &AllowedRacks<'_>,
     leaving: &[BrokerId],
     seed: u64,
 ) -> Result<Vec<Move>, PlacementError> {
-    let mut fleet = Fleet::new(brokers, partitions, seed);
+    let mut fleet = Fleet::new(brokers, partitions, allowed, seed);
     let leaving: Vec<usize> = leaving.iter().filter_map(|id| fleet.index_of(*id)).collect();
     for &broker in &leaving {
         fleet.close(broker);
@@ -44,8 +61,8 @@ pub fn drain(
         sets.sort_unstable();
         for set in sets {
             let replication_factor = fleet.sets[set].len();
-            let too_few = PlacementError::TooFewBrokers { replication_factor, brokers: fleet.open().count() };
-            let to = fleet.best_for(set, Some(broker)).ok_or(too_few)?;
+            let to =
+                fleet.best_for(set, Some(broker)).ok_or_else(|| fleet.shortage(set, replication_factor))?;
             let led = fleet.sets[set].first() == Some(&broker);
             fleet.replace(set, broker, to);
             if led {
@@ -56,40 +73,44 @@ pub fn drain(
     Ok(fleet.moves(partitions))
 }
 
-/// Plans a new replication factor. Replicas are removed from the most loaded rack and broker, and from the
-/// preferred leader only if it is down or cordoned.
+/// Plans a new replication factor. Replicas are removed from the most crowded rack and the most loaded broker,
+/// and from the preferred leader only if it is down, cordoned or outside the allowed racks.
 ///
 /// # Errors
 /// If there are too few active brokers.
 pub fn change_replication_factor(
     brokers: &[Broker],
     partitions: &[Vec<BrokerId>],
+    allowed: &AllowedRacks<'_>,
     replication_factor: usize,
     seed: u64,
 ) -> Result<Vec<Move>, PlacementError> {
     if replication_factor == 0 {
         return Err(PlacementError::NoReplicas);
     }
-    let mut fleet = Fleet::new(brokers, partitions, seed);
+    let mut fleet = Fleet::new(brokers, partitions, allowed, seed);
     for set in 0..fleet.sets.len() {
         while fleet.sets[set].len() > replication_factor {
-            let in_racks = fleet.in_racks(set);
-            let spare = fleet.sets[set][usize::from(fleet.is_open(fleet.sets[set][0]))..]
-                .iter()
-                .copied()
-                .max_by_key(|&member| {
-                    (!fleet.is_open(member), in_racks[fleet.rack(member)], fleet.load(member), member)
-                });
-            let Some(spare) = spare else { break };
+            let Some(spare) = most_expendable(&fleet, set) else { break };
             fleet.remove(set, spare);
         }
         while fleet.sets[set].len() < replication_factor {
-            let too_few = PlacementError::TooFewBrokers { replication_factor, brokers: fleet.open().count() };
-            let new = fleet.best_for(set, None).ok_or(too_few)?;
+            let new = fleet.best_for(set, None).ok_or_else(|| fleet.shortage(set, replication_factor))?;
             fleet.add(set, new);
         }
     }
     Ok(fleet.moves(partitions))
+}
+
+fn most_expendable(fleet: &Fleet, set: usize) -> Option<usize> {
+    let in_racks = fleet.in_racks(set);
+    let leader = *fleet.sets[set].first()?;
+    let keeps_leader = fleet.is_open(leader) && fleet.allows(set, leader);
+    let candidates = fleet.sets[set][usize::from(keeps_leader)..].iter().copied();
+    candidates.max_by_key(|&member| {
+        let must_leave = fleet.is_cordoned(member) || !fleet.allows(set, member);
+        (must_leave, in_racks[fleet.rack(member)], !fleet.is_open(member), fleet.load(member), member)
+    })
 }
 
 fn leader_counts(fleet: &Fleet) -> Vec<usize> {
@@ -111,6 +132,24 @@ fn choose_leader(fleet: &mut Fleet, set: usize, leads: &mut [usize]) {
     }
 }
 
+fn spread_all(fleet: &mut Fleet) {
+    for set in 0..fleet.sets.len() {
+        move_into_allowed_racks(fleet, set);
+        spread_over_racks(fleet, set);
+    }
+}
+
+fn move_into_allowed_racks(fleet: &mut Fleet, set: usize) {
+    for member in fleet.sets[set].clone() {
+        if fleet.is_open(member)
+            && !fleet.allows(set, member)
+            && let Some(to) = fleet.best_active_for(set, Some(member))
+        {
+            fleet.replace(set, member, to);
+        }
+    }
+}
+
 /// Moves replicas of one set out of racks that have two more than another.
 fn spread_over_racks(fleet: &mut Fleet, set: usize) {
     for _ in 0..fleet.sets[set].len() {
@@ -121,7 +160,7 @@ fn spread_over_racks(fleet: &mut Fleet, set: usize) {
         else {
             return;
         };
-        let Some(to) = fleet.best_for(set, Some(from)) else { return };
+        let Some(to) = fleet.best_active_for(set, Some(from)) else { return };
         if in_racks[fleet.rack(to)] + 2 > in_racks[fleet.rack(from)] {
             return;
         }
@@ -130,11 +169,12 @@ fn spread_over_racks(fleet: &mut Fleet, set: usize) {
 }
 
 /// Moves replicas until the brokers' counts differ by at most one, or no move is possible.
-fn balance_replicas(fleet: &mut Fleet) {
+pub(super) fn balance_replicas(fleet: &mut Fleet) {
     let mut stuck = vec![false; fleet.len()];
     let mut moved = false;
     loop {
-        let fullest = fleet.open().filter(|&broker| !stuck[broker]);
+        let lowest_load = fleet.open().map(|broker| fleet.load(broker)).min().unwrap_or(0);
+        let fullest = fleet.open().filter(|&broker| !stuck[broker] && fleet.load(broker) >= lowest_load + 2);
         match fullest.max_by_key(|&broker| (fleet.load(broker), std::cmp::Reverse(broker))) {
             Some(from) => match find_chain(fleet, from) {
                 Some(chain) => {
@@ -167,9 +207,6 @@ fn find_chain(fleet: &Fleet, from: usize) -> Option<Vec<Step>> {
     let is_goal = |broker: usize| fleet.load(broker) + 2 <= fleet.load(from);
     let mut by_load: Vec<usize> = fleet.open().collect();
     by_load.sort_by_key(|&broker| (fleet.load(broker), broker));
-    if !by_load.first().is_some_and(|&emptiest| is_goal(emptiest)) {
-        return None;
-    }
     let mut predecessors: Vec<Option<Step>> = vec![None; fleet.len()];
     let mut queue = VecDeque::from([from]);
     while let Some(at) = queue.pop_front() {

@@ -88,7 +88,7 @@ proptest! {
         prop_assume!(factor <= before_brokers.len());
         let before = place(&before_brokers, partitions, factor, seed).unwrap();
         let all = brokers(old + new, 0);
-        let after = apply(&before, &rebalance(&all, &before, seed));
+        let after = apply(&before, &rebalance(&all, &before, &AllowedRacks::default(), seed));
         prop_assert!(has_no_repeats(&after));
         let (replicas, leaders) = spread(&all, &after);
         prop_assert!(replicas <= 1 && leaders <= 1, "{replicas} {leaders}");
@@ -97,7 +97,7 @@ proptest! {
         let needed: usize = (old..old + new).map(|id| counts.get(&id).map_or(0, |count| count.0)).sum();
         prop_assert_eq!(replicas_moved(&before, &after), needed);
         // A second rebalance changes nothing.
-        prop_assert_eq!(rebalance(&all, &after, seed), vec![]);
+        prop_assert_eq!(rebalance(&all, &after, &AllowedRacks::default(), seed), vec![]);
     }
 
     #[test]
@@ -117,7 +117,7 @@ proptest! {
             }
             set
         }).collect();
-        let after = apply(&before, &rebalance(&brokers, &before, seed));
+        let after = apply(&before, &rebalance(&brokers, &before, &AllowedRacks::default(), seed));
         prop_assert!(has_no_repeats(&after));
         let possible = factor.min(racks_used(&brokers, &brokers.iter().map(|b| b.id).collect::<Vec<_>>()));
         for set in &after {
@@ -135,7 +135,7 @@ proptest! {
         let brokers = brokers(count, racks);
         prop_assume!(factor < brokers.len());
         let before = place(&brokers, partitions, factor, seed).unwrap();
-        let moves = drain(&brokers, &before, &[BrokerId(0)], seed).unwrap();
+        let moves = drain(&brokers, &before, &AllowedRacks::default(), &[BrokerId(0)], seed).unwrap();
         let after = apply(&before, &moves);
         prop_assert!(has_no_repeats(&after));
         prop_assert!(after.iter().all(|set| set.len() == factor && !set.contains(&BrokerId(0))));
@@ -151,7 +151,7 @@ proptest! {
         let brokers = brokers(count, 0);
         prop_assume!(from <= brokers.len() && to <= brokers.len());
         let before = place(&brokers, partitions, from, seed).unwrap();
-        let after = apply(&before, &change_replication_factor(&brokers, &before, to, seed).unwrap());
+        let after = apply(&before, &change_replication_factor(&brokers, &before, &AllowedRacks::default(), to, seed).unwrap());
         prop_assert!(has_no_repeats(&after));
         for (before, after) in before.iter().zip(&after) {
             prop_assert_eq!(after.len(), to);
@@ -201,7 +201,7 @@ fn a_large_cluster_is_balanced_with_minimal_movement() {
 
     let all = brokers(100, 3);
     let begin = std::time::Instant::now();
-    let after = apply(&before, &rebalance(&all, &before, 1));
+    let after = apply(&before, &rebalance(&all, &before, &AllowedRacks::default(), 1));
     println!("rebalance {:?}", begin.elapsed());
     // 34, 33 and 33 brokers in three racks: each rack has one replica of each partition.
     let in_rack =
@@ -215,7 +215,7 @@ fn a_large_cluster_is_balanced_with_minimal_movement() {
     assert_eq!(replicas_moved(&before, &after), needed, "only what the new brokers need moves");
 
     let begin = std::time::Instant::now();
-    let drained = apply(&after, &drain(&all, &after, &[BrokerId(7)], 1).unwrap());
+    let drained = apply(&after, &drain(&all, &after, &AllowedRacks::default(), &[BrokerId(7)], 1).unwrap());
     println!("drain {:?}", begin.elapsed());
     assert!(has_no_repeats(&drained) && drained.iter().flatten().all(|id| id.0 != 7));
     let held = after.iter().filter(|set| set.contains(&BrokerId(7))).count();
@@ -228,6 +228,9 @@ fn a_lower_replication_factor_drops_a_leader_that_is_not_active() {
         let mut brokers = brokers(3, 0);
         brokers[0].availability = availability;
         let before = [brokers.iter().map(|broker| broker.id).collect::<Vec<_>>()];
-        assert_eq!(change_replication_factor(&brokers, &before, 2, 0).unwrap()[0].replicas, before[0][1..]);
+        assert_eq!(
+            change_replication_factor(&brokers, &before, &AllowedRacks::default(), 2, 0).unwrap()[0].replicas,
+            before[0][1..]
+        );
     }
 }

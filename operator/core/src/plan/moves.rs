@@ -4,7 +4,7 @@ use super::move_plans::{self, DRAIN, MovePlan, REBALANCE, SPREAD};
 use super::size::{Size, too_many_replicas};
 use super::{Move, Operation, OperationKind, Plan, Step, WaitReason};
 use crate::observed::{BrokersView, Observed, PartitionView};
-use ottla_core::placement::{self, Availability, Broker, PlacementError};
+use ottla_core::placement::{self, AllowedRacks, Availability, Broker, PlacementError};
 use ottla_types::BrokerId;
 use ottla_types::move_plan::{MovePlanState, MovePlanStatus};
 
@@ -63,7 +63,13 @@ fn drain_moves(
     if !shrunk.is_empty() {
         return Ok(shrunk);
     }
-    placement::drain(&placement_brokers(view, &size.leaving), &assignments, &leaving, seed(observed))
+    placement::drain(
+        &placement_brokers(view, &size.leaving),
+        &assignments,
+        &AllowedRacks::default(),
+        &leaving,
+        seed(observed),
+    )
 }
 
 fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
@@ -107,7 +113,12 @@ fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
 
 /// The moves that spread the replicas and the preferred leaders evenly.
 pub(super) fn even_moves(observed: &Observed<'_>, view: &BrokersView) -> Vec<placement::Move> {
-    placement::rebalance(&placement_brokers(view, &[]), &assignments(view), seed(observed))
+    placement::rebalance(
+        &placement_brokers(view, &[]),
+        &assignments(view),
+        &AllowedRacks::default(),
+        seed(observed),
+    )
 }
 
 /// Returns true if the executor is working on a plan for `reason`, and then adds its state to `operation`.

@@ -302,8 +302,14 @@ fn replicate(view: &TopicView<'_>, brokers: &BrokersView) -> Result<Vec<Move>, S
     let sets: Vec<Vec<BrokerId>> =
         due.iter().map(|partition| partition.replicas.iter().copied().map(BrokerId).collect()).collect();
     let candidates = allowed(brokers, view.topic);
-    let moves = placement::change_replication_factor(&candidates, &sets, wanted, seed(view.topic))
-        .map_err(|error| error.to_string())?;
+    let moves = placement::change_replication_factor(
+        &candidates,
+        &sets,
+        &placement::AllowedRacks::default(),
+        wanted,
+        seed(view.topic),
+    )
+    .map_err(|error| error.to_string())?;
     let places: BTreeMap<usize, &&PartitionView> = due.into_iter().enumerate().collect();
     let each = moves.into_iter().filter_map(|planned| {
         let partition = places.get(&planned.partition)?;

@@ -9,16 +9,18 @@
 //! - Reverting a move neither loses a record nor makes a partition unwritable.
 
 mod pace;
+mod repair;
 mod requests;
 mod schedule;
 
 pub(super) use pace::Pace;
+pub(super) use repair::forget_intention;
 
 use super::partition::Election;
 use super::{Controller, Draft, reassign, sweep};
 use crate::metadata::record::MoveStage;
 use crate::metadata::{Image, MoveImage, MovePlanImage};
-use ottla_types::move_plan::MovePlanState;
+use ottla_types::move_plan::{MovePlanState, REPAIR_PLAN};
 use ottla_types::{BrokerId, TopicIdPartition, TopicPartition};
 
 impl Controller {
@@ -45,6 +47,7 @@ impl Controller {
             if draft.image.partition(key).is_some_and(|partition| !partition.is_reassigning()) {
                 self.elect_preferred(draft, key);
                 end_move(draft, id, key, MoveStage::Done);
+                forget_intention(draft, key);
             } else if is_obsolete(&draft.image, key, planned) {
                 self.revert(draft, key, &planned.original);
                 end_move(draft, id, key, MoveStage::Skipped);
@@ -62,8 +65,13 @@ impl Controller {
         for key in self.schedule(&draft.image, &plan).due {
             let (planned, Some(name)) = (&plan.pending[&key], name_of(&draft.image, key)) else { continue };
             match self.change_assignment(draft, &name, Some(planned.target.clone()), true) {
-                Ok(_) => draft.push(planned.to_record(id, key, MoveStage::Moving)),
-                // A broker that was to keep its replica has been unregistered.
+                Ok(_) => {
+                    draft.push(planned.to_record(id, key, MoveStage::Moving));
+                    if plan.name != REPAIR_PLAN {
+                        forget_intention(draft, key);
+                    }
+                }
+                // A broker that was to keep its replica has been unregistered, or the allowed racks have changed.
                 Err(_) => end_move(draft, id, key, MoveStage::Skipped),
             }
         }

@@ -1,18 +1,18 @@
 //! Handles the requests that submit, alter and describe move plans. A refused request changes nothing.
 
-use super::{complete_if_empty, end_move, release, update_plan};
-use crate::controller::topics::{self, Assignment};
+use super::{complete_if_empty, end_move, forget_intention, release, update_plan};
+use crate::controller::topics::{self, Assignment, racks};
 use crate::controller::{ApiError, Controller, ControllerResult, Draft, Reply};
 use crate::metadata::record::{MoveStage, RemoveMovePlan};
 use crate::metadata::{Image, MoveImage, MovePlanImage, feature};
 use ottla_types::move_plan::{
     MAX_PLAN_MOVES, MAX_PLAN_NAME_BYTES, MAX_PLAN_REASON_BYTES, MAX_PLANS, MoveLimits, MovePlanAction,
-    MovePlanState, MovePlanStatus, NewMovePlan,
+    MovePlanState, MovePlanStatus, NewMovePlan, REPAIR_PLAN,
 };
 use ottla_types::{BrokerId, ErrorCode, TopicIdPartition};
 use std::collections::BTreeMap;
 
-type Targets = BTreeMap<TopicIdPartition, Vec<BrokerId>>;
+pub(super) type Targets = BTreeMap<TopicIdPartition, Vec<BrokerId>>;
 
 impl Controller {
     pub(in crate::controller) fn describe_move_plans(&self) -> ControllerResult {
@@ -25,35 +25,40 @@ impl Controller {
             Ok(targets) => targets,
             Err(error) => return ControllerResult::reply(Reply::MovePlan(Err(error))),
         };
-        let mut draft = self.draft();
-        let replaced = find(&self.image, &new.name);
-        // Plans are removed only here, so the latest id is always in the image.
-        let id = self.image.move_plans().get_max().map_or(1, |(id, _)| id + 1);
         let skipped = (new.moves.len() - targets.len()) as u32;
         let NewMovePlan { name, reason, limits, .. } = new;
-        draft.push(
-            MovePlanImage { id, name, reason, limits, skipped, ..MovePlanImage::default() }.to_record(),
-        );
+        let plan = MovePlanImage { name, reason, limits, skipped, ..MovePlanImage::default() };
+        let mut draft = self.draft();
+        let id = self.store_plan(&mut draft, plan, targets);
+        self.reply_with_plan(draft, id)
+    }
+
+    /// Records `plan` with the moves to `targets`, in place of any plan of its name, and returns its new id.
+    pub(super) fn store_plan(&self, draft: &mut Draft, plan: MovePlanImage, targets: Targets) -> u64 {
+        let replaced = find(&draft.image, &plan.name).map(|replaced| replaced.id);
+        // Plans are removed only here, so the latest id is always in the image.
+        let id = draft.image.move_plans().get_max().map_or(1, |(id, _)| id + 1);
+        draft.push(MovePlanImage { id, ..plan }.to_record());
         for (key, target) in targets {
-            self.add_move(&mut draft, id, key, target);
+            self.add_move(draft, id, key, target);
         }
         if let Some(replaced) = replaced {
-            for (key, planned) in draft.image.move_plans()[&replaced.id].moving.clone() {
+            for (key, planned) in draft.image.move_plans()[&replaced].moving.clone() {
                 draft.push(planned.to_record(id, key, MoveStage::Moving));
             }
-            draft.push(RemoveMovePlan { plan_id: replaced.id });
+            draft.push(RemoveMovePlan { plan_id: replaced });
         }
-        complete_if_empty(&mut draft, id);
+        complete_if_empty(draft, id);
         let plans = draft.image.move_plans().clone();
         for old in plans.values().rev().filter(|plan| plan.state.is_finished()).skip(MAX_PLANS) {
             draft.push(RemoveMovePlan { plan_id: old.id });
         }
-        self.reply_with_plan(draft, id)
+        id
     }
 
     /// A reassignment in flight is adopted if it has the same target, and reverted otherwise.
     fn add_move(&self, draft: &mut Draft, id: u64, key: TopicIdPartition, target: Vec<BrokerId>) {
-        let Some(partition) = self.image.partition(key) else { return };
+        let Some(partition) = draft.image.partition(key).cloned() else { return };
         let without = |excluded: &[BrokerId]| -> Vec<BrokerId> {
             partition.replicas.iter().copied().filter(|id| !excluded.contains(id)).collect()
         };
@@ -83,12 +88,21 @@ impl Controller {
             MovePlanAction::Pause => update_plan(&mut draft, id, |plan| plan.state = MovePlanState::Paused),
             MovePlanAction::Resume => update_plan(&mut draft, id, |plan| plan.state = MovePlanState::Running),
             MovePlanAction::SetLimits(limits) => update_plan(&mut draft, id, |plan| plan.limits = limits),
-            MovePlanAction::Cancel => self.cancel_plan(&mut draft, id),
+            MovePlanAction::Cancel => {
+                if name == REPAIR_PLAN {
+                    // The administrator has decided where these partitions stay, so the repair must not return.
+                    let plan = &self.image.move_plans()[&id];
+                    for &key in plan.moving.keys().chain(plan.pending.keys()) {
+                        forget_intention(&mut draft, key);
+                    }
+                }
+                self.cancel_plan(&mut draft, id);
+            }
         }
         self.reply_with_plan(draft, id)
     }
 
-    fn cancel_plan(&self, draft: &mut Draft, id: u64) {
+    pub(super) fn cancel_plan(&self, draft: &mut Draft, id: u64) {
         self.end_moves(draft, id);
         let plan = draft.image.move_plans()[&id].clone();
         for (&key, planned) in &plan.moving {
@@ -131,6 +145,11 @@ impl Controller {
     fn check_plan(&self, new: &NewMovePlan) -> Result<(), ApiError> {
         self.require_move_plans()?;
         check_name(&new.name)?;
+        if new.name == REPAIR_PLAN {
+            return Err(invalid(format!(
+                "The name {REPAIR_PLAN} is reserved for the controller's own plan."
+            )));
+        }
         check_limits(new.limits)?;
         if new.reason.len() > MAX_PLAN_REASON_BYTES {
             return Err(invalid(format!(
@@ -168,10 +187,13 @@ fn resolve(image: &Image, new: &NewMovePlan) -> Result<Targets, ApiError> {
     for planned in &new.moves {
         let (topic, partition) = (&planned.topic, planned.partition);
         let key = image.topic_id(topic).map(|topic_id| TopicIdPartition { topic_id, partition });
-        let Some(key) = key.filter(|key| image.partition(*key).is_some()) else { continue };
+        let Some((key, current)) = key.and_then(|key| Some((key, image.partition(key)?))) else { continue };
         let assignment =
             Assignment { partition, brokers: planned.replicas.iter().copied().map(BrokerId).collect() };
-        topics::check_assignment(image, &assignment, None).map_err(|error| {
+        let new_brokers = assignment.brokers.iter().filter(|broker| !current.replicas.contains(broker));
+        let checked = topics::check_assignment(image, &assignment, None)
+            .and_then(|()| racks::check(image, &image.allowed_racks(topic), new_brokers));
+        checked.map_err(|error| {
             ApiError::new(error.code, format!("{topic}-{partition}: {}", error.message.unwrap_or_default()))
         })?;
         if targets.insert(key, assignment.brokers).is_some() {

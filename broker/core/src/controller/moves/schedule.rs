@@ -5,7 +5,7 @@
 use crate::controller::Controller;
 use crate::metadata::{Image, MoveImage, MovePlanImage, PartitionImage};
 use crate::replication::move_throttle::TransferCounts;
-use ottla_types::move_plan::{DEFAULT_MAX_MOVES, MovePlanState, MoveWait};
+use ottla_types::move_plan::{DEFAULT_MAX_MOVES, MovePlanState, MoveWait, REPAIR_PLAN};
 use ottla_types::{BrokerId, TopicIdPartition};
 
 /// No move starts from a broker that sends this many replicas, or to one that receives as many.
@@ -31,6 +31,10 @@ impl Controller {
                 Some(wait) => _ = schedule.wait.get_or_insert(wait),
                 None => active += 1,
             }
+        }
+        if plan.name == REPAIR_PLAN && image.unfinished_plans().any(|other| other.id != plan.id) {
+            schedule.wait.get_or_insert(MoveWait::OtherMoves);
+            return schedule;
         }
         let mut all = TransferCounts::of(image, image.unfinished_plans());
         let others = TransferCounts::of(image, image.unfinished_plans().filter(|other| other.id != plan.id));

@@ -4,9 +4,12 @@ use super::super::draft::Draft;
 use super::super::validate_configs;
 use super::super::{Controller, ControllerResult, Reply};
 use super::batch::{check_limit, for_each_topic};
-use super::{ApiError, CreateTopic, CreatedTopic, names, place};
-use crate::metadata::record::{Config, Partitions, Topic, topic_id_bytes};
-use crate::metadata::{ConfigResourceKind, Image};
+use super::place::{self, NewSet};
+use super::{ApiError, CreateTopic, CreatedTopic, names, racks};
+use crate::metadata::record::{Config, Topic, topic_id_bytes};
+use crate::metadata::{ConfigResourceKind, Image, MIN_INSYNC_REPLICAS};
+use crate::placement::Demand;
+use ottla_types::settings::PLACEMENT_RACKS;
 use ottla_types::{BrokerId, ErrorCode, TopicId, uuid_from_random_bits};
 use std::collections::BTreeMap;
 
@@ -52,12 +55,13 @@ impl Controller {
             validate_configs::check(ConfigResourceKind::Topic, &topic.name, key, value)?;
             crate::controller::share_configs::check(&self.image, &self.config.file, key, value)?;
             self.check_mirror_setting(key)?;
+            self.check_placement_setting(key, value)?;
         }
         let sets = self.replica_sets(&draft.image, topic, *remaining)?;
         if !ottla_types::is_internal_topic(&topic.name) {
             place::check_capacity(&draft.image, &sets, self.config.max_replicas)?;
         }
-        let partitions = place::new_partitions(&draft.image, 0, &sets)?;
+        let partitions = self.new_partitions(&draft.image, 0, &sets)?;
         self.mutation_quota.charge(sets.len())?;
         *remaining -= sets.len();
 
@@ -73,11 +77,11 @@ impl Controller {
                 value: Some(value.clone()),
             });
         }
-        draft.push(Partitions { topic_id: topic_id_bytes(topic_id), partitions });
+        place::record(draft, topic_id, partitions, &sets);
         Ok(CreatedTopic {
             topic_id,
             partitions: sets.len() as i32,
-            replication_factor: sets.first().map_or(0, Vec::len) as i16,
+            replication_factor: sets.first().map_or(0, |set| set.replicas.len()) as i16,
         })
     }
 
@@ -87,9 +91,12 @@ impl Controller {
         image: &Image,
         topic: &CreateTopic,
         remaining: usize,
-    ) -> Result<Vec<Vec<BrokerId>>, ApiError> {
+    ) -> Result<Vec<NewSet>, ApiError> {
+        let allowed = racks::parse(topic.setting(PLACEMENT_RACKS));
         if !topic.assignments.is_empty() {
-            return manual_sets(image, topic, remaining);
+            let sets = manual_sets(image, topic, remaining)?;
+            racks::check(image, &allowed, sets.iter().flat_map(|set| &set.replicas))?;
+            return Ok(sets);
         }
         if topic.replication_factor < -1 || topic.replication_factor == 0 {
             let message = "Replication factor must be larger than 0, or -1 to use the default value.";
@@ -108,7 +115,10 @@ impl Controller {
         let partitions = usize::try_from(partitions).unwrap_or(0);
         check_limit(partitions, remaining)?;
         let replication_factor = usize::try_from(replication_factor).unwrap_or(0);
-        place::place(image, None, partitions, replication_factor, self.random.next_u64())
+        let own_minimum = topic.setting(MIN_INSYNC_REPLICAS).and_then(|value| value.trim().parse().ok());
+        let min_active_replicas =
+            own_minimum.unwrap_or_else(|| self.config.topic_policy(image, &topic.name).min_insync_replicas);
+        self.place(image, None, &allowed, Demand { partitions, replication_factor, min_active_replicas })
     }
 
     fn new_topic_id(&mut self, image: &Image) -> TopicId {
@@ -126,7 +136,7 @@ fn null_value(key: &str) -> ApiError {
     ApiError::new(ErrorCode::InvalidConfig, format!("Null value not supported for topic configs: {key}"))
 }
 
-fn manual_sets(image: &Image, topic: &CreateTopic, remaining: usize) -> Result<Vec<Vec<BrokerId>>, ApiError> {
+fn manual_sets(image: &Image, topic: &CreateTopic, remaining: usize) -> Result<Vec<NewSet>, ApiError> {
     let wrong = |what: &str| {
         let message = format!("A manual partition assignment was specified, but {what} was not set to -1.");
         Err(ApiError::new(ErrorCode::InvalidRequest, message))
@@ -153,5 +163,5 @@ fn manual_sets(image: &Image, topic: &CreateTopic, remaining: usize) -> Result<V
         let message = "partitions should be a consecutive 0-based integer sequence";
         return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
     }
-    Ok(sets.into_values().cloned().collect())
+    Ok(sets.into_values().map(|replicas| NewSet::manual(replicas)).collect())
 }

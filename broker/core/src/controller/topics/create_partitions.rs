@@ -4,9 +4,10 @@ use super::super::draft::Draft;
 use super::super::{Controller, ControllerResult, Reply};
 use super::batch::{check_limit, for_each_topic};
 use super::internal::check_not_internal;
-use super::{ApiError, Assignment, place};
+use super::place::{self, NewSet};
+use super::{ApiError, Assignment, racks};
 use crate::metadata::TopicImage;
-use crate::metadata::record::{Partitions, topic_id_bytes};
+use crate::placement::Demand;
 use ottla_types::{BrokerId, ErrorCode};
 
 /// A request to add partitions to one topic.
@@ -53,6 +54,7 @@ impl Controller {
         check_limit(additional, *remaining)?;
         let replication_factor =
             topic.partitions.front().map_or(1, |first| first.replicas.len() - first.adding.len()).max(1);
+        let allowed = draft.image.allowed_racks(&topic.name);
         let sets = match &wanted.assignments {
             Some(sets) => {
                 for (index, brokers) in sets.iter().enumerate() {
@@ -60,17 +62,20 @@ impl Controller {
                     let assignment = Assignment { partition, brokers: brokers.clone() };
                     place::check_assignment(&draft.image, &assignment, Some(replication_factor))?;
                 }
-                sets.clone()
+                racks::check(&draft.image, &allowed, sets.iter().flatten())?;
+                sets.iter().map(|replicas| NewSet::manual(replicas)).collect()
             }
             None => {
-                let seed = self.random.next_u64();
-                place::place(&draft.image, Some(&topic), additional, replication_factor, seed)?
+                let min_active_replicas =
+                    self.config.topic_policy(&draft.image, &topic.name).min_insync_replicas;
+                let demand = Demand { partitions: additional, replication_factor, min_active_replicas };
+                self.place(&draft.image, Some(&topic), &allowed, demand)?
             }
         };
         place::check_capacity(&draft.image, &sets, self.config.max_replicas)?;
-        let partitions = place::new_partitions(&draft.image, topic.partitions.len() as i32, &sets)?;
+        let partitions = self.new_partitions(&draft.image, topic.partitions.len() as i32, &sets)?;
         self.mutation_quota.charge(additional)?;
-        draft.push(Partitions { topic_id: topic_id_bytes(topic.id), partitions });
+        place::record(draft, topic.id, partitions, &sets);
         *remaining -= additional;
         Ok(())
     }

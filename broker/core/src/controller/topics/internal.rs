@@ -10,7 +10,7 @@ use crate::controller::draft::Draft;
 use crate::controller::{ApiError, Controller};
 use crate::metadata::record::Config;
 use crate::metadata::{ConfigResource, MIN_INSYNC_REPLICAS, PartitionImage, TopicImage};
-use crate::placement::{self, Availability};
+use crate::placement::{self, AllowedRacks, Availability};
 use ottla_types::{
     BrokerId, ErrorCode, INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicPartition,
     is_internal_topic,
@@ -154,7 +154,9 @@ impl Controller {
     }
 
     fn add_replicas(&self, draft: &mut Draft, topic: &TopicImage, configured: usize) {
-        let brokers = place::brokers(&draft.image, None);
+        let allowed = draft.image.allowed_racks(&topic.name);
+        let mut brokers = place::brokers(&draft.image, None);
+        brokers.retain(|broker| placement::is_allowed(&allowed, broker.rack.as_deref()));
         let wanted = configured
             .min(brokers.iter().filter(|broker| broker.availability == Availability::Active).count());
         let (indexes, sets): (Vec<i32>, Vec<Vec<BrokerId>>) = (0..)
@@ -166,9 +168,14 @@ impl Controller {
             })
             .map(|(index, partition)| (index, partition.replicas.clone()))
             .unzip();
-        for mut planned in placement::change_replication_factor(&brokers, &sets, wanted, self.config.seed)
-            .unwrap_or_default()
-        {
+        let moves = placement::change_replication_factor(
+            &brokers,
+            &sets,
+            &AllowedRacks::default(),
+            wanted,
+            self.config.seed,
+        );
+        for mut planned in moves.unwrap_or_default() {
             // The new brokers get their share of the preferred leaders, and with them of the coordinators.
             planned.replicas.rotate_left(planned.partition % wanted);
             let partition = TopicPartition::new(&*topic.name, indexes[planned.partition]);

@@ -7,12 +7,13 @@ mod delete;
 pub(super) mod internal;
 pub(super) mod names;
 mod place;
+pub(super) mod racks;
 
 pub(super) use names::check as check_name;
 pub use names::is_valid as is_valid_topic_name;
 
 pub use create_partitions::NewPartitions;
-pub(super) use place::{brokers, check_assignment, new_directory};
+pub(super) use place::{AddedReplicas, brokers, check_assignment};
 
 use super::error::ApiError;
 use ottla_types::{BrokerId, TopicId};
@@ -32,6 +33,11 @@ pub struct CreateTopic {
 }
 
 impl CreateTopic {
+    /// The value of an override. If a key is repeated, the last value is the one that is stored.
+    fn setting(&self, key: &str) -> Option<&str> {
+        self.configs.iter().rfind(|(given, _)| given == key)?.1.as_deref()
+    }
+
     /// A topic with the cluster's defaults.
     pub fn with_defaults(name: impl Into<String>) -> Self {
         Self {

@@ -1,20 +1,39 @@
 //! Places and validates the replicas of new partitions.
 
-use super::{ApiError, Assignment};
-use crate::metadata::record::{Partition, broker_list, directory_bytes};
-use crate::metadata::{Image, TopicImage};
-use crate::placement::{self, Availability, PlacementError};
-use ottla_types::{BrokerId, DirectoryId, ErrorCode};
+use super::{ApiError, Assignment, racks};
+use crate::controller::{Controller, Draft};
+use crate::metadata::record::{
+    IntendedReplicas, Partition, Partitions, broker_list, directory_bytes, topic_id_bytes,
+};
+use crate::metadata::{Image, TopicImage, feature};
+use crate::placement::{self, Availability, Demand, Placed, PlacementError};
+use ottla_types::{BrokerId, DirectoryId, ErrorCode, TopicId, TopicIdPartition};
 use std::collections::BTreeMap;
+
+/// The replicas of a new partition, preferred leader first.
+#[derive(Debug, Clone)]
+pub struct NewSet {
+    pub replicas: Vec<BrokerId>,
+    /// Set if an outage has influenced the choice; see [`Image::displaced`].
+    pub intended: Option<Vec<BrokerId>>,
+}
+
+impl NewSet {
+    pub fn manual(replicas: &[BrokerId]) -> Self {
+        Self { replicas: replicas.to_vec(), intended: None }
+    }
+}
 
 /// Builds the input for placement. `topic` is `None` for a new topic.
 pub fn brokers(image: &Image, topic: Option<&TopicImage>) -> Vec<placement::Broker> {
     let mut topic_replicas: BTreeMap<BrokerId, u32> = BTreeMap::new();
     let mut topic_leaders: BTreeMap<BrokerId, u32> = BTreeMap::new();
-    for partition in topic.into_iter().flat_map(|topic| &topic.partitions) {
-        *topic_leaders.entry(partition.preferred_leader()).or_default() += 1;
-        for replica in &partition.replicas {
-            *topic_replicas.entry(*replica).or_default() += 1;
+    for replicas in topic.into_iter().flat_map(|topic| settled_sets(image, topic)) {
+        if let Some(leader) = replicas.first() {
+            *topic_leaders.entry(*leader).or_default() += 1;
+        }
+        for replica in replicas {
+            *topic_replicas.entry(replica).or_default() += 1;
         }
     }
     let of = |counts: &BTreeMap<BrokerId, u32>, id| counts.get(&id).copied().unwrap_or(0);
@@ -28,44 +47,114 @@ pub fn brokers(image: &Image, topic: Option<&TopicImage>) -> Vec<placement::Brok
                 (false, true) => Availability::Active,
                 (false, false) => Availability::Inactive,
             },
-            replicas: u32::try_from(image.replica_count(broker.id)).unwrap_or(u32::MAX),
-            // Counting would scan every partition, and leader counts roughly follow replica counts.
-            leaders: 0,
+            replicas: image.settled_replica_count(broker.id),
+            leaders: image.settled_leader_count(broker.id),
             topic_replicas: of(&topic_replicas, broker.id),
             topic_leaders: of(&topic_leaders, broker.id),
         })
         .collect()
 }
 
-/// Replica sets for new partitions of a topic.
-pub fn place(
-    image: &Image,
-    topic: Option<&TopicImage>,
-    partitions: usize,
-    replication_factor: usize,
-    seed: u64,
-) -> Result<Vec<Vec<BrokerId>>, ApiError> {
-    placement::place(&brokers(image, topic), partitions, replication_factor, seed).map_err(|error| {
-        let why = match error {
-            PlacementError::NoActiveBroker if image.data_brokers().any(|broker| broker.cordoned) => {
-                "All brokers are currently fenced or cordoned.".to_owned()
-            }
-PlacementError::NoActiveBroker => "All brokers are currently fenced.".to_owned(),
-            PlacementError::TooFewBrokers { replication_factor, brokers } => format!(
-                "The target replication factor of {replication_factor} cannot be reached because only {brokers} \
-                 broker(s) are registered."
-            ),
-            PlacementError::NoReplicas => "The replication factor must be positive.".to_owned(),
-        };
-        let message = format!("Unable to replicate the partition {replication_factor} time(s): {why}");
-        ApiError::new(error.code(), message)
+/// The replicas of each partition once all reassignments and repairs have ended.
+fn settled_sets(image: &Image, topic: &TopicImage) -> impl Iterator<Item = Vec<BrokerId>> {
+    (0..).zip(&topic.partitions).map(|(index, partition)| {
+        let intended = image.displaced().get(&TopicIdPartition { topic_id: topic.id, partition: index });
+        intended.cloned().unwrap_or_else(|| partition.target_replicas())
     })
 }
 
+impl Controller {
+    /// Replica sets for new partitions of a topic whose replicas are restricted to the racks `allowed`.
+    pub(super) fn place(
+        &mut self,
+        image: &Image,
+        topic: Option<&TopicImage>,
+        allowed: &[String],
+        demand: Demand,
+    ) -> Result<Vec<NewSet>, ApiError> {
+        let mut candidates = brokers(image, topic);
+        candidates.retain(|broker| placement::is_allowed(allowed, broker.rack.as_deref()));
+        let placed = placement::place_with_intentions(&candidates, demand, self.random.next_u64())
+            .map_err(|error| refusal(image, allowed, demand.replication_factor, &error))?;
+        let can_store_intentions = image.feature(feature::METADATA_VERSION) >= feature::PLACEMENT;
+        let awaits_brokers = self.awaits_brokers(image);
+        let sets = placed.into_iter().map(|Placed { replicas, intended }| {
+            // A rack whose brokers have yet to register for the first time is in an outage too.
+            let may_lack_rack = awaits_brokers && racks::shares_a_rack(image, &replicas);
+            let is_displaced = can_store_intentions && (replicas != intended || may_lack_rack);
+            NewSet { replicas, intended: is_displaced.then_some(intended) }
+        });
+        Ok(sets.collect())
+    }
+
+    /// True if fewer nodes are registered than the quorum settings name.
+    pub(in crate::controller) fn awaits_brokers(&self, image: &Image) -> bool {
+        image.brokers().len() < self.config.configured_brokers
+    }
+
+    /// Builds one partition per replica set, numbered from `first`. Each initial ISR is the active replicas.
+    pub(super) fn new_partitions(
+        &self,
+        image: &Image,
+        first: i32,
+        sets: &[NewSet],
+    ) -> Result<Vec<Partition>, ApiError> {
+        let mut added = AddedReplicas::new();
+        let partitions = (first..).zip(sets).map(|(index, set)| {
+            let directories: Vec<DirectoryId> =
+                set.replicas.iter().map(|broker| self.new_directory(image, *broker, &mut added)).collect();
+            new_partition(image, index, &set.replicas, &directories)
+        });
+        partitions.collect()
+    }
+
+    /// Chooses the log directory of a new replica: of those that are not full, the one with the fewest replicas.
+    pub(in crate::controller) fn new_directory(
+        &self,
+        image: &Image,
+        broker: BrokerId,
+        added: &mut AddedReplicas,
+    ) -> DirectoryId {
+        let online = image.broker(broker).into_iter().flat_map(|known| known.directories.iter().copied());
+        let session = self.sessions.get(broker);
+        let best = online.min_by_key(|&directory| {
+            let is_full = session.is_some_and(|session| session.full_directories.contains(&directory));
+            let pending = added.get(&(broker, directory)).copied().unwrap_or(0);
+            (is_full, image.directory_replica_count(broker, directory) + pending)
+        });
+        let directory = best.unwrap_or(DirectoryId::ZERO);
+        *added.entry((broker, directory)).or_default() += 1;
+        directory
+    }
+}
+
+/// The number of replicas that each directory has been given, and that the image does not count yet.
+pub type AddedReplicas = BTreeMap<(BrokerId, DirectoryId), u32>;
+
+fn refusal(image: &Image, allowed: &[String], replication_factor: usize, error: &PlacementError) -> ApiError {
+    let why = match error {
+        PlacementError::NoActiveBroker | PlacementError::TooFewBrokers { .. } if !allowed.is_empty() => {
+            format!("Too few brokers are available in the racks {}.", allowed.join(", "))
+        }
+        PlacementError::NoActiveBroker if image.data_brokers().any(|broker| broker.cordoned) => {
+            "All brokers are currently fenced or cordoned.".to_owned()
+        }
+        PlacementError::NoActiveBroker => "All brokers are currently fenced.".to_owned(),
+        PlacementError::TooFewBrokers { replication_factor, brokers } => format!(
+            "The target replication factor of {replication_factor} cannot be reached because only {brokers} \
+             broker(s) are registered."
+        ),
+        PlacementError::TooFewAllowedBrokers { .. } => error.to_string(),
+        PlacementError::NoReplicas => "The replication factor must be positive.".to_owned(),
+    };
+    let message = format!("Unable to replicate the partition {replication_factor} time(s): {why}");
+    ApiError::new(error.code(), message)
+}
+
 /// Refuses new replica `sets` that would exhaust a broker's memory, now and at every later start.
-pub fn check_capacity(image: &Image, sets: &[Vec<BrokerId>], max_replicas: usize) -> Result<(), ApiError> {
+pub fn check_capacity(image: &Image, sets: &[NewSet], max_replicas: usize) -> Result<(), ApiError> {
     let mut counts: BTreeMap<BrokerId, usize> = BTreeMap::new();
-    for &broker in sets.iter().flatten() {
+    for &broker in sets.iter().flat_map(|set| &set.replicas) {
         let count =
             counts.entry(broker).or_insert_with(|| image.replica_count(broker) + image.topics().len());
         *count += 1;
@@ -112,12 +201,12 @@ pub fn check_assignment(
     Ok(())
 }
 
-/// Builds one partition per replica set, numbered from `first`. Each initial ISR is the active replicas.
-pub fn new_partitions(image: &Image, first: i32, sets: &[Vec<BrokerId>]) -> Result<Vec<Partition>, ApiError> {
-    (first..).zip(sets).map(|(index, set)| new_partition(image, index, set)).collect()
-}
-
-fn new_partition(image: &Image, index: i32, replicas: &[BrokerId]) -> Result<Partition, ApiError> {
+fn new_partition(
+    image: &Image,
+    index: i32,
+    replicas: &[BrokerId],
+    directories: &[DirectoryId],
+) -> Result<Partition, ApiError> {
     let isr: Vec<BrokerId> = replicas.iter().copied().filter(|broker| image.is_active(*broker)).collect();
     let Some(leader) = isr.first() else {
         return Err(ApiError::new(
@@ -128,25 +217,23 @@ fn new_partition(image: &Image, index: i32, replicas: &[BrokerId]) -> Result<Par
             ),
         ));
     };
-    let directories: Vec<DirectoryId> =
-        replicas.iter().map(|broker| new_directory(image, *broker, index)).collect();
     Ok(Partition {
         partition: index,
         replicas: broker_list(replicas),
         isr: broker_list(&isr),
         leader: leader.0,
-        directories: directory_bytes(&directories),
+        directories: directory_bytes(directories),
         ..Partition::default()
     })
 }
 
-/// Chooses the log directory of a new replica, round-robin.
-pub fn new_directory(image: &Image, broker: BrokerId, index: i32) -> DirectoryId {
-    let Some(known) = image.broker(broker) else { return DirectoryId::ZERO };
-    let count = known.directories.len();
-    if count == 0 {
-        return DirectoryId::ZERO;
+/// Records the `partitions` that were built from `sets`, and the intended replicas of the displaced ones.
+pub(super) fn record(draft: &mut Draft, topic_id: TopicId, partitions: Vec<Partition>, sets: &[NewSet]) {
+    let indexes: Vec<i32> = partitions.iter().map(|new| new.partition).collect();
+    draft.push(Partitions { topic_id: topic_id_bytes(topic_id), partitions });
+    for (partition, set) in indexes.into_iter().zip(sets) {
+        if let Some(intended) = &set.intended {
+            draft.push(IntendedReplicas::new(TopicIdPartition { topic_id, partition }, intended));
+        }
     }
-    let turn = image.replica_count(broker) + index.max(0) as usize;
-    known.directories[turn % count]
 }
