@@ -54,6 +54,7 @@ pub use ottla_types::move_plan::{
     MovePlanStatus, MoveWait, NewMovePlan, PlannedMove,
 };
 pub use ottla_types::share::RecordCounts;
+pub use ottla_types::tolerance;
 pub use partitioner::murmur2;
 pub use producer::{Acks, Delivered, Delivery, OutgoingRecord, Producer, ProducerOptions};
 pub use share_consumer::{AcknowledgeType, AcquiredRecord, ShareConsumer};

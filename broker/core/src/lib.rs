@@ -18,6 +18,7 @@ pub mod quota;
 pub mod recovery;
 pub mod replication;
 pub mod share;
+pub mod tolerance;
 pub mod transaction;
 
 pub use ottla_types::fail_point;

@@ -17,6 +17,7 @@ pub mod scram;
 pub mod security;
 pub mod settings;
 pub mod share;
+pub mod tolerance;
 mod transaction;
 
 pub use error_code::ErrorCode;

@@ -161,6 +161,22 @@ impl Admin {
         }
     }
 
+    /// Sends a request that older brokers or feature levels lack, and returns `None` for those.
+    pub(super) async fn control_if_known(
+        &self,
+        what: &str,
+        request: &AdminRequest,
+    ) -> Result<Option<AdminResponse>, ClientError> {
+        match self.control(what, request).await {
+            Ok(response) => Ok(Some(response)),
+            Err(error) => match error.code() {
+                // A broker that does not know the request reports it as invalid.
+                Some(ErrorCode::UnsupportedVersion | ErrorCode::InvalidRequest) => Ok(None),
+                _ => Err(error),
+            },
+        }
+    }
+
     /// Rotates through the brokers, because the previous one may be cut off from the controller.
     async fn connection_for_attempt(&self, attempt: usize) -> Result<Connection, ClientError> {
         if attempt > 0

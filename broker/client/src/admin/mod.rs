@@ -19,6 +19,7 @@ mod producers;
 mod quotas;
 mod redrive;
 mod share_groups;
+mod tolerance;
 mod topics;
 mod transactions;
 mod users;

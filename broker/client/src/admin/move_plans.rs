@@ -4,7 +4,6 @@ use super::Admin;
 use super::control::unexpected;
 use crate::error::ClientError;
 use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
-use ottla_types::ErrorCode;
 use ottla_types::move_plan::{MovePlanAction, MovePlanStatus, NewMovePlan};
 
 impl Admin {
@@ -12,14 +11,10 @@ impl Admin {
     /// below `ottla.metadata.version` 4, where only [`reassign`](Self::reassign) moves replicas.
     pub async fn move_plans(&self) -> Result<Option<Vec<MovePlanStatus>>, ClientError> {
         let what = "the move plans";
-        match self.control(what, &AdminRequest::DescribeMovePlans {}).await {
-            Ok(AdminResponse::MovePlans { plans }) => Ok(Some(plans)),
-            Ok(other) => Err(unexpected(what, &other)),
-            Err(error) => match error.code() {
-                // A broker that does not know the request reports it as invalid.
-                Some(ErrorCode::UnsupportedVersion | ErrorCode::InvalidRequest) => Ok(None),
-                _ => Err(error),
-            },
+        match self.control_if_known(what, &AdminRequest::DescribeMovePlans {}).await? {
+            Some(AdminResponse::MovePlans { plans }) => Ok(Some(plans)),
+            Some(other) => Err(unexpected(what, &other)),
+            None => Ok(None),
         }
     }
 

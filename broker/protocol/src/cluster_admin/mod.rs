@@ -19,7 +19,9 @@ pub use report::{
 use bytes::Bytes;
 use ottla_types::mirror::{MirrorRequest, MirrorResponse};
 use ottla_types::move_plan::{MovePlanAction, MovePlanStatus, NewMovePlan};
+use ottla_types::tolerance::{Tolerance, TopicRules};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The only supported request version.
 pub const VERSION: i16 = 0;
@@ -36,6 +38,10 @@ pub const MAX_PLAN_REQUEST_BYTES: usize = 8 << 20;
 pub enum AdminRequest {
     /// Returns the state of all brokers and a summary of partition health.
     DescribeCluster {},
+    /// Says what the loss of each zone, broker and disk would stop.
+    DescribeTolerance {},
+    /// Returns the minimum ISR and the allowed racks of each topic.
+    DescribeTopicRules {},
     /// Checks whether the receiving broker's metadata is current. Works without a controller.
     CheckMetadata {},
     /// Reports the receiving broker's disks, followers, groups and late transactions.
@@ -106,6 +112,10 @@ pub struct PermitRequest {
 #[serde(rename_all = "snake_case")]
 pub enum AdminResponse {
     Cluster(ClusterStatus),
+    Tolerance(Tolerance),
+    TopicRules {
+        topics: BTreeMap<String, TopicRules>,
+    },
     Metadata(MetadataState),
     Broker(BrokerReport),
     Activity(activity::Activity),

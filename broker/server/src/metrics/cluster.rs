@@ -3,6 +3,7 @@
 use super::exposition::Exposition;
 use ottla_core::diagnostics::{EventCounts, Lag, PartitionHealth};
 use ottla_types::BrokerId;
+use ottla_types::tolerance::Tolerance;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -35,6 +36,7 @@ pub struct ControllerSample {
     pub partitions: usize,
     /// Partitions without a leader.
     pub offline_partitions: usize,
+    pub tolerance: Tolerance,
 }
 
 /// The state of one log directory.
@@ -55,6 +57,7 @@ pub(crate) fn write(sample: &ClusterSample, out: &mut Exposition) {
     out.family("ottla_active_controller", "gauge", "1 on the broker that is the active controller.");
     out.sample("ottla_active_controller", &[], u8::from(sample.controller.is_some()));
     write_controller(sample.controller.as_ref().unwrap_or(&ControllerSample::default()), out);
+    write_tolerance(sample.controller.as_ref().map(|controller| &controller.tolerance), out);
     write_events(sample.events, out);
     write_followers(&sample.followers, out);
     write_dirs(&sample.dirs, out);
@@ -91,6 +94,25 @@ fn write_controller(controller: &ControllerSample, out: &mut Exposition) {
             PartitionHealth::Offline => "offline",
         };
         out.sample("ottla_topic_unhealthy_partitions", &[("topic", topic), ("state", state)], count);
+    }
+}
+
+/// Other brokers than the controller have no series, because a zero would claim that nothing is at risk.
+fn write_tolerance(tolerance: Option<&Tolerance>, out: &mut Exposition) {
+    out.family("ottla_zones", "gauge", "Racks of the brokers and controllers; counted by the controller.");
+    if let Some(tolerance) = tolerance {
+        out.sample("ottla_zones", &[], tolerance.zones.len());
+    }
+    let name = "ottla_failure_domain_at_risk";
+    out.family(
+        name,
+        "gauge",
+        "1 if the loss of this zone, broker or disk would stop the quorum or a partition.",
+    );
+    for risk in tolerance.iter().flat_map(|tolerance| &tolerance.risks) {
+        let labels =
+            [("kind", risk.domain.kind()), ("name", &risk.domain.name()), ("cause", risk.cause.as_str())];
+        out.sample(name, &labels, 1);
     }
 }
 

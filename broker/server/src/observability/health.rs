@@ -11,6 +11,7 @@ use crate::observability::http::Health;
 use crate::replicas::Replicas;
 use crate::replicas::Role;
 use ottla_core::diagnostics::PartitionHealth;
+use ottla_core::tolerance::{self, Layout};
 use ottla_storage::LogDirs;
 use ottla_types::TopicIdPartition;
 use std::collections::BTreeMap;
@@ -132,6 +133,7 @@ impl BrokerHealth {
             is_fenced: image.brokers().values().map(|other| (other.id, other.fenced)).collect(),
             voters: image.membership().voters.len(),
             topics: image.topics().len(),
+            tolerance: tolerance::assess(&Layout::of(&image, &self.config.static_settings, |_| false)),
             partitions: partitions().count(),
             offline_partitions: partitions().filter(|partition| partition.leader.is_none()).count(),
         }

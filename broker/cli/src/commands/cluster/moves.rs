@@ -56,7 +56,7 @@ fn new_plan(command: &str, scope: &[impl ToString], reason: String) -> NewMovePl
 pub(super) async fn rebalance(topics: Vec<String>, args: MoveArgs) -> anyhow::Result<()> {
     let admin = Admin::confirmed(args.connect.connect().await?).await?;
     let current = Placement::of(&admin, &topics).await?;
-    let moves = placement::rebalance(&current.brokers, &current.replicas, SEED);
+    let moves = placement::rebalance(&current.brokers, &current.replicas, &current.allowed_racks(), SEED);
     let plan = new_plan("rebalance", &topics, "balance replicas and leaders".to_owned());
     run_plan(&admin, &current, moves, plan, &args).await
 }
@@ -75,8 +75,9 @@ pub(super) async fn drain(leaving: Vec<i32>, args: MoveArgs) -> anyhow::Result<(
     }) {
         bail!("broker {unknown} does not exist; see `ottla cluster info`");
     }
-    let mut moves = placement::drain(&current.brokers, &current.replicas, &ids, SEED)
-        .context("cannot place the replicas on the remaining brokers")?;
+    let mut moves =
+        placement::drain(&current.brokers, &current.replicas, &current.allowed_racks(), &ids, SEED)
+            .context("cannot place the replicas on the remaining brokers")?;
     // The drain must also wait for the replicas that are already leaving.
     let planned: BTreeSet<usize> = moves.iter().map(|to| to.partition).collect();
     for (partition, removing) in current.removing.iter().enumerate() {
@@ -140,7 +141,13 @@ pub(crate) async fn change_replication_factor(
 ) -> anyhow::Result<usize> {
     let current = Placement::of(admin, &[topic.to_owned()]).await?;
     let wanted = usize::try_from(replication_factor).unwrap_or(0);
-    let moves = placement::change_replication_factor(&current.brokers, &current.replicas, wanted, SEED)?;
+    let moves = placement::change_replication_factor(
+        &current.brokers,
+        &current.replicas,
+        &current.allowed_racks(),
+        wanted,
+        SEED,
+    )?;
     let count = moves.len();
     let plan = new_plan("topic", &[topic], format!("change a replication factor to {wanted}"));
     execute(admin, &current, moves, plan).await?;

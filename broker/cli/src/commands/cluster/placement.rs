@@ -2,11 +2,12 @@
 
 use anyhow::bail;
 use ottla_client::Admin;
-use ottla_core::placement::{Availability, Broker};
+use ottla_core::placement::{AllowedRacks, Availability, Broker};
+use ottla_types::tolerance::TopicRules;
 use ottla_types::{BrokerId, TopicPartition};
 use std::collections::BTreeMap;
 
-/// The placement once the reassignments in flight have completed. All lists but `brokers` are parallel.
+/// The placement once the reassignments in flight have completed. The lists of partitions are parallel.
 #[derive(Default)]
 pub(super) struct Placement {
     pub brokers: Vec<Broker>,
@@ -14,6 +15,7 @@ pub(super) struct Placement {
     pub replicas: Vec<Vec<BrokerId>>,
     /// The replicas that those reassignments have yet to remove.
     pub removing: Vec<Vec<BrokerId>>,
+    rules: BTreeMap<String, TopicRules>,
 }
 
 impl Placement {
@@ -28,7 +30,8 @@ impl Placement {
             },
             ..Broker::new(BrokerId(broker.id), broker.rack)
         });
-        let mut current = Self { brokers: brokers.collect(), ..Self::default() };
+        let rules = admin.topic_rules().await?.unwrap_or_default();
+        let mut current = Self { brokers: brokers.collect(), rules, ..Self::default() };
         // Metadata lists the old and the new replicas of a moving partition together. If a move ends just before
         // the reassignments are listed, or starts just after, the shorter of the two lists is the true one.
         let mut before = replicas(admin, topics).await?;
@@ -46,6 +49,11 @@ impl Placement {
             current.removing.push(removing);
         }
         Ok(current)
+    }
+
+    pub(super) fn allowed_racks(&self) -> AllowedRacks<'_> {
+        let racks = |at: &TopicPartition| self.rules.get(&at.topic).map_or(&[][..], |rules| &rules.racks);
+        self.partitions.iter().map(racks).collect()
     }
 }
 

@@ -10,6 +10,7 @@ mod disconnect;
 mod mirrors;
 mod move_plans;
 mod status;
+mod tolerance;
 
 use crate::api::Context;
 use crate::network::Response;
@@ -82,6 +83,8 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         | AdminRequest::Mirror(MirrorRequest::Describe { .. })
         | AdminRequest::DescribeBroker {}
         | AdminRequest::DescribeCluster {}
+        | AdminRequest::DescribeTolerance {}
+        | AdminRequest::DescribeTopicRules {}
         | AdminRequest::DescribeMovePlans {}
         | AdminRequest::AskPermit(PermitRequest { dry_run: true, .. }) => &[Operation::Describe],
         AdminRequest::AskPermit(_)
@@ -155,7 +158,10 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
             return move_plans::forward(context, Request::AlterMovePlan { name, action }).await;
         }
         AdminRequest::Mirror(request) => return mirrors::handle(context, request).await,
-        AdminRequest::DescribeCluster {} => Request::DescribeSessions,
+        // The round trip to the controller also proves that this broker's metadata is current.
+        AdminRequest::DescribeCluster {}
+        | AdminRequest::DescribeTolerance {}
+        | AdminRequest::DescribeTopicRules {} => Request::DescribeSessions,
         AdminRequest::AskPermit(ref request) => Request::AskPermit(acquire_command(request)),
         AdminRequest::PermitAll { duration_ms, ref reason } => {
             tracing::warn!(reason, duration_ms, "full cluster shutdown requested: all brokers may stop");
@@ -192,6 +198,8 @@ async fn submit(context: &Context, request: AdminRequest, command: Request) -> A
         (Err(code), _) => return failed(code, "no active controller has answered".to_owned()),
     };
     match (reply, request) {
+        (Reply::Sessions(_), AdminRequest::DescribeTolerance {}) => tolerance::describe(context),
+        (Reply::Sessions(_), AdminRequest::DescribeTopicRules {}) => tolerance::topic_rules(context),
         (Reply::Sessions(sessions), _) => {
             let controller = context.broker.metadata.controller();
             let static_settings = &context.broker.config.static_settings;
