@@ -6,7 +6,7 @@
 use super::draft::Draft;
 use super::error::ApiError;
 use super::partition::Election;
-use super::topics::{self, AddedReplicas, Assignment, racks};
+use super::topics::{self, Assignment, racks};
 use super::{Controller, ControllerResult, Reply};
 use super::{moves, sweep};
 use crate::metadata::{Image, PartitionImage};
@@ -69,10 +69,11 @@ impl Controller {
             Some(target) => {
                 let plan = ReassignmentPlan::new(partition, target);
                 plan.check(&draft.image, name, partition, allow_replication_factor_change)?;
-                let mut added = AddedReplicas::new();
-                let assign =
-                    |&broker: &BrokerId| (broker, self.new_directory(&draft.image, broker, &mut added));
-                update.assigned = plan.new_brokers(partition).map(assign).collect();
+                let mut chooser = self.directory_chooser(&draft.image);
+                update.assigned = plan
+                    .new_brokers(partition)
+                    .map(|&broker| (broker, chooser.choose(broker, true)))
+                    .collect();
                 (update.replicas, update.adding, update.removing) =
                     (plan.replicas, plan.adding, plan.removing);
             }

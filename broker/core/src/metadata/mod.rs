@@ -45,6 +45,7 @@ pub use image::{BrokerImage, Image, LOST_DIRECTORY, PartitionImage, Permit, Topi
 pub use membership::{Membership, NodeId};
 pub use mirrors::{MirrorImage, MirrorTopicImage, Mirrored};
 pub use move_plans::{MoveImage, MovePlanImage};
+pub use placement::DirectoryLoad;
 pub use record::MetadataRecord;
 pub use resource::{ConfigResource, ConfigResourceKind};
 pub use scram::ScramUser;

@@ -18,8 +18,18 @@ pub(super) struct Loads {
     replicas: OrdMap<BrokerId, u32>,
     /// Preferred leaders by broker, once all repairs have ended.
     leaders: OrdMap<BrokerId, u32>,
-    /// The replicas that each directory holds now.
-    directories: OrdMap<(BrokerId, DirectoryId), u32>,
+    /// The replicas in each directory that no reassignment or repair will remove.
+    staying: OrdMap<(BrokerId, DirectoryId), u32>,
+    /// The other replicas in each directory.
+    leaving: OrdMap<(BrokerId, DirectoryId), u32>,
+}
+
+/// The number of replicas in a log directory.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DirectoryLoad {
+    pub staying: u32,
+    /// Replicas that a reassignment or a repair will remove.
+    pub leaving: u32,
 }
 
 impl Loads {
@@ -39,7 +49,8 @@ impl Loads {
             adjust(&mut self.replicas, *broker, change);
         }
         for (broker, directory) in partition.replicas.iter().zip(&partition.directories) {
-            adjust(&mut self.directories, (*broker, *directory), change);
+            let counts = if settled.contains(broker) { &mut self.staying } else { &mut self.leaving };
+            adjust(counts, (*broker, *directory), change);
         }
     }
 }
@@ -82,10 +93,14 @@ impl Image {
         self.loads.leaders.get(&broker).copied().unwrap_or(0)
     }
 
-    /// The number of replicas that are assigned to one of a broker's log directories.
+    /// The replicas that are assigned to one of a broker's log directories.
     #[must_use]
-    pub fn directory_replica_count(&self, broker: BrokerId, directory: DirectoryId) -> u32 {
-        self.loads.directories.get(&(broker, directory)).copied().unwrap_or(0)
+    pub fn directory_load(&self, broker: BrokerId, directory: DirectoryId) -> DirectoryLoad {
+        let key = (broker, directory);
+        DirectoryLoad {
+            staying: self.loads.staying.get(&key).copied().unwrap_or(0),
+            leaving: self.loads.leaving.get(&key).copied().unwrap_or(0),
+        }
     }
 
     /// The racks to which the replicas of a topic are restricted; empty if they are not.

@@ -7,6 +7,7 @@
 //! - A replica set has no duplicate broker and spans as many racks as possible.
 //! - A cordoned broker receives no new replicas, and neither does one outside a partition's allowed racks.
 
+mod directories;
 mod fleet;
 mod leaders;
 mod place;
@@ -15,6 +16,7 @@ mod stand_ins;
 #[cfg(test)]
 mod tests;
 
+pub use directories::{Directory, DirectoryMove, level_directories};
 pub use fleet::Move;
 pub use place::{Demand, Placed, place, place_with_intentions};
 pub use plan::{change_replication_factor, drain, rebalance, spread};
@@ -70,6 +72,15 @@ impl Broker {
 #[must_use]
 pub fn is_allowed(allowed: &[String], rack: Option<&str>) -> bool {
     allowed.is_empty() || allowed.iter().any(|name| Some(name.as_str()) == rack)
+}
+
+/// Returns the position of the highest count, if that exceeds the mean by more than a quarter plus five. The
+/// margins keep small clusters and deleted topics from counting as an imbalance.
+#[must_use]
+pub fn overloaded(counts: &[usize]) -> Option<usize> {
+    let mean = counts.iter().sum::<usize>().div_ceil(counts.len().max(1));
+    let highest = (0..counts.len()).rev().max_by_key(|&position| counts[position])?;
+    (counts[highest] > mean + mean / 4 + 5).then_some(highest)
 }
 
 /// The allowed racks of a planner's partitions. It is collected from one list for each partition, in their

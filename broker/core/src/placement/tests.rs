@@ -170,7 +170,8 @@ fn cordoned_brokers_are_skipped_and_inactive_ones_are_a_last_resort() {
     let sets = place(&brokers, 30, 2, 1).unwrap();
     assert!(sets.iter().flatten().all(|id| id.0 >= 2));
     let sets = place(&brokers, 30, 3, 1).unwrap();
-    assert!(sets.iter().all(|set| set.contains(&BrokerId(1)) && set[0].0 >= 2));
+    // The inactive broker keeps its share of the preferred leaders for its return.
+    assert_eq!(counts(&sets), [(1, (30, 10)), (2, (30, 10)), (3, (30, 10))].into());
     assert_eq!(
         place(&brokers, 1, 4, 1),
         Err(PlacementError::TooFewBrokers { replication_factor: 4, brokers: 3 })
@@ -233,4 +234,80 @@ fn a_lower_replication_factor_drops_a_leader_that_is_not_active() {
             before[0][1..]
         );
     }
+}
+
+fn stop(brokers: &mut [Broker], ids: &[usize]) {
+    for &id in ids {
+        brokers[id].availability = Availability::Inactive;
+    }
+}
+
+#[test]
+fn a_rack_that_is_down_keeps_its_replicas_unless_writes_need_them() {
+    let mut brokers = brokers(6, 3);
+    stop(&mut brokers, &[2, 5]);
+    let demand = Demand { partitions: 12, replication_factor: 3, min_active_replicas: 2 };
+    let spread_out = place_with_intentions(&brokers, demand, 1).unwrap();
+    assert!(
+        spread_out.iter().all(|it| it.replicas == it.intended && racks_used(&brokers, &it.replicas) == 3)
+    );
+    let writable = place_with_intentions(&brokers, Demand { min_active_replicas: 3, ..demand }, 1).unwrap();
+    assert!(writable.iter().flat_map(|it| &it.replicas).all(|id| id.0 % 3 != 2));
+    assert!(writable.iter().map(|it| &it.intended).eq(spread_out.iter().map(|it| &it.intended)));
+}
+
+#[test]
+fn a_drain_and_a_new_replica_wait_for_a_rack_that_is_down() {
+    let mut brokers = brokers(6, 3);
+    stop(&mut brokers, &[2, 5]);
+    let any = AllowedRacks::default();
+    let pair = [vec![BrokerId(0), BrokerId(1)]];
+    let grown = change_replication_factor(&brokers, &pair, &any, 3, 0).unwrap();
+    assert_eq!(racks_used(&brokers, &grown[0].replicas), 3);
+    let triple = [vec![BrokerId(0), BrokerId(1), BrokerId(2)]];
+    assert_eq!(drain(&brokers, &triple, &any, &[BrokerId(2)], 0).unwrap()[0].replicas[2], BrokerId(5));
+    let four = [vec![BrokerId(0), BrokerId(1), BrokerId(2), BrokerId(3)]];
+    assert_eq!(change_replication_factor(&brokers, &four, &any, 3, 0).unwrap()[0].replicas, triple[0]);
+}
+
+proptest! {
+    #[test]
+    fn every_plan_keeps_the_allowed_racks(count in 9..20i32, partitions in 1..40usize, seed: u64) {
+        let all = brokers(count, 3);
+        let racks = ["r1".to_owned()];
+        let inside: Vec<Broker> = all.iter().filter(|broker| broker.id.0 % 3 == 1).cloned().collect();
+        let is_inside = |sets: &[Vec<BrokerId>]| sets.iter().flatten().all(|id| id.0 % 3 == 1);
+        let before = place(&inside, partitions, 2, seed).unwrap();
+        let allowed: AllowedRacks<'_> = before.iter().map(|_| &racks[..]).collect();
+        prop_assert!(is_inside(&apply(&before, &rebalance(&all, &before, &allowed, seed))));
+        prop_assert!(is_inside(&apply(&before, &drain(&all, &before, &allowed, &[BrokerId(1)], seed).unwrap())));
+        prop_assert!(is_inside(&apply(&before, &change_replication_factor(&all, &before, &allowed, 3, seed).unwrap())));
+        let refused = change_replication_factor(&all, &before, &allowed, inside.len() + 1, seed);
+        let shortage = PlacementError::TooFewAllowedBrokers { replication_factor: inside.len() + 1, racks: racks.to_vec() };
+        prop_assert_eq!(refused, Err(shortage));
+        // Replicas that are older than the restriction move in.
+        let anywhere = place(&all, partitions, 2, seed).unwrap();
+        prop_assert!(is_inside(&apply(&anywhere, &rebalance(&all, &anywhere, &allowed, seed))));
+    }
+}
+
+#[test]
+fn only_a_clear_excess_counts_as_an_overload() {
+    assert_eq!(overloaded(&[0, 90, 1]), Some(1));
+    assert_eq!(overloaded(&[60, 0]), Some(0));
+    assert_eq!([&[][..], &[500], &[8, 0, 0], &[120, 100, 80]].map(overloaded), [None; 4]);
+}
+
+#[test]
+fn directories_are_levelled_as_far_as_their_room_allows() {
+    let full = Directory { replicas: vec![10; 9], room_bytes: 0 };
+    let empty = |room_bytes| Directory { replicas: vec![], room_bytes };
+    let targets = |directories: &[Directory]| {
+        let moves = level_directories(directories);
+        assert_eq!(moves.iter().map(|it| it.replica).collect::<BTreeSet<_>>().len(), moves.len());
+        [1, 2].map(|to| moves.iter().filter(|it| (it.from, it.to) == (0, to)).count())
+    };
+    assert_eq!(targets(&[full.clone(), empty(100), empty(100)]), [3, 3]);
+    assert_eq!(targets(&[full.clone(), empty(15), empty(100)]), [1, 4]);
+    assert_eq!(targets(&[full]), [0, 0]);
 }

@@ -19,6 +19,7 @@ mod large;
 mod mirrors;
 mod move_plans;
 mod permits;
+mod placement;
 mod quotas;
 mod reassign;
 mod restores;

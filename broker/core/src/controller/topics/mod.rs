@@ -4,6 +4,7 @@ mod batch;
 mod create;
 mod create_partitions;
 mod delete;
+mod directories;
 pub(super) mod internal;
 pub(super) mod names;
 mod place;
@@ -13,7 +14,7 @@ pub(super) use names::check as check_name;
 pub use names::is_valid as is_valid_topic_name;
 
 pub use create_partitions::NewPartitions;
-pub(super) use place::{AddedReplicas, brokers, check_assignment};
+pub(super) use place::{brokers, check_assignment};
 
 use super::error::ApiError;
 use ottla_types::{BrokerId, TopicId};

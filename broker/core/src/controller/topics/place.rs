@@ -99,37 +99,16 @@ impl Controller {
         first: i32,
         sets: &[NewSet],
     ) -> Result<Vec<Partition>, ApiError> {
-        let mut added = AddedReplicas::new();
+        let mut chooser = self.directory_chooser(image);
         let partitions = (first..).zip(sets).map(|(index, set)| {
+            let settled = set.intended.as_ref().unwrap_or(&set.replicas);
             let directories: Vec<DirectoryId> =
-                set.replicas.iter().map(|broker| self.new_directory(image, *broker, &mut added)).collect();
+                set.replicas.iter().map(|broker| chooser.choose(*broker, settled.contains(broker))).collect();
             new_partition(image, index, &set.replicas, &directories)
         });
         partitions.collect()
     }
-
-    /// Chooses the log directory of a new replica: of those that are not full, the one with the fewest replicas.
-    pub(in crate::controller) fn new_directory(
-        &self,
-        image: &Image,
-        broker: BrokerId,
-        added: &mut AddedReplicas,
-    ) -> DirectoryId {
-        let online = image.broker(broker).into_iter().flat_map(|known| known.directories.iter().copied());
-        let session = self.sessions.get(broker);
-        let best = online.min_by_key(|&directory| {
-            let is_full = session.is_some_and(|session| session.full_directories.contains(&directory));
-            let pending = added.get(&(broker, directory)).copied().unwrap_or(0);
-            (is_full, image.directory_replica_count(broker, directory) + pending)
-        });
-        let directory = best.unwrap_or(DirectoryId::ZERO);
-        *added.entry((broker, directory)).or_default() += 1;
-        directory
-    }
 }
-
-/// The number of replicas that each directory has been given, and that the image does not count yet.
-pub type AddedReplicas = BTreeMap<(BrokerId, DirectoryId), u32>;
 
 fn refusal(image: &Image, allowed: &[String], replication_factor: usize, error: &PlacementError) -> ApiError {
     let why = match error {
