@@ -148,15 +148,15 @@ impl Cause {
     #[must_use]
     pub const fn explanation(self) -> &'static str {
         match self {
-            Self::Voters => "its voters are not spread",
+            Self::Voters => "the voters are not spread",
             Self::Displaced => "an outage forced replicas into too few zones",
             Self::Assignment => "replicas are assigned to too few zones",
             Self::Degraded => "replicas or voters are down or out of sync",
-            Self::TooFewZones => "it has too few zones",
-            Self::TooFewBrokers => "it has too few brokers",
+            Self::TooFewZones => "there are too few zones",
+            Self::TooFewBrokers => "there are too few brokers",
             Self::ReplicationFactor => "topics have no spare replica",
             Self::AllowedRacks => "topics are restricted to too few racks",
-            Self::ChosenVoters => "an administrator has chosen its voters",
+            Self::ChosenVoters => "an administrator has chosen the voters",
             Self::Other => "of a cause that this version does not know",
         }
     }

@@ -29,9 +29,9 @@ def refusal(broker, *arguments):
 
 
 def notices(broker):
-    """The summaries of what `ottla cluster health` notes once the cluster is healthy."""
+    """The summaries of what `ottla cluster health` notes once the cluster is healthy, apart from its tolerance."""
     report = eventually(lambda: json.loads(ottla("cluster", "health", "-b", broker.bootstrap, "-o", "json")), 40)
-    return [notice["summary"] for notice in report["notices"]]
+    return [notice["summary"] for notice in report["notices"] if "would not survive" not in notice["summary"]]
 
 
 def files(broker):

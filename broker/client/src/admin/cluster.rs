@@ -1,16 +1,18 @@
-//! Describes the cluster, its metadata quorum and its log directories.
+//! The cluster, its metadata quorum and its log directories.
 
 use super::{Admin, check_error, missing, text};
 use crate::error::{ApiError, ClientError};
+use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_quorum_request::{
     PartitionData as QuorumPartition, TopicData as QuorumTopic,
 };
 use kafka_protocol::messages::describe_quorum_response::ReplicaState;
 use kafka_protocol::messages::{
-    DescribeClusterRequest, DescribeLogDirsRequest, DescribeQuorumRequest, TopicName,
+    AlterReplicaLogDirsRequest, DescribeClusterRequest, DescribeLogDirsRequest, DescribeQuorumRequest,
+    TopicName,
 };
-use ottla_types::{DirectoryId, ErrorCode};
+use ottla_types::{DirectoryId, ErrorCode, TopicPartition};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterDescription {
@@ -190,5 +192,30 @@ impl Admin {
             }
         });
         Ok(dirs.collect())
+    }
+
+    /// Starts moving each of a broker's replicas to the log directory with the given path. If this fails, the
+    /// other replicas may still move.
+    pub async fn move_to_log_dirs(
+        &self,
+        broker: i32,
+        moves: &[(TopicPartition, String)],
+    ) -> Result<(), ClientError> {
+        let dirs = moves.iter().map(|(at, path)| {
+            let topic = AlterReplicaLogDirTopic::default()
+                .with_name(TopicName(text(&at.topic)))
+                .with_partitions(vec![at.partition]);
+            AlterReplicaLogDir::default().with_path(text(path)).with_topics(vec![topic])
+        });
+        let request = AlterReplicaLogDirsRequest::default().with_dirs(dirs.collect());
+        for topic in self.client.broker(broker).await?.send(request).await?.results {
+            for partition in &topic.partitions {
+                ApiError::check_code(partition.error_code).map_err(|error| {
+                    let (name, index) = (topic.topic_name.as_str(), partition.partition_index);
+                    ClientError::refused(format!("moving {name}-{index} on broker {broker}"), error)
+                })?;
+            }
+        }
+        Ok(())
     }
 }

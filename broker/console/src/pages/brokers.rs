@@ -1,5 +1,6 @@
 //! The brokers with their disks and restart permits, and the replicas that are moving between them.
 
+use super::tolerance;
 use super::topics::settings;
 use crate::error::{Error, Result};
 use crate::gaps::Absence;
@@ -49,11 +50,14 @@ pub async fn list(visit: &Visit) -> Result<Page> {
         } });
     }
     let moves = moves(&admin).await.unwrap_or_else(|error| notice(Tone::Neutral, &error.message));
+    let losses =
+        tolerance::losses(&admin).await.unwrap_or_else(|error| notice(Tone::Neutral, &error.message));
     let body = html! {
         p.summary { span { "Cluster " code { (status.cluster_id) } } }
         (table(&["Broker", "State", "Rack", "#Leaders", "#In sync", "Disks", "Restart"], html! {
             @for row in rows { (row) }
         }))
+        (section("What a loss would stop", losses))
         (section("Moves", moves))
     };
     Ok(Page::new("Brokers", body).live())

@@ -7,6 +7,7 @@ mod mirrors;
 mod overview;
 mod produce;
 pub mod record;
+mod tolerance;
 mod topics;
 mod transactions;
 

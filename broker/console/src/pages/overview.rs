@@ -70,7 +70,7 @@ pub async fn page(visit: &Visit) -> Result<Page> {
 async fn check(visit: &Visit) -> Markup {
     let checked =
         async { Result::Ok(health::check(visit.patient_admin().await?, DEFAULT_MAX_LAG_SECONDS).await?) };
-    let Findings { problems, notices } = match checked.await {
+    let Findings { problems, notices, limits, .. } = match checked.await {
         Ok(findings) => findings,
         Err(error) if error.is_denial() => {
             return verdict(
@@ -98,13 +98,13 @@ async fn check(visit: &Visit) -> Markup {
                 }
             }
         }
-        @for problem in problems.iter().skip(1).chain(&notices).take(MAX_FINDINGS - 1) {
+        @for problem in problems.iter().skip(1).chain(&notices).chain(&limits).take(MAX_FINDINGS - 1) {
             div.finding {
                 p { b { (capitalized(&problem.summary)) } ": " (prose(&problem.detail)) }
                 p.muted { "Next: " (prose(&problem.next)) }
             }
         }
-        @if problems.len() + notices.len() >= MAX_FINDINGS {
+        @if problems.len() + notices.len() + limits.len() >= MAX_FINDINGS {
             p.finding { code { "ottla cluster health" } " lists all." }
         }
     };
@@ -122,6 +122,7 @@ async fn check(visit: &Visit) -> Markup {
         (None, Some(first)) => {
             verdict(Tone::Warning, &format!("The cluster is healthy, but {}.", first.summary), list)
         }
+        (None, None) if !limits.is_empty() => verdict(Tone::Good, "The cluster is healthy.", list),
         (None, None) => verdict(Tone::Good, "The cluster is healthy, and there is nothing to do.", list),
     }
 }

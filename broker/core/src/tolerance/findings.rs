@@ -43,7 +43,9 @@ fn finding(cause: Cause, risks: &[&Risk]) -> Option<Finding> {
     })
 }
 
-fn effects(risk: &Risk) -> String {
+/// Describes what a risk would stop, as a clause.
+#[must_use]
+pub fn effects(risk: &Risk) -> String {
     let plural = |count: usize| if count == 1 { "" } else { "s" };
     let mut effects = Vec::new();
     if risk.stops_quorum {

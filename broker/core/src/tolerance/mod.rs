@@ -16,7 +16,7 @@ mod removal;
 #[cfg(test)]
 mod tests;
 
-pub use findings::{Finding, findings};
+pub use findings::{Finding, effects, findings};
 pub use layout::{Layout, Node, Partition, Topic, Vote, topic_rules};
 pub use removal::after_removing;
 

@@ -25,6 +25,8 @@ pub struct BrokerReport {
     pub full_directories: Vec<String>,
     /// Path and cause of each log directory that has failed.
     pub offline_directories: Vec<(String, String)>,
+    /// Path and number of replicas of each online directory for partitions; empty from older versions.
+    pub directory_replicas: Vec<(String, usize)>,
     /// The followers of the partitions that the broker leads.
     pub followers: Vec<FollowerReport>,
     /// The groups that it coordinates, at most `ottla.metrics.groups.max`.

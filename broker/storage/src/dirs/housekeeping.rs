@@ -22,6 +22,8 @@ pub struct LogDirDescription {
     pub id: DirectoryId,
     /// The error that took the directory offline.
     pub offline: Option<String>,
+    /// False for a directory that is reserved for the metadata log.
+    pub takes_partitions: bool,
     /// True while produce requests are rejected for lack of space.
     pub full: bool,
     /// Free space on the volume, or -1 if unknown.
@@ -243,6 +245,7 @@ impl Dir {
         LogDirDescription {
             path: self.log_dir.path().to_owned(),
             id: self.id,
+            takes_partitions: self.takes_partitions,
             offline: self.log_dir.offline_reason().map(str::to_owned),
             full: self.log_dir.is_full(),
             free_bytes: bytes(space.map(|space| space.0)),

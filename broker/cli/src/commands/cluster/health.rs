@@ -36,22 +36,22 @@ pub(crate) async fn run(args: HealthArgs) -> anyhow::Result<()> {
         };
     }
     let admin = connect(&args).await;
-    let Findings { problems, notices } = findings(admin.clone(), args.max_lag).await;
-    print(&problems, &notices, &args)?;
+    let found = findings(admin.clone(), args.max_lag).await;
+    print(&found, &args)?;
     // The error of the connection determines the exit code.
     admin?;
-    ensure!(problems.is_empty(), "the cluster has {}", count(problems.len(), "problem"));
+    ensure!(found.problems.is_empty(), "the cluster has {}", count(found.problems.len(), "problem"));
     Ok(())
 }
 
 async fn watch(args: &HealthArgs) -> anyhow::Result<()> {
     let mut printed = None;
     loop {
-        let Findings { problems, notices } = findings(connect(args).await, args.max_lag).await;
-        let summaries =
-            Some(problems.iter().chain(&notices).map(|problem| problem.summary.clone()).collect::<Vec<_>>());
+        let found = findings(connect(args).await, args.max_lag).await;
+        let all = found.problems.iter().chain(&found.notices).chain(&found.limits);
+        let summaries = Some(all.map(|problem| problem.summary.clone()).collect::<Vec<_>>());
         if printed != summaries {
-            print(&problems, &notices, args)?;
+            print(&found, args)?;
             printed = summaries;
         }
         tokio::time::sleep(WATCH_INTERVAL).await;
@@ -62,19 +62,20 @@ async fn connect(args: &HealthArgs) -> Result<Admin, ClientError> {
     args.connect.connect_with(TIMEOUT, DelayListener(None)).await.map(Admin::new)
 }
 
-fn print(problems: &[Problem], notices: &[Problem], args: &HealthArgs) -> std::io::Result<()> {
+fn print(found: &Findings, args: &HealthArgs) -> std::io::Result<()> {
     let time = time::format(time::now_ms());
+    let problems = &found.problems;
+    let notices = found.notices.iter().chain(&found.limits);
     if args.output.is_json() {
-        let list = |items: &[Problem]| -> Vec<_> {
-            items
-                .iter()
-                .map(|one| json!({"summary": one.summary, "detail": one.detail, "next": one.next}))
-                .collect()
-        };
-        let (healthy, problems, notices) = (problems.is_empty(), list(problems), list(notices));
-        return output::line(
-            &json!({"time": time, "healthy": healthy, "problems": problems, "notices": notices}).to_string(),
-        );
+        let to_json = |one: &Problem| json!({"summary": one.summary, "detail": one.detail, "next": one.next});
+        let report = json!({
+            "time": time,
+            "healthy": problems.is_empty(),
+            "problems": Vec::from_iter(problems.iter().map(to_json)),
+            "notices": Vec::from_iter(notices.map(to_json)),
+            "tolerance": found.tolerance,
+        });
+        return output::line(&report.to_string());
     }
     if args.watch {
         output::line(&format!("--- {time}"))?;

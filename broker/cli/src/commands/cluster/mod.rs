@@ -1,6 +1,7 @@
 //! `ottla cluster` inspects and administers brokers, the quorum and replica placement.
 
 pub(super) mod backup;
+mod balance_dirs;
 mod control;
 mod execution;
 mod features;
@@ -127,6 +128,8 @@ enum ClusterCommand {
         #[command(flatten)]
         connect: ConnectArgs,
     },
+    /// Even out the number of replicas in the log directories of each broker.
+    BalanceDirs(balance_dirs::BalanceDirsArgs),
     /// Show the state and disk usage of the brokers' log directories.
     Dirs {
         /// Show only these brokers (comma-separated).
@@ -165,6 +168,7 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<()> {
         ClusterCommand::ElectLeaders { topics, unclean, connect } => {
             moves::elect_leaders(topics, unclean, connect).await
         }
+        ClusterCommand::BalanceDirs(args) => balance_dirs::run(args).await,
         ClusterCommand::Dirs { broker, connect, output } => {
             dirs(&connect.admin().await?, broker, &output).await
         }

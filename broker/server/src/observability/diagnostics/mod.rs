@@ -148,6 +148,11 @@ impl Diagnostics {
                 .filter(|dir| dir.full)
                 .map(|dir| dir.path.display().to_string())
                 .collect(),
+            directory_replicas: dirs
+                .iter()
+                .filter(|dir| dir.takes_partitions && dir.offline.is_none())
+                .map(|dir| (dir.path.display().to_string(), dir.logs.len()))
+                .collect(),
             offline_directories: dirs
                 .into_iter()
                 .filter_map(|dir| {

@@ -1,7 +1,10 @@
 //! Finds the cluster's problems, each with a suggested next step.
 
+mod placement;
+
 use crate::text::{count, ids, shell_word};
 use ottla_client::mirror::MirrorStatus;
+use ottla_client::tolerance::Tolerance;
 use ottla_client::{
     Admin, BrokerReport, BrokerStatus, ClientError, ClusterStatus, LateTransaction, MetadataState,
     ProducerState, SLOW_FOLLOWER_MS,
@@ -11,6 +14,8 @@ use ottla_types::settings::CLEANUP_PAUSED;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
+
+pub use ottla_core::tolerance::effects;
 
 pub const DEFAULT_MAX_LAG_SECONDS: u32 = 600;
 /// A broker has this long to apply the latest metadata and to open what it leads.
@@ -29,15 +34,20 @@ fn problem(summary: impl Into<String>, detail: impl Into<String>, next: impl Int
 }
 
 /// The result of one check.
+#[derive(Default)]
 pub struct Findings {
     pub problems: Vec<Problem>,
     /// Tasks that remain for the administrator, although all partitions are served.
     pub notices: Vec<Problem>,
+    /// Losses that the cluster is not built or configured to survive. They call for no action.
+    pub limits: Vec<Problem>,
+    /// `None` if the tolerance is unknown.
+    pub tolerance: Option<Tolerance>,
 }
 
 impl From<Problem> for Findings {
     fn from(only: Problem) -> Self {
-        Self { problems: vec![only], notices: Vec::new() }
+        Self { problems: vec![only], ..Self::default() }
     }
 }
 
@@ -97,7 +107,14 @@ pub async fn check(admin: Admin, max_lag_seconds: u32) -> Result<Findings, Clien
     {
         problems.extend(hanging_transactions(&admin, &reports).await);
     }
-    Ok(Findings { problems, notices: unchecked.into_iter().chain(notices(&reports)).collect() })
+    let notices = unchecked.into_iter().chain(notices(&reports)).collect();
+    let mut findings = Findings { problems, notices, ..Findings::default() };
+    findings.add_tolerance(admin.tolerance().await);
+    findings.notices.extend(placement::uneven_leaders(&admin, &status).await);
+    findings
+        .notices
+        .extend(reports.iter().filter_map(|(id, report)| placement::uneven_directories(*id, report)));
+    Ok(findings)
 }
 
 fn stuck_mirror(mirror: &MirrorStatus) -> Option<Problem> {
