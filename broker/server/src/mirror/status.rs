@@ -198,3 +198,16 @@ fn partition_status(
         ..status
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rpc::compatibility::assert_round_trip;
+
+    #[test]
+    fn the_reports_of_released_builds_keep_their_encoding() {
+        assert_round_trip::<ReportRequest>("mirror.request");
+        assert_round_trip::<BrokerReport>("mirror.report");
+        assert_round_trip::<Vec<MirrorState>>("mirror.states");
+    }
+}

@@ -169,3 +169,15 @@ impl Queues {
         replies.and_then(|mut replies| replies.pop()).ok_or(ErrorCode::NetworkException)?.map(drop)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rpc::compatibility::assert_round_trip;
+
+    #[test]
+    fn the_calls_of_released_builds_keep_their_encoding() {
+        assert_round_trip::<Request>("share.request");
+        assert_round_trip::<Vec<Outcome>>("share.outcomes");
+    }
+}

@@ -15,7 +15,7 @@
 
 pub mod address_book;
 #[cfg(test)]
-mod compatibility;
+pub(crate) mod compatibility;
 pub mod connector;
 pub mod handshake;
 pub mod link;

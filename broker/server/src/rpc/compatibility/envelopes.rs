@@ -4,7 +4,7 @@ use super::{BROKER, OTHER_BROKER, Sample, TOPIC_ID, sample};
 use crate::rpc::progress::{Probe, Progress, ProgressRequest};
 use crate::rpc::wire::{
     CallResult, ControllerCall, ForwardedRequest, ForwardedResponse, Handshake, HandshakeResponse,
-    NotAuthorized,
+    NotAuthorized, PollRequest,
 };
 use ottla_core::controller::{Reply, Request};
 use ottla_core::metadata::NodeId;
@@ -52,6 +52,7 @@ pub(super) fn samples() -> Vec<Sample> {
         sample("result.status", response(CallResult::Status(status), Some(BROKER))),
         sample("result.failed", response(CallResult::Failed(ErrorCode::NotController), None)),
         sample("not_authorized", NotAuthorized { unauthorized_principal: "User:broker".into() }),
+        sample("poll", PollRequest { cluster_id: "cluster".into(), node }),
         sample("progress", ProgressRequest { cluster_id: "cluster".into(), probes }),
         sample("progress_response", vec![progress(Some(1_700_000_000_000)), progress(None), None]),
     ]

@@ -3,6 +3,8 @@
 //! Each file in `fixtures` holds JSON bodies as one build writes them: a line has the name of a [`Sample`] and
 //! its body. A build's file omits the bodies that an earlier one writes identically. Stored lines never change. A
 //! new message gets a sample and a line in a new file, and a new field needs `#[serde(default)]`.
+//!
+//! The modules above `rpc` check their own messages with [`assert_round_trip`]. Those names begin with [`UPPER`].
 
 mod envelopes;
 mod mirrors;
@@ -22,6 +24,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
+const UPPER: &str = "upper.";
 const BROKER: BrokerId = BrokerId(1);
 const OTHER_BROKER: BrokerId = BrokerId(2);
 const EPOCH: BrokerEpoch = BrokerEpoch(30);
@@ -50,8 +53,8 @@ fn sample<T: Serialize + DeserializeOwned + PartialEq + 'static>(name: &'static 
     Sample { name, body, decode: Box::new(move |body| Ok(from_json::<T>(body.as_bytes())? == value)) }
 }
 
-/// Pairs each sample with its stored body.
-fn pinned() -> Vec<(Sample, String)> {
+/// The bodies of all fixtures by name.
+fn stored_bodies() -> BTreeMap<String, String> {
     let mut stored = BTreeMap::new();
     for file in
         std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/rpc/compatibility/fixtures")).unwrap()
@@ -61,6 +64,22 @@ fn pinned() -> Vec<(Sample, String)> {
             assert_eq!(stored.insert(name.to_owned(), body.to_owned()), None, "{name} is stored twice");
         }
     }
+    stored
+}
+
+/// Requires that this build reads a stored body, and writes every field of it back.
+pub(crate) fn assert_round_trip<T: Serialize + DeserializeOwned>(name: &str) {
+    let stored = &stored_bodies()[&format!("{UPPER}{name}")];
+    let decoded: T = from_json(stored.as_bytes()).unwrap();
+    let current: Value = from_json(&to_json(&decoded)).unwrap();
+    let released: Value = from_json(stored.as_bytes()).unwrap();
+    assert!(extends(&current, &released), "{name} was\n{stored}\nand is now\n{current}");
+}
+
+/// Pairs each sample with its stored body.
+fn pinned() -> Vec<(Sample, String)> {
+    let mut stored = stored_bodies();
+    stored.retain(|name, _| !name.starts_with(UPPER));
     let (mut pairs, mut missing) = (Vec::new(), String::new());
     for sample in [
         envelopes::samples(),
