@@ -10,10 +10,14 @@ use hyper::StatusCode;
 use hyper::http::request::Parts;
 use maud::{Markup, html};
 use ottla_client::Password;
+use ottla_server::config::{CONSOLE_MECHANISMS, ConsoleLogins};
 use ottla_server::console::{Gateway, SESSION_LIFETIME_MS};
 use ottla_types::security::Principal;
 use serde_json::json;
 use std::net::SocketAddr;
+
+const NO_PASSWORDS: &str =
+    "No listener of this broker accepts a password alone, so the console accepts none.";
 
 #[derive(Debug, Clone)]
 pub struct Identity {
@@ -61,11 +65,7 @@ pub fn destination(params: &Params) -> &str {
     Some(params.text("next")).filter(is_own).unwrap_or("/")
 }
 
-pub fn page(request: &Parts, params: &Params) -> Markup {
-    let fields = html! {
-        label { "User" input name="user" autocomplete="username" autocapitalize="none" required autofocus; }
-        label { "Password" input name="password" type="password" autocomplete="current-password" required; }
-    };
+pub fn page(logins: &ConsoleLogins, request: &Parts, params: &Params) -> Markup {
     // A browser withholds the cookie from a link on another site, and sends it when this page asks again.
     let retries = header(request, "sec-fetch-site") == "cross-site";
     layout::document(
@@ -74,20 +74,52 @@ pub fn page(request: &Parts, params: &Params) -> Markup {
             main.login data-continue=[retries.then(|| destination(params))] {
                 (layout::brand())
                 h1 { "Log in" }
-                (form::change(&url("/login", &[("next", destination(params))]), fields, html! {
-                    button.primary { "Log in" }
-                }))
-                p.muted {
-                    "Use the name and password of a Kafka user. An administrator creates one with "
-                    code { "ottla user create" }
-                    "."
+                @if logins.accepts_passwords() {
+                    (password_form(params))
+                    (certificate_advice(logins))
+                } @else {
+                    p { (NO_PASSWORDS) }
+                    (certificate_advice(logins))
+                    p.muted {
+                        "To accept the passwords of " code { "ottla user create" } " here, an administrator sets "
+                        code { (CONSOLE_MECHANISMS) "=SCRAM-SHA-512" } "."
+                    }
                 }
-            p.muted {
-                "With " code { "--secure" } ", the broker prints at its start where the first password is."
-            }
             }
         },
     )
+}
+
+fn password_form(params: &Params) -> Markup {
+    let fields = html! {
+        label { "User" input name="user" autocomplete="username" autocapitalize="none" required autofocus; }
+        label { "Password" input name="password" type="password" autocomplete="current-password" required; }
+    };
+    html! {
+        (form::change(&url("/login", &[("next", destination(params))]), fields, html! {
+            button.primary { "Log in" }
+        }))
+        p.muted {
+            "Use the name and password of a Kafka user. An administrator creates one with "
+            code { "ottla user create" }
+            "."
+        }
+        p.muted { "With " code { "--secure" } ", the broker prints at its start where the first password is." }
+    }
+}
+
+fn certificate_advice(logins: &ConsoleLogins) -> Markup {
+    html! {
+        @if logins.accepts_certificates {
+            p.muted { "To log in with a client certificate, install it in your browser and open this page again." }
+        } @else if logins.clients_have_certificates {
+            p.muted {
+                "To accept the client certificates of this cluster here, an administrator sets "
+                code { "ottla.console.tls=true" } " and "
+                code { "listener.name.console.ssl.client.auth=required" } "."
+            }
+        }
+    }
 }
 
 pub async fn log_in(
@@ -98,6 +130,9 @@ pub async fn log_in(
 ) -> Result<Response> {
     match gateway.log_in(params.text("user"), &Password::new(params.text("password")), peer).await {
         Ok(token) => Ok(set_cookie(gateway, request, token.expose(), destination(params))),
+        Err(_) if !gateway.config.logins.accepts_passwords() => {
+            Err(Error::new(StatusCode::UNAUTHORIZED, NO_PASSWORDS))
+        }
         Err(reason) if reason.is_transient() => {
             Err(Error::unavailable("This broker is cut off from the controller. Use another one."))
         }

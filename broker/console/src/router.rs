@@ -63,7 +63,12 @@ async fn get(app: &Rc<App>, connection: &Connection, request: &Parts, params: Pa
     }
     let path = request.uri.path();
     let who = match (&pages::segments(path)[..], login::identify(&app.gateway, connection, request).await) {
-        (["login"], None) => return Ok(response::html(StatusCode::OK, login::page(request, &params))),
+        (["login"], None) => {
+            return Ok(response::html(
+                StatusCode::OK,
+                login::page(&app.gateway.config.logins, request, &params),
+            ));
+        }
         (["login"], Some(_)) => return Ok(response::redirect(login::destination(&params))),
         (["topics", topic, "search"], who) => {
             return Ok(records::stream(app, who.ok_or_else(Error::logged_out)?, topic, params));

@@ -1,21 +1,25 @@
 //! Verifies the passwords of the console's users, with the delays and audit lines of a SASL login.
 
 use super::Authenticator;
+use super::listener::ListenerCredentials;
 use super::outcomes::USER_BYTES;
+use crate::config::ConsoleLogins;
 use crate::network::ConnectionInfo;
 use crate::network::delegation::CONSOLE;
 use ottla_security::sasl::oauth::JwtValidator;
 use ottla_security::sasl::{Credentials, FailureReason, Mechanism, Password, ServerExchange, Step};
 use ottla_types::scram::{ScramCredential, ScramMechanism};
 use ottla_types::security::{AUDIT_TARGET, Principal};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 /// The credentials of one user at one moment.
 pub struct UserCredentials {
-    plain: Option<Password>,
-    mechanisms: Vec<ScramMechanism>,
+    /// The user's passwords on the PLAIN listeners, without duplicates.
+    plain: Vec<Password>,
     scram: BTreeMap<ScramMechanism, ScramCredential>,
+    /// A password is right if it matches all stored credentials of one of these lists.
+    alternatives: BTreeSet<Vec<ScramMechanism>>,
     cluster_id: String,
 }
 
@@ -27,23 +31,36 @@ impl UserCredentials {
             .map(|it| &it.stored_key[..])
             .chain(self.plain.iter().map(|it| it.expose().as_bytes()))
     }
+
+    /// The ways in which a password can be right, with the cheap ones first.
+    fn checks(&self) -> impl Iterator<Item = Check<'_>> {
+        let plain = self.plain.iter().map(|password| Check { user: self, plain: Some(password), scram: &[] });
+        plain.chain(self.alternatives.iter().map(|scram| Check { user: self, plain: None, scram }))
+    }
 }
 
-impl Credentials for UserCredentials {
+/// The part of a user's credentials that one PLAIN exchange verifies.
+struct Check<'a> {
+    user: &'a UserCredentials,
+    plain: Option<&'a Password>,
+    scram: &'a [ScramMechanism],
+}
+
+impl Credentials for Check<'_> {
     fn plain_password(&self, _: &str) -> Option<&Password> {
-        self.plain.as_ref()
+        self.plain
     }
 
     fn scram_credential(&self, _: &str, mechanism: ScramMechanism) -> Option<&ScramCredential> {
-        self.scram.get(&mechanism)
+        self.user.scram.get(&mechanism)
     }
 
     fn mechanisms_for_plain(&self) -> &[ScramMechanism] {
-        &self.mechanisms
+        self.scram
     }
 
     fn decoy_seed(&self) -> &[u8] {
-        self.cluster_id.as_bytes()
+        self.user.cluster_id.as_bytes()
     }
 
     fn jwt_validator(&self) -> Option<JwtValidator> {
@@ -52,21 +69,23 @@ impl Credentials for UserCredentials {
 }
 
 impl Authenticator {
-    /// The credentials that the `listeners` accept. If none of them has SCRAM, both of its mechanisms count.
-    pub fn credentials_of(&self, user: &str, listeners: &[&str]) -> UserCredentials {
-        let configs = || listeners.iter().filter_map(|name| Some(&self.listeners.get(*name)?.config));
-        let is_enabled = |scram: &ScramMechanism| {
-            configs().any(|it| it.mechanisms.contains_key(&Mechanism::Scram(*scram)))
-        };
-        let has_scram = ScramMechanism::ALL.iter().any(is_enabled);
-        let mechanisms: Vec<_> =
-            ScramMechanism::ALL.into_iter().filter(|it| !has_scram || is_enabled(it)).collect();
+    /// The user's credentials of the kinds that `logins` accepts.
+    pub fn credentials_of(&self, user: &str, logins: &ConsoleLogins) -> UserCredentials {
+        let mut plain = Vec::new();
+        for name in &logins.plain_listeners {
+            let listener = ListenerCredentials::new(&self.listeners[name], None);
+            if let Some(password) = listener.plain_password(user)
+                && !plain.contains(password)
+            {
+                plain.push(password.clone());
+            }
+        }
         let image = self.image();
         let stored = |it: &ScramMechanism| Some((*it, image.as_ref()?.scram_credential(user, *it)?.clone()));
         UserCredentials {
-            plain: configs().find_map(|config| config.plain_users.get(user)).cloned(),
-            scram: mechanisms.iter().filter_map(stored).collect(),
-            mechanisms,
+            plain,
+            scram: logins.scram.iter().flatten().filter_map(stored).collect(),
+            alternatives: logins.scram.clone(),
             cluster_id: image.map(|image| image.cluster_id().to_owned()).unwrap_or_default(),
         }
     }
@@ -107,12 +126,22 @@ impl Authenticator {
             return Err(FailureReason::StaleMetadata);
         }
         let token = format!("\0{user}\0{}", password.expose());
-        let step = match ServerExchange::new(Mechanism::Plain).step(
-            token.as_bytes(),
-            credentials,
-            self.clock.wall_ms(),
-        ) {
-            Step::Expensive(check) => self.run_off_thread(check).await,
+        let mut failure = FailureReason::UnknownUser;
+        for check in credentials.checks() {
+            match self.exchange(&token, &check).await {
+                Ok(()) => return Ok(()),
+                // Another check may know the user, and its reason is more useful.
+                Err(FailureReason::UnknownUser) => {}
+                Err(reason) => failure = reason,
+            }
+        }
+        Err(failure)
+    }
+
+    async fn exchange(&self, token: &str, check: &Check<'_>) -> Result<(), FailureReason> {
+        let first = ServerExchange::new(Mechanism::Plain).step(token.as_bytes(), check, self.clock.wall_ms());
+        let step = match first {
+            Step::Expensive(work) => self.run_off_thread(work).await,
             step => Some(step),
         };
         match step {

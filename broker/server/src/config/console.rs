@@ -1,6 +1,7 @@
 //! The settings of the web console, and the rules for who may use it.
 
 use super::broker::http_endpoint;
+use super::console_logins::{ConsoleLogins, Exposure};
 use super::{BrokerConfig, ConfigError, Endpoint, NodeRole, Origin};
 use ottla_types::broker_key;
 use std::net::IpAddr;
@@ -15,6 +16,7 @@ pub struct ConsoleConfig {
     pub is_explicit: bool,
     pub uses_tls: bool,
     pub needs_login: bool,
+    pub logins: ConsoleLogins,
     pub is_read_only: bool,
     /// The accepted host names besides localhost, in lower case and without a port.
     pub hosts: Vec<String>,
@@ -40,12 +42,19 @@ impl ConsoleConfig {
         // A further host name on localhost is that of a proxy.
         let is_local = hosts.iter().chain([&endpoint.host.as_str()]).all(|host| is_loopback(host));
         hosts.extend(broker.advertised_listeners.iter().chain([&endpoint]).map(|at| at.host.as_str()));
+        let is_explicit = *settings.origin(LISTENER) != Origin::Default;
+        let exposure = match (is_local, is_explicit) {
+            (false, _) => Exposure::Published,
+            (true, true) => Exposure::Local,
+            (true, false) => Exposure::Default,
+        };
         Ok(Some(Self {
             hosts: hosts.into_iter().filter(|host| !host.is_empty()).map(str::to_ascii_lowercase).collect(),
             endpoint,
-            is_explicit: *settings.origin(LISTENER) != Origin::Default,
+            is_explicit,
             uses_tls,
             needs_login: is_secured(broker) || !(is_local || is_open),
+            logins: ConsoleLogins::parse(broker, exposure)?,
             is_read_only: settings.get(broker_key!("ottla.console.read.only")),
         }))
     }

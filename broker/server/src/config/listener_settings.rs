@@ -68,6 +68,11 @@ pub(super) fn has_ignored_prefix(key: &str) -> bool {
         .is_some_and(|(_, setting)| !PER_LISTENER.iter().any(|start| setting.key.starts_with(start)))
 }
 
+/// True for [`super::CONSOLE_MECHANISMS`], which is the console's only prefixed setting that needs no TLS.
+pub(super) fn is_console_mechanisms(key: &str) -> bool {
+    is_same_name(key, super::CONSOLE_MECHANISMS)
+}
+
 /// Rejects a prefix that names none of `listeners`, because a misspelt one would leave a listener unprotected.
 pub(super) fn check_prefixes(settings: &RawSettings, listeners: &[&str]) -> Result<(), ConfigError> {
     for (key, ..) in settings.explicit() {
@@ -75,7 +80,7 @@ pub(super) fn check_prefixes(settings: &RawSettings, listeners: &[&str]) -> Resu
         let may_have_mechanism = !setting.key.starts_with("ssl.");
         let mut names = scope.match_indices('.').filter(|_| may_have_mechanism).map(|(dot, _)| &scope[..dot]);
         let is_listener = |name: &str| listeners.iter().any(|listener| is_same_name(listener, name));
-        if !is_listener(scope) && !names.any(is_listener) {
+        if !is_listener(scope) && !names.any(is_listener) && !is_console_mechanisms(key) {
             return Err(settings.problem(key, format!("no listener is named {}", scope.to_ascii_uppercase())));
         }
     }

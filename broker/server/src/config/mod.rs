@@ -11,6 +11,7 @@
 mod authorization;
 mod broker;
 mod console;
+mod console_logins;
 mod environment;
 mod error;
 mod former;
@@ -43,6 +44,7 @@ mod warnings;
 pub use authorization::AuditConfig;
 pub use broker::{BrokerConfig, LogFormat, log_dirs};
 pub use console::ConsoleConfig;
+pub use console_logins::{CONSOLE_MECHANISMS, ConsoleLogins};
 pub use error::{ConfigError, ConfigErrors, ConfigProblem, Origin};
 pub use jaas_file::JaasFile;
 pub use listener::{Endpoint, parse_endpoint};

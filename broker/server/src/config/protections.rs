@@ -1,5 +1,6 @@
 //! Refuses a configuration that asks for a protection which would not be in force.
 
+use super::listener_settings::is_console_mechanisms;
 use super::listener_settings::{has_ignored_prefix, is_same_name};
 use super::{BrokerConfig, ConfigErrors, NodeRole};
 use crate::network::delegation::CONSOLE;
@@ -113,7 +114,7 @@ impl BrokerConfig {
     }
 
     /// The longest name of a listener with which `scope` begins.
-    fn listener_of(&self, scope: &str) -> Option<&str> {
+    pub(super) fn listener_of(&self, scope: &str) -> Option<&str> {
         let begins_scope = |name: &&str| {
             let parts = scope.split_at_checked(name.len());
             parts.is_some_and(|(start, rest)| {
@@ -130,6 +131,7 @@ impl BrokerConfig {
             self.controller_listener.as_ref().map(|it| it.protocol).filter(|_| !is_restriction(name));
         let console = self.tls.listeners.contains_key(CONSOLE).then_some(SecurityProtocol::Ssl);
         let protocols = match scope {
+            _ if is_console_mechanisms(key) && self.listener_of(CONSOLE).is_none() => return None,
             Some(CONSOLE) if self.listener_of(CONSOLE).is_none() => vec![console?],
             Some(scope) => vec![self.protocol_of(self.listener_of(scope)?)],
             None => self

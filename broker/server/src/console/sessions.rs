@@ -108,7 +108,7 @@ impl Gateway {
     }
 
     fn credentials_of(&self, user: &str) -> UserCredentials {
-        self.authenticator.credentials_of(user, &self.broker.client_listeners())
+        self.authenticator.credentials_of(user, &self.config.logins)
     }
 
     async fn publish(&self, session: Session) {
