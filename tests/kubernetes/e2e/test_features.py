@@ -38,7 +38,7 @@ def test_a_level_is_raised_on_request_and_a_missing_image_stops_no_broker(cluste
 @pytest.mark.long
 @pytest.mark.nodes
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("commit,level", [("ed53f8b", 2), ("4633718", 3)])
+@pytest.mark.parametrize("commit,level", [("ed53f8b", 2), ("4633718", 3), ("b5b65aa7", 5)])
 def test_the_only_broker_returns_to_a_released_image_until_the_level_is_raised(other_cluster, image, commit, level):
     cluster, old = other_cluster, f"ottla-released:{commit}"
     subprocess.run([ROOT / "tests/kubernetes/released", commit, old], check=True)

@@ -28,7 +28,7 @@ def images(pods):
     return {pod["spec"]["containers"][0]["image"] for pod in pods}
 
 
-@pytest.fixture(params=["ed53f8b", "4633718"])
+@pytest.fixture(params=["ed53f8b", "4633718", "b5b65aa7"])
 def released(request, name, tmp_path):
     """The namespace and the image of a release whose first revision is a released chart."""
     image, namespace = f"ottla-released:{request.param}", Namespace(name)
@@ -46,6 +46,7 @@ def released(request, name, tmp_path):
 
 def test_an_upgrade_can_be_rolled_back_until_that_is_refused(released, image, make_load):
     namespace, old_image = released
+    is_before_0_4 = old_image.endswith(("ed53f8b", "4633718"))
     release, cluster = Release(namespace, image, name="mine", chart=CHART), Cluster(namespace, "mine")
 
     def settle(operator, brokers):
@@ -69,9 +70,10 @@ def test_an_upgrade_can_be_rolled_back_until_that_is_refused(released, image, ma
         upgrade(image=image)
         settle(image, image)
 
-        cluster.change(disruptionBudget={"maxUnavailable": 0})
-        assert "does not support spec.disruptionBudget" in release.refused_rollback(1)
-        cluster.change(disruptionBudget=None)
+        if is_before_0_4:
+            cluster.change(disruptionBudget={"maxUnavailable": 0})
+            assert "does not support spec.disruptionBudget" in release.refused_rollback(1)
+            cluster.change(disruptionBudget=None)
         release.rollback(1)
         settle(old_image, old_image)
 
@@ -83,5 +85,6 @@ def test_an_upgrade_can_be_rolled_back_until_that_is_refused(released, image, ma
 
         upgrade(partitions=4, listeners=LISTENERS, paused=True)
         refusal = release.refused_rollback(1)
-        assert "partitions can only grow" in refusal and "spec.listeners" in refusal
+        assert "spec.listeners" in refusal
+        assert ("partitions can only grow" in refusal) == is_before_0_4, "later charts keep the partitions"
         load.more()
