@@ -45,7 +45,11 @@ def _note_dead_letter(cluster: StoredCluster, logs: Logs, name: str, offset: int
     """Waits for the letter of a record, and adds it to `logs`."""
     partition = f"{DEAD_LETTERS}/0"
     known = logs[partition]
-    [letter] = eventually(lambda: records.read(cluster.bootstrap, [partition], "read_committed")[partition][len(known) :])
+
+    def new_letters() -> list[records.Record]:
+        return records.read(cluster.bootstrap, [partition], "read_committed")[partition][len(known) :]
+
+    [letter] = eventually(new_letters, 60)
     headers = dict(letter["headers"])
     assert (headers["__dlq.errors.group"], headers["__dlq.errors.offset"]) == (name, str(offset))
     assert letter["value"] == logs[f"{name}/0"][offset]["value"]
