@@ -212,14 +212,17 @@ impl Running {
             Event::Message(bytes) => self.step(&bytes)?,
             Event::Superseded(generation) => self.follow_recovery(generation)?,
             Event::PeerLost(peer) => self.peer_lost(peer),
-            Event::Resign => {
-                if let Some(successor) = self.node.quorum.successor() {
-                    self.node.quorum.transfer_leader(successor);
-                }
-            }
+            Event::Resign => self.resign(),
             Event::Stop => return Ok(false),
         }
         Ok(true)
+    }
+
+    fn resign(&mut self) {
+        let preferred = membership::successor_at_shutdown(&self.node.image, &self.node.quorum.status());
+        if let Some(successor) = preferred.or_else(|| self.node.quorum.successor()) {
+            self.node.quorum.transfer_leader(successor);
+        }
     }
 
     /// A broken connection is the first sign of a dead broker. Unless the peer proves to be alive, Raft
@@ -253,11 +256,11 @@ impl Running {
         let Some(controller) = self.controller.as_ref().filter(|_| is_due) else { return };
         let members = self.node.quorum.membership();
         let status = self.node.quorum.status();
-        if let Some(successor) = membership::successor(&self.node.image, &status) {
+        let joining = controller.joining_nodes(self.node.clock.now_ms());
+        if let Some(successor) = membership::successor(&self.node.image, &status, &joining) {
             tracing::info!("metadata quorum: handing leadership to broker {}", successor.broker());
             return self.node.quorum.transfer_leader(successor);
         }
-        let joining = controller.joining_nodes(self.node.clock.now_ms());
         let Some(change) = membership::plan(&self.node.image, &members, &status, &joining) else { return };
         // A rejected proposal is planned again at the next tick.
         if self.node.quorum.propose_membership(change).is_ok() {

@@ -1,136 +1,13 @@
+//! Tests of the number of voters, of replacements and of preferences, in clusters without racks.
+
+mod histories;
+mod model;
+mod racks;
+
 use super::*;
-use crate::metadata::record::{BrokerChange, RegisterBroker, VotePreference, directory_bytes, uuid_bytes};
-use ottla_types::{BrokerId, DirectoryId, Uuid};
-
-/// A cluster, and the quorum that follows it.
-struct Model {
-    image: Image,
-    membership: Membership,
-    epoch: i64,
-    /// The leader while it is a voter; otherwise the first voter leads.
-    leader: Option<NodeId>,
-    /// The nodes that have not caught up.
-    behind: BTreeSet<NodeId>,
-}
-
-impl Model {
-    fn new() -> Self {
-        let mut model = Self {
-            image: Image::default(),
-            membership: Membership::default(),
-            epoch: 0,
-            leader: None,
-            behind: BTreeSet::new(),
-        };
-        let founder = model.register(0, 0);
-        model.leader = Some(founder);
-        model.membership.voters.insert(founder);
-        model
-    }
-
-    fn register(&mut self, id: i32, disk: u128) -> NodeId {
-        self.epoch += 1;
-        let directory = DirectoryId(Uuid::from_u128(id as u128 * 100 + disk + 1));
-        let record = RegisterBroker {
-            broker_id: id,
-            broker_epoch: self.epoch,
-            incarnation_id: uuid_bytes(Uuid::nil()),
-            directories: directory_bytes(&[directory]),
-            metadata_directory: uuid_bytes(directory.0),
-            ..RegisterBroker::default()
-        };
-        self.image.replay(&record.into()).unwrap();
-        NodeId::new(BrokerId(id), directory)
-    }
-
-    fn fence(&mut self, id: i32) {
-        let epoch = self.image.broker(BrokerId(id)).unwrap().epoch.0;
-        let change = BrokerChange {
-            broker_id: id,
-            broker_epoch: epoch,
-            fenced: Some(true),
-            ..BrokerChange::default()
-        };
-        self.image.replay(&change.into()).unwrap();
-    }
-
-    fn cordon(&mut self, id: i32) {
-        let epoch = self.image.broker(BrokerId(id)).unwrap().epoch.0;
-        let change = BrokerChange {
-            broker_id: id,
-            broker_epoch: epoch,
-            cordoned: Some(true),
-            ..BrokerChange::default()
-        };
-        self.image.replay(&change.into()).unwrap();
-    }
-
-    fn prefer(&mut self, id: i32, preference: Preference) {
-        let record = VotePreference { broker_id: id, preference: preference as i32 };
-        self.image.replay(&record.into()).unwrap();
-    }
-
-    fn unregister(&mut self, id: i32) {
-        let epoch = self.image.broker(BrokerId(id)).unwrap().epoch.0;
-        let record = crate::metadata::record::UnregisterBroker { broker_id: id, broker_epoch: epoch };
-        self.image.replay(&record.into()).unwrap();
-    }
-
-    fn status(&self) -> QuorumStatus {
-        let first = *self.membership.voters.first().unwrap();
-        let fenced = |node: NodeId| self.image.broker(node.broker()).is_none_or(|broker| broker.fenced);
-        let members = self.membership.nodes().map(|node| Member {
-            node,
-            is_voter: self.membership.voters.contains(&node),
-            matched: if self.behind.contains(&node) { 0 } else { 1000 },
-            is_recently_active: !fenced(node),
-        });
-        QuorumStatus {
-            leader: Some(
-                self.leader.filter(|leader| self.membership.voters.contains(leader)).unwrap_or(first),
-            ),
-            term: 1,
-            committed: 1000,
-            last_index: 1000,
-            members: members.collect(),
-        }
-    }
-
-    fn plan(&self) -> Option<MembershipChange> {
-        plan(&self.image, &self.membership, &self.status(), &BTreeSet::new())
-    }
-
-    /// Applies planned changes until none remains. Returns the broker ids of voters and learners.
-    fn settle(&mut self) -> (Vec<i32>, Vec<i32>) {
-        for _ in 0..50 {
-            if let Some(successor) = successor(&self.image, &self.status()) {
-                self.leader = Some(successor);
-            }
-            let Some(change) = self.plan() else {
-                let ids = |nodes: &BTreeSet<NodeId>| {
-                    let mut ids: Vec<i32> = nodes.iter().map(|node| node.broker().0).collect();
-                    ids.sort_unstable();
-                    ids
-                };
-                return (ids(&self.membership.voters), ids(&self.membership.learners));
-            };
-            let (voters, learners) = (&mut self.membership.voters, &mut self.membership.learners);
-            match change {
-                MembershipChange::AddVoter(node) => {
-                    learners.remove(&node);
-                    assert!(voters.insert(node));
-                }
-                MembershipChange::AddLearner(node) => {
-                    voters.remove(&node);
-                    assert!(learners.insert(node));
-                }
-                MembershipChange::Remove(node) => assert!(voters.remove(&node) | learners.remove(&node)),
-            }
-            assert!(!voters.is_empty());
-        }
-        panic!("the plan never ends");
-    }
-}
+use crate::metadata::record::Preference;
+use model::Model;
+use ottla_types::BrokerId;
 
 #[test]
 fn voters_follow_the_registered_brokers_up_and_down() {
@@ -289,4 +166,54 @@ fn an_unregistered_voter_is_removed_only_if_a_majority_remains() {
     assert_eq!(plan_with_active(&[0, 2]), None);
     let removed = model.membership.voters.iter().find(|node| node.broker() == BrokerId(2)).copied();
     assert_eq!(plan_with_active(&[0, 1]), removed.map(MembershipChange::Remove));
+}
+
+#[test]
+fn a_wanted_broker_takes_over_from_a_sole_voter() {
+    let mut model = Model::new();
+    model.register(1, 0);
+    model.prefer(1, Preference::Wanted);
+    assert_eq!(model.settle(), (vec![1], vec![0]));
+}
+
+#[test]
+fn a_learner_with_a_restart_permit_is_the_last_choice() {
+    let mut model = Model::new();
+    for id in 1..7 {
+        model.register(id, 0);
+    }
+    let (voters, learners) = model.settle();
+    model.permit(learners[0]);
+    model.fence(voters[4]);
+    assert!(model.settle().0.contains(&learners[1]));
+    model.fence(voters[3]);
+    assert!(model.settle().1.contains(&learners[0]), "a vote that is about to stop replaces none");
+}
+
+#[test]
+fn the_quorum_does_not_shrink_to_a_size_at_which_permitted_restarts_take_its_majority() {
+    let mut model = Model::new();
+    for id in 1..5 {
+        model.register(id, 0);
+    }
+    model.settle();
+    model.permit(1);
+    model.permit(2);
+    model.cordon(3);
+    model.cordon(4);
+    assert_eq!(model.settle().0, [0, 1, 2, 3, 4]);
+    model.end_permit(1);
+    assert_eq!(model.settle().0, [0, 1, 2]);
+}
+
+#[test]
+fn a_stopping_leader_hands_over_to_a_voter_that_keeps_running() {
+    for (stopping, running) in [(1, 2), (2, 1)] {
+        let mut model = Model::new();
+        model.register(1, 0);
+        model.register(2, 0);
+        model.settle();
+        model.permit(stopping);
+        assert_eq!(successor_at_shutdown(&model.image, &model.status()), Some(model.node(running)));
+    }
 }
