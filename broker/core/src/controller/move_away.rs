@@ -45,6 +45,8 @@ impl Controller {
             let allowed = draft.image.allowed_racks(&partition.topic);
             let mut brokers = topics::brokers(&draft.image, None);
             brokers.retain(|other| other.availability == Availability::Active && other.id != broker);
+            // The holder of a permit is about to stop, and would take the replica offline after all.
+            brokers.retain(|other| !draft.image.permits().contains_key(&other.id));
             brokers.retain(|other| placement::is_allowed(&allowed, other.rack.as_deref()));
             // Without another active broker nothing can move. The refusal names the blocking partitions.
             let Ok(mut targets) = placement::place(&brokers, 1, 1, self.random.next_u64()) else { continue };

@@ -4,11 +4,14 @@ use super::draft::Draft;
 use super::{Controller, ControllerResult, Reply};
 use crate::metadata::record::{EndPermit, GrantPermit, PermitEndCause};
 use crate::metadata::{Image, Permit, TopicImage};
-use crate::permit::{self, AcquirePermit, ImageView, PermitReply, PermitView, Verdict};
-use ottla_types::{BrokerId, ErrorCode};
+use crate::permit::{self, AcquirePermit, ImageView, PermitPolicy, PermitReply, PermitView, Verdict};
+use ottla_types::{BrokerId, ErrorCode, broker_key};
 
 /// The maximum lifetime of a permit.
 pub const MAX_PERMIT_MS: i64 = 24 * 3_600_000;
+
+/// The setting that lets brokers of one rack hold permits together. It has one value for the whole cluster.
+pub(super) const SAME_RACK: &str = "ottla.permit.same.rack";
 
 /// How long a stopping broker waits for a permit whose holder is not stopping, in milliseconds.
 const UNUSED_PERMIT_GRACE_MS: u64 = 5_000;
@@ -44,9 +47,17 @@ impl Controller {
         self.finish(draft, Reply::Done)
     }
 
+    fn permit_policy(&self, request: &AcquirePermit) -> PermitPolicy {
+        let configured = self.config.permit_policy;
+        PermitPolicy {
+            single_replica: request.single_replica.unwrap_or(configured.single_replica),
+            same_rack: self.image.broker_config(broker_key!(SAME_RACK), BrokerId::NONE, &self.config.file),
+            ..configured
+        }
+    }
+
     fn decide_permit(&mut self, now_ms: u64, request: &AcquirePermit) -> ControllerResult {
-        let mut policy = self.config.permit_policy;
-        policy.single_replica = request.single_replica.unwrap_or(policy.single_replica);
+        let policy = self.permit_policy(request);
         let decision = self.with_view(&self.image, |view| permit::decide(view, &policy, request));
         let (broker_epoch, overridden) = match decision {
             Verdict::NotNeeded => return ControllerResult::reply(Reply::Permit(PermitReply::NotNeeded)),

@@ -1,6 +1,7 @@
 //! Validates dynamic settings of topics, brokers, groups and client metrics subscriptions.
 
 use super::error::ApiError;
+use super::permits::SAME_RACK;
 use crate::metadata::{ConfigResourceKind, Image, MIN_INSYNC_REPLICAS};
 use ottla_types::ErrorCode;
 use ottla_types::settings::{self, Kind, Setting, UpdateMode};
@@ -71,6 +72,9 @@ fn check_broker(name: &str, key: &str, value: &str) -> Result<(), ApiError> {
         _ if key == MIN_INSYNC_REPLICAS && !is_default => Some(
             "Cannot update these configs for a single broker; set them for a topic or as the cluster default",
         ),
+        _ if key == SAME_RACK && !is_default => {
+            Some("Cannot update these configs for a single broker; set them as the cluster default")
+        }
         UpdateMode::ReadOnly => Some("Cannot update these configs dynamically"),
         UpdateMode::PerBroker if is_default => Some("Cannot update these configs at default cluster level"),
         _ => None,

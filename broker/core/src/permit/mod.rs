@@ -5,7 +5,8 @@
 //! metadata log. [`end`] detects that the holder has rejoined every ISR or that the permit has expired.
 //!
 //! Invariants:
-//! - [`decide`] grants one permit at a time, or several within one rack if the policy allows it.
+//! - [`decide`] grants one permit at a time, or several within one rack if the policy allows it. A further permit
+//!   is checked as if all holders were down, and cannot be forced.
 //! - A permit is valid for one broker epoch.
 //! - Without `force`, no partition that could keep `min.insync.replicas` falls below it.
 
@@ -31,7 +32,7 @@ pub struct PermitPolicy {
     pub single_replica: SingleReplicaPolicy,
     /// Applies to replicated partitions with no more replicas than `min.insync.replicas`.
     pub at_min_isr: SingleReplicaPolicy,
-    /// Brokers of one rack may stop together.
+    /// `ottla.permit.same.rack`: brokers of one rack may stop together.
     pub same_rack: bool,
     /// The maximum number of blockers that a refusal lists.
     pub max_blockers: usize,
@@ -173,20 +174,26 @@ pub fn decide(view: &impl ClusterView, policy: &PermitPolicy, request: &AcquireP
     }
     // The broker's own permit from an earlier epoch does not block it: it has restarted, but is still
     // catching up.
-    let other = permits.iter().find(|permit| {
-        permit.holder != request.broker && !(policy.same_rack && in_same_rack(view, permit.holder, broker))
-    });
-    fail_point!("permit-twice", let other = None);
-    if let Some(other) = other {
-        return refuse(Blocker::OtherPermit { holder: other.holder, epoch: other.epoch });
+    let others: Vec<&PermitView> = permits.iter().filter(|permit| permit.holder != request.broker).collect();
+    fail_point!("permit-twice", let others = Vec::<&PermitView>::new());
+    let wait_for =
+        |other: &PermitView| refuse(Blocker::OtherPermit { holder: other.holder, epoch: other.epoch });
+    let may_overlap = |other: &PermitView| policy.same_rack && in_same_rack(view, other.holder, broker);
+    if let Some(other) = others.iter().find(|other| !may_overlap(other)) {
+        return wait_for(other);
     }
-    let mut stopping: Vec<BrokerId> = permits.iter().map(|permit| permit.holder).collect();
-    stopping.push(request.broker);
-    let reasons = blockers(view, policy, request.broker, &stopping);
-    if reasons.is_empty() || request.force {
-        Verdict::Grant { broker_epoch: broker.epoch, overridden: reasons }
-    } else {
-        Verdict::Refuse(reasons)
+    let holders: Vec<BrokerId> = permits.iter().map(|permit| permit.holder).collect();
+    let reasons = blockers(view, policy, request.broker, &holders);
+    if reasons.is_empty() {
+        return Verdict::Grant { broker_epoch: broker.epoch, overridden: reasons };
+    }
+    if !request.force {
+        return Verdict::Refuse(reasons);
+    }
+    // The blockers may be due to the other restart, which `force` never overrides.
+    match others.first() {
+        Some(other) => wait_for(other),
+        None => Verdict::Grant { broker_epoch: broker.epoch, overridden: reasons },
     }
 }
 
@@ -203,20 +210,25 @@ fn in_same_rack(view: &impl ClusterView, holder: BrokerId, broker: BrokerView<'_
     broker.rack.is_some() && view.broker(holder).is_some_and(|holder| holder.rack == broker.rack)
 }
 
-/// Collects the blockers for stopping `broker`, assuming that all `stopping` brokers are down.
+/// Collects the blockers for stopping `broker`, assuming that the `holders` of permits are down too.
 fn blockers(
     view: &impl ClusterView,
     policy: &PermitPolicy,
     broker: BrokerId,
-    stopping: &[BrokerId],
+    holders: &[BrokerId],
 ) -> Blockers {
     let mut reasons = Blockers::default();
     let stays = |member: BrokerId| {
-        !stopping.contains(&member) && view.broker(member).is_some_and(|broker| broker.is_active)
+        let stops = member == broker || holders.contains(&member);
+        !stops && view.broker(member).is_some_and(|broker| broker.is_active)
     };
     let voters = view.voters();
     // A quorum that stays at one or two voters tolerates no failure, so this check would block every restart.
-    if (voters.len() > 2 || view.lacks_voters()) && voters.contains(&broker) {
+    let needs_vote = (voters.len() > 2 || view.lacks_voters()) && voters.contains(&broker);
+    // Even a broker without a vote needs a controller to hand over its leaderships, and the others may be
+    // stopping the only voter.
+    let overlaps = holders.iter().any(|holder| *holder != broker);
+    if needs_vote || (overlaps && !voters.is_empty()) {
         let remaining = voters.iter().filter(|&&voter| stays(voter)).count();
         if remaining <= voters.len() / 2 {
             reasons.add(Blocker::Quorum { remaining, voters: voters.len() }, policy.max_blockers);

@@ -12,7 +12,7 @@ pub struct AcquirePermit {
     pub broker_epoch: BrokerEpoch,
     /// The lifetime of the permit, which the controller limits to one day.
     pub duration_ms: i64,
-    /// Overrides the partition and quorum checks, but never another broker's permit.
+    /// Overrides the partition and quorum checks, unless another broker holds a permit.
     pub force: bool,
     /// Evaluates the request without granting or renewing a permit.
     pub dry_run: bool,

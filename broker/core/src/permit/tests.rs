@@ -147,6 +147,57 @@ fn brokers_of_one_rack_may_stop_together_if_that_is_wanted() {
     assert!(matches!(reason(cluster.ask_with(&policy, 1)), Blocker::NotEnoughInSync { remaining: 1, .. }));
 }
 
+/// Brokers 1 and 2 are in rack a, 3 and 4 in b, and 5 in c. Broker 2 holds a permit.
+fn restarting_rack() -> (Cluster, PermitPolicy) {
+    let mut cluster = Cluster::of(5).with_permit(2, 10).with(&[1, 3, 5], &[1, 3, 5], 2);
+    for (broker, rack) in (1..).zip(["a", "a", "b", "b", "c"]) {
+        cluster.brokers.insert(broker, (10, true, Some(rack)));
+    }
+    (cluster, PermitPolicy { same_rack: true, ..PermitPolicy::default() })
+}
+
+#[test]
+fn brokers_of_one_rack_stop_together_only_while_the_quorum_keeps_its_majority() {
+    let (mut cluster, policy) = restarting_rack();
+    for (voters, remaining) in
+        [(vec![1, 2, 3, 4, 5], None), (vec![1, 2, 3], Some(1)), (vec![2], Some(0)), (vec![1], Some(0))]
+    {
+        cluster.voters.clone_from(&voters);
+        let verdict = cluster.ask_with(&policy, 1);
+        match remaining {
+            None => assert!(granted(&verdict), "{verdict:?}"),
+            Some(remaining) => {
+                assert_eq!(reason(verdict), Blocker::Quorum { remaining, voters: voters.len() })
+            }
+        }
+    }
+}
+
+#[test]
+fn both_replicas_of_a_partition_never_stop_together() {
+    for min in [1, 2] {
+        let (cluster, policy) = restarting_rack();
+        let verdict = cluster.with(&[1, 2], &[1, 2], min).ask_with(&policy, 1);
+        assert!(matches!(reason(verdict), Blocker::NotEnoughInSync { remaining: 0, .. }));
+    }
+}
+
+#[test]
+fn a_permit_beside_another_one_cannot_be_forced() {
+    let (cluster, policy) = restarting_rack();
+    let forced = AcquirePermit { force: true, ..AcquirePermit::for_test(1) };
+    assert!(granted(&decide(&cluster, &policy, &forced)), "there is nothing to override");
+    let verdict = decide(&cluster.with(&[1, 2, 3], &[1, 2, 3], 2), &policy, &forced);
+    assert_eq!(reason(verdict), Blocker::OtherPermit { holder: BrokerId(2), epoch: 7 });
+}
+
+#[test]
+fn brokers_without_a_rack_stop_one_at_a_time() {
+    let (_, policy) = restarting_rack();
+    let cluster = Cluster::of(4).with_permit(2, 10).with(&[1, 3, 4], &[1, 3, 4], 2);
+    assert!(matches!(reason(cluster.ask_with(&policy, 1)), Blocker::OtherPermit { .. }));
+}
+
 #[test]
 fn partitions_that_cannot_spare_a_replica_follow_the_policy() {
     for (replicas, min) in [(vec![1], 1), (vec![1], 2), (vec![1, 2], 2)] {

@@ -141,11 +141,16 @@ fn keeps_majority(
         2 * others.count() > voters.len() - 1
     };
     let keeps_running = |node: NodeId| responds(node, status) && !nodes.is_stopping(node);
-    has_majority(&|node| responds(node, status)) && (!keeps_running(departing) || has_majority(&keeps_running))
+    has_majority(&|node| responds(node, status))
+        && (!keeps_running(departing) || has_majority(&keeps_running))
 }
 
 /// The caught-up voter with the longest log among the `eligible` ones, preferably one that is not stopping.
-fn best_leader(nodes: &Nodes<'_>, status: &QuorumStatus, eligible: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+fn best_leader(
+    nodes: &Nodes<'_>,
+    status: &QuorumStatus,
+    eligible: impl Fn(NodeId) -> bool,
+) -> Option<NodeId> {
     let voters = status.members.iter().filter(|member| member.is_voter && is_caught_up(member, status));
     let best = voters
         .filter(|member| eligible(member.node))

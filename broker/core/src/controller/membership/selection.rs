@@ -159,7 +159,8 @@ fn fill<'a>(
                 node: candidate.node,
             }
         };
-        let is_unseated = |candidate: &&Candidate<'a>| seated.iter().all(|voter| voter.node != candidate.node);
+        let is_unseated =
+            |candidate: &&Candidate<'a>| seated.iter().all(|voter| voter.node != candidate.node);
         let Some(best) = candidates.iter().filter(is_unseated).min_by_key(rank) else { break };
         seated.push(*best);
     }

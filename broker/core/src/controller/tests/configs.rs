@@ -1,7 +1,7 @@
 use super::*;
 use crate::metadata::ConfigResource;
 
-fn alter(
+pub(super) fn alter(
     controller: &mut Controller,
     resource: ConfigResource,
     changes: &[(&str, AlterOp, Option<&str>)],

@@ -1,4 +1,5 @@
 use super::*;
+use crate::metadata::ConfigResource;
 
 fn answer(outcome: ControllerResult) -> PermitReply {
     let Reply::Permit(answer) = outcome.reply else { panic!() };
@@ -161,4 +162,59 @@ fn only_a_holder_that_is_stopping_keeps_a_stopping_broker_waiting() {
     assert!(!stop(&mut controller, 0, 1) && !stop(&mut controller, 0, 2));
     assert!(stop(&mut controller, 5_000, 1));
     assert!(!stop(&mut controller, 5_000, 2) && !stop(&mut controller, 5_000, 3));
+}
+
+/// Six brokers that all host replicas. Brokers 1 and 4 share a rack, as do 2 and 5, and 3 and 6.
+fn cluster_in_racks() -> Controller {
+    let mut controller = cluster(0);
+    for (id, rack) in (1..).zip(["a", "b", "c", "a", "b", "c"]) {
+        let request = RegisterBroker { rack: Some(rack.into()), ..registration(id) };
+        controller.handle(0, Request::RegisterBroker(request));
+        controller.handle(0, Request::BrokerHeartbeat(heartbeat(&controller, id)));
+    }
+    create(&mut controller, "t", &[&[1, 2, 3], &[4, 5, 6]], &[("min.insync.replicas", "2")]);
+    controller
+}
+
+fn set_same_rack(controller: &mut Controller, resource: ConfigResource, value: &str) -> ErrorCode {
+    configs::alter(controller, resource, &[("ottla.permit.same.rack", AlterOp::Set, Some(value))]).1
+}
+
+#[test]
+fn the_cluster_default_or_else_the_file_lets_a_rack_restart_together() {
+    for (file, dynamic, is_granted) in [
+        (None, None, false),
+        (None, Some("true"), true),
+        (Some("true"), None, true),
+        (Some("true"), Some("false"), false),
+    ] {
+        let mut controller = cluster_in_racks();
+        controller
+            .config
+            .file
+            .extend(file.map(|value: &str| ("ottla.permit.same.rack".into(), value.into())));
+        assert!(matches!(ask(&mut controller, 0, 1), PermitReply::Granted { .. }));
+        if let Some(value) = dynamic {
+            assert_eq!(set_same_rack(&mut controller, ConfigResource::all_brokers(), value), ErrorCode::None);
+        }
+        assert!(matches!(ask(&mut controller, 0, 5), PermitReply::Refused(_)), "another rack");
+        let reply = ask(&mut controller, 0, 4);
+        assert_eq!(matches!(reply, PermitReply::Granted { .. }), is_granted, "{file:?}, {dynamic:?}");
+    }
+}
+
+#[test]
+fn restarting_a_rack_together_cannot_be_set_for_one_broker() {
+    let code = set_same_rack(&mut cluster_in_racks(), ConfigResource::broker(BrokerId(1)), "true");
+    assert_eq!(code, ErrorCode::InvalidRequest);
+}
+
+#[test]
+fn single_replicas_never_move_to_the_holder_of_a_permit() {
+    let mut controller = busy_cluster(3);
+    let keys = create(&mut controller, "single", &[&[1], &[1], &[1], &[1]], &[]);
+    assert!(matches!(ask(&mut controller, 0, 2), PermitReply::Granted { .. }));
+    let single_replica = Some(crate::permit::SingleReplicaPolicy::MoveAway);
+    controller.handle(0, Request::AskPermit(AcquirePermit { single_replica, ..AcquirePermit::for_test(1) }));
+    assert!(keys.iter().all(|key| partition(&controller, *key).adding == ids(&[3])));
 }

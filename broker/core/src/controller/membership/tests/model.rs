@@ -156,7 +156,13 @@ impl Model {
             matched: if self.behind.contains(&node) { 0 } else { 1000 },
             is_recently_active: self.is_live(node),
         });
-        QuorumStatus { leader: self.leader, term: 1, committed: 1000, last_index: 1000, members: members.collect() }
+        QuorumStatus {
+            leader: self.leader,
+            term: 1,
+            committed: 1000,
+            last_index: 1000,
+            members: members.collect(),
+        }
     }
 
     /// Takes the next step of the plan, and returns false if there is none.
