@@ -88,9 +88,8 @@ pub(super) fn has_pending_voters(image: &Image, joining: NodeId) -> bool {
     let voters = &image.membership().voters;
     let selection = nodes.select(voters, None, |_| true);
     let has_vacancy = nodes.staying_voters(voters) < selection.voters.len();
-    let can_spread = !nodes.are_spread(voters) && nodes.are_spread(&selection.voters);
     let is_replaced = |voter: &NodeId| voter.broker() == joining.broker() && *voter != joining;
-    has_vacancy || can_spread || voters.iter().any(is_replaced)
+    has_vacancy || improves_spread(&nodes, voters, &selection) || voters.iter().any(is_replaced)
 }
 
 /// True if the quorum has fewer voters than it will have once all registered brokers are running.
@@ -103,6 +102,11 @@ fn select(nodes: &Nodes<'_>, voters: &BTreeSet<NodeId>, status: &QuorumStatus) -
     let caught_up = status.members.iter().filter(|member| is_caught_up(member, status));
     let caught_up: BTreeSet<NodeId> = caught_up.map(|member| member.node).collect();
     nodes.select(voters, status.leader, |node| caught_up.contains(&node))
+}
+
+/// True if the loss of a rack can take the majority of `voters`, but not that of the selected ones.
+fn improves_spread(nodes: &Nodes<'_>, voters: &BTreeSet<NodeId>, selection: &Selection) -> bool {
+    !nodes.are_spread(voters) && !selection.voters.is_empty() && nodes.are_spread(&selection.voters)
 }
 
 /// The selected learner whose rack has the fewest voters.
@@ -119,9 +123,14 @@ fn next_departure(
     leader: NodeId,
     status: &QuorumStatus,
 ) -> Option<NodeId> {
-    let has_surplus = voters.len() > selection.seats;
+    // A broker that is being decommissioned keeps a seat that no other can take, unless it overfills its rack.
+    let blocks_spread = selection.voters.is_subset(voters) && improves_spread(nodes, voters, selection);
+    let has_surplus = voters.len() > selection.seats || blocks_spread;
     let unselected = voters.difference(&selection.voters).copied().filter(|node| *node != leader);
     let due = unselected.filter(|node| has_surplus || !nodes.is_registered(*node) || nodes.is_barred(*node));
+    // An unregistered voter may exit for good at any time, so no other vote is given up while it has one.
+    let has_unregistered = voters.iter().any(|node| *node != leader && !nodes.is_registered(*node));
+    let due = due.filter(|node| !has_unregistered || !nodes.is_registered(*node));
     let safe = due.filter(|node| keeps_majority(nodes, voters, *node, status));
     safe.max_by_key(|node| {
         (!nodes.may_vote(*node), !responds(*node, status), nodes.voters_in_rack_of(*node, voters))

@@ -4,7 +4,7 @@
 //! brokers. Nodes with only the broker role never vote. Neither kind counts towards the number of voters,
 //! whereas a barred broker does.
 
-use super::selection::{self, Availability, Candidate, Priority, Selection};
+use super::selection::{self, Availability, Candidate, Priority, Selection, UNKNOWN_RACK};
 use crate::metadata::record::Preference;
 use crate::metadata::{BrokerImage, Image, NodeId};
 use ottla_types::limits;
@@ -18,6 +18,7 @@ pub(super) struct Nodes<'a> {
     uncounted: BTreeSet<NodeId>,
     /// Nodes that are fenced only until the voters have changed.
     joining: BTreeSet<NodeId>,
+    has_racks: bool,
 }
 
 impl<'a> Nodes<'a> {
@@ -33,7 +34,8 @@ impl<'a> Nodes<'a> {
         if uncounted.len() == brokers.len() {
             uncounted = matching(&BrokerImage::is_broker_only);
         }
-        Self { image, brokers, uncounted, joining: joining.clone() }
+        let has_racks = brokers.values().any(|broker| broker.rack.is_some());
+        Self { image, brokers, uncounted, joining: joining.clone(), has_racks }
     }
 
     pub fn registered(&self) -> impl Iterator<Item = NodeId> {
@@ -63,7 +65,7 @@ impl<'a> Nodes<'a> {
         voters.iter().filter(|node| self.may_vote(**node)).count()
     }
 
-    /// Returns 0 for a node without a rack.
+    /// Returns 0 in a cluster without racks, and for an unregistered node.
     pub fn voters_in_rack_of(&self, node: NodeId, voters: &BTreeSet<NodeId>) -> usize {
         let Some(rack) = self.rack(node) else { return 0 };
         voters.iter().filter(|voter| self.rack(**voter) == Some(rack)).count()
@@ -154,7 +156,8 @@ impl<'a> Nodes<'a> {
     }
 
     fn rack(&self, node: NodeId) -> Option<&'a str> {
-        self.brokers.get(&node).copied()?.rack.as_deref()
+        let broker: &'a BrokerImage = self.brokers.get(&node)?;
+        self.has_racks.then(|| broker.rack.as_deref().unwrap_or(UNKNOWN_RACK))
     }
 }
 

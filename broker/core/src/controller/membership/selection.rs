@@ -1,7 +1,7 @@
 //! Chooses the voters among the nodes that may vote. The reasons are in decision 0008.
 //!
-//! Voters are *spread* if a majority of them remains without any one rack. A node without a rack shares a rack
-//! with no other node.
+//! Voters are *spread* if a majority of them remains without any one rack. In a cluster without racks,
+//! they always are.
 //!
 //! Invariants:
 //! - Running nodes get seats in the order of their [`Priority`], whatever their racks.
@@ -14,10 +14,14 @@ use std::collections::BTreeSet;
 /// The fewest voters that can be spread over racks.
 const MIN_SPREAD_SEATS: usize = 3;
 
+/// Stands for the rack of all nodes that have none, if others have one. No broker registers an empty name.
+pub(super) const UNKNOWN_RACK: &str = "";
+
 /// A node that may vote.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Candidate<'a> {
     pub node: NodeId,
+    /// `None` if no node of the cluster has a rack.
     pub rack: Option<&'a str>,
     pub priority: Priority,
     pub availability: Availability,
@@ -151,7 +155,7 @@ fn fill<'a>(
                 standing: if is_reserved(candidate) { Availability::Up } else { candidate.availability },
                 priority: candidate.priority,
                 overfills_rack: rack.is_some() && seats_of_rack >= seats / 2,
-                lacks_rack: rack.is_none(),
+                lacks_rack: rack == Some(UNKNOWN_RACK),
                 seats_of_rack,
                 availability: candidate.availability,
                 is_learner: !candidate.is_voter,

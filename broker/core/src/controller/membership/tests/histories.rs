@@ -144,9 +144,9 @@ struct Supply {
 
 /// Returns the racks, and the number of brokers that count towards the size of the quorum.
 fn supplies(model: &Model) -> (Vec<Supply>, usize) {
-    let all = model.image.brokers().values();
-    let are_all_cordoned = all.clone().all(|broker| broker.cordoned);
-    let counted: Vec<_> = all.filter(|broker| are_all_cordoned || !broker.cordoned).collect();
+    let all = || model.image.brokers().values();
+    let are_all_cordoned = all().all(|broker| broker.cordoned);
+    let counted: Vec<_> = all().filter(|broker| are_all_cordoned || !broker.cordoned).collect();
     let mut racks: BTreeMap<char, Supply> = BTreeMap::new();
     for broker in counted.iter().filter(|broker| broker.preference != Preference::Barred) {
         let supply = racks.entry(model.rack(broker.id.0)).or_default();

@@ -70,6 +70,7 @@ fn a_broker_without_a_rack_votes_only_if_the_known_racks_are_full() {
     let mut model = with_voters("--aabbc", &[0, 1, 2, 3, 4]);
     assert_eq!(model.settled_racks(), "aabbc", "the leader hands over");
     assert_eq!(Model::founded("aaabbb--").settled_racks(), "-aabb");
+    assert_eq!(Model::founded("----ab").settled_racks(), "-ab", "they may all be in one zone");
     assert_eq!(Model::founded("-a").settled_racks(), "-", "a sole voter has no reason to move");
 }
 
@@ -155,6 +156,10 @@ fn barred_and_drained_brokers_leave_the_others_spread() {
     model.cordon(3);
     assert_eq!(model.settled_racks(), "abc");
     assert!(model.settle().1.contains(&3));
+    let mut model = with_voters("abcaabc", &[0, 1, 2, 3, 4]);
+    (3..5).for_each(|id| model.cordon(id));
+    (5..7).for_each(|id| model.fence(id));
+    assert_eq!(model.settled_racks(), "abc", "drained brokers do not wait for their replacements");
 }
 
 #[test]
