@@ -19,6 +19,7 @@ from nemesis import KINDS, plan
 from nemesis import changes as _changes
 from nemesis import machine as _machine
 from nemesis import network as _network
+from nemesis import racks as _racks
 from nemesis.faults import FAULTS
 from nemesis.plan import CLIENT_KINDS, PROXY_KINDS
 from queues import Queues, has_queues
@@ -30,7 +31,7 @@ from world.world import HOSTS, STRANGER, World
 
 # The timeout is generous, because slowness on a busy machine must not fail a run.
 BACK_TIMEOUT = 240
-assert _changes and _machine and _network and set(KINDS) == set(FAULTS), "each kind has a fault"
+assert _changes and _machine and _network and _racks and set(KINDS) == set(FAULTS), "each kind has a fault"
 ALL_KINDS = [*KINDS, *CLIENT_KINDS, *PROXY_KINDS]
 # Transactions meet their own faults on a healthy cluster for this many seconds before the brokers' faults begin.
 HEAD_START = 10
@@ -40,7 +41,7 @@ def arguments():
     parser = argparse.ArgumentParser(prog="tests/chaos/run", description="Real brokers and clients under real faults.")
     parser.add_argument("--seconds", type=float, default=300, help="how long faults go on (300)")
     parser.add_argument("--seed", type=int, default=None, help="which faults, when; chosen if not given")
-    parser.add_argument("--brokers", type=int, choices=(3, 5), default=3, help="size of the cluster (3)")
+    parser.add_argument("--brokers", type=int, choices=(3, 4, 5, 6), default=3, help="size of the cluster, in three racks (3)")
     parser.add_argument("--faults", default="", help=f"only these, with commas between: {', '.join(ALL_KINDS)}")
     parser.add_argument("--every-fault", action="store_true", help="begin with each fault once, even if that takes longer than --seconds")
     parser.add_argument("--length", type=float, default=1.0, help="stretches the times of all faults (1)")
@@ -120,7 +121,8 @@ class Run:
             if why := cls.refusal(world):
                 self.not_possible[kind] = why
         due = set(self.options.kinds or KINDS) & set(KINDS) if self.options.every_fault else set()
-        for step in plan(self.options.seed, self.options.kinds, self.options.length, each_first=self.options.every_fault):
+        options = self.options
+        for step in plan(options.seed, options.kinds, options.length, each_first=options.every_fault, brokers=options.brokers):
             if time.monotonic() >= end and not due:
                 return
             due.discard(step.kind)

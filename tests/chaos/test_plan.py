@@ -5,6 +5,7 @@ import random
 
 from nemesis import KINDS, plan
 from nemesis.plan import AROUND, PROXY_KINDS, TO_BROKERS
+from nemesis.racks import failover_problem
 from world import links
 
 
@@ -40,6 +41,28 @@ def test_faults_overlap_only_when_nested():
     assert steps
     assert all(step.kind in TO_BROKERS and step.around in AROUND for step in steps)
     assert not any(step.around for step in itertools.islice(plan(1, ["kill"]), 50))
+
+
+def test_a_second_fault_overlaps_a_cut_off_coordinator_only_from_five_brokers():
+    for brokers, overlaps in [(3, False), (4, False), (5, True), (6, True)]:
+        steps = itertools.islice(plan(1, brokers=brokers), 2000)
+        assert any(step.around == "cut-coordinator" for step in steps) == overlaps
+
+
+def test_the_seed_of_the_short_run_loses_a_rack_a_coordinator_and_all_brokers():
+    steps = [(step.kind, step.around) for step in itertools.islice(plan(853196, brokers=5), 3)]
+    assert steps == [("kill-rack", None), ("kill", "cut-coordinator"), ("kill-all", None)]
+
+
+def test_the_loss_of_a_rack_is_survived_once_it_is_fenced_and_its_leaders_are_replaced():
+    def seen(brokers, leader, replicas):
+        return brokers, 2, {("t", 0): {"LeaderId": leader, "ReplicaNodes": replicas}}
+
+    assert failover_problem(seen({2, 3}, 2, [1, 2, 3]), [1, 4]) == ""
+    assert failover_problem(seen({2, 3}, -1, [1, 4]), [1, 4]) == ""
+    assert "fenced brokers [4]" in failover_problem(seen({2, 3, 4}, 2, [1, 2, 3]), [1, 4])
+    assert "t-0 has no leader" in failover_problem(seen({2, 3}, -1, [1, 2, 3]), [1, 4])
+    assert failover_problem(None, [1, 4])
 
 
 def test_a_cut_loses_everything_and_no_rule_nothing():

@@ -33,10 +33,6 @@ class Scale(Fault):
 
     wants_whole = True
 
-    @classmethod
-    def refusal(cls, world):
-        return "" if world.spare else "no spare brokers: all hosts belong to the cluster"
-
     def begin(self):
         cluster, new = self.world.cluster, list(self.world.spare)
         for number in new:

@@ -1,9 +1,16 @@
 """Faults of the network."""
 
+import time
+
+from world.cluster import SETTINGS
 from world.links import Rule, both_ways, table
 from world.network import CLIENTS
 
 from .faults import Fault, fault
+
+COORDINATOR_TOPICS = ("__consumer_offsets", "__transaction_state", "__share_group_state")
+# A coordinator stays cut off for this many seconds at least, so that it outlives its lease.
+STRANDED_SECONDS = SETTINGS["broker.session.timeout.ms"] / 1000 + 2
 
 
 class _Links(Fault):
@@ -62,6 +69,24 @@ class CutController(_Links):
         if self.dice.random() < 0.3:
             pairs = pairs[::2]
         return f"controller {controller} cut off from {others}, {len(pairs)} directions", table(pairs)
+
+
+@fault("cut-coordinator")
+class CutCoordinator(_Links):
+    """Isolates a coordinator from the other brokers, while its clients still reach it."""
+
+    def rules(self):
+        seen = self.world.cluster.metadata()
+        rows = seen[2] if seen else {}
+        coordinators = {row["LeaderId"] for (topic, _), row in rows.items() if topic in COORDINATOR_TOPICS}
+        members = self.members()
+        one = next((number for number in members if number in coordinators), members[0])
+        self.earliest_end = time.monotonic() + STRANDED_SECONDS
+        return f"coordinator {self.name(one)} cut off from brokers", table(both_ways([one], members))
+
+    def end(self):
+        time.sleep(max(0.0, self.earliest_end - time.monotonic()))
+        super().end()
 
 
 @fault("cut-clients")

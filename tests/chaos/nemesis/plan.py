@@ -8,11 +8,14 @@ KINDS = {
     "kill": ((1, 12), 3),
     "kill-two": ((1, 12), 2),
     "kill-all": ((0, 6), 2),
+    "kill-rack": ((1, 12), 2),
     "pause": ((1, 20), 3),
     "pause-long": ((40, 60), 0.3),
     "cut": ((3, 20), 3),
     "cut-one-way": ((3, 20), 3),
     "cut-controller": ((3, 20), 2),
+    "cut-coordinator": ((8, 20), 2),
+    "cut-rack": ((3, 20), 2),
     "cut-clients": ((3, 15), 1),
     "halves": ((3, 20), 2),
     "delay": ((5, 15), 1),
@@ -35,6 +38,8 @@ PROXY_KINDS = {"hold-requests": ((2, 6), 2), "repeat-requests": ((2, 4), 1), "dr
 # These faults may overlap. Faults that need a healthy cluster always run alone.
 TO_BROKERS = ("kill", "kill-two", "kill-all", "pause", "clock", "restart", "reassign")
 AROUND = ("cut", "cut-one-way", "cut-controller", "cut-clients", "halves", "delay", "loss", "disk-full", "disk-slow")
+# A majority has to replace a coordinator that is cut off, and a second fault would take the majority of three.
+AROUND_FROM_FIVE_BROKERS = (*AROUND, "cut-coordinator")
 
 
 @dataclass(frozen=True)
@@ -49,7 +54,7 @@ class Step:
     around: str | None = None
 
 
-def plan(seed, kinds=None, length=1.0, table=KINDS, each_first=False):
+def plan(seed, kinds=None, length=1.0, table=KINDS, each_first=False, brokers=3):
     """Steps of a table without end, or none if `kinds` has none of the table.
 
     Kinds that are named are equally frequent; `length` stretches all times. With `each_first`, the plan begins with
@@ -67,11 +72,12 @@ def plan(seed, kinds=None, length=1.0, table=KINDS, each_first=False):
             rest=dice.choice([0.0, 1.0, dice.uniform(1, 8)]) * length,
             wait=dice.random() < 0.5,
             seed=dice.getrandbits(32),
-            around=_around(kind, names, dice),
+            around=_around(kind, names, dice, brokers),
         )
 
 
-def _around(kind, names, dice):
-    possible = [name for name in AROUND if name in names]
+def _around(kind, names, dice, brokers):
+    enclosing = AROUND_FROM_FIVE_BROKERS if brokers >= 5 else AROUND
+    possible = [name for name in enclosing if name in names]
     chosen = dice.choice(possible) if possible else None
     return chosen if dice.random() < 0.35 and kind in TO_BROKERS else None

@@ -10,6 +10,7 @@ from . import tls
 from .network import Network, address
 
 PORT = 9092
+RACKS = "abc"
 SETTINGS = {
     **SHARED,
     "ottla.cluster.id": CLUSTER_ID,
@@ -28,18 +29,19 @@ SETTINGS = {
 
 
 class Broker(Ottla):
-    """A broker on a host of its own."""
+    """A broker on a host of its own. Hosts 1, 2, 3, 4 and so on are in the racks a, b, c, a and so on."""
 
     def __init__(self, host, folder, disk, clock, settings):
         super().__init__(settings, folder=folder, data_dirs=[disk.data], node_id=host)
         self.host, self.disk, self.clock = host, disk, clock
+        self.rack = RACKS[(host - 1) % len(RACKS)]
         self.bootstrap = f"{address(host)}:{PORT}"
         self.tls = tls.context()
         self.is_stopped = False
 
     def properties(self):
         http = {"ottla.http.listener": f"{address(self.host)}:9644"}
-        return {**super().properties(), **http, **tls.broker_settings(self.bootstrap)}
+        return {**super().properties(), "broker.rack": self.rack, **http, **tls.broker_settings(self.bootstrap)}
 
     def command(self):
         return [*Network.inside(self.host), *super().command()]
@@ -71,6 +73,14 @@ class Cluster:
     def running(self):
         """Members that run and are not stopped by a signal."""
         return [number for number in sorted(self.members) if self.brokers[number].is_running and not self.brokers[number].is_stopped]
+
+    def in_rack(self, rack):
+        """The members in a rack."""
+        return [number for number in sorted(self.members) if self.brokers[number].rack == rack]
+
+    def without(self, lost):
+        """The same cluster, in which only the members other than `lost` are asked."""
+        return Cluster(self.brokers, self.members - set(lost))
 
     def ask(self, api, body, version=None, timeout=3):
         """The answer of the first member that gives one, or nothing."""

@@ -11,23 +11,25 @@ from . import clock, disk, tls
 from .cluster import SETTINGS, Broker, Cluster
 from .network import Network
 
-HOSTS = range(1, 6)
+HOSTS = range(1, 9)
+SPARE_HOSTS = 2
 STRANGER = 9
 STOP_TIMEOUT = 150.0
 
 
 class World:
-    """Hosts 1 to 5 with disks and clocks, of which the first `size` are members from the start, and one stranger."""
+    """Hosts with disks and clocks: `size` members, two spare ones for scaling, and one stranger."""
 
     def __init__(self, folder, size, seed, note):
         self.folder, self.note = Path(folder), note
         self.topic, self.partitions = "chaos", 6
-        self.network = Network([*HOSTS, STRANGER], seed)
+        hosts = HOSTS[: size + SPARE_HOSTS]
+        self.network = Network([*hosts, STRANGER], seed)
         self.library = clock.build(self.folder)
         addresses = ",".join(f"{Network.address(host)}:9092" for host in range(1, size + 1))
         settings = {**SETTINGS, "controller.quorum.bootstrap.servers": addresses}
-        brokers = {host: self._broker(host, settings) for host in HOSTS}
-        self.spare = [host for host in HOSTS if host > size] if size == 3 else []
+        brokers = {host: self._broker(host, settings) for host in hosts}
+        self.spare = list(hosts[size:])
         self.cluster = Cluster(brokers, range(1, size + 1))
         self._stranger = None
         self.ended_by_themselves = []
