@@ -388,6 +388,14 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaclusterstalled
           summary: 'The spec of cluster {{ $labels.cluster }} cannot be applied'
+      - alert: OttlaClaimDeleted
+        expr: max by (namespace, cluster) (ottla_operator_cluster_problem{problem="claim_deleted"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaclaimdeleted
+          summary: 'A volume claim of cluster {{ $labels.cluster }} was deleted'
+          description: The volume lasts only as long as its pod. Do not delete or evict that pod.
       - alert: OttlaTopicNotReady
         expr: max by (namespace, cluster) (ottla_operator_topics_not_ready) > 0
         for: 15m

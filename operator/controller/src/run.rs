@@ -22,7 +22,7 @@ use futures::future::{BoxFuture, Shared};
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, SinkExt, Stream, StreamExt};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use kube::api::Api;
 use kube::core::PartialObjectMeta;
 use kube::runtime::controller::{Action, Config as ControllerConfig};
@@ -223,6 +223,7 @@ fn clusters(
     let known = controller.store();
     let results = controller
         .reconcile_on(watch_children::<Pod>(context, namespace))
+        .reconcile_on(watch_children::<PersistentVolumeClaim>(context, namespace))
         .reconcile_on(watch_children::<StatefulSet>(context, namespace))
         .run(cluster::reconcile, |_, error, _| retry(error, DEBOUNCE), context.clone());
     let (context, last) = (context.clone(), context.clone());

@@ -5,6 +5,7 @@
 mod any_resource;
 mod api_faults;
 mod console;
+mod deleted_claims;
 mod fake;
 mod groups;
 mod marks;
@@ -12,6 +13,7 @@ mod mirrors;
 mod secrets;
 mod termination;
 mod users;
+mod zones;
 
 use fake::{Fixture, fixture};
 use futures::stream::FuturesUnordered;

@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 /// Kafka configuration values by key.
 pub type Properties = BTreeMap<String, String>;
 
+/// The broker setting with which brokers of one rack get restart permits together.
+pub(crate) const PERMIT_SAME_RACK: &str = "ottla.permit.same.rack";
 /// This exceeds any cluster size, so brokers with empty volumes can never bootstrap a second quorum.
 const UNREACHABLE_FOUNDING_BROKERS: i32 = 1000;
 /// The part of the termination grace period that is reserved for the shutdown, after the wait for a permit.

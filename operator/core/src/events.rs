@@ -57,6 +57,10 @@ pub fn between(before: &ClusterStatus, after: &ClusterStatus) -> Vec<Event> {
     {
         events.push(warning(&stalled.reason, &stalled.message));
     }
+    // The Event of a stall already has this message.
+    if let Some(risk) = flipped("VolumesAtRisk").filter(|_| stalled.is_none()) {
+        events.push(warning(&risk.reason, &risk.message));
+    }
     for broker in &after.brokers {
         if let Some(problem) = &broker.problem
             && !before.brokers.iter().any(|known| known.id == broker.id && known.problem.is_some())

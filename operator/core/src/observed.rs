@@ -119,10 +119,22 @@ pub struct PodView {
     pub has_volume_finalizer: bool,
     /// The value of the label `spec.rack.topologyKey`.
     pub rack: Option<String>,
+    /// The rack of the pod's node, which is looked up only for a scheduled pod without `rack`.
+    pub node_rack: Option<NodeRack>,
     /// The recovery task with which the pod was created.
     pub recovery: Option<RecoveryTask>,
     /// The result of that task, once the pod has done its part.
     pub volume_report: Option<VolumeReport>,
+}
+
+/// The label `spec.rack.topologyKey` of a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NodeRack {
+    Known(String),
+    /// The node lacks the label.
+    Unlabelled,
+    /// The operator may not read nodes.
+    Unreadable,
 }
 
 /// The observed state of a broker's PersistentVolumeClaim.

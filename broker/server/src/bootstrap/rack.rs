@@ -2,14 +2,15 @@
 //!
 //! On Kubernetes a pod's zone is known only after scheduling, and appears in `ottla.rack.file` while the
 //! broker starts. The rack is cached in the first log directory, so that a restart does not depend on the
-//! operator.
+//! operator. The file takes precedence, because a volume can follow its pod to another zone.
 
 use crate::config::BrokerConfig;
 use ottla_storage::{Disk, Durability, replace_file};
-use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
-/// How long a broker without a cached rack waits for the rack file.
+/// How long the start of a broker waits for the rack file.
 const RACK_FILE_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const CACHE_FILE: &str = "rack";
@@ -17,18 +18,16 @@ const CACHE_FILE: &str = "rack";
 /// Sets the rack from `ottla.rack.file`, falling back to the cached one.
 pub async fn resolve(mut config: BrokerConfig, disk: &dyn Disk) -> BrokerConfig {
     let Some(file) = config.rack_file.clone().filter(|_| config.rack.is_none()) else { return config };
-    let cached = cache_path(&config).and_then(|path| first_line(disk.read_all(&path)));
-    let deadline = Instant::now() + if cached.is_some() { Duration::ZERO } else { RACK_FILE_TIMEOUT };
-    config.rack = loop {
-        // The rack file is configuration on a read-only mount, whereas `Disk` opens files for writing.
-        match first_line(std::fs::read(&file)) {
-            Some(rack) => break Some(rack),
-            None if Instant::now() >= deadline => break cached,
-            None => tokio::time::sleep(POLL_INTERVAL).await,
-        }
-    };
+    if let Ok(rack) = tokio::time::timeout(RACK_FILE_TIMEOUT, await_rack(&file)).await {
+        tracing::info!(rack, "rack resolved");
+        config.rack = Some(rack);
+        return config;
+    }
+    config.rack = cache_path(&config).and_then(|path| first_line(disk.read_all(&path)));
     match &config.rack {
-        Some(rack) => tracing::info!(rack, "rack resolved"),
+        Some(rack) => {
+            tracing::warn!(file = %file.display(), rack, "no rack in the rack file: starting with the previous one")
+        }
         None => tracing::warn!(file = %file.display(), "no rack in the rack file: starting without one"),
     }
     config
@@ -36,11 +35,37 @@ pub async fn resolve(mut config: BrokerConfig, disk: &dyn Disk) -> BrokerConfig 
 
 /// Caches the rack for the next start. The log directories must exist.
 pub fn cache(config: &BrokerConfig, disk: &dyn Disk) {
-    let (Some(rack), Some(path)) = (&config.rack, cache_path(config).filter(|_| config.rack_file.is_some()))
-    else {
-        return;
-    };
-    if first_line(disk.read_all(&path)).as_ref() != Some(rack)
+    if let Some(rack) = &config.rack {
+        store(config, disk, rack);
+    }
+}
+
+/// Caches a rack that reaches the file after the start. One restart then corrects the broker's rack, even if
+/// the file is late again.
+pub fn cache_late(config: Arc<BrokerConfig>, disk: Arc<dyn Disk>) -> Option<impl Future<Output = ()>> {
+    let file = config.rack_file.clone()?;
+    Some(async move {
+        let rack = await_rack(&file).await;
+        if config.rack.as_ref() != Some(&rack) {
+            tracing::warn!(rack, "the rack file names another rack than the broker started with");
+            store(&config, &*disk, &rack);
+        }
+    })
+}
+
+async fn await_rack(file: &Path) -> String {
+    loop {
+        // The rack file is configuration on a read-only mount, whereas `Disk` opens files for writing.
+        if let Some(rack) = first_line(std::fs::read(file)) {
+            return rack;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn store(config: &BrokerConfig, disk: &dyn Disk, rack: &str) {
+    let Some(path) = cache_path(config).filter(|_| config.rack_file.is_some()) else { return };
+    if first_line(disk.read_all(&path)).as_deref() != Some(rack)
         && let Err(error) = replace_file(disk, &path, format!("{rack}\n").as_bytes(), Durability::Cached)
     {
         tracing::warn!(%error, "cannot cache the rack");
@@ -62,12 +87,31 @@ mod tests {
     use super::*;
     use crate::config::Sources;
     use ottla_storage::FsDisk;
-    use std::path::Path;
 
     fn config(dir: &Path, more: &[&str]) -> BrokerConfig {
         let mut flags = vec![format!("log.dirs={}", dir.display())];
         flags.extend(more.iter().map(|flag| (*flag).to_owned()));
         BrokerConfig::load(&Sources { flags, ..Sources::default() }).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_broker_that_moved_waits_for_its_new_rack_and_remembers_a_late_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("zone");
+        let setting = format!("ottla.rack.file={}", file.display());
+        std::fs::write(dir.path().join(CACHE_FILE), "z1\n").unwrap();
+        let label_after = async |delay, rack| {
+            tokio::time::sleep(delay).await;
+            std::fs::write(&file, rack).unwrap();
+        };
+        let start = resolve(config(dir.path(), &[&setting]), &FsDisk);
+        let (moved, ()) = tokio::join!(start, label_after(POLL_INTERVAL, "z2"));
+        assert_eq!(moved.rack.as_deref(), Some("z2"));
+
+        std::fs::write(&file, "").unwrap();
+        let late = cache_late(Arc::new(moved), Arc::new(FsDisk)).unwrap();
+        tokio::join!(late, label_after(POLL_INTERVAL, "z3"));
+        assert_eq!(std::fs::read_to_string(dir.path().join(CACHE_FILE)).unwrap(), "z3\n");
     }
 
     #[tokio::test]

@@ -150,6 +150,9 @@ impl Broker {
         let mode = discovery::discover(&config, &host.disk, &peers, &founding).await?;
         let dirs = Arc::new(open_dirs(&config, partition_dirs, &host, &mode)?);
         rack::cache(&config, &*host.disk);
+        if let Some(late_rack) = rack::cache_late(config.clone(), host.disk.clone()) {
+            tasks.spawn(pooled(late_rack));
+        }
         peers.set_cluster_id(dirs.cluster_id());
 
         let identity = Identity::new(&dirs);

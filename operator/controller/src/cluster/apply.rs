@@ -4,12 +4,10 @@
 //! state and the restart permit, never on another step of the same plan.
 
 use super::observe::Observation;
-use super::{image_check, objects, restart, services, volumes, write_status};
+use super::{image_check, objects, racks, restart, services, volumes, write_status};
 use crate::brokers::{Brokers, ConfigChange};
 use crate::context::{Context, ReconcileError};
-use k8s_openapi::api::core::v1::{Node, Pod};
-use kube::ResourceExt;
-use kube::api::Api;
+use k8s_openapi::api::core::v1::Pod;
 use ottla_operator_core::cluster::{Cluster, ClusterStatus};
 use ottla_operator_core::names;
 use ottla_operator_core::objects::StatefulSetShape;
@@ -34,7 +32,7 @@ pub(super) async fn apply(
     // Permits take all brokers out of the bootstrap Service, so they are held only if the brokers can be
     // stopped.
     let cannot_hibernate = plan.disruption == Some(Disruption::Hibernate)
-        && record(&mut outcome, objects::scale(context, cluster, observation, 0, true).await)?.is_none();
+        && record(&mut outcome, check_hibernation(context, cluster, observation).await)?.is_none();
     let mut steps = plan.steps.clone();
     if cannot_hibernate {
         steps.retain(|step| *step != Step::PermitAll);
@@ -54,7 +52,7 @@ pub(super) async fn apply(
             can_start_pods && apply_set(context, cluster, observation, shape, &mut outcome).await?;
         match &plan.disruption {
             Some(Disruption::Restart(choices)) if is_current => {
-                let result = restart::first_permitted(context, cluster, observation, choices).await;
+                let result = restart::permitted(context, cluster, observation, choices).await;
                 outcome.wait = record(&mut outcome, result)?.flatten();
             }
             None if is_current && plan.recreates_set => {
@@ -70,6 +68,18 @@ pub(super) async fn apply(
         }
     }
     Ok(outcome)
+}
+
+/// Checks that Kubernetes would stop all pods, and would keep their volumes.
+async fn check_hibernation(
+    context: &Context,
+    cluster: &Cluster,
+    observation: &Observation,
+) -> Result<(), ReconcileError> {
+    for &broker in observation.pods.keys() {
+        volumes::check_kept(context, cluster, observation, broker).await?;
+    }
+    objects::scale(context, cluster, observation, 0, true).await
 }
 
 /// Records a failure in `outcome`. A lost Lease or a concurrent change ends the reconciliation instead.
@@ -177,7 +187,7 @@ async fn apply_step(
         Step::ReleasePermit { broker, epoch } => {
             context.write("release", admin()?.release_permit(*broker, *epoch)).await
         }
-        Step::LabelRack { pod, node } => label_rack(context, cluster, pod, node).await,
+        Step::LabelRack { pod, uid, rack } => racks::label_pod(context, cluster, pod, uid, rack).await,
         Step::DeleteService { name, uid } => services::delete(context, cluster, name, uid).await,
         Step::AdvanceCa(kind) => secrets()?.advance_ca(context, cluster, *kind, observation.now).await,
         Step::SetCaOwner(kind) => secrets()?.set_owner(context, cluster, *kind).await,
@@ -282,18 +292,4 @@ async fn raise_features(
     let each: Vec<String> = levels.iter().map(|(name, level)| format!("{name} to {level}")).collect();
     context.events.normal(cluster, "FeaturesRaised", &format!("raised {}", each.join(" and "))).await;
     Ok(())
-}
-
-async fn label_rack(
-    context: &Context,
-    cluster: &Cluster,
-    pod: &str,
-    node: &str,
-) -> Result<(), ReconcileError> {
-    let Some(rack) = cluster.spec.rack.as_ref().filter(|_| context.read_nodes) else { return Ok(()) };
-    let nodes: Api<Node> = Api::all(context.client.clone());
-    let Some(node) = nodes.get_opt(node).await? else { return Ok(()) };
-    let Some(zone) = node.labels().get(&rack.topology_key) else { return Ok(()) };
-    let patch = json!({"metadata": {"labels": {&rack.topology_key: zone}}});
-    context.merge(&context.api::<Pod>(cluster), pod, patch).await
 }

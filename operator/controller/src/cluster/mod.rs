@@ -7,6 +7,7 @@ mod image_check;
 mod lost_node;
 mod objects;
 mod observe;
+mod racks;
 mod restart;
 mod services;
 mod termination;

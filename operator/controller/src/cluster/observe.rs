@@ -2,7 +2,7 @@
 
 use super::certificates::{self, Secrets};
 use super::objects::name_conflict;
-use super::{diagnose, image_check, lost_node, services};
+use super::{diagnose, image_check, lost_node, racks, services};
 use crate::brokers::{Brokers, Target};
 use crate::context::{Context, ReconcileError, key};
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -90,6 +90,7 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
     for result in [
         services::read_routes(context, cluster, &mut observation.services).await,
         diagnose::read_events(context, cluster, &mut observation).await,
+        racks::read_nodes(context, cluster, &mut observation).await,
         lost_node::detect(context, cluster, &pods, &claims, &mut observation).await,
     ] {
         match result {
@@ -281,7 +282,10 @@ pub(super) fn pod_view(pod: &Pod, topology: Option<&str>) -> PodView {
         node_ip: status.and_then(|status| status.host_ip.clone()),
         inter_broker: InterBroker::from_annotation(annotation(names::INTER_BROKER).as_deref()),
         certificates_hash: annotation(names::CERTIFICATES_HASH),
-        rack: topology.and_then(|key| pod.metadata.labels.as_ref()?.get(key).cloned()),
+        rack: topology
+            .and_then(|key| pod.metadata.labels.as_ref()?.get(key).cloned())
+            .filter(|rack| !rack.is_empty()),
+        node_rack: None,
     }
 }
 

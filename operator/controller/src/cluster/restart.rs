@@ -1,4 +1,4 @@
-//! Restarts one broker: obtains its permit, reads its pod again, and deletes the pod with preconditions on
+//! Restarts a broker: obtains its permit, reads its pod again, and deletes the pod with preconditions on
 //! uid and `resourceVersion`. An error or a timeout never counts as a permit.
 
 use super::observe::{Observation, pod_view};
@@ -24,6 +24,9 @@ pub(super) async fn without_quorum(
     observation: &Observation,
     brokers: &[i32],
 ) -> Result<(), ReconcileError> {
+    for &broker in brokers {
+        volumes::check_kept(context, cluster, observation, broker).await?;
+    }
     let api = context.api::<Pod>(cluster);
     for pod in brokers.iter().filter_map(|broker| observation.pods.get(broker)) {
         let (uid, resource_version) = (Some(pod.uid.clone()), Some(pod.resource_version.clone()));
@@ -35,27 +38,37 @@ pub(super) async fn without_quorum(
     Ok(())
 }
 
-/// Restarts the first of `choices` that gets a permit. If none does, returns the first refusal.
-pub(super) async fn first_permitted(
+/// The reason why a broker was not restarted.
+type Wait = (WaitReason, String);
+
+/// Restarts the first of `choices` that gets a permit, and then the others of its zone that get one. If none
+/// does, returns the first refusal.
+pub(super) async fn permitted(
     context: &Context,
     cluster: &Cluster,
     observation: &Observation,
     choices: &[Restart],
-) -> Result<Option<(WaitReason, String)>, ReconcileError> {
+) -> Result<Option<Wait>, ReconcileError> {
     let mut reason = None;
-    for choice in choices {
-        // A broker with a permit is not ready, so none is requested for a deletion that admission refuses.
-        context.api::<Pod>(cluster).delete(&choice.pod, &DeleteParams::default().dry_run()).await?;
-        if choice.replaces_volume {
-            volumes::check_deletable(context, cluster, &names::claim(&cluster.name_any(), choice.broker))
-                .await?;
-        }
-        match permit(context, observation, choice).await? {
-            Ok(epoch) => return delete(context, cluster, observation, choice, epoch).await,
+    for (index, choice) in choices.iter().enumerate() {
+        let epoch = match permit(context, cluster, observation, choice).await? {
+            Ok(epoch) => epoch,
             Err(refused) => {
                 reason.get_or_insert(refused);
+                continue;
+            }
+        };
+        if let Some(wait) = delete(context, cluster, observation, choice, epoch).await? {
+            return Ok(Some(wait));
+        }
+        let later = choices.iter().skip(index + 1);
+        for other in later.filter(|other| other.zone.is_some() && other.zone == choice.zone) {
+            // A broker that is refused now gets its turn once these are back.
+            if let Ok(epoch) = permit(context, cluster, observation, other).await? {
+                delete(context, cluster, observation, other, epoch).await?;
             }
         }
+        return Ok(None);
     }
     Ok(reason)
 }
@@ -63,9 +76,15 @@ pub(super) async fn first_permitted(
 /// Returns the epoch of the permit (`None` if no permit is needed), or the reason for its refusal.
 async fn permit(
     context: &Context,
+    cluster: &Cluster,
     observation: &Observation,
     choice: &Restart,
-) -> Result<Result<Option<i64>, (WaitReason, String)>, ReconcileError> {
+) -> Result<Result<Option<i64>, Wait>, ReconcileError> {
+    // A broker with a permit is not ready, so none is requested for a deletion that admission refuses.
+    context.api::<Pod>(cluster).delete(&choice.pod, &DeleteParams::default().dry_run()).await?;
+    if choice.replaces_volume {
+        volumes::check_deletable(context, cluster, &names::claim(&cluster.name_any(), choice.broker)).await?;
+    }
     let Some(broker_epoch) = choice.broker_epoch else { return Ok(Ok(None)) };
     let Some(admin) = &observation.admin else {
         return Ok(Err((WaitReason::BrokersUnreachable, "the brokers are unreachable".to_owned())));
@@ -98,11 +117,13 @@ async fn delete(
     observation: &Observation,
     choice: &Restart,
     permit: Option<i64>,
-) -> Result<Option<(WaitReason, String)>, ReconcileError> {
+) -> Result<Option<Wait>, ReconcileError> {
     let namespace = cluster.namespace().unwrap_or_default();
     let pods: Api<Pod> = Api::namespaced(context.client.clone(), &namespace);
     let deleted = match pods.get_opt(&choice.pod).await? {
-        Some(pod) if is_unchanged(&pod, choice) => delete_pod(context, pod, choice).await,
+        Some(pod) if is_unchanged(&pod, choice) => {
+            delete_pod(context, cluster, observation, pod, choice).await
+        }
         _ => Err(ReconcileError::Brokers(format!(
             "pod {} changed after it was observed; retrying",
             choice.pod
@@ -132,7 +153,14 @@ async fn delete(
     }
 }
 
-async fn delete_pod(context: &Context, mut pod: Pod, choice: &Restart) -> Result<(), ReconcileError> {
+async fn delete_pod(
+    context: &Context,
+    cluster: &Cluster,
+    observation: &Observation,
+    mut pod: Pod,
+    choice: &Restart,
+) -> Result<(), ReconcileError> {
+    volumes::check_kept(context, cluster, observation, choice.broker).await?;
     if choice.replaces_volume {
         pod = volumes::add_finalizer(context, &pod).await?;
     }
@@ -149,7 +177,7 @@ fn is_unchanged(pod: &Pod, choice: &Restart) -> bool {
     is_same && (choice.broker_epoch.is_some() || now.resource_version == choice.resource_version)
 }
 
-fn refusal(broker: i32, reasons: &Reasons) -> (WaitReason, String) {
+fn refusal(broker: i32, reasons: &Reasons) -> Wait {
     let wait = match reasons.named.first().map(|reason| reason.kind) {
         Some(ReasonKind::OtherPermit) => WaitReason::OtherPermit,
         Some(ReasonKind::Quorum) => WaitReason::Quorum,

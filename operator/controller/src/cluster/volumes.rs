@@ -1,5 +1,6 @@
 //! Requests that change claims, and the pods that hold them.
 
+use super::observe::Observation;
 use crate::context::{Context, ReconcileError, ignore_not_found};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
@@ -75,6 +76,26 @@ pub(super) async fn check_deletable(
     name: &str,
 ) -> Result<(), ReconcileError> {
     context.api::<PersistentVolumeClaim>(cluster).delete(name, &DeleteParams::default().dry_run()).await?;
+    Ok(())
+}
+
+/// Checks that the claim of `broker` was not deleted after the observation, on which the plan to stop its pod
+/// rests.
+pub(super) async fn check_kept(
+    context: &Context,
+    cluster: &Cluster,
+    observation: &Observation,
+    broker: i32,
+) -> Result<(), ReconcileError> {
+    let Some(observed) = observation.claims.get(&broker).filter(|claim| !claim.is_terminating) else {
+        return Ok(());
+    };
+    let current = context.api::<PersistentVolumeClaim>(cluster).get_opt(&observed.name).await?;
+    if current.is_some_and(|claim| claim.metadata.deletion_timestamp.is_some()) {
+        return Err(
+            format!("claim {} was deleted after it was observed, so its pod is kept", observed.name).into()
+        );
+    }
     Ok(())
 }
 

@@ -48,7 +48,7 @@ struct Counts {
 
 const CLUSTER_LABELS: [&str; 2] = ["namespace", "cluster"];
 /// The values of the label `problem`.
-const PROBLEMS: [&str; 3] = ["down", "not_ready", "stalled"];
+const PROBLEMS: [&str; 4] = ["down", "not_ready", "stalled", "claim_deleted"];
 
 impl Metrics {
     /// Creates and registers all metrics.
@@ -207,8 +207,9 @@ impl Metrics {
             && status.cluster_id.is_some()
             && status.controller.is_none()
             && !status.brokers.iter().any(|broker| broker.ready);
+        let is = |kind| conditions::is_true(&status.conditions, kind);
         for (problem, applies) in
-            PROBLEMS.into_iter().zip([is_down, not_ready, conditions::is_true(&status.conditions, "Stalled")])
+            PROBLEMS.into_iter().zip([is_down, not_ready, is("Stalled"), is("VolumesAtRisk")])
         {
             self.cluster_problem.with_label_values(&[cluster.0, cluster.1, problem]).set(applies.into());
         }

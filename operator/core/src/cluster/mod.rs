@@ -7,6 +7,7 @@ mod listeners;
 mod pods;
 mod rebalance;
 mod recovery;
+mod rollout;
 mod security;
 mod services;
 mod status;
@@ -23,6 +24,7 @@ pub use listeners::{
 pub use pods::{DisruptionBudget, EvictionPolicy, NetworkPolicySpec, PodTemplate};
 pub use rebalance::{Rebalance, RebalancePhase, RebalanceState, RebalanceStatus};
 pub use recovery::{Recovery, RecoveryAction, RecoveryPhase, RecoveryPlan, RecoveryStatus, VolumeReport};
+pub use rollout::{RestartUnit, Rollout, SingleReplica};
 pub use security::{Authorization, CaSpec, IssuerRef, Tls};
 pub use services::{IpFamily, IpFamilyPolicy, ServiceTemplate, Services};
 pub use status::{
@@ -34,7 +36,6 @@ pub use storage::{Retention, RetentionPolicy, Storage, UpdateStrategy};
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use kube::{CustomResource, KubeSchema};
 use ottla_types::security::SecurityProtocol;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -251,6 +252,10 @@ impl ClusterSpec {
     }
 }
 
+const fn yes() -> bool {
+    true
+}
+
 fn default_replicas() -> i32 {
     3
 }
@@ -272,8 +277,8 @@ fn default_resources() -> ResourceRequirements {
 pub struct Rack {
     /// Pod label whose value is the broker's rack. Kubernetes 1.35 and later sets
     /// `topology.kubernetes.io/zone` on pods. Otherwise the operator copies the label from the node, which
-    /// requires the chart value `operator.readNodes`. A new broker waits a few seconds for the label and then
-    /// stores its rack.
+    /// requires the chart value `operator.readNodes`. A broker that started without the label, or with another
+    /// rack, is restarted.
     #[serde(default = "default_topology_key")]
     #[schemars(length(min = 1, max = 317))]
     pub topology_key: String,
@@ -281,61 +286,4 @@ pub struct Rack {
 
 fn default_topology_key() -> String {
     "topology.kubernetes.io/zone".to_owned()
-}
-
-/// Controls rolling restarts and partition reassignments.
-#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
-pub struct Rollout {
-    /// The operator restarts no broker while this is set; all other reconciliation continues.
-    #[serde(default)]
-    pub paused: bool,
-    /// Policy for partitions with a single replica, which are offline while their broker restarts. `Allow`
-    /// restarts the broker anyway, `Refuse` blocks the restart, and `MoveAway` reassigns them first.
-    #[serde(default)]
-    pub single_replica: SingleReplica,
-    /// Whether existing partitions are rebalanced onto new brokers after a scale-up.
-    #[serde(default = "yes")]
-    pub spread: bool,
-    /// Maximum number of concurrent partition reassignments during scaling.
-    #[serde(default = "default_max_moves")]
-    #[schemars(range(min = 1, max = 1000))]
-    pub max_moves: i32,
-    /// Rate at which each broker sends and receives the replicas that are moved. The default is 10 MiB a
-    /// second. Moves are throttled only from `ottla.metadata.version` 4.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 1_000_000_000_000_i64))]
-    pub move_bytes_per_second: Option<i64>,
-}
-
-impl Default for Rollout {
-    fn default() -> Self {
-        Self {
-            paused: false,
-            single_replica: SingleReplica::default(),
-            spread: true,
-            max_moves: default_max_moves(),
-            move_bytes_per_second: None,
-        }
-    }
-}
-
-const fn yes() -> bool {
-    true
-}
-
-const fn default_max_moves() -> i32 {
-    20
-}
-
-/// Policy for restarting a broker that hosts the only replica of a partition.
-#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum SingleReplica {
-    /// The broker restarts, and these partitions are offline for a few seconds.
-    #[default]
-    Allow,
-    /// The restart waits until these partitions have more replicas or are deleted.
-    Refuse,
-    /// These partitions are first reassigned to other brokers.
-    MoveAway,
 }

@@ -76,8 +76,9 @@ pub struct ClusterStatus {
     /// Dynamic settings that the operator manages. Each is reset when it is removed from `spec.config`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dynamic_config_keys: Vec<String>,
-    /// Ready, Healthy, Progressing and ConfigurationApplied. Stalled, Quiesced and FeaturesHeldBack are
-    /// present only while they are true, and RollbackPossible only after a change of the image.
+    /// Ready, Healthy, Progressing and ConfigurationApplied. Stalled, Quiesced, VolumesAtRisk and
+    /// FeaturesHeldBack are present only while they are true, and RollbackPossible only after a change of the
+    /// image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -175,6 +176,9 @@ pub struct BrokerPodStatus {
     /// Software version that the broker reports, or else the tag of its image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
+    /// Rack with which the broker is registered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rack: Option<String>,
     /// Whether the pod is ready.
     #[serde(default)]
     pub ready: bool,

@@ -4,7 +4,7 @@
 //! cluster is therefore founded only with the votes of all brokers, and a broker with data never votes.
 
 use super::size::Size;
-use super::{Disruption, Plan};
+use super::{Disruption, Plan, deleted_claims};
 use crate::observed::Observed;
 
 /// The number of brokers that must be running and empty, or `None` if the cluster already exists.
@@ -20,6 +20,7 @@ pub(super) fn can_shrink(observed: &Observed<'_>) -> bool {
     !observed.is_founded()
         && !spec.storage.ephemeral
         && !observed.pods.values().any(|pod| pod.is_ready)
+        && deleted_claims::at_risk(observed).is_empty()
         && !observed.claims.range(spec.replicas..).any(|(_, claim)| claim.is_bound)
 }
 

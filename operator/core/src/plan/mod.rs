@@ -6,6 +6,7 @@
 
 mod certificates;
 mod claims;
+mod deleted_claims;
 mod features;
 mod founding;
 mod image_check;
@@ -14,6 +15,7 @@ mod listeners;
 mod move_plans;
 mod moves;
 mod operation;
+mod racks;
 mod rebalance;
 mod recovery;
 mod replace;
@@ -22,6 +24,7 @@ mod settings;
 mod size;
 #[cfg(test)]
 mod tests;
+mod zone_restarts;
 
 pub use listener_faults::ListenerFault;
 pub use move_plans::limits as move_limits;
@@ -49,6 +52,8 @@ pub struct Plan {
     pub invalid: Vec<FieldError>,
     /// The reason why volumes cannot match `spec.storage` until an administrator intervenes.
     pub storage_blocked: Option<String>,
+    /// The warning about claims that were deleted under their pods.
+    pub deleted_claims: Option<String>,
     /// The incident to report in the status.
     pub recovery: Option<RecoveryStatus>,
     /// The decision or repair for which the recovery from that incident waits.
@@ -152,7 +157,12 @@ pub enum Step {
     /// Unregisters a drained broker that no longer has a pod.
     Unregister { broker: i32 },
     /// Copies the rack label from a node to its pod.
-    LabelRack { pod: String, node: String },
+    LabelRack {
+        pod: String,
+        /// Precondition of the change, because a replacement of the pod may run in another rack.
+        uid: String,
+        rack: String,
+    },
     /// Deletes the Service of a removed broker or listener, and with it its route.
     DeleteService { name: String, uid: String },
     /// Creates a CA, or takes the next step of its replacement.
@@ -168,7 +178,8 @@ pub enum Step {
 /// An action that stops brokers. A plan has at most one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Disruption {
-    /// Restarts the first of these candidates that gets a permit.
+    /// Restarts the first of these candidates that gets a permit, and then those of its [`Restart::zone`] that
+    /// get one too.
     Restart(Vec<Restart>),
     /// Removes the drained broker with the highest id. [`Plan::shape`] has one replica fewer.
     Remove { broker: i32 },
@@ -196,11 +207,26 @@ pub struct Restart {
     pub single_replica: SingleReplica,
     /// The pod gets [`crate::names::VOLUME_FINALIZER`] before it is deleted.
     pub replaces_volume: bool,
+    /// The rack whose brokers may restart together with this one. `None` if it restarts alone.
+    pub zone: Option<String>,
 }
 
-/// Plans one reconciliation. The planners run in order of their priority for `status.step`.
+/// Plans one reconciliation.
+///
+/// # Panics
+/// If a planner would stop a pod whose claim was deleted, without the checks of a volume replacement.
 #[must_use]
 pub fn next(observed: &Observed<'_>) -> Plan {
+    let plan = match deleted_claims::postpone_hibernation(observed) {
+        Some(awake) => run_planners(&Observed { cluster: &awake, ..observed.clone() }),
+        None => run_planners(observed),
+    };
+    deleted_claims::check(observed, &plan);
+    plan
+}
+
+/// The planners run in order of their priority for `status.step`.
+fn run_planners(observed: &Observed<'_>) -> Plan {
     let cluster = observed.cluster;
     let mut plan =
         Plan { invalid: validate::cluster(cluster), replicas: cluster.spec.replicas, ..Plan::default() };
@@ -225,6 +251,7 @@ pub fn next(observed: &Observed<'_>) -> Plan {
         certificates::renew(observed, &mut plan);
     }
     plan.listener_faults = listener_faults::find(observed, &plan);
+    deleted_claims::report(observed, &mut plan);
     if is_active && plan.invalid.is_empty() {
         plan.shape = Some(StatefulSetShape {
             replicas: size.replicas,
@@ -238,6 +265,8 @@ pub fn next(observed: &Observed<'_>) -> Plan {
         listeners::plan(observed, &mut plan);
         recovery::plan(observed, size.replicas, &mut plan);
         founding::plan(observed, &size, &mut plan);
+        racks::plan(observed, &mut plan);
+        zone_restarts::plan(observed, &mut plan);
         settings::plan(observed, &mut plan);
         size::plan(observed, &size, &mut plan);
         moves::plan(observed, &size, &mut plan);

@@ -1,21 +1,26 @@
-//! Gives a broker a new, empty volume: for another size or class, or because the node of a local volume is
-//! lost.
+//! Gives a broker a new, empty volume: for another size or class, because its claim was deleted, or because
+//! the node of a local volume is lost.
 //!
 //! Deleting a claim cannot be undone, so it is decided only when the broker is down and the controller shows
 //! that other brokers lead all its partitions. A running broker is first stopped under a restart permit. A
 //! finalizer on its pod keeps the StatefulSet from starting it again; in any doubt the finalizer is removed
-//! and the broker keeps its volume.
+//! and the broker keeps its volume. If the claim is already deleted, it is the finalizer that keeps the
+//! volume, so in any doubt it stays.
 
 use super::size::Size;
-use super::{Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, claims, roll};
+use super::{
+    Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, claims, deleted_claims, roll,
+};
 use crate::cluster::{SingleReplica, UpdateStrategy};
 use crate::observed::{BrokersView, ClaimView, Observed};
 use crate::quantity;
+use crate::status::RefusalReason;
 use std::collections::BTreeMap;
 
 /// The share of a new volume that a broker's present replicas may fill.
 const MAX_FILL: f64 = 0.9;
 const REASON: &str = "the volume is replaced to match spec.storage";
+const DELETED_REASON: &str = "the volume is replaced because its claim was deleted";
 
 pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     let spec = &observed.cluster.spec;
@@ -28,10 +33,12 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     // A claim from the current template differs only if admission changed it, and so would every replacement.
     let is_due =
         |claim: &ClaimView| claim.is_bound && (claim.predates_set || !claims::is_template_current(observed));
-    let due: BTreeMap<i32, String> = claims::outdated(observed)
+    let mut due: BTreeMap<i32, String> = claims::outdated(observed)
         .filter(|(_, claim)| is_due(claim))
         .map(|(broker, _)| (broker, REASON.to_owned()))
         .collect();
+    let deleted = deleted_claims::at_risk(observed).into_iter().filter(|broker| *broker < spec.replicas);
+    due.extend(deleted.map(|broker| (broker, DELETED_REASON.to_owned())));
     if spec.storage.update_strategy != UpdateStrategy::Replace || due.is_empty() {
         return;
     }
@@ -42,7 +49,11 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         None => stop_next(observed, size, &due, plan),
     };
     let (broker, wait, message) = match outcome {
-        Ok(broker) => (Some(broker), None, format!("stopping broker {broker}: {REASON}")),
+        Ok(broker) => (
+            Some(broker),
+            None,
+            format!("stopping broker {broker}: {}", due.get(&broker).map_or(REASON, String::as_str)),
+        ),
         Err((wait, message)) => (None, Some(wait), message),
     };
     plan.report(Operation::new(OperationKind::VolumeReplacement, broker, wait, message, due.len()));
@@ -81,8 +92,12 @@ fn stop_next(
     let next = next
         .ok_or_else(|| (WaitReason::PodMissing, "no broker with an outdated volume has a pod".to_owned()))?;
     let broker = next.broker;
-    plan.disruption =
-        Some(Disruption::Restart(vec![Restart { single_replica, replaces_volume: true, ..next }]));
+    plan.disruption = Some(Disruption::Restart(vec![Restart {
+        single_replica,
+        replaces_volume: true,
+        zone: None,
+        ..next
+    }]));
     Ok(broker)
 }
 
@@ -126,7 +141,7 @@ fn infeasible_reason(
 fn delete_stopped(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Result<i32, Blocker> {
     let view = check_cluster(observed)?;
     let has_stopped = observed.pods.get(&broker).is_some_and(|pod| pod.is_terminating && !pod.is_running);
-    if let Some(claim) = observed.claims.get(&broker).filter(|_| has_stopped) {
+    if let Some(claim) = observed.claims.get(&broker).filter(|claim| has_stopped && !claim.is_terminating) {
         check_redundant(view, broker).map_err(|message| (WaitReason::NotEnoughInSync, message))?;
         if let Some((other, _)) =
             view.brokers.iter().find(|(id, other)| **id != broker && !other.is_caught_up)
@@ -194,19 +209,49 @@ fn recover_lost_node(observed: &Observed<'_>, broker: i32, claim: &ClaimView, pl
     ));
 }
 
-/// Keeps a finalizer only while its broker is shutting down or its claim is about to be deleted.
+/// True if a replacement may give up the deleted claim of `broker`: its pod was stopped or its node is lost, and
+/// its records are on other brokers.
+pub(super) fn is_released(observed: &Observed<'_>, broker: i32) -> bool {
+    let has_stopped = observed.pods.get(&broker).is_some_and(|pod| pod.is_terminating && !pod.is_running);
+    let timeout = observed.cluster.spec.storage.lost_node_timeout_seconds;
+    let lost = observed.claims.get(&broker).and_then(|claim| claim.node_lost_seconds);
+    let is_lost = lost.zip(timeout).is_some_and(|(lost, timeout)| lost >= timeout);
+    (has_stopped || is_lost) && check_releasable(observed, broker).is_ok()
+}
+
+fn check_releasable(observed: &Observed<'_>, broker: i32) -> Result<(), String> {
+    check_redundant(observed.brokers.as_ref().map_err(String::clone)?, broker)
+}
+
+/// Keeps a finalizer only while its broker is shutting down, its claim is about to be deleted, or its deleted
+/// claim may hold the last copy of a record.
 pub(super) fn remove_finalizers(observed: &Observed<'_>, plan: &mut Plan) {
-    for (broker, pod) in observed.pods.iter().filter(|(_, pod)| pod.has_volume_finalizer) {
-        let own = observed.claims.get(broker).filter(|claim| !claim.is_terminating);
-        // The finalizer outlives the request by one reconciliation: a request that times out may still be
-        // applied.
-        let is_deciding = pod.is_running
-            || plan
-                .steps
-                .iter()
-                .any(|step| matches!(step, Step::DeleteClaim { claim, .. } if Some(claim) == own));
-        if !(pod.is_terminating && own.is_some() && is_deciding) {
+    let is_cluster_deleted = observed.cluster.metadata.deletion_timestamp.is_some();
+    for (&broker, pod) in observed.pods.iter().filter(|(_, pod)| pod.has_volume_finalizer) {
+        let is_needed = if deleted_claims::is_at_risk(observed, broker) {
+            !is_cluster_deleted && !is_released(observed, broker)
+        } else {
+            is_deciding(observed, broker, plan)
+        };
+        if !(pod.is_terminating && is_needed) {
             plan.steps.push(Step::RemoveFinalizer { pod: pod.name.clone() });
+        } else if deleted_claims::is_at_risk(observed, broker)
+            && !pod.is_running
+            && let Err(cause) = check_releasable(observed, broker)
+        {
+            plan.refusals.push(RefusalReason::ClaimDeleted.with(format!(
+                "pod {} has stopped, and its finalizer keeps the volume of its deleted claim: {cause}. If this \
+                 persists, retain the volume before you remove the finalizer",
+                pod.name
+            )));
         }
     }
+}
+
+/// True until the decision to delete the claim of a stopped broker has been made and applied.
+fn is_deciding(observed: &Observed<'_>, broker: i32, plan: &Plan) -> bool {
+    let Some(own) = observed.claims.get(&broker).filter(|claim| !claim.is_terminating) else { return false };
+    // The finalizer outlives the request by one reconciliation: a request that times out may still be applied.
+    let deletes_own = |step: &Step| matches!(step, Step::DeleteClaim { claim, .. } if claim == own);
+    observed.pods.get(&broker).is_some_and(|pod| pod.is_running) || plan.steps.iter().any(deletes_own)
 }

@@ -1,13 +1,16 @@
-//! Plans rolling restarts: one broker at a time, and only after the previous one has caught up.
+//! Plans rolling restarts: one broker or one zone at a time, and only after the previous one has caught up.
 //!
 //! This module orders the candidates, and the cluster's controller grants the permits. An outdated pod whose
 //! broker is not running is recreated immediately, so correcting the spec repairs a failed rollout.
 
 use super::size::Size;
-use super::{Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason};
+use super::{
+    Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, deleted_claims, racks,
+    zone_restarts,
+};
 use crate::listeners::Listeners;
 use crate::observed::{BrokersView, Observed, PermitScope, PodView};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The ids of brokers with outdated pods, each with the reason.
 pub(super) fn restarts(observed: &Observed<'_>, hash: &str, listeners: &Listeners) -> Vec<(i32, String)> {
@@ -27,7 +30,7 @@ pub(super) fn restarts(observed: &Observed<'_>, hash: &str, listeners: &Listener
         } else if pod.recovery.is_some() && has_recovered {
             Some("the pod still has the init containers of a recovery".to_owned())
         } else {
-            None
+            racks::mismatch(observed, broker, pod)
         }
     };
     observed.pods.iter().filter_map(|(&broker, pod)| Some((broker, reason(broker, pod)?))).collect()
@@ -38,7 +41,8 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     if size.is_hibernating || is_recovering || plan.disruption.is_some() {
         return;
     }
-    let due: BTreeMap<i32, String> = plan.restarts.iter().cloned().collect();
+    let mut due: BTreeMap<i32, String> = plan.restarts.iter().cloned().collect();
+    due.retain(|broker, _| !deleted_claims::is_at_risk(observed, *broker));
     let leaders =
         observed.brokers.as_ref().map(|view| non_preferred_leaders(observed, view)).unwrap_or_default();
     if !leaders.is_empty() {
@@ -71,15 +75,41 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         return;
     }
     let Ok(view) = &observed.brokers else { return };
-    let choices = choices(observed, view, &due, size);
+    let mut choices = choices(observed, view, &due, size);
+    group_by_zone(observed, view, plan, &mut choices);
     if let Some(first) = choices.first() {
-        plan.report(operation(
-            Some(first.broker),
-            None,
-            format!("restarting broker {}: {}", first.broker, first.reason),
-        ));
+        let message = match &first.zone {
+            Some(zone) => format!("restarting the brokers of zone {zone}: {}", first.reason),
+            None => format!("restarting broker {}: {}", first.broker, first.reason),
+        };
+        plan.report(operation(Some(first.broker), None, message));
         plan.disruption = Some(Disruption::Restart(choices));
     }
+}
+
+/// Names the zone of each candidate. Permit holders and unready brokers stay first. A zone that is partly
+/// restarted comes next, and the zone of the active controller is last.
+fn group_by_zone(observed: &Observed<'_>, view: &BrokersView, plan: &Plan, choices: &mut [Restart]) {
+    let zone = |broker: i32| zone_restarts::zone(observed, plan, broker);
+    for choice in choices.iter_mut() {
+        choice.zone = zone(choice.broker);
+    }
+    let done = observed.pods.keys().copied().filter(|id| choices.iter().all(|choice| choice.broker != *id));
+    let begun: BTreeSet<String> = done.filter_map(zone).collect();
+    let last = zone(view.controller);
+    // The sort is stable, so brokers that restart alone keep their order.
+    choices.sort_by_key(|choice| {
+        let is_begun = choice.zone.as_ref().is_some_and(|zone| begun.contains(zone));
+        let is_last = last.is_some() && choice.zone == last;
+        (urgency(observed, view, choice.broker), !is_begun, is_last, choice.zone.clone())
+    });
+}
+
+/// Sorts permit holders first, and then unready brokers.
+fn urgency(observed: &Observed<'_>, view: &BrokersView, broker: i32) -> (bool, bool) {
+    let has_permit = view.brokers.get(&broker).is_some_and(|view| view.permit.is_some());
+    let is_ready = observed.pods.get(&broker).is_some_and(|pod| pod.is_ready);
+    (!has_permit, is_ready)
 }
 
 /// True if a pod that is deleted now would be recreated from the desired template.
@@ -154,9 +184,7 @@ pub(super) fn choices(
     let mut ordered: Vec<(&i32, &String)> =
         due.iter().filter(|(broker, _)| !size.leaving.contains(broker)).collect();
     ordered.sort_by_key(|(broker, _)| {
-        let has_permit = view.brokers.get(broker).is_some_and(|view| view.permit.is_some());
-        let is_ready = observed.pods.get(broker).is_some_and(|pod| pod.is_ready);
-        (!has_permit, is_ready, **broker == view.controller, **broker)
+        (urgency(observed, view, **broker), **broker == view.controller, **broker)
     });
     let each = ordered.into_iter().filter_map(|(broker, reason)| {
         let pod = observed.pods.get(broker)?;
@@ -183,6 +211,7 @@ fn restart(
         reason: reason.to_owned(),
         single_replica: observed.cluster.spec.rollout.single_replica,
         replaces_volume: false,
+        zone: None,
     }
 }
 

@@ -109,7 +109,6 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         plan.report(Operation::new(OperationKind::ScaleDown, None, wait, message, size.leaving.len()));
     }
     report_starting(observed, size, plan);
-    label_racks(observed, plan);
 }
 
 fn hibernate(observed: &Observed<'_>, plan: &mut Plan) {
@@ -189,17 +188,6 @@ fn report_starting(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         let message =
             problem.unwrap_or_else(|| format!("{missing} of {} brokers are not ready yet", size.replicas));
         plan.report(Operation::new(kind, None, Some(WaitReason::PodMissing), message, missing));
-    }
-}
-
-fn label_racks(observed: &Observed<'_>, plan: &mut Plan) {
-    if observed.cluster.spec.rack.is_none() {
-        return;
-    }
-    for pod in observed.pods.values().filter(|pod| pod.rack.is_none()) {
-        if let Some(node) = &pod.node {
-            plan.steps.push(Step::LabelRack { pod: pod.name.clone(), node: node.clone() });
-        }
     }
 }
 

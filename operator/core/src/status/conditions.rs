@@ -1,7 +1,7 @@
 //! The conditions of a Cluster. `docs/kubernetes-troubleshooting.md` lists every reason.
 
 use super::{PlanOutcome, Refusal, RefusalReason, features};
-use crate::cluster::ClusterStatus;
+use crate::cluster::{ClusterStatus, RestartUnit};
 use crate::conditions;
 use crate::observed::{BrokersView, Observed};
 use crate::plan::{OperationKind, Plan};
@@ -31,12 +31,14 @@ pub(super) fn update(
     {
         ready = unless_stalled(ready);
     }
+    let trouble = stall.as_ref().map(|stall| &stall.message).or(plan.deleted_claims.as_ref());
     for (kind, verdict) in [
         ("Ready", Some(ready)),
-        ("Healthy", Some(healthy(status, observed, outcome, stall.as_ref()))),
+        ("Healthy", Some(healthy(status, observed, outcome, trouble))),
         ("Progressing", Some(progressing(status, plan, stall.as_ref()))),
         ("ConfigurationApplied", Some(unless_stalled(applied(plan)))),
         ("Stalled", stall.as_ref().map(|stall| (true, stall.reason.as_str(), stall.message.clone()))),
+        ("VolumesAtRisk", plan.deleted_claims.clone().map(|message| (true, "ClaimDeleted", message))),
         ("Quiesced", quiesced(observed)),
         ("CleanupPaused", cleanup_paused(observed)),
         ("FeaturesHeldBack", plan.features.as_ref().and_then(features::held_back)),
@@ -128,7 +130,15 @@ fn has_enough_brokers(status: &ClusterStatus, observed: &Observed<'_>, view: &Br
     };
     let is_restarting = view.brokers.values().any(|broker| broker.permit.is_some())
         || observed.pods.values().any(|pod| pod.is_terminating);
-    (0..observed.cluster.spec.replicas).filter(is_missing).count() <= usize::from(was_ready && is_restarting)
+    let missing: Vec<i32> = (0..observed.cluster.spec.replicas).filter(is_missing).collect();
+    missing.is_empty() || was_ready && is_restarting && may_restart_together(observed, view, &missing)
+}
+
+fn may_restart_together(observed: &Observed<'_>, view: &BrokersView, brokers: &[i32]) -> bool {
+    let rack = |id: &i32| view.brokers.get(id)?.rack.as_ref();
+    let first = brokers.first().and_then(rack);
+    let is_one_zone = first.is_some() && brokers.iter().all(|id| rack(id) == first);
+    brokers.len() == 1 || is_one_zone && observed.cluster.spec.rollout.restart_by == RestartUnit::Zone
 }
 
 /// Every broker is ready, every replica is in sync, and no step has failed.
@@ -136,7 +146,7 @@ fn healthy(
     status: &ClusterStatus,
     observed: &Observed<'_>,
     outcome: &PlanOutcome,
-    stall: Option<&Refusal>,
+    trouble: Option<&String>,
 ) -> Verdict {
     let spec = &observed.cluster.spec;
     let counts = status.partitions.unwrap_or_default();
@@ -156,7 +166,7 @@ fn healthy(
             problems.push(("BrokersNotReady", format!("broker {id}: {}", problem.unwrap_or("not ready"))));
         }
     }
-    let failures = outcome.errors.iter().chain(stall.map(|stall| &stall.message));
+    let failures = outcome.errors.iter().chain(trouble);
     problems.extend(failures.map(|message| ("Problems", message.clone())));
     match problems.into_iter().reduce(|(reason, first), (_, next)| (reason, format!("{first}; {next}"))) {
         Some((reason, message)) => (false, reason, message),

@@ -11,6 +11,7 @@ const CAPABILITIES: &[(&str, i32, &str)] = &[
     (METADATA_VERSION, feature::SECURITY_RECORDS, "Users, ACLs and quotas"),
     (METADATA_VERSION, feature::MOVE_PLANS, "throttled moves and spec.rebalance"),
     (METADATA_VERSION, feature::MIRRORS, "Mirrors"),
+    (METADATA_VERSION, feature::PLACEMENT, "the repair of placement and stored racks of topics"),
     (METADATA_VERSION, feature::PLACEMENT, "the repair of replica placement after an outage"),
     (SHARE_VERSION, feature::SHARE_GROUPS, "share groups"),
     (SHARE_VERSION, feature::DEAD_LETTERS, "dead-letter topics"),

@@ -69,6 +69,10 @@ pub enum RefusalReason {
     ImageIncompatible,
     /// The image of the spec cannot be run to find out its feature levels.
     ImageUnchecked,
+    /// A claim was deleted, so its pod cannot stop without losing the volume.
+    ClaimDeleted,
+    /// The spec needs racks, but a pod's zone is not known.
+    RackUnknown,
 }
 
 impl RefusalReason {
@@ -92,6 +96,8 @@ impl RefusalReason {
             Self::FeatureUnsupported => "FeatureUnsupported",
             Self::ImageIncompatible => "ImageIncompatible",
             Self::ImageUnchecked => "ImageUnchecked",
+            Self::ClaimDeleted => "ClaimDeleted",
+            Self::RackUnknown => "RackUnknown",
         }
     }
 
@@ -218,6 +224,7 @@ fn broker(observed: &Observed<'_>, plan: &Plan, id: i32, pod: &PodView) -> Broke
             .map(|view| view.version.clone())
             .filter(|version| !version.is_empty())
             .or_else(|| tag(&pod.image)),
+        rack: view.and_then(|view| view.rack.clone()),
         ready: pod.is_ready,
         in_sync: view.is_some_and(|view| view.is_active && view.is_caught_up),
         leaders: view.map_or(0, |view| view.leaders),

@@ -7,7 +7,8 @@ mod metadata;
 mod pod_template;
 mod text;
 
-use crate::cluster::{Cluster, ClusterSpec};
+use crate::cluster::{Cluster, ClusterSpec, RestartUnit};
+use crate::config::PERMIT_SAME_RACK;
 use ottla_types::settings::{InvalidSetting, broker, group, topic};
 use std::collections::BTreeMap;
 
@@ -61,6 +62,9 @@ fn forbidden_setting(spec: &ClusterSpec, key: &str) -> Option<&'static str> {
         "ssl.truststore.",
         "super.users",
     ];
+    if key == PERMIT_SAME_RACK && spec.rollout.restart_by == RestartUnit::Zone {
+        return Some("the operator derives this from spec.rollout.restartBy");
+    }
     // The mechanism may follow the name of the listener, as in `listener.name.a.plain.sasl.jaas.config`.
     let unprefixed = key.strip_prefix("listener.name.").unwrap_or(key);
     let mut keys = std::iter::successors(Some(unprefixed), |key| Some(key.split_once('.')?.1));

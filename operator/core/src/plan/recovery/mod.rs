@@ -7,7 +7,7 @@
 mod incident;
 mod proposal;
 
-use super::{Disruption, Operation, OperationKind, Plan, WaitReason};
+use super::{Disruption, Operation, OperationKind, Plan, WaitReason, deleted_claims};
 use crate::cluster::{Recovery, RecoveryPhase, RecoveryPlan, RecoveryStatus};
 use crate::names;
 use crate::objects::RecoveryTask;
@@ -48,6 +48,17 @@ pub(super) fn plan(observed: &Observed<'_>, replicas: i32, plan: &mut Plan) {
         .is_some_and(|set| set.is_active() && set.hash == shape.hash && set.recovery == shape.recovery);
     let due = outdated_pods(observed, shape.recovery.as_ref(), &shape.hash, replicas);
     if due.is_empty() || observed.cluster.spec.hibernate {
+        return;
+    }
+    // A recovery needs every one of these pods to be new, so stopping only some would achieve nothing.
+    let at_risk: Vec<i32> =
+        due.iter().copied().filter(|id| deleted_claims::is_at_risk(observed, *id)).collect();
+    if !at_risk.is_empty() {
+        plan.recovery_blocked = Some(RefusalReason::RecoveryBlocked.with(format!(
+            "a recovery recreates pods, which would release the volumes of the deleted claims {}; retain those \
+             volumes and bind them to new claims, or delete their pods to give them up",
+            deleted_claims::names(observed, &at_risk)
+        )));
         return;
     }
     let message = "starting the brokers that waited for a recovery".to_owned();

@@ -1,19 +1,25 @@
 mod authorities;
+mod deleted_claims;
 mod features;
+mod histories;
 mod listener_faults;
 mod model;
 mod model_features;
 mod model_moves;
 mod model_security;
 mod model_volumes;
+mod model_zones;
 mod moves;
+mod racks;
 mod recovery;
 mod reporting;
 mod security;
 mod storage;
+mod zone_restarts;
 
 use super::*;
 use crate::cluster::{ClusterSpec, Rebalance, RebalancePhase, RebalanceState, UpdateStrategy};
+use histories::{assert_converges, event, happen};
 use model::Model;
 use proptest::prelude::*;
 use serde_json::json;
@@ -291,51 +297,6 @@ fn nothing_happens_to_a_paused_an_invalid_or_a_deleted_cluster() {
     assert!(is_quiescent(&model));
 }
 
-/// A spec change, a fault, a reconciliation, or the passing of time.
-#[derive(Debug, Clone)]
-enum Event {
-    Scale(i32),
-    Image(u8),
-    AutomaticFeatures,
-    Rebalance(Option<(u8, RebalanceState)>),
-    /// New topics are placed on the first three brokers, which gives a rebalancing something to do.
-    Skew,
-    Setting(u8),
-    Storage(u8, UpdateStrategy),
-    Hibernate(bool),
-    Crash(i32),
-    Unreachable(bool),
-    /// The operator crashes after this number of writes.
-    Reconcile {
-        writes: usize,
-    },
-    Tick,
-    /// Several reconciliations, so that longer operations also reach their later steps.
-    Run(usize),
-}
-
-fn event() -> impl Strategy<Value = Event> {
-    let states = prop::sample::select(
-        &[RebalanceState::Running, RebalanceState::Paused, RebalanceState::Cancelled][..],
-    );
-    prop_oneof![
-        2 => prop::option::weighted(0.9, (0u8..2, states)).prop_map(Event::Rebalance),
-        1 => Just(Event::Skew),
-        1 => (3..=6).prop_map(Event::Scale),
-        1 => (1u8..4).prop_map(Event::Image),
-        1 => (1u8..4).prop_map(Event::Setting),
-        1 => (9u8..12).prop_map(|size| Event::Storage(size, UpdateStrategy::InPlace)),
-        1 => (9u8..12).prop_map(|size| Event::Storage(size, UpdateStrategy::Replace)),
-        1 => any::<bool>().prop_map(Event::Hibernate),
-        1 => (0..6).prop_map(Event::Crash),
-        1 => any::<bool>().prop_map(Event::Unreachable),
-        6 => prop_oneof![Just(usize::MAX), 0usize..4].prop_map(|writes| Event::Reconcile { writes }),
-        6 => Just(Event::Tick),
-        1 => (1usize..25).prop_map(Event::Run),
-        1 => Just(Event::AutomaticFeatures),
-    ]
-}
-
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
@@ -351,50 +312,9 @@ proptest! {
             "storage": {"retention": {"whenScaled": "Delete"}},
         }));
         for event in events {
-            match event {
-                Event::Scale(replicas) => model.cluster.spec.replicas = replicas,
-                Event::Image(tag) => model.cluster.spec.image = Some(format!("ottla:{tag}")),
-                Event::Setting(value) => {
-                    model.cluster.spec.config.insert("num.partitions".to_owned(), value.to_string());
-                }
-                Event::Storage(size, strategy) => {
-                    model.cluster.spec.storage.size = format!("{size}Gi");
-                    model.cluster.spec.storage.update_strategy = strategy;
-                }
-                Event::Hibernate(is) => model.cluster.spec.hibernate = is,
-                Event::Crash(id) => model.crash(id),
-                Event::Unreachable(is) => model.is_unreachable = is,
-                Event::Reconcile { writes } => {
-                    let plan = next(&model.observe());
-                    model.apply(&plan, writes);
-                }
-                Event::Rebalance(request) => {
-                    model.cluster.spec.rebalance = request.map(|(id, state)| moves::request(id, state));
-                }
-                Event::Skew => moves::skew(&mut model, 6),
-                Event::Tick => model.tick(),
-                Event::Run(ticks) => model.run(ticks),
-                Event::AutomaticFeatures => {
-                    model.cluster.spec.features = spec(json!({"features": {"upgrade": "Automatic"}})).features;
-                }
-            }
+            happen(&mut model, event);
         }
-        model.is_unreachable = false;
-        if model.features.level == 4 && model.cluster.spec.image.as_deref() == Some("ottla:1") {
-            model.cluster.spec.image = Some("ottla:2".to_owned());
-        }
-        model.cluster.spec.hibernate = false;
-        if let Some(request) = &mut model.cluster.spec.rebalance {
-            request.state = RebalanceState::Running;
-        }
-        model.settle();
-        prop_assert!(model.executor.view().iter().all(|stored| stored.state.is_finished()));
-        let wanted: Vec<i32> = (0..model.cluster.spec.replicas).collect();
-        prop_assert_eq!(model.pods(), wanted.clone());
-        prop_assert_eq!(model.registered(), wanted.clone());
-        prop_assert_eq!(model.claims(), wanted);
-        prop_assert!(model.observe().brokers.unwrap().brokers.values().all(|broker| broker.permit.is_none()));
-        prop_assert!(model.partitions.iter().all(|partition| partition.leader >= 0 && partition.isr.len() == 3));
+        assert_converges(&mut model);
     }
 }
 

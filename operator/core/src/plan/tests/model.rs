@@ -4,8 +4,10 @@
 use super::model_features::{Features, supported};
 use super::model_moves::{self, Executor};
 use super::model_security::Security;
-use super::{Disruption, Plan, Step};
-use crate::cluster::{BrokerPodStatus, Cluster, ClusterSpec, ClusterStatus, RetentionPolicy};
+use super::model_zones::Zones;
+use super::{Disruption, Plan, Restart, Step};
+use crate::cluster::{BrokerPodStatus, Cluster, ClusterSpec, ClusterStatus, RetentionPolicy, SingleReplica};
+use crate::config::PERMIT_SAME_RACK;
 use crate::objects::StatefulSetShape;
 use crate::observed::{
     BrokerView, BrokersView, ClaimView, Observed, PartitionView, PermitScope, PodView, ServiceView,
@@ -35,6 +37,9 @@ pub(super) struct Model {
     pub features: Features,
     pub executor: Executor,
     pub services: BTreeMap<String, ServiceView>,
+    pub zones: Zones,
+    /// The brokers that each plan has restarted together.
+    pub restarted: Vec<Vec<i32>>,
     uids: u64,
 }
 
@@ -47,6 +52,7 @@ struct Pod {
 #[derive(Default)]
 struct Broker {
     epoch: i64,
+    rack: Option<String>,
     is_cordoned: bool,
     permit: Option<i64>,
     unused_permit: Option<PermitScope>,
@@ -78,6 +84,8 @@ impl Model {
             features: Features::default(),
             services: BTreeMap::new(),
             executor: Executor::default(),
+            zones: Zones::default(),
+            restarted: Vec::new(),
             uids: 0,
         }
     }
@@ -118,7 +126,7 @@ impl Model {
             cluster: &self.cluster,
             default_image: "ottla:1",
             set: self.set.clone(),
-            pods: self.pods.iter().map(|(id, pod)| (*id, pod.view.clone())).collect(),
+            pods: self.pods.iter().map(|(id, pod)| (*id, self.zones.observe(*id, &pod.view))).collect(),
             claims: self.claims.clone(),
             brokers,
             services: self.services.clone(),
@@ -145,6 +153,7 @@ impl Model {
                 .all(|partition| partition.isr.contains(&id) || partition.is_moving);
             let view = BrokerView {
                 epoch: broker.epoch,
+                rack: broker.rack.clone(),
                 is_active: self.is_up(id),
                 is_caught_up: self.is_up(id) && in_sync,
                 is_cordoned: broker.is_cordoned,
@@ -202,28 +211,44 @@ impl Model {
             self.set = None;
             self.claims.values_mut().for_each(|claim| claim.predates_set = true);
         }
-        if let Some(Disruption::Restart(choices)) = &plan.disruption {
-            for choice in choices {
-                if choice.broker_epoch.is_some() && !self.grant(choice.broker) {
-                    continue;
-                }
-                if !may() {
-                    return false;
-                }
-                let view = self.pod(choice.broker).clone();
-                self.stop(choice.broker, choice.broker_epoch.is_some());
-                if choice.replaces_volume {
-                    let view = PodView {
-                        has_volume_finalizer: true,
-                        is_terminating: true,
-                        is_running: false,
-                        is_ready: false,
-                        ..view
-                    };
-                    self.pods.insert(choice.broker, Pod { view, starts_in: 0 });
-                }
-                break;
+        match &plan.disruption {
+            Some(Disruption::Restart(choices)) => self.restart(choices, may),
+            _ => true,
+        }
+    }
+
+    fn restart(&mut self, choices: &[Restart], mut may: impl FnMut() -> bool) -> bool {
+        let mut together: Vec<i32> = Vec::new();
+        let mut first: Option<&Restart> = None;
+        for choice in choices {
+            let is_next = first.is_none_or(|first| first.zone.is_some() && first.zone == choice.zone);
+            if !is_next || choice.broker_epoch.is_some() && !self.grant(choice) {
+                continue;
             }
+            if !may() {
+                return false;
+            }
+            first.get_or_insert(choice);
+            assert!(
+                choice.replaces_volume || !self.is_claim_deleted(choice.broker),
+                "a restart lost a volume"
+            );
+            let view = self.pod(choice.broker).clone();
+            self.stop(choice.broker, choice.broker_epoch.is_some(), &together);
+            together.push(choice.broker);
+            if choice.replaces_volume {
+                let view = PodView {
+                    has_volume_finalizer: true,
+                    is_terminating: true,
+                    is_running: false,
+                    is_ready: false,
+                    ..view
+                };
+                self.pods.insert(choice.broker, Pod { view, starts_in: 0 });
+            }
+        }
+        if !together.is_empty() {
+            self.restarted.push(together);
         }
         true
     }
@@ -251,7 +276,7 @@ impl Model {
         });
         let removed: Vec<i32> = self.pods.range(shape.replicas..).map(|(id, _)| *id).collect();
         for id in removed {
-            if !self.cluster.spec.hibernate {
+            if shape.replicas > 0 || self.is_claim_deleted(id) {
                 assert!(
                     !self.partitions.iter().any(|partition| partition.is_on(id)),
                     "broker {id} was removed before it was drained"
@@ -316,7 +341,11 @@ impl Model {
                 self.delete_claim(crate::names::broker_of(&claim.name).unwrap())
             }
             Step::RemoveFinalizer { pod } | Step::ForceDeletePod { pod, .. } => {
-                self.pods.retain(|_, other| other.view.name != *pod)
+                let id = crate::names::broker_of(pod).unwrap();
+                if self.is_claim_deleted(id) {
+                    self.assert_redundant(id);
+                }
+                self.pods.remove(&id);
             }
             Step::ReleasePermit { broker, .. } => self.registered.get_mut(broker).unwrap().set_permit(None),
             Step::SetClaimOwner { name, owned } => {
@@ -345,7 +374,11 @@ impl Model {
                 let id = crate::names::broker_of(pod).unwrap();
                 self.pods.get_mut(&id).unwrap().view.certificates_hash = Some(hash.clone());
             }
-            Step::RetryPodCreation | Step::LabelRack { .. } | Step::DeleteService { .. } => {}
+            Step::LabelRack { pod, rack, .. } => {
+                let id = crate::names::broker_of(pod).unwrap();
+                self.pods.get_mut(&id).unwrap().view.rack = Some(rack.clone());
+            }
+            Step::RetryPodCreation | Step::DeleteService { .. } => {}
         }
     }
 
@@ -358,6 +391,22 @@ impl Model {
                 "a removed broker still had replicas"
             );
         }
+        self.assert_redundant(id);
+        self.claims.get_mut(&id).unwrap().is_terminating = true;
+    }
+
+    fn is_claim_deleted(&self, id: i32) -> bool {
+        self.claims.get(&id).is_some_and(|claim| claim.is_terminating)
+    }
+
+    /// Deletes the claim of a running broker, as a prune or a clean-up script would.
+    pub fn prune_claim(&mut self, id: i32) {
+        if self.is_up(id) {
+            self.claims.get_mut(&id).unwrap().is_terminating = true;
+        }
+    }
+
+    fn assert_redundant(&self, id: i32) {
         for partition in self.partitions.iter().filter(|partition| partition.is_on(id)) {
             assert!(
                 partition.isr.iter().any(|other| self.is_up(*other)),
@@ -365,7 +414,6 @@ impl Model {
                 partition.topic
             );
         }
-        self.claims.get_mut(&id).unwrap().is_terminating = true;
     }
 
     /// The node of a broker has been lost for `seconds`, together with its volume.
@@ -384,9 +432,21 @@ impl Model {
         }
     }
 
-    /// Grants a permit if no other broker holds one and every partition keeps its minimum ISR.
-    fn grant(&mut self, id: i32) -> bool {
-        if self.registered.iter().any(|(other, broker)| *other != id && broker.permit.is_some()) {
+    /// Grants a permit if no other broker holds one and every partition keeps its minimum ISR. If the brokers'
+    /// setting allows it, others of the same rack may hold one while a majority stays.
+    fn grant(&mut self, choice: &Restart) -> bool {
+        let id = choice.broker;
+        let rack = &self.registered[&id].rack;
+        let staying = self.registered.keys().filter(|other| **other != id && self.is_up(**other)).count();
+        let may_share = self.dynamic.contains_key(PERMIT_SAME_RACK)
+            && rack.is_some()
+            && staying * 2 > self.registered.len();
+        let mut holders =
+            self.registered.iter().filter(|(other, broker)| **other != id && broker.permit.is_some());
+        if holders.any(|(_, holder)| !may_share || holder.rack != *rack) {
+            return false;
+        }
+        if choice.single_replica != SingleReplica::Allow && self.has_single_replicas(choice) {
             return false;
         }
         let spared =
@@ -401,11 +461,31 @@ impl Model {
         spared
     }
 
-    fn stop(&mut self, id: i32, is_permitted: bool) {
+    /// With `MoveAway`, the controller moves these replicas to the next broker, whatever a Topic asks for.
+    fn has_single_replicas(&mut self, choice: &Restart) -> bool {
+        let target = (choice.broker + 1) % self.cluster.spec.replicas;
+        let mut found = false;
+        for partition in &mut self.partitions {
+            let is_single = partition.replicas == [choice.broker];
+            found |= is_single || partition.removing == [choice.broker] && partition.replicas.len() == 1;
+            if is_single && !partition.is_moving && choice.single_replica == SingleReplica::MoveAway {
+                partition.removing = std::mem::replace(&mut partition.replicas, vec![target]);
+                partition.is_moving = true;
+            }
+        }
+        found
+    }
+
+    /// Stops a broker right after those in `together`.
+    fn stop(&mut self, id: i32, is_permitted: bool, together: &[i32]) {
+        assert!(
+            together.iter().all(|other| self.zones.of(*other) == self.zones.of(id)),
+            "two zones would restart"
+        );
         // A broker without replicas, such as a drained one, does not count as unavailable.
         let holds = |other: &i32| self.partitions.iter().any(|partition| partition.is_on(*other));
         let others = self.registered.keys().filter(|other| **other != id && holds(other));
-        let unavailable = others.filter(|other| !self.is_up(**other)).count();
+        let unavailable = others.filter(|other| !self.is_up(**other) && !together.contains(other)).count();
         let was_up = self.is_up(id);
         if was_up {
             assert!(is_permitted, "broker {id} ran and was stopped without a permit");
@@ -439,7 +519,8 @@ impl Model {
     pub fn crash(&mut self, id: i32) {
         let all = self.set.as_ref().map_or(0, |set| set.replicas) as usize;
         let is_complete = self.pods.len() == all && self.pods.values().all(|pod| pod.view.is_ready);
-        if is_complete && self.pods.remove(&id).is_some() {
+        // A crashed container restarts within its pod, which the model does not distinguish from a new pod.
+        if is_complete && !self.is_claim_deleted(id) && self.pods.remove(&id).is_some() {
             self.leave_isr(id);
         }
     }
@@ -511,6 +592,8 @@ impl Model {
                 self.features.start_broker(&pod.view.image);
                 let broker = self.registered.entry(id).or_default();
                 broker.epoch += 1;
+                // Without a label on its pod, a broker starts with the rack that it stored.
+                broker.rack = pod.view.rack.clone().or(broker.rack.take());
                 broker.unused_permit = None;
             }
             _ => pod.starts_in -= 1,

@@ -10,7 +10,11 @@ use ottla_core::metadata::feature::METADATA_VERSION;
 
 /// The highest metadata version of an image. The default image is the older one.
 pub(super) fn supported(image: &str) -> i32 {
-    if image == "ottla:1" { 3 } else { 4 }
+    match image {
+        "ottla:1" => 3,
+        _ if image.starts_with("ottla:6") => 6,
+        _ => 4,
+    }
 }
 
 #[derive(Default)]

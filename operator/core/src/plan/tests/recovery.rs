@@ -4,6 +4,7 @@ use super::model_volumes::Volumes;
 use super::*;
 use crate::cluster::{RecoveryPhase, VolumeReport};
 use crate::conditions::find;
+use crate::observed::ClaimView;
 
 const INTACT: [(i32, i64); 3] = [(0, 1), (1, 1), (2, 1)];
 
@@ -275,4 +276,18 @@ fn cleanup_is_resumed_only_for_the_accepted_plan() {
             |step: &Step| matches!(step, Step::AlterSettings { delete, .. } if delete.contains(&key));
         assert_eq!(next(&observed).steps.iter().any(deletes), resumes);
     }
+}
+
+#[test]
+fn a_recovery_stops_no_pod_while_a_surviving_claim_is_deleted() {
+    let mut model = Volumes::new(&[(0, 7)]);
+    model.run();
+    model.follow_advice();
+    model.reconcile(usize::MAX);
+    assert_eq!(next(&model.observe()).disruption, Some(Disruption::Recreate(vec![0, 1, 2])));
+    let name = "data-prod-0".to_owned();
+    let claim = ClaimView { name, is_bound: true, is_terminating: true, ..ClaimView::default() };
+    let plan = next(&Observed { claims: [(0, claim)].into(), ..model.observe() });
+    assert_eq!(plan.disruption, None);
+    assert!(plan.recovery_blocked.unwrap().message.contains("data-prod-0"));
 }

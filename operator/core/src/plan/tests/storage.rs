@@ -2,7 +2,7 @@ use super::*;
 use crate::observed::{ClaimView, PartitionView};
 use k8s_openapi::jiff::SignedDuration;
 
-fn volumes(model: &Model) -> Vec<String> {
+pub(super) fn volumes(model: &Model) -> Vec<String> {
     model.observe().claims.into_values().map(|claim| claim.uid).collect()
 }
 
@@ -10,7 +10,7 @@ fn blocked(model: &Model) -> String {
     next(&model.observe()).storage_blocked.unwrap_or_default()
 }
 
-fn single_replica(broker: i32) -> PartitionView {
+pub(super) fn single_replica(broker: i32) -> PartitionView {
     PartitionView {
         topic: "single".to_owned(),
         leader: -1,

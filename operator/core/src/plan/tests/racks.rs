@@ -1,0 +1,66 @@
+//! Each broker's rack is the zone of its pod, or the status has the reason.
+
+use super::*;
+use crate::observed::NodeRack;
+
+pub(super) fn racks(model: &Model) -> Vec<String> {
+    let brokers = model.observe().brokers.unwrap().brokers;
+    brokers.into_values().map(|broker| broker.rack.unwrap_or_default()).collect()
+}
+
+#[test]
+fn labels_that_arrive_in_time_cause_no_restart() {
+    let mut model = settled(json!({"rack": {}}));
+    run_with_status(&mut model, 1);
+    assert_eq!(racks(&model), ["z0", "z1", "z2"]);
+    assert!(model.restarted.is_empty());
+    let observed = model.observe();
+    let status = crate::status::compute(&observed, &next(&observed), &Default::default(), observed.now);
+    assert_eq!(status.brokers[2].rack.as_deref(), Some("z2"));
+}
+
+#[test]
+fn brokers_that_started_before_their_labels_are_restarted() {
+    let mut model = Model::new(spec(json!({"rack": {}})));
+    model.run(1);
+    (0..5).for_each(|_| model.tick());
+    assert_eq!(racks(&model), ["", "", ""]);
+    model.with_partitions(6, 3);
+    model.run(1);
+    assert_eq!(next(&model.observe()).restarts[0].1, "the broker has no rack, but its pod is in z0");
+    model.settle();
+    assert_eq!(racks(&model), ["z0", "z1", "z2"]);
+    assert_eq!(model.restarted.len(), 3);
+}
+
+#[test]
+fn a_broker_that_moved_to_another_zone_is_restarted_only_if_it_kept_its_rack() {
+    for (is_label_late, restarts) in [(true, 1), (false, 0)] {
+        let mut model = settled(json!({"rack": {}}));
+        model.zones.moved.insert(1, "z7".to_owned());
+        model.crash(1);
+        if is_label_late {
+            (0..5).for_each(|_| model.tick());
+        }
+        model.settle();
+        assert_eq!(racks(&model), ["z0", "z7", "z2"]);
+        assert_eq!(model.restarted.len(), restarts);
+    }
+}
+
+#[test]
+fn racks_that_cannot_be_determined_stall_the_cluster_until_the_cause_is_corrected() {
+    for (obstacle, remedy) in
+        [(NodeRack::Unreadable, "operator.readNodes=true"), (NodeRack::Unlabelled, "spec.rack.topologyKey")]
+    {
+        let mut model = Model::new(spec(json!({"rack": {}})));
+        model.zones.obstacle = Some(obstacle);
+        run_with_status(&mut model, 10);
+        assert_condition(&model, "Stalled", &["True/RackUnknown", "topology.kubernetes.io/zone", remedy]);
+        assert_condition(&model, "Ready", &["True"]);
+        model.zones.obstacle = None;
+        run_with_status(&mut model, 30);
+        assert_condition(&model, "Progressing", &["False/Done"]);
+        assert_eq!(racks(&model), ["z0", "z1", "z2"]);
+    }
+}
