@@ -28,6 +28,8 @@ spec:
   rollout:
     singleReplica: MoveAway
     maxMoves: 10
+    # Refuses a scale-down that would empty a zone.
+    keepZoneTolerance: true
   podTemplate:
     # To protect the brokers from preemption:
     # priorityClassName: data

@@ -228,6 +228,17 @@ groups:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlanocontroller
           summary: 'Cluster {{ $labels.cluster }} has {{ $value }} active controllers'
           description: Leader elections and metadata changes need a controller. Existing leaders keep serving clients.
+      - alert: OttlaZoneLossNotTolerated
+        # The other causes pass with a restart, or follow from the size of the cluster or from a user's settings.
+        expr: max by (namespace, cluster, cause) (ottla_failure_domain_at_risk{kind="zone", cause=~"voters|displaced|assignment"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlazonelossnottolerated
+          summary: 'Cluster {{ $labels.cluster }} would not survive the loss of a zone ({{ $labels.cause }})'
+          description: >-
+            Other voters or another assignment would survive it. `ottla cluster health` shows the remedy, which
+            for replicas is `ottla cluster rebalance --execute`.
       - alert: OttlaBrokerUnreachable
         expr: up{cluster!="", broker!=""} == 0
         for: 3m

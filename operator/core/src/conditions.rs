@@ -15,7 +15,23 @@ pub fn set(
     message: &str,
     generation: Option<i64>,
 ) {
-    let status = if is_true { "True" } else { "False" };
+    set_or_unknown(conditions, kind, Some(is_true), reason, message, generation);
+}
+
+/// Like [`set`], with the status `Unknown` for `None`.
+pub fn set_or_unknown(
+    conditions: &mut Vec<Condition>,
+    kind: &str,
+    is_true: Option<bool>,
+    reason: &str,
+    message: &str,
+    generation: Option<i64>,
+) {
+    let status = match is_true {
+        Some(true) => "True",
+        Some(false) => "False",
+        None => "Unknown",
+    };
     let before = conditions.iter().position(|condition| condition.type_ == kind);
     let since = before.and_then(|at| conditions.get(at)).filter(|before| before.status == status);
     let condition = Condition {

@@ -61,6 +61,9 @@ pub fn between(before: &ClusterStatus, after: &ClusterStatus) -> Vec<Event> {
     if let Some(risk) = flipped("VolumesAtRisk").filter(|_| stalled.is_none()) {
         events.push(warning(&risk.reason, &risk.message));
     }
+    if let Some(loss) = flipped("ToleranceAtRisk").filter(|loss| loss.status == "True") {
+        events.push(warning("ToleranceAtRisk", &loss.message));
+    }
     for broker in &after.brokers {
         if let Some(problem) = &broker.problem
             && !before.brokers.iter().any(|known| known.id == broker.id && known.problem.is_some())

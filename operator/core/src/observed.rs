@@ -7,6 +7,7 @@ use crate::listeners::{InterBroker, RouteState};
 use crate::objects::{ClaimMetadata, ClaimTemplate, RecoveryTask};
 use k8s_openapi::jiff::Timestamp;
 use ottla_types::move_plan::MovePlanStatus;
+use ottla_types::tolerance::{Tolerance, TopicRules};
 use std::collections::BTreeMap;
 
 /// The input of [`crate::plan::next`] for one reconciliation.
@@ -28,8 +29,29 @@ pub struct Observed<'a> {
     pub certificates: Option<CertificatesView>,
     /// The pod that checks a changed image, if it exists.
     pub image_check: Option<ImageCheckView>,
+    /// The rules of the topics, or the error. They are costly to read, so this is `None` until a plan sets
+    /// [`crate::plan::Plan::needs_topic_rules`].
+    pub topic_rules: Option<Result<TopicRulesView, String>>,
     /// The time of the observation.
     pub now: Timestamp,
+}
+
+/// Where the replicas of each topic may be, and how many of them it needs.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct TopicRulesView {
+    /// The brokers' settings by topic, or `None` if the brokers are too old to report them.
+    pub stored: Option<BTreeMap<String, TopicRules>>,
+    /// The `spec.placement.racks` of the Topic resources, which the brokers may not have yet.
+    pub declared: BTreeMap<String, Vec<String>>,
+}
+
+impl TopicRulesView {
+    /// The racks that may receive replicas of `topic`; empty if all may.
+    #[must_use]
+    pub fn racks(&self, topic: &str) -> &[String] {
+        let stored = || Some(&self.stored.as_ref()?.get(topic)?.racks);
+        self.declared.get(topic).or_else(stored).map(Vec::as_slice).unwrap_or_default()
+    }
 }
 
 /// The observed state of the pod that checks a changed image.
@@ -182,6 +204,8 @@ pub struct BrokersView {
     pub features: Vec<FeatureLevel>,
     /// The plans of the controller's reassignment executor, or `None` if the brokers or their level lack it.
     pub move_plans: Option<Vec<MovePlanStatus>>,
+    /// The effect of each loss, or the error of that request. `None` if the brokers are too old to report it.
+    pub tolerance: Option<Result<Tolerance, String>>,
 }
 
 /// The state of a registered broker.

@@ -66,7 +66,17 @@ def mirror(name, **labels):
     return series(f"ottla_mirror_{name}", **OLD, **labels)
 
 
+def at_risk(cause, kind="zone", name="z1"):
+    """The series of a loss that the cluster would not survive."""
+    return series("ottla_failure_domain_at_risk", broker=1, kind=kind, name=name, cause=cause)
+
+
 HEALTHY = {
+    # A restart degrades the cluster, and displaces new replicas for a while. Other risks cannot be repaired.
+    at_risk("degraded"): lambda minute: 1 if minute in ROLL else None,
+    at_risk("displaced"): lambda minute: 1 if 70 <= minute < 80 else None,
+    **{at_risk(cause): 1 for cause in ("too_few_zones", "replication_factor", "allowed_racks", "chosen_voters")},
+    at_risk("too_few_brokers", "broker", "1"): 1,
     # The mirror catches up, is paused for a maintenance of its source, is promoted, and then loses its source.
     mirror("partitions", state="MIRRORING"): lambda minute: 6 * (minute < 300 or 400 <= minute < 800),
     mirror("partitions", state="DRAINING"): lambda minute: 6 * (800 <= minute < 802),
@@ -176,6 +186,8 @@ INCIDENTS = [
      "A transaction of producer 7 blocks invoices-3 of cluster prod at offset 120"),
     ("NoController", 1, {series("ottla_active_controller", broker=0): 0}, {}, "Cluster prod has 0 active controllers"),
     ("NoController", 1, {series("ottla_active_controller", broker=1): 1}, {}, "Cluster prod has 2 active controllers"),
+    *(("ZoneLossNotTolerated", 30, {at_risk(cause): 1}, {"cause": cause}, f"Cluster prod would not survive the loss of a zone ({cause})")
+      for cause in ("voters", "displaced", "assignment")),
     ("BrokerUnreachable", 3, {series("up", broker=1): 0}, {"broker": "1"}, "Broker 1 of cluster prod does not answer Prometheus"),
     ("BrokerRestarts", 4, {series("process_start_time_seconds", broker=1): counter}, {"broker": "1"}, "Broker 1 of cluster prod restarted 4 times in half an hour"),
     ("DiskFailed", 1, {series("ottla_data_dir_offline", **DISK): 1}, DISK, "The disk of broker 1 of cluster prod failed (/d)"),

@@ -21,6 +21,7 @@ use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
 use ottla_types::mirror::{MirrorAction, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
+use ottla_types::tolerance::{Tolerance, TopicRules};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -78,6 +79,10 @@ pub trait Brokers: Send + Sync {
     fn describe(&self) -> AdminFuture<'_, ClusterMetadata>;
     /// Returns the cluster's feature levels, with those that any one broker supports.
     fn features(&self) -> AdminFuture<'_, Vec<FeatureLevel>>;
+    /// Describes the effect of the loss of each zone, broker and disk. `None` if the brokers are too old.
+    fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>>;
+    /// Returns the minimum ISR and the allowed racks of each topic. `None` if the brokers are too old.
+    fn topic_rules(&self) -> AdminFuture<'_, Option<BTreeMap<String, TopicRules>>>;
     /// Raises these features to these levels, unless a registered broker lacks one of them.
     fn raise_features(&self, levels: Vec<(String, i32)>) -> AdminFuture<'_, ()>;
     /// Returns the total size in bytes of the replicas on a broker.

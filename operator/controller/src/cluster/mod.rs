@@ -11,6 +11,7 @@ mod racks;
 mod restart;
 mod services;
 mod termination;
+mod tolerance;
 mod volumes;
 
 pub use image_check::report_feature_levels;
@@ -76,10 +77,17 @@ async fn reconcile_inner(cached: &Cluster, context: &Context) -> Result<Action, 
     let (view, admin) = (observation.brokers.as_ref().ok(), observation.admin.clone());
     context.with_cache(&key, |cache| cache.marks.set_brokers(&key, view, admin, &context.leadership));
     let resource = cluster.clone();
-    let observed = observation.observed(&resource, &context.default_image);
-    let plan = plan::next(&observed);
+    let mut observed = observation.observed(&resource, &context.default_image);
+    let mut plan = plan::next(&observed);
+    if plan.needs_topic_rules {
+        observed.topic_rules = Some(tolerance::read_topic_rules(context, &resource, &observation).await);
+        plan = plan::next(&observed);
+    }
     tracing::debug!(cluster = key, operation = ?plan.operation, steps = plan.steps.len(), disruption = ?plan.disruption, "planned");
-    let outcome = apply::apply(context, &mut cluster, &observation, &plan).await?;
+    let mut outcome = apply::apply(context, &mut cluster, &observation, &plan).await?;
+    if let Some(Err(error)) = &observed.topic_rules {
+        outcome.errors.push(format!("cannot read the rules of the topics: {error}"));
+    }
     let mut status = status::compute(&observed, &plan, &outcome, Timestamp::now());
     keep_recorded_fields(&mut status, cluster.status.as_ref());
     record_metrics(context, &key, &observed, &plan, &status);
@@ -205,6 +213,7 @@ impl Observation {
             services: self.services.clone(),
             certificates: self.secrets.as_ref().map(|secrets| secrets.view.clone()),
             image_check: self.image_check.clone(),
+            topic_rules: None,
             now: self.now,
         }
     }

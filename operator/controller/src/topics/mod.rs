@@ -178,7 +178,10 @@ async fn query_brokers(
     check_drift: bool,
 ) -> Result<Observation, String> {
     let admin = brokers::connect(context, &cluster, PURPOSE).await?;
-    let metadata = admin.describe().await?;
+    let mut metadata = admin.describe().await?;
+    if resources.iter().any(|topic| topic.spec.placement.is_some()) {
+        metadata.view.features = admin.features().await?;
+    }
     let needed = topics::configs_needed(resources, check_drift);
     let existing =
         needed.into_iter().filter(|name| metadata.ids.contains_key(*name)).map(str::to_owned).collect();

@@ -17,6 +17,7 @@ use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
 use ottla_types::mirror::{MirrorAction, MirrorState, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
+use ottla_types::tolerance::{Tolerance, TopicRules};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -133,6 +134,14 @@ impl Brokers for FakeAdmin {
 
     fn features(&self) -> AdminFuture<'_, Vec<FeatureLevel>> {
         async { Ok(self.metadata.view.features.clone()) }.boxed()
+    }
+
+    fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>> {
+        async { self.metadata.view.tolerance.clone().transpose() }.boxed()
+    }
+
+    fn topic_rules(&self) -> AdminFuture<'_, Option<BTreeMap<String, TopicRules>>> {
+        async { Ok(None) }.boxed()
     }
 
     fn raise_features(&self, levels: Vec<(String, i32)>) -> AdminFuture<'_, ()> {

@@ -36,3 +36,23 @@ async fn each_broker_of_one_zone_gets_its_own_permit_before_its_pod_is_deleted()
     let setting = r#"defaults ["ottla.permit.same.rack"]"#;
     assert_eq!(log, [setting, "permit 1 of 41", &deleted(1), "permit 2 of 42", &deleted(2)]);
 }
+
+#[tokio::test]
+async fn a_scale_down_respects_a_placement_that_only_the_topic_resource_has() {
+    let fixture = fixture();
+    let cluster = running(&fixture, json!({})).await;
+    {
+        let view = &mut fixture.brokers.metadata.lock().unwrap().view;
+        view.brokers.get_mut(&2).unwrap().rack = Some("a".to_owned());
+        view.partitions[0].replicas = vec![2];
+    }
+    let mut pinned = topic("t");
+    pinned["spec"]["placement"] = json!({"racks": ["a"]});
+    fixture.kubernetes.put(&format!("{TOPICS}/t"), pinned);
+    let mut object = fixture.kubernetes.get(CLUSTER).unwrap();
+    object["spec"]["replicas"] = json!(2);
+    fixture.kubernetes.put(CLUSTER, object);
+    let status = reconcile(&fixture, &cluster).await;
+    assert_eq!(condition(&status, "Stalled").1, "ScaleDownRefused");
+    assert!(!fixture.log.take().iter().any(|line| line.starts_with("cordon")));
+}

@@ -19,6 +19,10 @@ pub struct Rollout {
     /// as far as every partition and the quorum can spare them, and requires `rack`.
     #[serde(default, skip_serializing_if = "RestartUnit::is_default")]
     pub restart_by: RestartUnit,
+    /// Forbids a scale-down after which the cluster would survive the loss of fewer zones or brokers, or for
+    /// which that is unknown. Otherwise such a scale-down is only reported.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_zone_tolerance: bool,
     /// Whether existing partitions are rebalanced onto new brokers after a scale-up.
     #[serde(default = "super::yes")]
     pub spread: bool,
@@ -39,6 +43,7 @@ impl Default for Rollout {
             paused: false,
             single_replica: SingleReplica::default(),
             restart_by: RestartUnit::default(),
+            keep_zone_tolerance: false,
             spread: true,
             max_moves: default_max_moves(),
             move_bytes_per_second: None,

@@ -76,9 +76,9 @@ pub struct ClusterStatus {
     /// Dynamic settings that the operator manages. Each is reset when it is removed from `spec.config`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dynamic_config_keys: Vec<String>,
-    /// Ready, Healthy, Progressing and ConfigurationApplied. Stalled, Quiesced, VolumesAtRisk and
-    /// FeaturesHeldBack are present only while they are true, and RollbackPossible only after a change of the
-    /// image.
+    /// Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Stalled, Quiesced, VolumesAtRisk and
+    /// FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a scale-down, and
+    /// RollbackPossible only after a change of the image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,

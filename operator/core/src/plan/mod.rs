@@ -12,6 +12,7 @@ mod founding;
 mod image_check;
 mod listener_faults;
 mod listeners;
+mod move_away;
 mod move_plans;
 mod moves;
 mod operation;
@@ -20,6 +21,7 @@ mod rebalance;
 mod recovery;
 mod replace;
 mod roll;
+mod scale_down;
 mod settings;
 mod size;
 #[cfg(test)]
@@ -31,13 +33,14 @@ pub use move_plans::limits as move_limits;
 pub(crate) use moves::placement_brokers;
 pub use operation::{Operation, OperationKind, WaitReason};
 pub use ottla_types::move_plan::PlannedMove as Move;
+pub use scale_down::ToleranceLoss;
 
 use crate::certificates::CaKind;
 use crate::cluster::{FeaturesStatus, RebalanceStatus, RecoveryStatus, SingleReplica, TlsMode};
 use crate::config::{self, ClusterConfig, ConfigInputs, Properties};
 use crate::listeners::Listeners;
 use crate::objects::{self, Certificate, ExternalObjects, StatefulSetShape};
-use crate::observed::{ClaimView, Observed, PermitScope};
+use crate::observed::{ClaimView, Observed, PermitScope, TopicRulesView};
 use crate::status::Refusal;
 use crate::validate::{self, FieldError};
 use k8s_openapi::api::core::v1::Pod;
@@ -54,6 +57,10 @@ pub struct Plan {
     pub storage_blocked: Option<String>,
     /// The warning about claims that were deleted under their pods.
     pub deleted_claims: Option<String>,
+    /// The tolerance that the requested scale-down costs, unless it is known to cost none.
+    pub tolerance_loss: Option<ToleranceLoss>,
+    /// Steps were left out for lack of [`Observed::topic_rules`]. The caller reads those and plans again.
+    pub needs_topic_rules: bool,
     /// The incident to report in the status.
     pub recovery: Option<RecoveryStatus>,
     /// The decision or repair for which the recovery from that incident waits.
@@ -150,7 +157,7 @@ pub enum Step {
     SubmitMoves(NewMovePlan),
     /// Pauses, resumes, cancels or throttles a plan of the executor.
     AlterMoves { name: &'static str, action: MovePlanAction },
-    /// Starts these partition reassignments, on brokers without the executor.
+    /// Starts these partition reassignments, on brokers without the executor or ahead of a restart.
     Move(Vec<Move>),
     /// Triggers a preferred leader election for these partitions.
     ElectPreferred(Vec<(String, i32)>),
@@ -272,6 +279,7 @@ fn run_planners(observed: &Observed<'_>) -> Plan {
         moves::plan(observed, &size, &mut plan);
         roll::plan(observed, &size, &mut plan);
         replace::plan(observed, &size, &mut plan);
+        move_away::plan(observed, &mut plan);
         size::await_brokers(observed, &size, &mut plan);
         listeners::await_tls_mode(observed, &mut plan);
         claims::plan(observed, &mut plan);
@@ -321,6 +329,12 @@ impl Plan {
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.operation.is_none() && self.disruption.is_none() && self.steps.is_empty() && !self.recreates_set
+    }
+
+    /// The rules that every move must keep. Without them, no move may be planned.
+    fn topic_rules<'a>(&mut self, observed: &'a Observed<'_>) -> Option<&'a TopicRulesView> {
+        self.needs_topic_rules |= observed.topic_rules.is_none();
+        observed.topic_rules.as_ref()?.as_ref().ok()
     }
 
     /// Reports an operation, unless a planner of higher priority has already reported one.

@@ -1,9 +1,10 @@
 //! Plans the reassignments that drain brokers and fill new ones, with the controller's placement algorithm.
 
 use super::move_plans::{self, DRAIN, MovePlan, REBALANCE, SPREAD};
-use super::size::{Size, too_many_replicas};
+use super::scale_down::Verdict;
+use super::size::Size;
 use super::{Move, Operation, OperationKind, Plan, Step, WaitReason};
-use crate::observed::{BrokersView, Observed, PartitionView};
+use crate::observed::{BrokersView, Observed, PartitionView, TopicRulesView};
 use ottla_core::placement::{self, AllowedRacks, Availability, Broker, PlacementError};
 use ottla_types::BrokerId;
 use ottla_types::move_plan::{MovePlanState, MovePlanStatus};
@@ -17,11 +18,15 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         plan.refusals.push(move_plans::unsupported("spec.rollout.moveBytesPerSecond"));
         return;
     }
-    // A scale-down that a replication factor blocks must not start draining.
-    if !size.leaving.is_empty() && too_many_replicas(observed).is_none() {
-        drain(observed, view, size, plan);
-    } else if !DRAIN.cancel(view, plan) && size.leaving.is_empty() {
-        spread(observed, view, plan);
+    match size.review.verdict {
+        Verdict::Allowed if !size.leaving.is_empty() => drain(observed, view, size, plan),
+        Verdict::Allowed => {
+            if !DRAIN.cancel(view, plan) {
+                spread(observed, view, plan);
+            }
+        }
+        Verdict::Undecided => {}
+        Verdict::Blocked(..) => _ = DRAIN.cancel(view, plan),
     }
 }
 
@@ -39,8 +44,10 @@ fn drain(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &mut Pl
         operation.wait = Some(WaitReason::PodStopping);
     } else if !is_reverting {
         let reason = format!("scaling down to {} brokers", observed.cluster.spec.replicas);
-        if !follow(observed, DRAIN, &reason, &mut operation, plan) {
-            match drain_moves(observed, view, size) {
+        if !follow(observed, DRAIN, &reason, &mut operation, plan)
+            && let Some(rules) = plan.topic_rules(observed)
+        {
+            match drain_moves(observed, view, rules, size) {
                 Ok(moves) => plan.steps.extend(start(observed, view, DRAIN, reason, moves)),
                 Err(error) => {
                     operation.message += &format!("; {error}");
@@ -55,6 +62,7 @@ fn drain(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &mut Pl
 fn drain_moves(
     observed: &Observed<'_>,
     view: &BrokersView,
+    rules: &TopicRulesView,
     size: &Size,
 ) -> Result<Vec<placement::Move>, PlacementError> {
     let leaving: Vec<BrokerId> = size.leaving.iter().copied().map(BrokerId).collect();
@@ -66,7 +74,7 @@ fn drain_moves(
     placement::drain(
         &placement_brokers(view, &size.leaving),
         &assignments,
-        &AllowedRacks::default(),
+        &allowed_racks(view, rules),
         &leaving,
         seed(observed),
     )
@@ -96,7 +104,13 @@ fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
     if recorded.is_empty() && new.is_empty() || !is_reachable {
         return;
     }
-    let moves = even_moves(observed, view);
+    let Some(rules) = plan.topic_rules(observed) else {
+        if !recorded.is_empty() {
+            plan.report(operation);
+        }
+        return;
+    };
+    let moves = even_moves(observed, view, rules);
     if recorded.is_empty() {
         // The ids are stored first, because a broker no longer counts as new once it hosts a replica.
         plan.steps.extend((!moves.is_empty()).then_some(Step::RecordSpreading(new)));
@@ -112,11 +126,15 @@ fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
 }
 
 /// The moves that spread the replicas and the preferred leaders evenly.
-pub(super) fn even_moves(observed: &Observed<'_>, view: &BrokersView) -> Vec<placement::Move> {
+pub(super) fn even_moves(
+    observed: &Observed<'_>,
+    view: &BrokersView,
+    rules: &TopicRulesView,
+) -> Vec<placement::Move> {
     placement::rebalance(
         &placement_brokers(view, &[]),
         &assignments(view),
-        &AllowedRacks::default(),
+        &allowed_racks(view, rules),
         seed(observed),
     )
 }
@@ -209,6 +227,10 @@ pub(crate) fn placement_brokers(view: &BrokersView, leaving: &[i32]) -> Vec<Brok
         }
     });
     each.collect()
+}
+
+fn allowed_racks<'a>(view: &BrokersView, rules: &'a TopicRulesView) -> AllowedRacks<'a> {
+    view.partitions.iter().map(|partition| rules.racks(&partition.topic)).collect()
 }
 
 fn assignments(view: &BrokersView) -> Vec<Vec<BrokerId>> {

@@ -57,6 +57,10 @@ pub enum WaitReason {
     SingleReplica,
     /// A topic's replication factor exceeds the desired number of brokers.
     ReplicationFactor,
+    /// Too few brokers would remain in the racks to which a topic is restricted.
+    Placement,
+    /// The scale-down may cost tolerance, which `spec.rollout.keepZoneTolerance` forbids.
+    ZoneTolerance,
     /// Partition reassignments are in progress.
     Moving,
     /// The permit request or the pod deletion was refused, and will be retried.
@@ -70,7 +74,7 @@ pub enum WaitReason {
 }
 
 impl WaitReason {
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 18] = [
         Self::Paused,
         Self::BrokersUnreachable,
         Self::PodStopping,
@@ -82,6 +86,8 @@ impl WaitReason {
         Self::NotEnoughInSync,
         Self::SingleReplica,
         Self::ReplicationFactor,
+        Self::Placement,
+        Self::ZoneTolerance,
         Self::Moving,
         Self::Refused,
         Self::AddressPending,
@@ -104,6 +110,8 @@ impl WaitReason {
             Self::NotEnoughInSync => "NotEnoughInSync",
             Self::SingleReplica => "SingleReplica",
             Self::ReplicationFactor => "ReplicationFactor",
+            Self::Placement => "Placement",
+            Self::ZoneTolerance => "ZoneTolerance",
             Self::Moving => "Moving",
             Self::Refused => "Refused",
             Self::AddressPending => "AddressPending",

@@ -5,7 +5,7 @@ use super::size::Size;
 use super::{Operation, OperationKind, Plan, Step, WaitReason, moves};
 use crate::cluster::{RebalancePhase, RebalanceState, RebalanceStatus};
 use crate::observed::{BrokersView, Observed};
-use ottla_types::move_plan::{MAX_PLAN_MOVES, MovePlanAction, MovePlanState, MovePlanStatus};
+use ottla_types::move_plan::{MAX_PLAN_MOVES, MovePlanAction, MovePlanState, MovePlanStatus, REPAIR_PLAN};
 
 fn reason(id: &str) -> String {
     format!("spec.rebalance.id is {id}")
@@ -83,8 +83,13 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         None => {
             status.message = obstacle(observed, view, size, plan);
             if status.message.is_none() {
-                let moves = move_plans::startable(view, moves::even_moves(observed, view));
-                plan.steps.push(REBALANCE.submit(reason(&request.id), moves, limits));
+                if let Some(rules) = plan.topic_rules(observed) {
+                    let moves = move_plans::startable(view, moves::even_moves(observed, view, rules));
+                    plan.steps.push(REBALANCE.submit(reason(&request.id), moves, limits));
+                } else {
+                    status.message =
+                        Some("the rebalancing starts once the rules of the topics can be read".to_owned());
+                }
             }
         }
     }
@@ -101,7 +106,9 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
 fn obstacle(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &Plan) -> Option<String> {
     let is_scaling =
         !size.leaving.is_empty() || plan.steps.iter().any(|it| matches!(it, Step::RecordSpreading(_)));
-    let has_plans = view.move_plans.iter().flatten().any(|stored| !stored.state.is_finished());
+    // The controller's repair yields to other plans.
+    let mut others = view.move_plans.iter().flatten().filter(|stored| stored.name != REPAIR_PLAN);
+    let has_plans = others.any(|stored| !stored.state.is_finished());
     let cause = if let Some(operation) = &plan.operation {
         format!("the operation {} has ended", operation.kind.as_str())
     } else if is_scaling || has_plans || view.moving() > 0 {

@@ -3,9 +3,11 @@
 //! A scale-down removes one broker at a time, highest id first, and only after the cluster reports that the
 //! broker hosts no replica and is not a voter. Restoring `spec.replicas` cancels it at any point.
 
+use super::scale_down::{self, Review, Verdict};
 use super::{Disruption, Operation, OperationKind, Plan, Step, WaitReason, founding};
 use crate::cluster::MAX_REPLICAS;
 use crate::observed::{BrokerView, Observed};
+use crate::status::RefusalReason;
 
 /// The size of the cluster in this reconciliation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,6 +18,8 @@ pub(super) struct Size {
     pub current: i32,
     /// The ids of the brokers to drain and remove.
     pub leaving: Vec<i32>,
+    /// Whether those brokers may leave.
+    pub review: Review,
     pub is_hibernating: bool,
 }
 
@@ -30,16 +34,17 @@ pub(super) fn decide(observed: &Observed<'_>) -> Size {
     let registered = observed.brokers.as_ref().ok().and_then(|view| view.brokers.keys().next_back().copied());
     let highest = current.max(registered.map_or(0, |id| id + 1));
     let leaving: Vec<i32> = (spec.replicas..highest).collect();
+    let review = scale_down::review(observed, &leaving);
     let replicas = if spec.hibernate {
         0
     } else if set == 0 || current <= spec.replicas {
         spec.replicas.max(current)
-    } else if can_remove_last(observed, current) {
+    } else if review.verdict == Verdict::Allowed && can_remove_last(observed, current) {
         current - 1
     } else {
         current
     };
-    Size { replicas, current, leaving, is_hibernating: spec.hibernate }
+    Size { replicas, current, leaving, review, is_hibernating: spec.hibernate }
 }
 
 /// One more than the highest broker id among the pods and in the status, either of which may be forged.
@@ -60,14 +65,7 @@ fn can_remove_last(observed: &Observed<'_>, current: i32) -> bool {
     }
     let is_uncordoned = brokers.brokers.get(&last).is_some_and(|broker| !broker.is_cordoned);
     let any_terminating = observed.pods.values().any(|pod| pod.is_terminating);
-    !is_uncordoned && !any_terminating && brokers.is_empty(last) && too_many_replicas(observed).is_none()
-}
-
-/// Returns the largest replication factor and its topic, if it exceeds the desired number of brokers.
-pub(super) fn too_many_replicas(observed: &Observed<'_>) -> Option<(usize, String)> {
-    let wanted = usize::try_from(observed.cluster.spec.replicas).unwrap_or(0);
-    let (largest, topic) = observed.brokers.as_ref().ok()?.largest_replication_factor()?;
-    (largest > wanted).then(|| (largest, topic.to_owned()))
+    !is_uncordoned && !any_terminating && brokers.is_empty(last)
 }
 
 pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
@@ -76,23 +74,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         return;
     }
     if let Ok(brokers) = &observed.brokers {
-        if let Some((largest, topic)) = too_many_replicas(observed).filter(|_| !size.leaving.is_empty()) {
-            let wanted = observed.cluster.spec.replicas;
-            let message = format!(
-                "cannot scale to {wanted} brokers: topic {topic} has {largest} replicas; lower its replication factor"
-            );
-            plan.report(Operation::new(
-                OperationKind::ScaleDown,
-                None,
-                Some(WaitReason::ReplicationFactor),
-                message,
-                size.leaving.len(),
-            ));
-            uncordon_remaining(observed, &[], plan);
-        } else {
-            cordon_leaving(observed, &size.leaving, plan);
-            uncordon_remaining(observed, &size.leaving, plan);
-        }
+        follow_review(observed, size, plan);
         if size.replicas < size.current && observed.set.as_ref().is_some_and(|set| set.replicas > 0) {
             plan.disruption = Some(Disruption::Remove { broker: size.current - 1 });
         }
@@ -109,6 +91,32 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         plan.report(Operation::new(OperationKind::ScaleDown, None, wait, message, size.leaving.len()));
     }
     report_starting(observed, size, plan);
+}
+
+/// Cordons the leaving brokers only if their scale-down is allowed.
+fn follow_review(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
+    let waiting = |wait, message| {
+        Operation::new(OperationKind::ScaleDown, None, Some(wait), message, size.leaving.len())
+    };
+    plan.tolerance_loss.clone_from(&size.review.loss);
+    match &size.review.verdict {
+        Verdict::Allowed => {
+            cordon_leaving(observed, &size.leaving, plan);
+            uncordon_remaining(observed, &size.leaving, plan);
+        }
+        Verdict::Undecided => {
+            plan.needs_topic_rules |= observed.topic_rules.is_none();
+            let message = "cannot review the scale-down without the rules of the topics".to_owned();
+            plan.report(waiting(WaitReason::Refused, message));
+        }
+        Verdict::Blocked(wait, message) => {
+            if *wait != WaitReason::ReplicationFactor {
+                plan.refusals.push(RefusalReason::ScaleDownRefused.with(message));
+            }
+            plan.report(waiting(*wait, message.clone()));
+            uncordon_remaining(observed, &[], plan);
+        }
+    }
 }
 
 fn hibernate(observed: &Observed<'_>, plan: &mut Plan) {

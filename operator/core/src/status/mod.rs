@@ -2,6 +2,7 @@
 
 mod conditions;
 mod features;
+mod tolerance;
 
 use crate::certificates::{self, CaKind};
 use crate::cluster::{BrokerPodStatus, ClusterStatus, PartitionCounts, StepStatus, TlsMode, TlsStatus};
@@ -73,6 +74,10 @@ pub enum RefusalReason {
     ClaimDeleted,
     /// The spec needs racks, but a pod's zone is not known.
     RackUnknown,
+    /// A scale-down would break a topic's placement, or `spec.rollout.keepZoneTolerance` forbids it.
+    ScaleDownRefused,
+    /// A single replica has to leave its broker, but no other broker is in its allowed racks.
+    NoPlacement,
 }
 
 impl RefusalReason {
@@ -98,6 +103,8 @@ impl RefusalReason {
             Self::ImageUnchecked => "ImageUnchecked",
             Self::ClaimDeleted => "ClaimDeleted",
             Self::RackUnknown => "RackUnknown",
+            Self::ScaleDownRefused => "ScaleDownRefused",
+            Self::NoPlacement => "NoPlacement",
         }
     }
 
@@ -148,6 +155,7 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
         conditions: before.conditions,
     };
     conditions::update(&mut status, observed, plan, outcome);
+    tolerance::update(&mut status, observed, plan);
     crate::conditions::stamp(&mut status.conditions, now);
     status
 }

@@ -78,7 +78,7 @@ pub struct TopicSpec {
     pub partitions: i32,
 
     /// Number of replicas of each partition. A change starts a reassignment. If not set, the topic is created
-    /// with the cluster's default, and the operator does not manage its replication factor.
+    /// with the cluster's default, or 1 with `placement`, and the operator does not manage its replication factor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 15))]
     pub replication_factor: Option<i32>,
@@ -126,7 +126,8 @@ pub enum ConfigPolicy {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Placement {
-    /// Racks whose brokers may host new partitions and new replicas. Existing replicas are not moved.
+    /// Racks whose brokers may receive replicas, also in scaling and rebalancing. A change moves no replica by
+    /// itself. From `ottla.metadata.version` 6, the racks are stored in the setting `ottla.placement.racks`.
     #[schemars(length(min = 1, max = 50))]
     pub racks: Vec<String>,
 }

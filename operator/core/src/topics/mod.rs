@@ -5,19 +5,21 @@
 
 mod admission;
 mod moves;
+mod placement;
 mod plan_topic;
 mod status;
 #[cfg(test)]
 mod tests;
 
 pub use admission::check_name;
+pub use placement::declared_racks;
 pub use status::{Reason, failed, is_mirrored, is_up_to_date};
 
 use crate::config::Properties;
 use crate::dependent::{self, Dependent};
 use crate::mirrors::MirroredTopics;
 use crate::observed::{BrokersView, PartitionView};
-use crate::plan::{Move, placement_brokers};
+use crate::plan::Move;
 use crate::teams::Team;
 use crate::topic::{Topic, TopicStatus};
 use admission::PartitionBudget;
@@ -82,14 +84,14 @@ pub enum Action {
         partitions: i32,
         /// `None` selects the cluster's `default.replication.factor`.
         replication_factor: Option<i32>,
-        /// The replicas of each partition. This is empty unless `spec.placement` is set.
+        /// The replicas of each partition. This is empty unless the controller cannot keep `spec.placement`.
         assignments: Vec<Vec<i32>>,
         config: Properties,
     },
     CreatePartitions {
         /// The new total number of partitions.
         count: i32,
-        /// The replicas of each added partition, if `spec.placement` is set.
+        /// The replicas of each added partition, if the controller cannot keep `spec.placement`.
         assignments: Option<Vec<Vec<i32>>>,
     },
     AlterConfig {
@@ -148,7 +150,11 @@ pub fn configs_needed<'a>(resources: &[&'a Topic], check_drift: bool) -> Vec<&'a
         let names_settings = topic.spec.config_policy == crate::topic::ConfigPolicy::Exact
             || !topic.spec.config.is_empty()
             || topic.status.as_ref().is_some_and(|status| !status.config_keys.is_empty());
-        names_settings && (check_drift || !is_up_to_date(topic))
+        // A raised feature level lets the racks be stored, without any change to the resource.
+        let has_unstored_racks = topic.spec.placement.is_some() && !placement::is_recorded(topic);
+        // New replicas must stay in the racks that an administrator has set.
+        let may_add_replicas = topic.spec.replication_factor.is_some() && !is_up_to_date(topic);
+        has_unstored_racks || may_add_replicas || names_settings && (check_drift || !is_up_to_date(topic))
     };
     let mut names: Vec<&str> = resources.iter().filter(needs).map(|topic| topic.topic_name()).collect();
     names.sort_unstable();
@@ -172,13 +178,4 @@ fn by_topic<'a>(observed: &ObservedTopics<'a>) -> BTreeMap<&'a str, Vec<&'a Part
         }
     }
     topics
-}
-
-/// The brokers that `spec.placement` allows to host the topic's replicas.
-fn allowed(brokers: &BrokersView, topic: &Topic) -> Vec<ottla_core::placement::Broker> {
-    let mut candidates = placement_brokers(brokers, &[]);
-    if let Some(placement) = &topic.spec.placement {
-        candidates.retain(|broker| broker.rack.as_ref().is_some_and(|rack| placement.racks.contains(rack)));
-    }
-    candidates
 }

@@ -1,7 +1,8 @@
 //! Plans the creation, update or deletion of a single topic.
 
+use super::placement::{self as racks, allowed};
 use super::status::{self, Reason};
-use super::{Action, ClusterState, TopicsView, allowed};
+use super::{Action, ClusterState, TopicsView};
 use crate::config::Properties;
 use crate::dependent::Dependent;
 use crate::observed::{BrokersView, PartitionView};
@@ -89,6 +90,9 @@ pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision 
         let reasons: Vec<String> = invalid.iter().map(ToString::to_string).collect();
         return view.decide(vec![], Reason::InvalidConfig, reasons.join("; "));
     }
+    if let Some(reason) = racks::check(view.topic) {
+        return view.decide(vec![], Reason::InvalidConfig, reason);
+    }
     let name = view.topic.topic_name();
     if let Some(message) = mirrored.wait_message(name, ids.contains_key(name)) {
         return view.decide(vec![], Reason::Mirrored, message);
@@ -108,17 +112,12 @@ pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision 
             );
             view.decide(vec![], Reason::Replaced, message)
         }
-        (Some(_), None) if must_not_adopt(view) => {
+        (Some(_), None) if racks::refuses_to_adopt(view.topic) => {
             let message = "the topic already exists; set spec.adoptionPolicy to Adopt to manage it";
             view.decide(vec![], Reason::Exists, message)
         }
         (Some(id), _) => update(view, brokers, configs.get(name), actions, id),
     }
-}
-
-fn must_not_adopt(view: &TopicView<'_>) -> bool {
-    let is_creating = view.topic.status.as_ref().is_some_and(|status| status.creating);
-    view.topic.spec.adoption_policy == AdoptionPolicy::Refuse && !is_creating
 }
 
 /// A Topic has the finalizer if and only if its `deletionPolicy` is `Delete`.
@@ -166,11 +165,16 @@ fn delete(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision {
 
 fn create(view: &TopicView<'_>, brokers: &BrokersView, mut actions: Vec<Action>) -> Decision {
     let spec = &view.topic.spec;
+    let config = racks::wanted_config(view.topic, brokers);
+    let mut replication_factor = spec.replication_factor;
     let mut assignments = Vec::new();
     if spec.placement.is_some() {
-        let factor = usize::try_from(spec.replication_factor.unwrap_or(1)).unwrap_or(1);
-        match place(view, brokers, spec.partitions, factor) {
-            Ok(placed) => assignments = placed,
+        // The cluster's default may exceed the number of brokers in these racks.
+        let factor = *replication_factor.get_or_insert(1);
+        match place(view, brokers, spec.partitions, usize::try_from(factor).unwrap_or(1)) {
+            Ok(placed) if racks::needs_assignments(view.topic, Some(&config)) => assignments = placed,
+            // The controller repairs what an outage displaces only if it has placed the partitions itself.
+            Ok(_) => {}
             Err(message) => return view.decide(vec![], Reason::NoPlacement, message),
         }
     }
@@ -178,14 +182,10 @@ fn create(view: &TopicView<'_>, brokers: &BrokersView, mut actions: Vec<Action>)
     if spec.adoption_policy == AdoptionPolicy::Refuse && !is_recorded {
         actions.push(Action::RecordCreating);
     }
-    actions.push(Action::Create {
-        partitions: spec.partitions,
-        replication_factor: spec.replication_factor,
-        assignments,
-        config: spec.config.clone(),
-    });
+    let config_keys = config.keys().cloned().collect();
+    actions.push(Action::Create { partitions: spec.partitions, replication_factor, assignments, config });
     let (actions, mut status) = view.decide(actions, Reason::Creating, "the topic is being created");
-    status.config_keys = spec.config.keys().cloned().collect();
+    status.config_keys = config_keys;
     (actions, status)
 }
 
@@ -196,7 +196,7 @@ fn place(
     factor: usize,
 ) -> Result<Vec<Vec<i32>>, String> {
     let partitions = usize::try_from(partitions).unwrap_or(0);
-    let candidates = allowed(brokers, view.topic);
+    let candidates = allowed(brokers, view.topic, None);
     let placed = placement::place(&candidates, partitions, factor, seed(view.topic));
     let placed = placed.map_err(|error| format!("cannot place replicas in spec.placement.racks: {error}"))?;
     Ok(placed.into_iter().map(|set| set.into_iter().map(|id| id.0).collect()).collect())
@@ -218,7 +218,7 @@ fn update(
     let mut problem = None;
     let count = i32::try_from(view.partitions.len()).unwrap_or(i32::MAX);
     if count < spec.partitions {
-        match grow(view, brokers, count) {
+        match grow(view, brokers, config, count) {
             Ok(grow) => actions.push(grow),
             Err(message) => problem = Some((Reason::NoPlacement, message)),
         }
@@ -227,8 +227,9 @@ fn update(
             format!("cannot reduce {count} partitions to {}; raise spec.partitions", spec.partitions);
         problem = Some((Reason::PartitionsCannotShrink, message));
     }
-    actions.extend(config.and_then(|current| alter(view, current)));
-    match replicate(view, brokers) {
+    let wanted = racks::wanted_config(view.topic, brokers);
+    actions.extend(config.and_then(|current| alter(view, &wanted, current)));
+    match replicate(view, brokers, config) {
         Ok(moves) if moves.is_empty() => {}
         Ok(moves) => actions.push(Action::Move(moves)),
         Err(message) => problem = problem.or(Some((Reason::NoPlacement, message))),
@@ -237,8 +238,8 @@ fn update(
     let (actions, mut status) = view.decide(actions, reason, message);
     status.topic_id = Some(id.to_owned());
     status.creating = false;
-    if config.is_some() || spec.config.is_empty() && status.config_keys.is_empty() {
-        status.config_keys = spec.config.keys().cloned().collect();
+    if config.is_some() || wanted.is_empty() && status.config_keys.is_empty() {
+        status.config_keys = wanted.keys().cloned().collect();
     } else {
         // The config was not described, so the old keys are kept until they can be deleted.
         let both = status.config_keys.iter().chain(spec.config.keys()).cloned();
@@ -263,30 +264,40 @@ fn current_state(view: &TopicView<'_>, actions: &[Action]) -> (Reason, String) {
     }
 }
 
-fn grow(view: &TopicView<'_>, brokers: &BrokersView, count: i32) -> Result<Action, String> {
+fn grow(
+    view: &TopicView<'_>,
+    brokers: &BrokersView,
+    config: Option<&Properties>,
+    count: i32,
+) -> Result<Action, String> {
     let spec = &view.topic.spec;
     let mut assignments = None;
     if spec.placement.is_some() {
         let factor = view.partitions.iter().map(|partition| partition.replicas.len()).max().unwrap_or(1);
-        assignments = Some(place(view, brokers, spec.partitions - count, factor)?);
+        let placed = place(view, brokers, spec.partitions - count, factor)?;
+        assignments = racks::needs_assignments(view.topic, config).then_some(placed);
     }
     Ok(Action::CreatePartitions { count: spec.partitions, assignments })
 }
 
-fn alter(view: &TopicView<'_>, current: &Properties) -> Option<Action> {
+fn alter(view: &TopicView<'_>, wanted: &Properties, current: &Properties) -> Option<Action> {
     let spec = &view.topic.spec;
     let differs = |(key, value): &(&String, &String)| current.get(*key) != Some(*value);
     let set: Properties =
-        spec.config.iter().filter(differs).map(|(key, value)| (key.clone(), value.clone())).collect();
+        wanted.iter().filter(differs).map(|(key, value)| (key.clone(), value.clone())).collect();
     let recorded = view.topic.status.as_ref().map(|status| status.config_keys.as_slice()).unwrap_or_default();
     let is_ours = |key: &String| spec.config_policy == ConfigPolicy::Exact || recorded.contains(key);
     let delete: Vec<String> =
-        current.keys().filter(|key| !spec.config.contains_key(*key) && is_ours(key)).cloned().collect();
+        current.keys().filter(|key| !wanted.contains_key(*key) && is_ours(key)).cloned().collect();
     (!set.is_empty() || !delete.is_empty()).then_some(Action::AlterConfig { set, delete })
 }
 
 /// Returns the reassignments that give every partition the desired replication factor.
-fn replicate(view: &TopicView<'_>, brokers: &BrokersView) -> Result<Vec<Move>, String> {
+fn replicate(
+    view: &TopicView<'_>,
+    brokers: &BrokersView,
+    config: Option<&Properties>,
+) -> Result<Vec<Move>, String> {
     let Some(wanted) = view.topic.spec.replication_factor.and_then(|factor| usize::try_from(factor).ok())
     else {
         return Ok(vec![]);
@@ -301,7 +312,7 @@ fn replicate(view: &TopicView<'_>, brokers: &BrokersView) -> Result<Vec<Move>, S
     }
     let sets: Vec<Vec<BrokerId>> =
         due.iter().map(|partition| partition.replicas.iter().copied().map(BrokerId).collect()).collect();
-    let candidates = allowed(brokers, view.topic);
+    let candidates = allowed(brokers, view.topic, config);
     let moves = placement::change_replication_factor(
         &candidates,
         &sets,

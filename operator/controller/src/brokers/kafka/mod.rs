@@ -20,6 +20,7 @@ use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
 use ottla_types::mirror::{MirrorAction, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
+use ottla_types::tolerance::{Tolerance, TopicRules};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -95,6 +96,7 @@ impl KafkaBrokers {
             dynamic,
             move_plans,
             features: Vec::new(),
+            tolerance: None,
         };
         Ok(ClusterMetadata { view, ids })
     }
@@ -174,6 +176,14 @@ impl Brokers for KafkaBrokers {
             raising_to: None,
         };
         async move { Ok(self.admin.describe_features().await.map_err(text)?.into_iter().map(level).collect()) }.boxed()
+    }
+
+    fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>> {
+        async move { self.admin.tolerance().await.map_err(text) }.boxed()
+    }
+
+    fn topic_rules(&self) -> AdminFuture<'_, Option<BTreeMap<String, TopicRules>>> {
+        async move { self.admin.topic_rules().await.map_err(text) }.boxed()
     }
 
     fn raise_features(&self, levels: Vec<(String, i32)>) -> AdminFuture<'_, ()> {

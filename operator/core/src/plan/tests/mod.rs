@@ -10,11 +10,13 @@ mod model_security;
 mod model_volumes;
 mod model_zones;
 mod moves;
+mod placement;
 mod racks;
 mod recovery;
 mod reporting;
 mod security;
 mod storage;
+mod tolerance;
 mod zone_restarts;
 
 use super::*;

@@ -17,7 +17,7 @@ use ottla_core::metadata::feature::MOVE_PLANS;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// In-sync replicas that each partition of the model must keep if it can.
-const MIN_INSYNC: usize = 2;
+pub(super) const MIN_INSYNC: usize = 2;
 
 pub(super) struct Model {
     pub cluster: Cluster,
@@ -134,6 +134,7 @@ impl Model {
                 .security
                 .view(&self.cluster, self.pods.iter().map(|(id, pod)| (*id, &pod.view))),
             image_check: self.features.check.clone(),
+            topic_rules: Some(Ok(self.zones.rules(&self.partitions, self.features.level))),
             now: self.security.now,
         }
     }
@@ -173,6 +174,7 @@ impl Model {
             brokers: brokers.collect(),
             partitions: self.partitions.clone(),
             under_min_isr: 0,
+            tolerance: None,
             move_plans: (self.features.level >= MOVE_PLANS).then(|| self.executor.view()),
             dynamic: self.dynamic.clone(),
             features: responding.iter().map(|pod| self.features.view(&pod.view.image)).collect(),
@@ -311,7 +313,8 @@ impl Model {
                 self.registered.entry(*broker).or_default().is_cordoned = *cordoned;
             }
             Step::Move(moves) => {
-                assert!(self.features.level < MOVE_PLANS, "the executor was bypassed");
+                let moves_away = moves.iter().all(|to| to.replicas.len() == 1);
+                assert!(self.features.level < MOVE_PLANS || moves_away, "the executor was bypassed");
                 for to in moves {
                     model_moves::start(&mut self.partitions, to);
                 }
@@ -562,6 +565,7 @@ impl Model {
         self.catch_up();
         let brokers = self.view().brokers;
         self.executor.tick(&mut self.partitions, &brokers);
+        self.zones.assert_kept(&self.partitions);
         self.record_brokers();
         if !self.registered.is_empty() {
             self.status().cluster_id = Some("c".to_owned());

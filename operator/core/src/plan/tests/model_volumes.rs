@@ -93,6 +93,7 @@ impl Volumes {
             services: BTreeMap::new(),
             certificates: None,
             image_check: None,
+            topic_rules: None,
             now: self.now,
         }
     }

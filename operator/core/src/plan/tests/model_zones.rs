@@ -1,6 +1,9 @@
 //! The part of the model that places pods in zones. As before Kubernetes 1.35, a new pod has no zone label.
 
-use crate::observed::{NodeRack, PodView};
+use super::model::MIN_INSYNC;
+use crate::observed::{NodeRack, PartitionView, PodView, TopicRulesView};
+use ottla_core::metadata::feature::PLACEMENT;
+use ottla_types::tolerance::TopicRules;
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -9,11 +12,31 @@ pub(super) struct Zones {
     pub moved: BTreeMap<i32, String>,
     /// The reason why the operator learns no zone from the nodes.
     pub obstacle: Option<NodeRack>,
+    /// The `spec.placement.racks` of each Topic that has any.
+    pub placements: BTreeMap<String, Vec<String>>,
 }
 
 impl Zones {
     pub fn of(&self, broker: i32) -> String {
         self.moved.get(&broker).cloned().unwrap_or_else(|| format!("z{}", broker % 3))
+    }
+
+    /// The rules of the topics. The brokers have stored no racks, and older ones report nothing.
+    pub fn rules(&self, partitions: &[PartitionView], level: i32) -> TopicRulesView {
+        let rules = TopicRules { min_insync_replicas: MIN_INSYNC, racks: Vec::new() };
+        let stored = partitions.iter().map(|partition| (partition.topic.clone(), rules.clone()));
+        TopicRulesView {
+            stored: (level >= PLACEMENT).then(|| stored.collect()),
+            declared: self.placements.clone(),
+        }
+    }
+
+    pub fn assert_kept(&self, partitions: &[PartitionView]) {
+        for partition in partitions {
+            let Some(racks) = self.placements.get(&partition.topic) else { continue };
+            let is_kept = partition.replicas.iter().all(|id| racks.contains(&self.of(*id)));
+            assert!(is_kept, "{partition:?} has left the racks {racks:?}");
+        }
     }
 
     pub fn observe(&self, broker: i32, pod: &PodView) -> PodView {

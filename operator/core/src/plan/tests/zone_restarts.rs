@@ -71,6 +71,11 @@ proptest! {
     ) {
         let mut model = by_zone(replicas);
         model.cluster.spec.storage.retention.when_scaled = crate::cluster::RetentionPolicy::Delete;
+        // Broker 3 is alone in a zone that the pinned topics must not use.
+        model.zones.moved.insert(3, "z9".to_owned());
+        model.crash(3);
+        model.settle();
+        super::placement::pin(&mut model, 3, &[0, 1, 2], &["z0", "z1", "z2"]);
         for event in events {
             match event {
                 Event::Image(tag) => model.cluster.spec.image = Some(format!("ottla:6.{tag}")),

@@ -1,3 +1,5 @@
+mod placement;
+
 use super::*;
 use crate::observed::BrokerView;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
