@@ -14,7 +14,7 @@ BROKERS, DAY = 20, 24 * 60
 ROLL = range(60, 60 + 2 * BROKERS)
 
 
-def series(name, **labels):
+def series(name, /, **labels):
     """A series of cluster prod."""
     return name + "{" + ",".join(f'{key}="{value}"' for key, value in {"namespace": "shop", "cluster": "prod", **labels}.items()) + "}"
 

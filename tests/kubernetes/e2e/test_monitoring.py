@@ -25,7 +25,7 @@ scrape_configs:
 %(jobs)s
 """
 # Series that exist only during or after trouble.
-RARE = re.compile(r"ottla_operator_roll_waiting|ottla_request_errors|failed_produce|unhealthy_partitions")
+RARE = re.compile(r"ottla_operator_roll_waiting|ottla_request_errors|failed_produce|unhealthy_partitions|failure_domain_at_risk")
 # Series that an open cluster lacks. The tests of TLS and of Users check them.
 SECURE_ONLY = re.compile(r"ottla_tls_|ottla_operator_users_")
 # A series that appears only after a transaction has hung for minutes. A unit test of the broker checks it.

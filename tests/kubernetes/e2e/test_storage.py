@@ -1,4 +1,4 @@
-"""Volumes that cannot grow, are replaced, or are lost with their node."""
+"""Volumes that cannot grow, are replaced, lose their claims, or are lost with their node."""
 
 import pytest
 
@@ -42,6 +42,27 @@ def test_volumes_are_replaced_under_load_even_after_a_mistyped_class(cluster, lo
     assert [claim["spec"]["resources"]["requests"]["storage"] for claim in replaced] == ["900Mi"] * 3
     assert cluster.read(name) == ["0", "1", "2"]
     cluster.ottla("topic", "delete", name, "--yes")
+
+
+@pytest.mark.long
+def test_deleted_claims_postpone_hibernation_until_their_volumes_are_replaced(other_cluster):
+    other = other_cluster.create(**other_cluster.spec)
+    other.wait_settled(3)
+    for topic, factor in (("single", "1"), ("kept", "3")):
+        other.ottla("topic", "create", topic, "--partitions", "3", "--replication-factor", factor)
+        other.ottla("produce", topic, "one", "two")
+    pods, claims = other.uids(), other.claims().keys()
+    other.namespace.run("delete", "pvc", "-l", f"ottla.dev/cluster={other.name}", "--wait=false")
+    other.wait_stalled("ClaimDeleted", f"data-{other.name}-2", "updateStrategy")
+    other.change(hibernate=True, podTemplate={"annotations": {"restart": "please"}})
+    other.wait_observed()
+    assert other.uids() == pods and other.condition("VolumesAtRisk")[0] == "True"
+    other.change(storage={"updateStrategy": "Replace"})
+    eventually(lambda: other.condition("Quiesced")[0] == "True", 300)
+    assert len(other.claims().keys() - claims) == 3
+    other.change(hibernate=False)
+    other.wait_settled(3)
+    assert other.read("single") == other.read("kept") == ["one", "two"]
 
 
 @pytest.mark.nodes
