@@ -3540,8 +3540,8 @@ spec:
                     description: >-
                       Pod label whose value is the broker's rack. Kubernetes 1.35 and later sets
                       `topology.kubernetes.io/zone` on pods. Otherwise the operator copies the label from
-                      the node, which requires the chart value `operator.readNodes`. A new broker waits
-                      a few seconds for the label and then stores its rack.
+                      the node, which requires the chart value `operator.readNodes`. A broker that
+                      started without the label, or with another rack, is restarted.
                     maxLength: 317
                     minLength: 1
                     type: string
@@ -3680,6 +3680,12 @@ spec:
                   spread: true
                 description: Controls rolling restarts and partition reassignments.
                 properties:
+                  keepZoneTolerance:
+                    description: >-
+                      Forbids a scale-down after which the cluster would survive the loss of fewer
+                      zones or brokers, or for which that is unknown. Otherwise such a scale-down is only
+                      reported.
+                    type: boolean
                   maxMoves:
                     default: 20
                     description: Maximum number of concurrent partition reassignments during scaling.
@@ -3703,6 +3709,12 @@ spec:
                       The operator restarts no broker while this is set; all other reconciliation
                       continues.
                     type: boolean
+                  restartBy:
+                    description: "`Broker`, the default, restarts one broker at a time. `Zone` restarts the brokers of one rack together, as far as every partition and the quorum can spare them, and requires `rack`."
+                    enum:
+                    - Broker
+                    - Zone
+                    type: string
                   singleReplica:
                     default: Allow
                     description: >-
@@ -3867,7 +3879,8 @@ spec:
                     description: >-
                       How `size` and `class` reach existing volumes. `InPlace` expands them if their
                       class allows it, and reports any other difference. `Replace` gives one broker at
-                      a time a new volume, which is refilled from the other brokers.
+                      a time a new volume, which is refilled from the other brokers. It also replaces a
+                      volume whose claim was deleted.
                     enum:
                     - InPlace
                     - Replace
@@ -4214,6 +4227,10 @@ spec:
                       description: Reason why the pod cannot be scheduled or started, if any.
                       nullable: true
                       type: string
+                    rack:
+                      description: Rack with which the broker is registered.
+                      nullable: true
+                      type: string
                     ready:
                       default: false
                       description: Whether the pod is ready.
@@ -4242,9 +4259,10 @@ spec:
                 type: string
               conditions:
                 description: >-
-                  Ready, Healthy, Progressing and ConfigurationApplied. Stalled, Quiesced and
-                  FeaturesHeldBack are present only while they are true, and RollbackPossible only
-                  after a change of the image.
+                  Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Stalled,
+                  Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while they are true,
+                  ToleranceAtRisk only during a scale-down, and RollbackPossible only after a
+                  change of the image.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

@@ -399,6 +399,7 @@ Topic:
 - min.insync.replicas
 - ottla.delivery.max.delay.ms
 - ottla.delivery.ttl.enable
+- ottla.placement.racks
 - ottla.read.only
 - preallocate
 - remote.log.copy.disable

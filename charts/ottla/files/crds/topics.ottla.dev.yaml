@@ -118,8 +118,9 @@ spec:
                 properties:
                   racks:
                     description: >-
-                      Racks whose brokers may host new partitions and new replicas. Existing replicas
-                      are not moved.
+                      Racks whose brokers may receive replicas, also in scaling and rebalancing. A
+                      change moves no replica by itself. From `ottla.metadata.version` 6, the racks are
+                      stored in the setting `ottla.placement.racks`.
                     items:
                       type: string
                     maxItems: 50
@@ -131,8 +132,8 @@ spec:
               replicationFactor:
                 description: >-
                   Number of replicas of each partition. A change starts a reassignment. If not
-                  set, the topic is created with the cluster's default, and the operator does not
-                  manage its replication factor.
+                  set, the topic is created with the cluster's default, or 1 with `placement`, and
+                  the operator does not manage its replication factor.
                 format: int32
                 maximum: 15.0
                 minimum: 1.0
