@@ -181,7 +181,7 @@ class Move:
         wait_in_sync(self.target)
         for topic in self.promoted:
             self.mirror.wait_state(topic, "DRAINING")
-        # A stop begins with a new leader epoch, so the next kill races with its markers and with the first writes.
+        # A stop begins with a new leader epoch, so the next kill races with its end and with the first writes.
         before = self.target.partitions(WORDS)[0]["LeaderEpoch"]
         assert self.holder.end(COMMIT) == "NONE"
         eventually(lambda: self.target.partitions(WORDS)[0]["LeaderEpoch"] > before, DEADLINE_SECONDS, pause=0.005)

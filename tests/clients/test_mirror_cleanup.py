@@ -70,9 +70,9 @@ def test_gaps_and_empty_batches_keep_their_offsets_and_the_drain_ends(source, st
     at.elect_next(mirror.target, name)
     for partition in (0, 1):
         at.write(mirror.target, name, [(b"new", b"v")], partition)
-    assert list(at.records(mirror.target, name)) == [3, 20, far + 5, far + 101]
+    assert list(at.records(mirror.target, name)) == [3, 20, far + 5, far + 100]
     assert read_batches(mirror.target, name)[1].data[16:] == empty[16:]
-    assert list(at.records(mirror.target, name, 1)) == [1001]
+    assert list(at.records(mirror.target, name, 1)) == [1000]
 
 
 @pytest.mark.parametrize("retention_ms", [1000, DAY_MS], ids=["short_retention", "lowered_meanwhile"])

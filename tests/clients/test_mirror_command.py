@@ -250,7 +250,7 @@ def test_offsets_return_only_forwards_and_only_for_idle_groups(pair):
     with Client(pair.source.bootstrap) as client:
         assert [client.committed(group, "orders") for group in ("ahead", "behind", "busy")] == [2, 3, 1]
         pair(f"{PROMOTE} && ottla produce orders 4")
-        pair.commit("busy", 5)
+        pair.commit("busy", 4)
         pair("ottla mirror offsets old --to-source --groups busy")
         assert client.committed("busy", "orders") == 3
 
@@ -269,8 +269,8 @@ def test_copy_back_continues_after_a_failure_and_translates_every_offset(pair):
     pair("ottla produce orders -k k -H trace=1 --null - --timestamp 1234 - $(printf %03000d 0) last")
     pair("ottla topic alter orders -p 2 && seq -f %0100g 30000 | ottla produce orders -p 1")
     assert "add the missing ones" in pair("ottla mirror copy-back old", status=1)
-    # Offset 3 is the stop's marker, 4 is aborted, and 5 and 7 end the transactions.
-    translations = {2: 2, 3: 3, 4: 3, 6: 3, 7: 4, 8: 4, 9: 5, 11: 7}
+    # Offset 3 is aborted, and 4 and 6 end the transactions.
+    translations = {2: 2, 3: 3, 4: 3, 5: 3, 6: 4, 7: 4, 8: 5, 10: 7}
     for offset in translations:
         pair.commit(f"at-{offset}", offset)
     pair("ottla topic alter orders $S -p 2 -c max.message.bytes=2000")
@@ -312,5 +312,5 @@ def test_check_reports_the_old_formats_of_kafka_2_8_which_cannot_be_fenced_witho
     pair.copy()
     assert "no authorizer" in pair(f"{PROMOTE} --fence-source", status=1)
     pair(f"ottla mirror verify old --topics orders && {PROMOTE} && ottla produce orders 4")
-    pair.commit("billing", 5)
+    pair.commit("billing", 4)
     assert pair.json("copy-back old")["groups"][0]["committed"][0]["offset"] == 4

@@ -154,7 +154,7 @@ def with_ottla(bootstrap, level, count):
 
 @pytest.fixture(scope="module")
 def stopped():
-    """A cluster with transactions on both sides of the reset marker."""
+    """A cluster with transactions on both sides of a stop."""
     with Source("ottla") as source, Source("ottla") as target:
         source.create("t")
         mirror = Mirror(target, source).create().start("t")
@@ -173,6 +173,6 @@ def stopped():
     "read",
     [with_java, with_librdkafka, with_kcat, with_kafka_python, with_aiokafka, with_franz, with_sarama, with_ottla],
 )
-def test_every_client_reads_across_the_reset_marker(stopped, read):
+def test_every_client_reads_across_a_stop(stopped, read):
     assert read(stopped.bootstrap, "read_uncommitted", 3) == ["before", "aborted", "after"]
     assert read(stopped.bootstrap, "read_committed", 2) == ["before", "after"]

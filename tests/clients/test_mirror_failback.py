@@ -33,7 +33,7 @@ def test_a_queue_receives_the_records_that_replace_those_of_a_drill(mirror):
     mirror.stop("t")
     member = Member(mirror.target.bootstrap, "g", "t").start()
     write(mirror.target, 2)
-    assert (member.fetch(), member.ack((3, 4, ACCEPT))) == ({3: 1, 4: 1}, 0)
+    assert (member.fetch(), member.ack((2, 3, ACCEPT))) == ({2: 1, 3: 1}, 0)
     write(mirror.source, 4)
     assert "stays writable" in mirror.alter("start", topics=["t"], existing="align")["warnings"][0]
     mirror.start("t", existing="truncate").assert_equal("t")
@@ -61,7 +61,7 @@ def test_a_backup_from_before_a_promotion_does_not_cost_the_later_records(mirror
     assert mirror.wait_failure("t", "restored")["truncate_to"] is None
     assert b"ottla mirror stop old --topics t" in shell("! ottla status")
     mirror.stop("t")
-    assert offset_range(mirror.target, "t") == (0, 7)
+    assert offset_range(mirror.target, "t") == (0, 5)
 
 
 def test_a_stray_commit_on_a_standby_is_reported_until_its_group_is_deleted(mirror, tmp_path):

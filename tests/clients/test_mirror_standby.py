@@ -130,14 +130,14 @@ def test_a_former_source_keeps_the_records_that_its_standby_never_had(sides, tak
         east.mirror.start("t", existing=takeover)
     west("ottla produce t -k d v")
     east.mirror.wait_copied("t")
-    assert (east.offsets(), west.offsets()) == ([0, 1, 2, 4], [2, 4])
+    assert (east.offsets(), west.offsets()) == ([0, 1, 2, 3], [2, 3])
     east.mirror.stop("t")
     east.mirror.start("t", existing="truncate")
     east.cluster.brokers[1].stop()
     east.cluster.brokers[1].restart()
     east.wait_notice("t-0: only this cluster has the oldest records")
     east(SWITCH)
-    assert east.offsets() == [0, 1, 2, 4]
+    assert east.offsets() == [0, 1, 2, 3]
 
 
 def test_only_a_trim_after_the_switch_reaches_the_former_source(sides):
@@ -150,9 +150,9 @@ def test_only_a_trim_after_the_switch_reaches_the_former_source(sides):
     assert "some offsets were not compared" in west("ottla mirror verify old")
     west(SWITCH)
     east.mirror.wait_copied("t")
-    assert offset_range(east.cluster, "t") == (0, 5)
+    assert offset_range(east.cluster, "t") == (0, 4)
     west("ottla topic trim t --before 3")
-    eventually(lambda: offset_range(east.cluster, "t") == (3, 5))
+    eventually(lambda: offset_range(east.cluster, "t") == (3, 4))
 
 
 def test_each_cluster_keeps_a_retention_that_is_not_copied(sides):
@@ -164,7 +164,7 @@ def test_each_cluster_keeps_a_retention_that_is_not_copied(sides):
     eventually(lambda: offset_range(west.cluster, "t") == (2, 2))
     assert "would replace the source's own retention.ms" in west(SWITCH, status=1)
     east.mirror.update(own)
-    for step in (f"{SWITCH} && ottla produce t c", "ottla topic trim t --before 4 && ottla produce t d"):
+    for step in (f"{SWITCH} && ottla produce t c", "ottla topic trim t --before 3 && ottla produce t d"):
         west(step)
         east.mirror.wait_copied("t")
     assert at.text(east.cluster, "t") == "abcd"

@@ -67,7 +67,8 @@ pub fn marker_batch(marker: Marker, options: &MarkerOptions) -> Result<Bytes, Ba
 /// The producer id of a marker that ends the producer state of its partition. No cluster allocates it.
 pub const RESET_PRODUCER_ID: i64 = i64::MAX;
 
-/// Builds the marker with which a mirror separates the producers of two clusters. To a client, it aborts nothing.
+/// Builds the marker with which a mirror separates the producers of two clusters below metadata version 6. To a
+/// client, it aborts nothing.
 pub fn reset_marker(base_offset: Offset, timestamp: TimestampMs) -> Result<crate::RecordBatch, BatchError> {
     let producer_id = RESET_PRODUCER_ID;
     let options = MarkerOptions {

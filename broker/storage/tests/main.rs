@@ -25,6 +25,7 @@ mod metadata_log;
 mod model;
 mod previous_run;
 mod producers;
+mod promotion;
 mod set_aside;
 mod transaction_index;
 mod transactions;

@@ -128,6 +128,7 @@ fn the_bytes_of_level_5_are_still_read_and_written() {
         stop_epoch: 9,
         stop_offset: Some(10),
         aborted: [(11, 12)].into(),
+        writable_epoch: None,
     };
     let mirror = Mirror {
         name: "m".into(),

@@ -148,6 +148,10 @@ pub struct MirrorPartition {
     /// The source's log start offset at a reversal. Earlier records exist only here, and stay until it advances.
     #[prost(int64, tag = "16")]
     pub kept_below: i64,
+    /// The first leader epoch in which clients may write. Replicas forget the producers of earlier epochs. Absent
+    /// if the partition stopped below metadata version 6, where a reset marker in the log has that effect.
+    #[prost(int32, optional, tag = "17")]
+    pub writable_epoch: Option<i32>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message, serde::Serialize, serde::Deserialize)]

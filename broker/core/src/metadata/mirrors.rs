@@ -1,7 +1,7 @@
 //! The mirrors of an image, and the topics that they copy or once copied.
 
 use super::record::{Mirror, MirrorItem, MirrorPartition, MirrorPhase, MirrorTopic};
-use super::{Image, MetadataRecord, ReplayError, TopicImage};
+use super::{Image, MetadataRecord, ReplayError, TopicImage, feature};
 use imbl::{OrdMap, OrdSet};
 use ottla_types::acl::Acl;
 use ottla_types::mirror::{Failure, FailureCause, MirrorState, StopPoint, TopicOrigin};
@@ -97,6 +97,12 @@ impl MirrorPartition {
         self.alignments.iter().filter(|it| latest.0 < it.epoch).map(|it| it.offset).min()
     }
 
+    /// The offset below which the log has the source's records. A log that awaits its alignment has local ones.
+    #[must_use]
+    pub fn copied_end_offset(&self) -> Offset {
+        if self.shared_end.is_some() { 0 } else { self.stop_offset.unwrap_or(Offset::MAX) }
+    }
+
     #[must_use]
     pub fn to_failure(&self) -> Option<Failure> {
         self.failure.as_ref().map(|it| Failure {
@@ -155,6 +161,12 @@ impl Image {
     #[must_use]
     pub const fn mirrors(&self) -> &OrdMap<String, MirrorImage> {
         &self.mirrors
+    }
+
+    /// True while a broker may be one that forgets a source's producers only at a reset marker in the log.
+    #[must_use]
+    pub fn needs_reset_markers(&self) -> bool {
+        self.feature(feature::METADATA_VERSION) < feature::UNMARKED_PROMOTION
     }
 
     #[must_use]

@@ -15,12 +15,44 @@ const MAX_CONTROL_BYTES: usize = 1 << 20;
 /// No arithmetic on a lower offset overflows.
 const MAX_OFFSET: Offset = 1 << 62;
 
+/// Builds the batch that ends a range of offsets for which a copy gets no records. Followers cross the range by
+/// replicating that batch.
+#[derive(Debug, Clone, Copy)]
+pub struct GapFiller {
+    pub now: TimestampMs,
+    /// The value of [`crate::metadata::Image::needs_reset_markers`].
+    pub needs_reset_marker: bool,
+}
+
+impl GapFiller {
+    /// The batch before `offset`, below which the source has deleted its records.
+    fn after_deletion(self, offset: Offset) -> Result<RecordBatch, Objection> {
+        if self.needs_reset_marker { self.marker_before(offset) } else { self.placeholder_before(offset) }
+    }
+
+    /// A batch without records, such as compaction leaves.
+    fn placeholder_before(self, offset: Offset) -> Result<RecordBatch, Objection> {
+        let mut placeholder = Vec::new();
+        rewrite::append_placeholder(&self.marker_before(offset)?.header, &mut placeholder);
+        RecordBatch::new(&placeholder.into()).map_err(|error| corrupt(offset, error))
+    }
+
+    fn marker_before(self, offset: Offset) -> Result<RecordBatch, Objection> {
+        if offset > MAX_OFFSET {
+            return Err(corrupt(offset, "the offset is too large"));
+        }
+        reset_marker(offset - 1, self.now).map_err(|error| corrupt(offset, error))
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct Append {
     /// Verified, in order, and with the source's leader epochs.
     pub batches: Vec<RecordBatch>,
     /// The first offset at which the source has compacted records away.
     pub first_gap: Option<Offset>,
+    /// True if the first batch ends a range that the source has deleted, possibly with transaction markers.
+    pub skips_deleted: bool,
 }
 
 fn corrupt(offset: Offset, reason: impl std::fmt::Display) -> Objection {
@@ -38,7 +70,7 @@ impl Append {
         end: Offset,
         position: Offset,
         source_end: Offset,
-        now: TimestampMs,
+        filler: GapFiller,
     ) -> Result<Self, Objection> {
         let (mut append, mut next) = (Self::default(), position);
         for batch in split(records) {
@@ -59,7 +91,8 @@ impl Append {
         if let Some(first) =
             first.or((source_end <= position).then_some(position)).filter(|first| *first > end)
         {
-            append.batches.insert(0, marker_before(first, now)?);
+            append.batches.insert(0, filler.after_deletion(first)?);
+            append.skips_deleted = true;
         }
         Ok(append)
     }
@@ -69,13 +102,12 @@ impl Append {
         end: Offset,
         position: Offset,
         source_end: Offset,
-        now: TimestampMs,
+        filler: GapFiller,
     ) -> Result<Self, Objection> {
-        let mut batches = Self::of_records(Bytes::new(), end, position, position, now)?.batches;
-        let mut placeholder = Vec::new();
-        rewrite::append_placeholder(&marker_before(source_end, now)?.header, &mut placeholder);
-        batches.push(RecordBatch::new(&placeholder.into()).map_err(|error| corrupt(position, error))?);
-        Ok(Self { batches, first_gap: Some(position) })
+        let mut append = Self::of_records(Bytes::new(), end, position, position, filler)?;
+        append.batches.push(filler.placeholder_before(source_end)?);
+        append.first_gap = Some(position);
+        Ok(append)
     }
 
     /// The epochs that the metadata must hold before this append, unless it does. Batches of too many epochs are
@@ -99,13 +131,6 @@ impl Append {
         epochs.truncate(2 * EPOCHS_KEPT);
         Some(epochs)
     }
-}
-
-fn marker_before(offset: Offset, now: TimestampMs) -> Result<RecordBatch, Objection> {
-    if offset > MAX_OFFSET {
-        return Err(corrupt(offset, "the offset is too large"));
-    }
-    reset_marker(offset - 1, now).map_err(|error| corrupt(offset, error))
 }
 
 /// `None` is a partial batch, with which a response may end.

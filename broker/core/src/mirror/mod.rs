@@ -13,7 +13,7 @@ mod tests;
 mod validation;
 
 pub use acls::{AclChanges, lingering_acls};
-pub use batches::Append;
+pub use batches::{Append, GapFiller};
 pub use commits::{LocalCommit, LocalCommits};
 pub use drain::{Drain, SourceEnd, drain_version, draining};
 pub use history::shared_history;

@@ -15,13 +15,15 @@ fn batch(base_offset: i64, leader_epoch: i32, value: &str) -> Bytes {
     builder.build()
 }
 
-/// The base offset of each batch, and whether it is a reset marker.
+const FILLER: GapFiller = GapFiller { now: 0, needs_reset_marker: false };
+
+/// The base offset of each batch, and whether it is a placeholder.
 fn appended(records: &[u8], end: i64, position: i64, source_end: i64) -> Result<Vec<(i64, bool)>, Objection> {
-    let append = Append::of_records(Bytes::copy_from_slice(records), end, position, source_end, 0)?;
+    let append = Append::of_records(Bytes::copy_from_slice(records), end, position, source_end, FILLER)?;
     Ok(append
         .batches
         .iter()
-        .map(|it| (it.header.base_offset, it.header.producer_id == RESET_PRODUCER_ID))
+        .map(|it| (it.header.base_offset, it.header.record_count == 0 && !it.header.is_control()))
         .collect())
 }
 
@@ -31,11 +33,24 @@ fn truncation<T: std::fmt::Debug>(result: Result<T, Objection>) -> Option<i64> {
 }
 
 #[test]
-fn deleted_offsets_are_crossed_by_a_marker_before_the_batch_that_was_cut() {
+fn deleted_offsets_are_crossed_by_a_placeholder_before_the_batch_that_was_cut() {
     assert_eq!(appended(&batch(10, 0, "a"), 4, 11, 12), Ok(vec![(9, true), (10, false)]));
     assert_eq!(appended(&batch(10, 0, "a"), 10, 11, 12), Ok(vec![(10, false)]));
     assert_eq!(appended(&[], 0, 1_000, 1_000), Ok(vec![(999, true)]));
     assert_eq!(appended(&[], 0, 1_000, 1_001), Ok(vec![]));
+}
+
+#[test]
+fn deleted_offsets_end_in_a_reset_marker_only_while_a_broker_may_need_it() {
+    for (needs_reset_marker, producer_id) in [(true, RESET_PRODUCER_ID), (false, -1)] {
+        let append = Append::of_gap(4, 10, 20, GapFiller { needs_reset_marker, ..FILLER }).unwrap();
+        let headers = append.batches.iter().map(|batch| batch.header);
+        let found: Vec<_> =
+            headers.map(|header| (header.base_offset, header.producer_id, header.is_control())).collect();
+        assert_eq!(found, [(9, producer_id, needs_reset_marker), (19, -1, false)]);
+        assert!(append.skips_deleted);
+    }
+    assert!(!Append::of_gap(10, 10, 20, FILLER).unwrap().skips_deleted);
 }
 
 #[test]
@@ -54,7 +69,7 @@ fn invalid_bytes_end_a_response_and_are_suspect_at_its_beginning() {
 #[test]
 fn a_response_with_many_epochs_is_cut_to_those_that_the_metadata_holds() {
     let records: Vec<_> = (0..40).map(|epoch| batch(i64::from(epoch) * 2, epoch, "a")).collect();
-    let mut append = Append::of_records(records.concat().into(), 0, 0, 80, 0).unwrap();
+    let mut append = Append::of_records(records.concat().into(), 0, 0, 80, FILLER).unwrap();
     let source_epochs = append.new_epochs(&MirrorPartition::default(), 0).unwrap();
     assert_eq!((source_epochs.len(), append.batches.len()), (16, 16));
     assert_eq!(append.new_epochs(&MirrorPartition { source_epochs, ..MirrorPartition::default() }, 0), None);

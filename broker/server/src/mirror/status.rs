@@ -177,7 +177,9 @@ fn partition_status(
     let waiting_for = match state {
         MirrorState::Mirroring => unled.or(status.waiting_for),
         MirrorState::Draining => unled.or(status.waiting_for).or(obstacle),
-        MirrorState::Stopping => unled.or(Some("the in-sync replicas to store the last marker".to_owned())),
+        MirrorState::Stopping => {
+            unled.or(Some("the in-sync replicas to confirm the end of the log".to_owned()))
+        }
         MirrorState::LogAlignment => unled,
         MirrorState::Paused | MirrorState::Failed | MirrorState::Stopped => None,
     };

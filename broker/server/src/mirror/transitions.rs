@@ -8,7 +8,7 @@ use ottla_types::mirror::MirrorState;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The pauses while markers await their replicas double between these two.
+/// The pauses while a stop awaits its replicas double between these two.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 const MAX_PAUSE: Duration = Duration::from_millis(200);
 pub(super) const REPORTS_PER_REQUEST: usize = 1_000;
@@ -29,8 +29,10 @@ pub(super) async fn run(broker: Arc<Dependencies>, mirror: String) {
             _ = published.changed().await;
         } else {
             let (replicas, now) = (broker.replicas.clone(), broker.clock.now());
+            let needs_reset_marker = broker.metadata.image().needs_reset_markers();
             let advance = move || {
-                pending.iter().filter_map(|it| replicas.get(it.partition.id())?.advance_mirror(now)).collect()
+                let led = pending.iter().filter_map(|it| replicas.get(it.partition.id()));
+                led.filter_map(|replica| replica.advance_mirror(needs_reset_marker, now)).collect()
             };
             let reports: Vec<_> = ottla_runtime::spawn_blocking(advance).await.unwrap_or_default();
             for chunk in reports.chunks(REPORTS_PER_REQUEST) {

@@ -7,6 +7,8 @@ use ottla_core::controller::{PartitionEvent, PartitionReport};
 use ottla_core::fail_point;
 use ottla_core::group::Timestamps;
 use ottla_core::metadata::Mirrored;
+use ottla_core::mirror::Append;
+use ottla_core::replication::Leader;
 use ottla_records::control::{Marker, MarkerOptions, RESET_PRODUCER_ID, marker_batch, reset_marker};
 use ottla_records::{BatchError, BatchHeader, RecordBatch};
 use ottla_storage::{Log, cache_only};
@@ -61,6 +63,18 @@ impl ReplicaState {
         let limit = if self.mirrored.is_some() { self.confirmed_offset? } else { Offset::MAX };
         Some(limit.min(self.high_watermark()))
     }
+
+    /// Keeps a copied transaction whose records are deleted from holding back the last stable offset for ever. A
+    /// leader waits until its followers have deleted them too, which [`has_undecided_records`] relies on.
+    pub(super) fn forget_deleted_transactions(&self) {
+        if self.copied_end_offset > 0
+            && let Ok(mut log) = self.log()
+        {
+            let deleted_offset = self.leader().map_or(Offset::MAX, Leader::low_watermark);
+            // The log handles a disk error, and the next tick tries again.
+            let _ = log.forget_deleted_transactions(deleted_offset.min(self.copied_end_offset));
+        }
+    }
 }
 
 impl Partition {
@@ -79,19 +93,22 @@ impl Partition {
     pub fn append_mirrored(
         self: &Arc<Self>,
         copy: &LocalCopy,
-        batches: &[RecordBatch],
+        append: &Append,
         now: Timestamps,
     ) -> Result<LocalCopy, ProduceFailed> {
         let changed = || ProduceFailed::Refused(ErrorCode::NotLeaderOrFollower);
         let mut state =
             self.lock_unless_hung().ok_or(ProduceFailed::Refused(ErrorCode::KafkaStorageError))?;
         LocalCopy::of(&state).filter(|it| it.continues(copy)).ok_or_else(changed)?;
-        if batches.first().is_some_and(|it| it.header.producer_id == RESET_PRODUCER_ID)
-            && has_undecided_records(&state)
-        {
-            return Err(ProduceFailed::Refused(ErrorCode::NotEnoughReplicas));
+        let begins_with_reset =
+            append.batches.first().is_some_and(|first| first.header.producer_id == RESET_PRODUCER_ID);
+        if append.skips_deleted || begins_with_reset {
+            if has_undecided_records(&state) {
+                return Err(ProduceFailed::Refused(ErrorCode::NotEnoughReplicas));
+            }
+            state.forget_deleted_transactions();
         }
-        self.write_mirrored(&mut state, batches, now)?;
+        self.write_mirrored(&mut state, &append.batches, now)?;
         LocalCopy::of(&state).ok_or_else(changed)
     }
 
@@ -143,7 +160,11 @@ impl Partition {
     }
 
     /// Takes the next step of an alignment or a stop, and returns its result once there is one. It may read the disk.
-    pub fn advance_mirror(self: &Arc<Self>, now: Timestamps) -> Option<PartitionReport> {
+    pub fn advance_mirror(
+        self: &Arc<Self>,
+        needs_reset_marker: bool,
+        now: Timestamps,
+    ) -> Option<PartitionReport> {
         let mut state = self.lock_unless_hung()?;
         let copy = LocalCopy::of(&state)?;
         let event = match copy.mirrored.state() {
@@ -155,7 +176,7 @@ impl Partition {
                     end: copy.end,
                 }
             }
-            MirrorState::Stopping => self.stop_mirror(&mut state, &copy, now)?,
+            MirrorState::Stopping => self.stop_mirror(&mut state, &copy, needs_reset_marker, now)?,
             _ => return None,
         };
         Some(copy.report(event))
@@ -165,19 +186,31 @@ impl Partition {
         self: &Arc<Self>,
         state: &mut ReplicaState,
         copy: &LocalCopy,
+        needs_reset_marker: bool,
         now: Timestamps,
     ) -> Option<PartitionEvent> {
-        let stop_epoch = copy.mirrored.partition.stop_epoch;
+        let stop_epoch = LeaderEpoch(copy.mirrored.partition.stop_epoch);
         let is_reset =
-            |last: BatchHeader| last.producer_id == RESET_PRODUCER_ID && last.leader_epoch >= stop_epoch;
-        if !state.log().ok()?.last_batch().ok()?.is_some_and(is_reset) {
-            let markers = final_markers(&*state.log().ok()?, now.wall_ms).ok()?;
+            |last: BatchHeader| last.producer_id == RESET_PRODUCER_ID && last.leader_epoch >= stop_epoch.0;
+        let mut log = state.log().ok()?;
+        let mut markers = abort_markers(&log, now.wall_ms).ok()?;
+        if needs_reset_marker && !log.last_batch().ok()?.is_some_and(is_reset) {
+            let offset = log.log_end_offset() + markers.len() as Offset;
+            markers.push(reset_marker(offset, now.wall_ms).ok()?);
+        }
+        drop(log);
+        if !markers.is_empty() {
             self.write_mirrored(state, &markers, now).ok()?;
         }
+        // A later leader must neither lack a record nor add one, because the stop offset is final.
+        let is_final = state.leader().ok()?.is_fully_replicated();
+        fail_point!("mirror-stops-before-commit", let is_final = true);
+        if !is_final {
+            return None;
+        }
         let mut log = state.log().ok()?;
-        let (end, high_watermark) = (log.log_end_offset(), state.high_watermark());
-        fail_point!("mirror-stops-before-commit", let high_watermark = end);
-        let offset = log.epochs().iter().find(|it| it.0.0 >= stop_epoch).filter(|_| high_watermark == end)?.1;
+        let offset = log.start_of_epochs_from(stop_epoch);
+        let end = log.log_end_offset();
         let aborted = log.aborted_transactions(offset, end).ok()?.into_iter();
         let aborted = aborted
             .map(|it| AbortedTransaction { producer_id: it.producer_id.0, first_offset: it.first_offset });
@@ -185,15 +218,16 @@ impl Partition {
     }
 }
 
-/// A reset marker would expose the records of open transactions, so all replicas must delete those first.
+/// The markers of open transactions may be among the skipped offsets, so all replicas must delete their records
+/// first. A reset marker, or the same producer's next commit, would expose them.
 fn has_undecided_records(state: &ReplicaState) -> bool {
     let (Ok(leader), Ok(log)) = (state.leader(), state.log()) else { return false };
     leader.low_watermark() < log.log_end_offset()
         && log.producers().any(|it| it.transaction_start_offset >= 0)
 }
 
-/// An abort marker for each open transaction, and then the reset marker.
-fn final_markers(log: &Log, timestamp: TimestampMs) -> Result<Vec<RecordBatch>, BatchError> {
+/// A marker for each open transaction, at consecutive offsets from the end of the log.
+fn abort_markers(log: &Log, timestamp: TimestampMs) -> Result<Vec<RecordBatch>, BatchError> {
     let (mut markers, mut base_offset) = (Vec::new(), log.log_end_offset());
     for open in log.producers().filter(|it| it.transaction_start_offset >= 0) {
         fail_point!("mirror-leaves-transactions-open", continue);
@@ -209,6 +243,5 @@ fn final_markers(log: &Log, timestamp: TimestampMs) -> Result<Vec<RecordBatch>, 
         markers.push(RecordBatch::new(&marker_batch(Marker::Abort, &options)?)?);
         base_offset += 1;
     }
-    markers.push(reset_marker(base_offset, timestamp)?);
     Ok(markers)
 }

@@ -48,6 +48,8 @@ pub struct ReplicaState {
     pub unclean_epoch: Option<LeaderEpoch>,
     /// Present while only a mirror may write to the partition.
     pub mirrored: Option<ottla_core::metadata::Mirrored>,
+    /// The records below this offset were written at a mirror's source, whose coordinators end their transactions.
+    pub copied_end_offset: Offset,
     /// The high watermark when the source last confirmed the settings of a mirror partition. It limits cleanup.
     pub confirmed_offset: Option<Offset>,
     /// Producers waiting for the high watermark.
@@ -148,6 +150,7 @@ impl Partition {
             replicated: Replicated { partition_epoch: -1, offset: 0 },
             unclean_epoch: None,
             mirrored: None,
+            copied_end_offset: 0,
             confirmed_offset: None,
             committed: OffsetWaiters::default(),
             coordinated: OffsetWaiters::default(),

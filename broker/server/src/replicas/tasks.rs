@@ -64,6 +64,7 @@ impl Partition {
             leader.tick(now.now_ms);
             self.run_effects(state);
         }
+        state.forget_deleted_transactions();
         self.check_transactions(state, now, max_transaction_timeout_ms);
         let mut log = lock_log(&state.log).ok()?;
         let entries = log.producer_entries();

@@ -185,6 +185,7 @@ impl LogDirs {
                     known.truncations = log.truncations();
                 }
             }
+            copy.set_writable_epoch(log.writable_epoch())?;
             if copy.log_end_offset() >= end {
                 return Ok(CopyProgress::CaughtUp);
             }
@@ -232,6 +233,7 @@ impl LogDirs {
         }
         copy.delete_records_before(old.log_start_offset())?;
         copy.set_purged_offset(old.purged_offset())?;
+        copy.set_writable_epoch(old.writable_epoch())?;
         copy.set_config(Arc::clone(old.config()));
         self.dirs[future.dir].prepare_move_in(partition, old.log_start_offset())?;
         let aside = self.dirs[current.dir].log_dir.path().join(unique_dir_name(partition, names::DELETE_DIR));

@@ -23,6 +23,7 @@ mod parts;
 mod placeholders;
 mod prefix;
 mod producers;
+mod promotion;
 mod purged;
 mod read;
 mod recovery;

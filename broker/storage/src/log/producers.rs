@@ -172,8 +172,17 @@ impl Log {
         let first_offset = self.segments[0].base_offset;
         let newest = self.snapshots.load(self.segment_dir(), limit).filter(|(at, _)| *at >= first_offset);
         let (start, states) = newest.unwrap_or((first_offset, ProducerStates::default()));
-        self.producers = states;
+        self.replace_producers(states);
         self.replay_batches(start)
+    }
+
+    /// Keeps the writable epoch. A snapshot that lacks it precedes the batches of that epoch, because
+    /// [`Self::set_writable_epoch`] has removed the others.
+    pub(super) fn replace_producers(&mut self, mut states: ProducerStates) {
+        if let Some(epoch) = self.writable_epoch() {
+            states.promote(epoch);
+        }
+        self.producers = states;
     }
 
     /// Replays the batches from `start` into the producer state and the leader epochs.

@@ -123,7 +123,7 @@ impl Log {
         }
         self.offsets = Offsets::new(offset, offset);
         self.sync.reset(offset, 0);
-        self.producers = Default::default();
+        self.replace_producers(Default::default());
         self.epochs.clear();
         Ok(())
     }

@@ -7,6 +7,7 @@
 mod error;
 mod eviction;
 mod marker;
+mod promotion;
 mod rejected;
 mod snapshot;
 mod transactions;
@@ -23,7 +24,7 @@ pub use verification::{Verification, VerificationGuard};
 
 use ottla_records::BatchSummary;
 use ottla_records::control::RESET_PRODUCER_ID;
-use ottla_types::{Offset, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs};
+use ottla_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs};
 use std::collections::BTreeMap;
 use unreplicated::UnreplicatedTransactions;
 
@@ -143,6 +144,8 @@ pub struct ProducerStates {
     /// The open transactions, keyed by first offset.
     ongoing: BTreeMap<Offset, ProducerId>,
     unreplicated: UnreplicatedTransactions,
+    /// The producers of earlier leader epochs belong to another cluster; see [`promotion`].
+    writable_epoch: Option<LeaderEpoch>,
 }
 
 impl ProducerStates {
@@ -169,7 +172,7 @@ impl ProducerStates {
 
     fn debug_check_producer(&self, id: ProducerId) {
         if cfg!(debug_assertions) {
-            self.producers[&id].check();
+            self.producers.get(&id).into_iter().for_each(Producer::check);
             self.check_transactions();
         }
     }
@@ -240,6 +243,9 @@ impl ProducerStates {
         if !batch.has_producer() || batch.is_control {
             return;
         }
+        if self.precedes_promotion(batch) && !batch.is_transactional {
+            return;
+        }
         let producer =
             self.producers.entry(batch.producer_id).or_insert_with(|| Producer::new(batch.producer_epoch));
         producer.raise_epoch(batch.producer_epoch);
@@ -282,7 +288,11 @@ impl ProducerStates {
         producer.last_timestamp = batch.max_timestamp;
         producer.last_offset = batch.last_offset;
         producer.idle_since = None;
-        let first_offset = producer.transaction_start.take()?;
+        let transaction_start = producer.transaction_start.take();
+        if self.precedes_promotion(batch) {
+            self.producers.remove(&batch.producer_id);
+        }
+        let first_offset = transaction_start?;
         self.ongoing.remove(&first_offset);
         let last_offset = batch.last_offset;
         self.unreplicated.push(first_offset, last_offset);

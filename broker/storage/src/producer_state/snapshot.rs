@@ -2,18 +2,21 @@
 //!
 //! Kafka stores only each producer's last batch and cannot deduplicate earlier ones after a restart. Ottla
 //! appends sections that Kafka ignores, each introduced by a marker:
-//! 1. for each entry, a count (u8) and that many earlier batches, oldest first;
-//! 2. for each entry, the broker time since which the producer has been idle (i64, -1 if unknown);
-//! 3. up to the end, the first offset and marker offset (i64) of each transaction that may be unreplicated.
+//! 1. only in a partition that was promoted at metadata version 6 or later, its writable epoch (i32);
+//! 2. for each entry, a count (u8) and that many earlier batches, oldest first;
+//! 3. for each entry, the broker time since which the producer has been idle (i64, -1 if unknown);
+//! 4. up to the end, the first offset and marker offset (i64) of each transaction that may be unreplicated.
 
 use super::{BATCHES_KEPT, Producer, ProducerBatch, ProducerStates};
 use bytes::{Buf, BufMut};
 use ottla_records::crc32c;
-use ottla_types::{ProducerEpoch, ProducerId};
+use ottla_types::{LeaderEpoch, ProducerEpoch, ProducerId};
 
 const VERSION: i16 = 1;
 const ENTRIES_AT: usize = 6;
 const ENTRY_BYTES: usize = 46;
+/// The ASCII text "wri" and version 1.
+const WRITABLE_EPOCH_MARKER: u32 = 0x7772_6901;
 /// The ASCII text "mor" and version 1.
 const OLDER_BATCHES_MARKER: u32 = 0x6D6F_7201;
 /// The ASCII text "idl" and version 1.
@@ -52,6 +55,10 @@ impl ProducerStates {
             out.put_i64(producer.last_timestamp);
             out.put_i32(producer.coordinator_epoch);
             out.put_i64(producer.transaction_start.unwrap_or(-1));
+        }
+        if let Some(epoch) = self.writable_epoch {
+            out.put_u32(WRITABLE_EPOCH_MARKER);
+            out.put_i32(epoch.0);
         }
         if !self.producers.is_empty() {
             out.put_u32(OLDER_BATCHES_MARKER);
@@ -105,6 +112,11 @@ impl ProducerStates {
     }
 
     fn decode_sections(&mut self, ids: &[ProducerId], mut rest: &[u8]) -> Result<(), SnapshotError> {
+        if let Some(section) = rest.strip_prefix(&WRITABLE_EPOCH_MARKER.to_be_bytes()) {
+            rest = section;
+            let epoch = rest.try_get_i32().map_err(|_| SnapshotError::Truncated)?;
+            self.writable_epoch = Some(LeaderEpoch(epoch));
+        }
         if rest.len() >= 4 && rest.get_u32() == OLDER_BATCHES_MARKER {
             for id in ids {
                 let older = decode_older(&mut rest).ok_or(SnapshotError::Truncated)?;

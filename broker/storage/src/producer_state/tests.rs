@@ -1,6 +1,6 @@
 use super::*;
 use ottla_records::control::Marker;
-use ottla_types::{ErrorCode, LeaderEpoch, TransactionVersion};
+use ottla_types::{ErrorCode, TransactionVersion};
 
 pub(super) fn batch(epoch: i16, base_sequence: i32, records: i32, base_offset: Offset) -> BatchSummary {
     BatchSummary {

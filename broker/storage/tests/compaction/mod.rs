@@ -3,6 +3,6 @@
 mod accepted;
 mod basics;
 mod crashes;
-mod harness;
+pub mod harness;
 mod model;
 mod producers;

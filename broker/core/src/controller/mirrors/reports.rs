@@ -32,7 +32,7 @@ pub enum PartitionEvent {
         shared: Offset,
         end: Offset,
     },
-    /// The reset marker is committed.
+    /// No transaction is open, and every replica that can be elected has exactly the leader's log.
     Stopped {
         offset: Offset,
         aborted: Vec<AbortedTransaction>,
@@ -67,6 +67,10 @@ pub(super) fn apply(draft: &mut Draft, report: PartitionReport) {
             record.aborted =
                 aborted.iter().take(MAX_ABORTED).map(|it| (it.first_offset, it.producer_id)).collect();
             record.alignments.clear();
+            // The level only rises, so a leader that has omitted the reset marker always gets this epoch.
+            if !draft.image.needs_reset_markers() {
+                record.writable_epoch = Some(raise_leader_epoch(draft, record.id()));
+            }
         }
         _ => {}
     });

@@ -190,6 +190,25 @@ fn a_stopped_topic_stays_deleted_and_its_origin_outlives_the_mirror() {
 }
 
 #[test]
+fn a_stop_ends_in_a_new_leader_epoch_unless_brokers_need_the_reset_marker() {
+    for (level, writable_epoch) in [(feature::MIRRORS, None), (feature::UNMARKED_PROMOTION, Some(2))] {
+        let mut controller = cluster(1);
+        let name = feature::METADATA_VERSION.into();
+        let updates = vec![FeatureUpdate { name, level, upgrade_type: UpgradeType::Upgrade }];
+        controller.handle(0, Request::UpdateFeatures { updates, validate_only: false });
+        command(&mut controller, store("source")).unwrap();
+        sync(&mut controller, synced("a"));
+        change(&mut controller, &["a"], Transition::Stop).unwrap();
+        for _ in 0..2 {
+            report(&mut controller, "a", PartitionEvent::Stopped { offset: 4, aborted: Vec::new() });
+        }
+        let record = first(&controller, "a").partition;
+        assert_eq!((record.stop_epoch, record.writable_epoch), (1, writable_epoch));
+        assert_eq!(partition(&controller, record.id()).leader_epoch.0, writable_epoch.unwrap_or(1));
+    }
+}
+
+#[test]
 fn a_delayed_copy_does_not_restore_a_revoked_acl() {
     let mut controller = mirroring(&[]);
     let [revoked, shared] =

@@ -283,6 +283,20 @@ impl Leader {
             || self.followers.iter().any(|it| it.broker == broker && self.is_about_to_join(now_ms, it))
     }
 
+    /// True if the whole log is committed, and no replica that can be elected has more. The high watermark alone
+    /// does not prove that: a follower keeps the uncommitted records of an earlier leader until it fetches.
+    #[must_use]
+    pub fn is_fully_replicated(&self) -> bool {
+        let has_same_end = |follower: &FollowerProgress| {
+            !self.in_maximal_isr(follower.broker) || follower.log_end_offset == Some(self.log_end_offset)
+        };
+        let is_isr_confirmed = self.followers.is_empty() || self.former_members == FormerMembers::None;
+        self.high_watermark == self.log_end_offset
+            && is_isr_confirmed
+            && !self.is_under_min_isr()
+            && self.followers.iter().all(has_same_end)
+    }
+
     fn is_about_to_join(&self, now_ms: u64, follower: &FollowerProgress) -> bool {
         follower.is_caught_up(now_ms, self.log_end_offset, self.config.replica_lag_time_max_ms)
             && follower.is_eligible()

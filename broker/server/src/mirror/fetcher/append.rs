@@ -4,7 +4,7 @@ use super::{MAX_BACKOFF, PARTITION_FETCH_BYTES, SourceFetcher, Stream};
 use crate::mirror::link::Link;
 use bytes::Bytes;
 use ottla_core::controller::PartitionEvent;
-use ottla_core::mirror::{Append, Objection};
+use ottla_core::mirror::{Append, GapFiller, Objection};
 use ottla_core::replication::FetchResult;
 use ottla_types::mirror::MirrorState;
 use ottla_types::{ErrorCode, TimestampMs, TopicIdPartition};
@@ -15,6 +15,11 @@ use tokio::time::Instant;
 /// A follower stays in the ISR only if it reaches the end of the log now and then.
 const MAX_UNREPLICATED_BYTES: usize = 8 << 20;
 const LARGE_APPEND_BYTES: usize = 128 << 10;
+
+pub(super) fn gap_filler(link: &Link) -> GapFiller {
+    let needs_reset_marker = link.broker.metadata.image().needs_reset_markers();
+    GapFiller { now: link.broker.clock.wall_ms(), needs_reset_marker }
+}
 
 impl SourceFetcher {
     /// Returns true if it has paused for the producers of this broker.
@@ -143,13 +148,7 @@ impl Stream {
         self.source_start = self.source_start.max(fetched.log_start_offset);
         self.source_end = fetched.high_watermark;
         self.observe(link, sent_ms);
-        Append::of_records(
-            records,
-            self.copy.end,
-            self.position,
-            self.source_end,
-            link.broker.clock.wall_ms(),
-        )
+        Append::of_records(records, self.copy.end, self.position, self.source_end, gap_filler(link))
     }
 
     /// Notes that the source had the known offsets at that time.
@@ -178,10 +177,8 @@ impl Stream {
     }
 
     fn append(&mut self, link: &Link, append: &Append) -> Result<(), Objection> {
-        let after = self
-            .replica
-            .append_mirrored(&self.copy, &append.batches, link.broker.clock.now())
-            .map_err(|error| {
+        let after =
+            self.replica.append_mirrored(&self.copy, append, link.broker.clock.now()).map_err(|error| {
                 if error.code() == ErrorCode::KafkaStorageError && self.replica.is_on_full_disk() {
                     link.broker.registration.report_disk_full();
                 }

@@ -1,5 +1,6 @@
 //! The periodic visit of all streams, including those that a session's responses omit as unchanged.
 
+use super::append::gap_filler;
 use super::validate::UNWATCHED_MS;
 use super::wire::Wire;
 use super::{PARTITION_FETCH_BYTES, SourceFetcher};
@@ -74,8 +75,8 @@ impl SourceFetcher {
         if stream.stalls < STALLS_BEFORE_GAP {
             self.confirm(wire, &response, now).await?;
             self.apply(response.partitions, now).await;
-        } else if let Some(append) = self.attempt(id, |_, it| {
-            it.refresh().and_then(|()| Append::of_gap(it.copy.end, it.position, source_end, now))
+        } else if let Some(append) = self.attempt(id, |link, it| {
+            it.refresh().and_then(|()| Append::of_gap(it.copy.end, it.position, source_end, gap_filler(link)))
         }) && let Some(append) = self.append_or_report(id, append)
         {
             self.append_reported(vec![(id, append)]).await;

@@ -5,7 +5,7 @@ use crate::replicas::partition::ReplicaState;
 use crate::replicas::{Partition, Role, lock_log};
 use ottla_core::metadata::Image;
 use ottla_types::mirror::MirrorState;
-use ottla_types::{BrokerId, ErrorCode, Offset};
+use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 
 impl ReplicaApplier {
     /// Returns false if the log still has void records. The replica then has no role until a retry.
@@ -15,7 +15,15 @@ impl ReplicaApplier {
         replica: &Partition,
         state: &mut ReplicaState,
     ) -> bool {
-        state.mirrored = image.mirrored(replica.id).filter(|it| it.state() != MirrorState::Stopped);
+        let mirrored = image.mirrored(replica.id);
+        let writable_epoch = mirrored.as_ref().and_then(|it| it.partition.writable_epoch).map(LeaderEpoch);
+        let promoted = state.log().map_or(Ok(()), |mut log| log.set_writable_epoch(writable_epoch));
+        if let Err(error) = promoted {
+            // The log is offline now, so it accepts no batch in any role.
+            tracing::error!(%replica, %error, "cannot forget the producers of the mirror's source");
+        }
+        state.copied_end_offset = mirrored.as_ref().map_or(0, |it| it.partition.copied_end_offset());
+        state.mirrored = mirrored.filter(|it| it.state() != MirrorState::Stopped);
         state.confirmed_offset.take_if(|_| state.mirrored.is_none());
         let Some(offset) = pending_alignment(state) else { return true };
         state.confirmed_offset = None;

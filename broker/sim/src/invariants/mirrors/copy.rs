@@ -39,7 +39,8 @@ pub fn failure_has_cause(copy: &Ledger, source: &Ledger, failure: Option<&Failur
     let is_lost =
         |record| !contains(&source.committed, record) && source.versions().any(|it| contains(it, record));
     let is_late = |record: &Record| {
-        copy.writable_epochs.contains(&record.epoch)
+        let is_of_stop = is_marker(record) && !copy.copying_epochs.contains(&record.epoch);
+        (is_of_stop || copy.writable_epochs.contains(&record.epoch))
             && failure.is_some_and(|it| it.truncate_to == Some(record.offset))
             && !contains(&source.committed, record)
     };

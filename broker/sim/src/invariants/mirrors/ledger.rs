@@ -1,8 +1,9 @@
 //! The history of one partition in one of two clusters. Unlike other logs, it may have gaps and be truncated.
 
 use crate::invariants::transactions::isolation::{Ending, PartitionTransactions};
-use crate::records::{Record, RecordId};
-use ottla_records::control::{Marker, RESET_PRODUCER_ID};
+use crate::records::{Record, RecordId, parse_batch};
+use ottla_records::RecordBatch;
+use ottla_records::control::{Marker, RESET_PRODUCER_ID, reset_marker};
 use ottla_types::mirror::MirrorState;
 use ottla_types::{BrokerId, LeaderEpoch, Offset};
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,7 +73,7 @@ impl Ledger {
         later.map(|(_, start)| *start).min().unwrap_or(Offset::MAX)
     }
 
-    /// A transaction that is open at a reset marker never receives an outcome.
+    /// A transaction that is open at a reset marker or at skipped offsets never receives an outcome.
     pub fn transactions(&self) -> PartitionTransactions {
         let mut transactions = PartitionTransactions::default();
         for &record in self.committed.values() {
@@ -113,4 +114,14 @@ pub fn is_marker(record: &Record) -> bool {
 
 pub fn is_reset(record: &Record) -> bool {
     matches!(record.id, RecordId::Marker { producer, .. } if producer.id.0 == RESET_PRODUCER_ID)
+}
+
+/// The ledger's entries for a batch. A placeholder after skipped offsets has no record, but moves the end of the
+/// log. It is entered as the reset marker that has its place below metadata version 6.
+pub fn entries(batch: &RecordBatch) -> Vec<Record> {
+    let header = &batch.header;
+    if header.record_count > 0 {
+        return parse_batch(batch);
+    }
+    parse_batch(&reset_marker(header.base_offset, header.max_timestamp).expect("a marker is small"))
 }

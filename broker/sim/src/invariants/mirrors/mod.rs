@@ -10,9 +10,9 @@ pub mod stop;
 use crate::coverage::{Coverage, Path};
 use crate::history::History;
 use crate::network::Site;
-use crate::records::{Record, parse_batch};
+use crate::records::Record;
 use crate::scenario::Scenario;
-use ledger::Ledger;
+use ledger::{Ledger, is_reset};
 use ottla_core::metadata::{Image, Mirrored};
 use ottla_core::replication::Leader;
 use ottla_server::probe::Event;
@@ -57,10 +57,12 @@ impl Mirrors {
         let (ledger, source) = self.sides(site, &partition);
         match event {
             Event::Appended { epoch, base_offset, batch, .. } => {
-                for record in parse_batch(batch) {
+                for record in ledger::entries(batch) {
                     let offset = base_offset + record.offset - batch.header.base_offset;
                     let record = Record { offset, epoch, ..record };
                     copy::append_is_allowed(ledger, source, &record);
+                    let may_reset = batch.header.record_count == 0 || history.image.needs_reset_markers();
+                    assert!(may_reset || !is_reset(&record), "{} has a needless reset marker", ledger.name);
                     ledger.appended.insert((epoch, offset), record);
                 }
             }
@@ -104,7 +106,8 @@ impl Mirrors {
                     MirrorState::Draining => ledger.promised_end = Some(source.end()),
                     MirrorState::Stopping => {}
                     MirrorState::Stopped => {
-                        stop::check(ledger, source).into_iter().for_each(|path| self.coverage.count(path))
+                        let path = stop::check(ledger, source, &mirror.partition);
+                        path.into_iter().for_each(|path| self.coverage.count(path))
                     }
                     _ => ledger.promised_end = None,
                 }

@@ -1,8 +1,9 @@
 //! The replicas of a shared partition have exactly its committed records, and agree on their transactions.
 
-use super::ledger::Ledger;
+use super::ledger::{Ledger, is_reset};
 use crate::history::History;
 use crate::invariants::logs::Stored;
+use crate::records::Record;
 use ottla_types::{BrokerId, Offset, TopicIdPartition};
 
 /// Checks that a replica has reached the end of the partition, and has no open transaction.
@@ -33,7 +34,9 @@ pub fn audit(history: &History, broker: BrokerId, id: TopicIdPartition, ledger: 
     let transactions = ledger.transactions();
     for offset in stored.start..ledger.end() {
         let record = stored.records.get(&offset);
-        assert_eq!(record, ledger.committed.get(&offset), "{replica} differs from the committed records");
+        let is_placeholder = |entry: &&Record| record.is_none() && is_reset(entry);
+        let committed = ledger.committed.get(&offset).filter(|entry| !is_placeholder(entry));
+        assert_eq!(record, committed, "{replica} differs from the committed records");
         if let Some(&record) = record {
             let is_aborted = stored.aborted.is_aborted(record);
             ledger.check_read(&transactions, record, is_aborted);

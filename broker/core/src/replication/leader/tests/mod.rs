@@ -127,6 +127,18 @@ fn high_watermark_is_the_lowest_end_of_the_isr() {
 }
 
 #[test]
+fn a_committed_log_is_fully_replicated_only_once_the_whole_isr_has_fetched_at_its_end() {
+    let committed = |isr| Leader::new(0, (BrokerId(1), EPOCH), config(), &state(isr), log(10, 10), &alive);
+    let mut leader = committed(&[1, 2]);
+    assert!(!leader.is_fully_replicated(), "broker 2 may have further records of an earlier leader");
+    leader.handle_follower_fetch(1, fetch(2, 10)).unwrap();
+    assert!(leader.is_fully_replicated());
+    leader.handle_append(2, 11);
+    assert!(!leader.is_fully_replicated());
+    assert!(!committed(&[1]).is_fully_replicated(), "a replica outside the ISR can be elected");
+}
+
+#[test]
 fn one_follower_does_not_count_for_two() {
     let mut leader = leader(&[1, 2, 3]);
     leader.handle_append(1, 10);
