@@ -14,7 +14,7 @@ from harness.tools import run
 from harness.waiting import eventually
 from harness.wire import alter_config, error_name, produce
 
-pytestmark = [pytest.mark.ottla_only("Kafka neither chooses its voters nor has restart permits"), pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.ottla_only("Kafka has fixed voters and no restart permit"), pytest.mark.timeout(240)]
 
 BROKER_RESOURCE = 4
 RACKS = {"a": [1, 4], "b": [2, 5], "c": [3, 6]}

@@ -51,7 +51,7 @@ fn an_existing_majority_in_one_rack_is_corrected_with_one_swap_and_no_election()
 }
 
 #[test]
-fn voters_that_are_spread_stay_whoever_leads() {
+fn voters_that_are_spread_stay_under_any_leader() {
     for voters in [[0, 1, 3, 4, 8], [8, 7, 5, 2, 1], [4, 0, 2, 6, 7]] {
         assert!(!with_voters("aaabbbccc", &voters).step(), "{voters:?}");
     }
