@@ -24,9 +24,17 @@ OWN = {"DescribeLogDirsResponse", "WriteTxnMarkersRequest"} | {
     for side in ("Request", "Response")
 }
 # The requests that keep the structs of kafka-protocol, with the first version that its codec lacks.
-EXTENDED = {"OffsetCommit": 10, "OffsetFetch": 10, "AddRaftVoter": 1}
+EXTENDED = {"OffsetCommit": 10, "OffsetFetch": 10, "AddRaftVoter": 1, "ApiVersions": 5}
 # The fields of those requests that the structs lack. They are skipped, and written with their defaults.
-ABSENT = {"AckWhenCommitted"}
+ABSENT = {
+    "AddRaftVoterRequest": {"AckWhenCommitted": "true"},
+    "ApiVersionsRequest": {"ClusterId": "None::<StrBytes>", "NodeId": "-1_i32"},
+}
+# Version 5 of ApiVersions (KIP-1242) is from Kafka 4.4, which is newer than the jar. It adds these to the request.
+API_VERSIONS_5 = [
+    {"name": "ClusterId", "type": "string", "versions": "5+", "nullableVersions": "5+"},
+    {"name": "NodeId", "type": "int32", "versions": "5+"},
+]
 CUSTOM = {"Produce": "crate::ProduceRequest", "WriteTxnMarkers": "crate::write_txn_markers::WriteTxnMarkersRequest"}
 # A broker decodes these responses from the source of a mirror, so they are validated like requests.
 FROM_SOURCES = (
@@ -56,7 +64,11 @@ def load() -> dict[str, Node]:
     messages = [json.loads(re.sub(r"(?m)^\s*//.*$", "", text)) for text in texts]
     for message in messages:
         inline(message, {struct["name"]: struct["fields"] for struct in message.get("commonStructs", [])})
-    return {message["name"]: message for message in messages if message["validVersions"] != "none"}
+    by_name = {message["name"]: message for message in messages if message["validVersions"] != "none"}
+    assert by_name["ApiVersionsRequest"]["validVersions"] == "0-4", "the jar has version 5: remove API_VERSIONS_5"
+    by_name["ApiVersionsRequest"]["validVersions"] = "0-5"
+    by_name["ApiVersionsRequest"]["fields"] += API_VERSIONS_5
+    return by_name
 
 
 def inline(node: Node, common: dict[str, list[Node]]) -> None:
@@ -163,22 +175,28 @@ def rust_type(field: Node) -> str:
     return f"Option<{name}>" if "nullableVersions" in field and field["type"] != "records" else name
 
 
-def field_row(field: Node, is_typed: bool) -> str:
+def field_versions(field: Node) -> str:
     assert "tag" not in field, f"the codec lacks tagged fields, such as {field['name']}"
-    versions, default = "..=".join(bounds(field["versions"])), str(field.get("default", "null")).lower()
-    if field["name"] in ABSENT:
-        return f"[absent {default}] in {versions};"
-    if not is_typed:
-        return f"{snake(field['name'])} in {versions};"
+    return "..=".join(bounds(field["versions"]))
+
+
+def own_field(field: Node) -> str:
+    default = str(field.get("default", "null")).lower()
     value = "" if default in ("null", "0", "false") else f" = {default}"
-    return f"{snake(field['name'])}: {rust_type(field)}{value}, in {versions};"
+    return f"{snake(field['name'])}: {rust_type(field)}{value}, in {field_versions(field)};"
+
+
+def extended_field(struct: str, field: Node) -> str:
+    default = ABSENT.get(struct, {}).get(field["name"])
+    place = f"[absent {default}]" if default else snake(field["name"])
+    return f"{place} in {field_versions(field)};"
 
 
 def own_message(message: Node) -> Iterator[str]:
     name = message["name"]
     yield "use crate::codec::prelude::*;"
     for struct, fields in structs(name, message).items():
-        yield from block(f"structure! {{ {struct}:", [field_row(field, True) for field in fields])
+        yield from block(f"structure! {{ {struct}:", [own_field(field) for field in fields])
     api = name.removesuffix(message["type"].title())
     low, high = bounds(message["validVersions"])
     yield f"message!({name}, {api}, {low}..={high}, {message['type']}_header_version);"
@@ -193,7 +211,8 @@ def codecs(messages: dict[str, Node]) -> Iterator[str]:
         yield from block(f"pub mod {snake(name)} {{", own_message(messages[name]))
     for name in (f"{api}Request" for api in EXTENDED):
         for struct, fields in structs(name, messages[name]).items():
-            yield from block(f"\nfields! {{ {path(name, struct)}:", [field_row(field, False) for field in fields])
+            rows = [extended_field(struct, field) for field in fields]
+            yield from block(f"\nfields! {{ {path(name, struct)}:", rows)
 
 
 def generate() -> dict[str, Iterator[str] | list[str]]:

@@ -5,9 +5,11 @@ import uuid
 
 import pytest
 
-from harness import batches, schema
+from harness import batches, brokers, schema
 from harness.wire import ERRORS, Wire, error_name, topic_id
 
+# Ottla also serves version 5 of ApiVersions, which is from Kafka 4.4.
+NEWEST_API_VERSIONS = 5 if brokers.flavour().flavour == "ottla" else 4
 # The APIs that a single broker must support, with the ranges that Apache Kafka 4.3.1 advertises.
 SINGLE_BROKER = {
     "Produce": (0, 13),
@@ -15,7 +17,7 @@ SINGLE_BROKER = {
     "ListOffsets": (1, 11),
     "Metadata": (0, 13),
     "FindCoordinator": (0, 6),
-    "ApiVersions": (0, 4),
+    "ApiVersions": (0, NEWEST_API_VERSIONS),
     "CreateTopics": (2, 7),
     "DeleteTopics": (1, 6),
     "DeleteRecords": (0, 2),
@@ -90,7 +92,7 @@ def test_api_versions_of_an_unknown_version_answers_version_0_with_the_table(wir
     correlation_id, error, count = struct.unpack(">ihi", frame[:10])
     assert (correlation_id, error) == (7, ERRORS["UNSUPPORTED_VERSION"])
     rows = [struct.unpack(">hhh", frame[10 + 6 * i : 16 + 6 * i]) for i in range(count)]
-    assert (18, 0, 4) in rows
+    assert (18, 0, NEWEST_API_VERSIONS) in rows
 
 
 def test_api_versions_shows_the_finalized_metadata_version(wire):
@@ -114,6 +116,21 @@ def test_transaction_version_2_is_finalized_and_its_range_is_hidden_from_old_cli
 def test_api_versions_refuses_a_bad_client_name(wire):
     answer = wire.call("ApiVersions", version=3, ClientSoftwareName="bad name!", ClientSoftwareVersion="1")
     assert error_name(answer["ErrorCode"]) == "INVALID_REQUEST"
+
+
+@pytest.mark.ottla_only("Kafka has version 5 from 4.4 on")
+def test_a_client_that_intends_another_cluster_or_node_must_bootstrap_again(broker, wire):
+    def greet(**intended):
+        with broker.wire() as fresh:
+            answer = fresh.call("ApiVersions", version=5, ClientSoftwareName="a", ClientSoftwareVersion="1", **intended)
+        assert bool(answer["ApiKeys"]) == (answer["ErrorCode"] == 0)
+        return error_name(answer["ErrorCode"])
+
+    cluster, node = wire.call("Metadata", Topics=[])["ClusterId"], broker.node_id
+    assert greet() == greet(ClusterId=cluster, NodeId=node) == "NONE"
+    assert greet(ClusterId="another", NodeId=node) == "REBOOTSTRAP_REQUIRED"
+    assert greet(ClusterId=cluster, NodeId=node + 1) == "REBOOTSTRAP_REQUIRED"
+    assert greet(ClusterId=cluster) == greet(NodeId=node) == "INVALID_REQUEST"
 
 
 def _named(version, from_version, topic, id_):

@@ -1,7 +1,9 @@
 //! The table of API keys with their versions, header formats and support status.
 //!
 //! The version ranges are those that Apache Kafka 4.3.1 advertises, because clients infer features from both
-//! ends of a range. An API is `Served`, and so advertised, if the server's table has a row for it.
+//! ends of a range. ApiVersions also has version 5, of Kafka 4.4.
+//!
+//! An API is `Served`, and so advertised, if the server's table has a row for it.
 //! Produce is advertised from version 0 although versions 0-2 are rejected:
 //! librdkafka infers the usable message format and codecs from that range.
 
@@ -166,7 +168,7 @@ impl std::fmt::Display for ApiKey {
 pub fn generated_version(key: ApiKey, version: i16) -> i16 {
     match key {
         ApiKey::ListOffsets => version.min(10),
-        ApiKey::DescribeLogDirs => version.min(4),
+        ApiKey::DescribeLogDirs | ApiKey::ApiVersions => version.min(4),
         ApiKey::AddRaftVoter => version.min(0),
         ApiKey::WriteTxnMarkers => version.min(1),
         _ => version,
@@ -217,7 +219,7 @@ mod tests {
     fn planned_apis_are_not_supported() {
         let planned = TABLE.iter().find(|api| api.stage != Stage::Served);
         assert!(planned.is_none_or(|api| !supported(api.key, api.max)));
-        assert!(supported(ApiKey::ApiVersions, 4));
-        assert!(!supported(ApiKey::ApiVersions, 5));
+        assert!(supported(ApiKey::ApiVersions, 5));
+        assert!(!supported(ApiKey::ApiVersions, 6));
     }
 }

@@ -7,6 +7,7 @@
 
 pub mod acl;
 pub mod api;
+pub mod api_versions;
 pub mod cluster_admin;
 mod codec;
 pub mod fetch_response;

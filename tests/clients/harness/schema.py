@@ -51,7 +51,19 @@ def _schemas():
                 requests[schema["apiKey"]] = schema
             elif schema["type"] == "response":
                 responses[schema["apiKey"]] = schema
+    _add_api_versions_5(by_name)
     return by_name, requests, responses
+
+
+def _add_api_versions_5(by_name):
+    """Version 5 (KIP-1242) is from Kafka 4.4, which is newer than the jar."""
+    request, response = by_name["ApiVersionsRequest"], by_name["ApiVersionsResponse"]
+    if request["validVersions"] == "0-4":
+        request["validVersions"] = response["validVersions"] = "0-5"
+        request["fields"] += [
+            {"name": "ClusterId", "type": "string", "versions": "5+", "nullableVersions": "5+", "default": "null"},
+            {"name": "NodeId", "type": "int32", "versions": "5+", "default": "-1"},
+        ]
 
 
 def request_schema(key):

@@ -375,7 +375,7 @@ impl Connection {
 fn max_client_version(key: ApiKey) -> i16 {
     match key {
         ApiKey::OffsetCommit | ApiKey::OffsetFetch => 9,
-        ApiKey::DescribeLogDirs => 4,
+        ApiKey::DescribeLogDirs | ApiKey::ApiVersions => 4,
         ApiKey::WriteTxnMarkers => 1,
         ApiKey::AddRaftVoter => 0,
         _ => i16::MAX,

@@ -15,7 +15,7 @@ with_private_apis! {
     DescribeGroups = 15, 0..=6, flexible 5, Served;
     ListGroups = 16, 0..=5, flexible 3, Served;
     SaslHandshake = 17, 0..=1, flexible NEVER, Served;
-    ApiVersions = 18, 0..=4, flexible 3, Served;
+    ApiVersions = 18, 0..=5, flexible 3, Served;
     CreateTopics = 19, 2..=7, flexible 5, Served;
     DeleteTopics = 20, 1..=6, flexible 4, Served;
     DeleteRecords = 21, 0..=2, flexible 2, Served;

@@ -15,7 +15,7 @@ bodies! {
     DescribeGroups(m::describe_groups_request::DescribeGroupsRequest);
     ListGroups(m::list_groups_request::ListGroupsRequest);
     SaslHandshake(m::sasl_handshake_request::SaslHandshakeRequest);
-    ApiVersions(m::api_versions_request::ApiVersionsRequest);
+    ApiVersions(m::api_versions_request::ApiVersionsRequest), extended from 5;
     CreateTopics(m::create_topics_request::CreateTopicsRequest);
     DeleteTopics(m::delete_topics_request::DeleteTopicsRequest);
     DeleteRecords(m::delete_records_request::DeleteRecordsRequest);

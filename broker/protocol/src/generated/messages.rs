@@ -304,3 +304,10 @@ fields! { m::add_raft_voter_request::Listener:
     host in 0..=i16::MAX;
     port in 0..=i16::MAX;
 }
+
+fields! { m::api_versions_request::ApiVersionsRequest:
+    client_software_name in 3..=i16::MAX;
+    client_software_version in 3..=i16::MAX;
+    [absent None::<StrBytes>] in 5..=i16::MAX;
+    [absent -1_i32] in 5..=i16::MAX;
+}

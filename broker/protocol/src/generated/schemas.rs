@@ -250,6 +250,8 @@ const SASL_HANDSHAKE: &[Field] = &[
 const API_VERSIONS: &[Field] = &[
     within(3, i16::MAX, &Text),
     within(3, i16::MAX, &Text),
+    within(5, i16::MAX, &Text),
+    within(5, i16::MAX, &Fixed(4)),
 ];
 
 const CREATE_TOPICS: &[Field] = &[

@@ -1,10 +1,11 @@
-//! ApiVersions (key 18): supported API versions and cluster features (KIP-35, KIP-511, KIP-584).
+//! ApiVersions (key 18): supported API versions and cluster features (KIP-35, KIP-511, KIP-584, KIP-1242).
 
 use super::Context;
 use crate::network::{Request, Response};
 use kafka_protocol::messages::api_versions_response::{FinalizedFeatureKey, SupportedFeatureKey};
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use ottla_core::metadata::feature;
+use ottla_protocol::api_versions::IntendedBroker;
 use ottla_protocol::response::negotiate_api_versions;
 use ottla_protocol::{ApiKey, RequestBody, StrBytes, api_versions_response, decode_request};
 use ottla_types::ErrorCode;
@@ -25,9 +26,26 @@ pub fn negotiate(context: Context, request: &Request) -> Response {
     if request.body.len() > BODY_BYTES {
         return Response::Close;
     }
-    match decode_request(ApiKey::ApiVersions, version, request.body.clone()) {
-        Ok(RequestBody::ApiVersions(body)) => context.reply(&handle(&context, &body)),
-        _ => Response::Close,
+    let Ok(RequestBody::ApiVersions(body)) =
+        decode_request(ApiKey::ApiVersions, version, request.body.clone())
+    else {
+        return Response::Close;
+    };
+    let Ok(intended) = IntendedBroker::decode(request.body.clone(), version) else { return Response::Close };
+    let response = handle(&context, &body);
+    match check_intended(&context, &intended) {
+        Err(error) if response.error_code == ErrorCode::None.code() => {
+            context.reply(&ApiVersionsResponse::default().with_error_code(error.code()))
+        }
+        _ => context.reply(&response),
+    }
+}
+
+/// As in Kafka, a client learns nothing about the broker's identity before its login. It asks again afterwards.
+fn check_intended(context: &Context, intended: &IntendedBroker) -> Result<(), ErrorCode> {
+    match intended.check(context.image().cluster_id(), context.broker.id()) {
+        Err(ErrorCode::RebootstrapRequired) if context.connection.awaits_login() => Ok(()),
+        checked => checked,
     }
 }
 

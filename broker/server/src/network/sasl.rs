@@ -57,6 +57,11 @@ impl ConnectionInfo {
         self.sasl.get().map(Box::as_ref).filter(|state| state.session.lock().established().is_none())
     }
 
+    /// True on a SASL listener until the client has authenticated.
+    pub fn awaits_login(&self) -> bool {
+        self.unauthenticated().is_some()
+    }
+
     /// True if the session lets the connection read another request. `is_idle` means that none is pending.
     pub(super) fn session_allows_request(&self, is_idle: bool) -> bool {
         self.session()
