@@ -3,6 +3,7 @@
 use ottla_client::{Admin, ClientError, Isolation, OffsetSpec};
 use ottla_types::TopicPartition;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 pub type Offsets = BTreeMap<TopicPartition, i64>;
 
@@ -35,17 +36,49 @@ pub async fn current(admin: &Admin, group: &str, is_share_group: bool) -> Result
     Ok(starts)
 }
 
+/// Resolves each target to an offset, clamped to the partition's available range.
 pub async fn plan(
     admin: &Admin,
     wanted: Vec<(TopicPartition, Target)>,
     current: &Offsets,
 ) -> Result<Offsets, ClientError> {
+    let partitions: Vec<_> = wanted.iter().map(|(at, _)| at.clone()).collect();
+    let logs = admin.log_ranges(&partitions, Isolation::ReadUncommitted).await?;
+    let mut by_time: BTreeMap<i64, Vec<TopicPartition>> = BTreeMap::new();
+    for (at, target) in &wanted {
+        if let Target::Time(time) = target {
+            by_time.entry(*time).or_default().push(at.clone());
+        }
+    }
+    let mut at_time = BTreeMap::new();
+    for (time, partitions) in by_time {
+        let found =
+            admin.offsets(&partitions, OffsetSpec::Timestamp(time), Isolation::ReadUncommitted).await?;
+        at_time.insert(time, found);
+    }
     let mut planned = Offsets::new();
     for (at, target) in wanted {
-        let offset = resolve(admin, &at, target, current.get(&at).copied()).await?;
-        planned.insert(at, offset);
+        let Range { start, end } = logs[&at];
+        let committed = current.get(&at).copied();
+        let offset = match target {
+            Target::Earliest => start,
+            Target::Latest => end,
+            Target::Offset(offset) => offset,
+            // Kafka's tool also uses the end offset if none is committed.
+            Target::Current => committed.unwrap_or(end),
+            Target::Shift(records) => committed.ok_or_else(|| cannot_shift(&at))?.saturating_add(records),
+            Target::Time(time) => match at_time[&time][&at] {
+                -1 => end,
+                found => found,
+            },
+        };
+        planned.insert(at, offset.max(start).min(end));
     }
     Ok(planned)
+}
+
+fn cannot_shift(at: &TopicPartition) -> ClientError {
+    ClientError::Misuse(format!("cannot shift {at}: the group has no committed offset"))
 }
 
 /// Fails if the group has members.
@@ -59,36 +92,4 @@ pub async fn apply(
         true => admin.alter_share_group_offsets(group, planned).await,
         false => admin.commit_group_offsets(group, planned).await,
     }
-}
-
-/// Resolves a target to an offset, clamped to the partition's available range.
-async fn resolve(
-    admin: &Admin,
-    at: &TopicPartition,
-    target: Target,
-    current: Option<i64>,
-) -> Result<i64, ClientError> {
-    let ask = async |spec| {
-        let found = admin.offset(&at.topic, at.partition, spec, Isolation::ReadUncommitted).await?;
-        Ok::<i64, ClientError>(found.offset)
-    };
-    let (first, end) = (ask(OffsetSpec::Earliest).await?, ask(OffsetSpec::Latest).await?);
-    let from_here = || {
-        current.ok_or_else(|| {
-            ClientError::Misuse(format!("cannot shift {at}: the group has no committed offset"))
-        })
-    };
-    let offset = match target {
-        Target::Earliest => first,
-        Target::Latest => end,
-        Target::Offset(offset) => offset,
-        // Kafka's tool also uses the end offset if none is committed.
-        Target::Current => current.unwrap_or(end),
-        Target::Shift(records) => from_here()?.saturating_add(records),
-        Target::Time(time) => match ask(OffsetSpec::Timestamp(time)).await? {
-            -1 => end,
-            found => found,
-        },
-    };
-    Ok(offset.max(first).min(end))
 }

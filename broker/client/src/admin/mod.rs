@@ -8,6 +8,7 @@ mod configs;
 mod confirm;
 mod control;
 mod coordinator;
+mod delete_records;
 mod features;
 pub(crate) mod groups;
 mod hanging;

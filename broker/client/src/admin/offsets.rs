@@ -1,4 +1,4 @@
-//! Looks up partition offsets and deletes records.
+//! Looks up partition offsets.
 
 use super::{Admin, missing, text};
 use crate::client::{Backoff, Leader};
@@ -6,13 +6,12 @@ use crate::consumer::Isolation;
 use crate::error::{ApiError, ClientError};
 use crate::mirror::list_offsets;
 use futures::future::join_all;
-use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{BrokerId, DeleteRecordsRequest, ListOffsetsRequest, TopicName};
+use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, TopicName};
 use ottla_types::{ErrorCode, LeaderEpoch, TopicPartition};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 type LeaderLookup = Result<(i32, LeaderEpoch), ErrorCode>;
 
@@ -96,13 +95,56 @@ impl Admin {
         spec: OffsetSpec,
         isolation: Isolation,
     ) -> BTreeMap<TopicPartition, Result<i64, ErrorCode>> {
+        self.offsets_at_leaders(self.leaders_of(partitions).await, spec, isolation).await
+    }
+
+    /// Like [`Admin::offset`], with one request to each leader. Fails if the lookup of any partition does.
+    pub async fn offsets(
+        &self,
+        partitions: &[TopicPartition],
+        spec: OffsetSpec,
+        isolation: Isolation,
+    ) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
+        let mut offsets = BTreeMap::new();
+        let mut pending = Vec::from_iter(BTreeSet::from_iter(partitions.iter().cloned()));
+        while !pending.is_empty() {
+            let mut failed = VecDeque::new();
+            for (at, result) in self.offsets_of(&pending, spec, isolation).await {
+                match result {
+                    Ok(offset) => _ = offsets.insert(at, offset),
+                    Err(_) => failed.push_back(at),
+                }
+            }
+            // Failures usually share their cause, so one partition waits for its end or reports it.
+            if let Some(first) = failed.pop_front() {
+                let found = self.offset(&first.topic, first.partition, spec, isolation).await?;
+                offsets.insert(first, found.offset);
+            }
+            for at in &failed {
+                self.client.invalidate(&at.topic).await;
+            }
+            pending = failed.into();
+        }
+        Ok(offsets)
+    }
+
+    /// Looks up the leaders with at most one Metadata request, unless a partition does not exist.
+    async fn leaders_of<'a>(
+        &self,
+        partitions: &'a [TopicPartition],
+    ) -> Vec<(&'a TopicPartition, LeaderLookup)> {
+        let code_of = |error: ClientError| error.code().unwrap_or(ErrorCode::NetworkException);
+        let topics = partitions.iter().map(|at| at.topic.as_str()).collect();
+        let failed_topics = self.client.load_topics(topics).await.map_err(code_of);
         let mut leaders = Vec::new();
         for at in partitions {
-            let leader = self.known_leader(&at.topic, at.partition, false).await;
-            let leader = leader.map_err(|error| error.code().unwrap_or(ErrorCode::NetworkException));
-            leaders.push((at, leader.map(|it| (it.broker, LeaderEpoch(it.epoch)))));
+            let leader = match failed_topics.as_ref().map(|failed| failed.get(&at.topic)) {
+                Err(code) | Ok(Some(code)) => Err(*code),
+                Ok(None) => self.known_leader(&at.topic, at.partition, false).await.map_err(code_of),
+            };
+            leaders.push((at, leader.map(|leader| (leader.broker, LeaderEpoch(leader.epoch)))));
         }
-        self.offsets_at_leaders(leaders, spec, isolation).await
+        leaders
     }
 
     /// An unreachable leader fails only its own partitions.
@@ -128,7 +170,10 @@ impl Admin {
                 connection => list_offsets(&connection?, &partitions, spec, isolation).await,
             }
         });
-        offsets.extend(join_all(requests).await.into_iter().flatten().flatten());
+        for (at, result) in join_all(requests).await.into_iter().flatten().flatten() {
+            // A partition that was not requested is ignored.
+            offsets.entry(at).and_modify(|known| *known = result);
+        }
         offsets
     }
 
@@ -142,30 +187,15 @@ impl Admin {
         Ok(find(OffsetSpec::Earliest).await?.offset..find(OffsetSpec::Latest).await?.offset)
     }
 
-    /// Deletes the records below `before` (-1 for the high watermark) and returns the new log start offset.
-    pub async fn delete_records(&self, topic: &str, partition: i32, before: i64) -> Result<i64, ClientError> {
-        let what = || format!("deleting records of {topic}-{partition}");
-        let call = async |is_retry: bool| {
-            let (connection, _) = self.leader_of(topic, partition, is_retry).await?;
-            let requested =
-                DeleteRecordsPartition::default().with_partition_index(partition).with_offset(before);
-            let topics = vec![
-                DeleteRecordsTopic::default()
-                    .with_name(TopicName(text(topic)))
-                    .with_partitions(vec![requested]),
-            ];
-            let request = DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(30_000);
-            let response = connection.send_with(request, i16::MAX, Duration::from_secs(30)).await?;
-            let result = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
-            let result = result.ok_or_else(|| missing(&what()))?;
-            let is_forbidden = result.error_code == ErrorCode::PolicyViolation.code();
-            let reason = is_forbidden
-                .then_some("the topic is internal, mirrored, or lacks delete in its cleanup.policy");
-            ApiError::check(result.error_code, reason)
-                .map_err(|error| ClientError::refused(what(), error))?;
-            Ok(result.low_watermark)
-        };
-        self.with_leader_retries(call).await
+    /// Like [`Admin::log_range`], with two requests to each leader.
+    pub async fn log_ranges(
+        &self,
+        partitions: &[TopicPartition],
+        isolation: Isolation,
+    ) -> Result<BTreeMap<TopicPartition, Range<i64>>, ClientError> {
+        let starts = self.offsets(partitions, OffsetSpec::Earliest, isolation).await?;
+        let ends = self.offsets(partitions, OffsetSpec::Latest, isolation).await?;
+        Ok(starts.into_iter().zip(ends.into_values()).map(|((at, start), end)| (at, start..end)).collect())
     }
 
     pub(crate) async fn leader_of(

@@ -12,7 +12,7 @@ use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
@@ -280,6 +280,30 @@ impl Client {
             topic.partitions.iter().map(|partition| partition.partition_index).collect();
         partitions.sort_unstable();
         Ok(partitions)
+    }
+
+    /// Caches the metadata of `topics` with one request, unless it is fresh. Returns the topics that have an error.
+    pub(crate) async fn load_topics(
+        &self,
+        topics: BTreeSet<&str>,
+    ) -> Result<BTreeMap<String, ErrorCode>, ClientError> {
+        let outdated: Vec<String> = {
+            let state = self.inner.state.lock().await;
+            let is_fresh = |name: &str| {
+                state.topics.get(name).is_some_and(|topic| topic.fetched_at.elapsed() < METADATA_MAX_AGE)
+            };
+            topics.into_iter().filter(|name| !is_fresh(name)).map(str::to_owned).collect()
+        };
+        if outdated.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let failed =
+            self.refresh(Some(&outdated)).await?.topics.into_iter().filter(|topic| topic.error_code != 0);
+        Ok(failed
+            .filter_map(|topic| {
+                Some((topic.name?.as_str().to_owned(), ErrorCode::from_code(topic.error_code)))
+            })
+            .collect())
     }
 
     /// Returns the partition's leader, or `None` if it has none. `is_retry` bypasses the cache.

@@ -12,7 +12,7 @@ use crate::client::Client;
 use crate::error::ClientError;
 use bytes::Bytes;
 use fetch::{BrokerFetch, PartitionResult};
-use ottla_types::ErrorCode;
+use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -136,23 +136,32 @@ impl Consumer {
 
     /// Assigns a partition, or seeks if it is already assigned. Fails if `start` cannot be resolved.
     pub async fn assign(&mut self, topic: &str, partition: i32, start: Start) -> Result<(), ClientError> {
-        let offset = self.resolve(topic, partition, start).await?;
-        let key = (topic.to_owned(), partition);
-        self.ready.retain(|fetched| fetched.topic != topic || fetched.partition != partition);
-        let in_flight = self.positions.get(&key).is_some_and(|position| position.in_flight);
-        let position =
-            Position { offset, end: None, start, not_before: None, in_flight, failing_since: None };
-        self.positions.insert(key, position);
+        self.assign_all(&[TopicPartition::new(topic, partition)], start).await
+    }
+
+    /// Like [`Consumer::assign`], with one lookup for each leader.
+    pub async fn assign_all(
+        &mut self,
+        partitions: &[TopicPartition],
+        start: Start,
+    ) -> Result<(), ClientError> {
+        for (at, offset) in self.resolve(partitions, start).await? {
+            self.ready.retain(|fetched| fetched.topic != at.topic || fetched.partition != at.partition);
+            let key = (at.topic, at.partition);
+            let in_flight = self.positions.get(&key).is_some_and(|position| position.in_flight);
+            let position =
+                Position { offset, end: None, start, not_before: None, in_flight, failing_since: None };
+            self.positions.insert(key, position);
+        }
         Ok(())
     }
 
     /// Assigns all partitions of a topic and returns their indexes.
     pub async fn assign_topic(&mut self, topic: &str, start: Start) -> Result<Vec<i32>, ClientError> {
-        let partitions = self.client.partitions(topic, false).await?;
-        for &partition in &partitions {
-            self.assign(topic, partition, start).await?;
-        }
-        Ok(partitions)
+        let indexes = self.client.partitions(topic, false).await?;
+        let partitions: Vec<_> = indexes.iter().map(|index| TopicPartition::new(topic, *index)).collect();
+        self.assign_all(&partitions, start).await?;
+        Ok(indexes)
     }
 
     /// Stops fetching a partition and discards its buffered records.
@@ -183,20 +192,24 @@ impl Consumer {
         self.ready.is_empty() && self.positions.values().all(|at| at.end.is_some_and(|end| at.offset >= end))
     }
 
-    async fn resolve(&self, topic: &str, partition: i32, start: Start) -> Result<i64, ClientError> {
+    async fn resolve(
+        &self,
+        partitions: &[TopicPartition],
+        start: Start,
+    ) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
         let spec = match start {
-            Start::Offset(offset) => return Ok(offset),
+            Start::Offset(offset) => return Ok(partitions.iter().map(|at| (at.clone(), offset)).collect()),
             Start::Beginning => OffsetSpec::Earliest,
             Start::End => OffsetSpec::Latest,
             Start::Timestamp(timestamp) => OffsetSpec::Timestamp(timestamp),
         };
         let admin = Admin::new(self.client.clone());
-        match admin.offset(topic, partition, spec, self.options.isolation).await?.offset {
-            -1 => {
-                Ok(admin.offset(topic, partition, OffsetSpec::Latest, self.options.isolation).await?.offset)
-            }
-            offset => Ok(offset),
-        }
+        let mut offsets = admin.offsets(partitions, spec, self.options.isolation).await?;
+        // A partition without a record at or after the timestamp starts at its end.
+        let unmatched: Vec<_> =
+            offsets.iter().filter(|(_, offset)| **offset == -1).map(|(at, _)| at.clone()).collect();
+        offsets.extend(admin.offsets(&unmatched, OffsetSpec::Latest, self.options.isolation).await?);
+        Ok(offsets)
     }
 
     /// Returns records of one partition, or `None` if none arrive within `timeout`.
@@ -236,12 +249,14 @@ impl Consumer {
     async fn start_fetches(&mut self) -> Result<(), ClientError> {
         let now = Instant::now();
         let mut by_leader: BTreeMap<i32, Vec<(Partition, i64, i32)>> = BTreeMap::new();
+        let mut refreshed = BTreeSet::new();
         let idle = self.positions.iter_mut().filter(|(_, position)| !position.in_flight);
         for (partition, position) in idle {
             if position.not_before.is_some_and(|when| when > now) {
                 continue;
             }
-            let is_retry = position.not_before.take().is_some();
+            // One refresh of a topic's metadata serves all its partitions.
+            let is_retry = position.not_before.take().is_some() && refreshed.insert(&partition.0);
             match self.client.leader(&partition.0, partition.1, is_retry).await {
                 Ok(Some(leader)) if !self.busy.contains(&leader.broker) => {
                     let requested = (partition.clone(), position.offset, leader.epoch);
@@ -275,6 +290,7 @@ impl Consumer {
     async fn accept(&mut self, result: BrokerFetch) -> Result<(), ClientError> {
         self.busy.remove(&result.broker);
         let mut first_error = None;
+        let (mut to_beginning, mut to_end) = (Vec::new(), Vec::new());
         for (partition, requested, outcome) in result.partitions {
             let Some(position) = self.positions.get_mut(&partition) else { continue };
             position.in_flight = false;
@@ -301,13 +317,17 @@ impl Consumer {
             };
             if let Some(start) = restart {
                 // Retention overtook the consumer: reset the position, like `auto.offset.reset`.
-                let begin = if start == Start::End { Start::End } else { Start::Beginning };
-                let offset = self.resolve(&partition.0, partition.1, begin).await?;
-                if let Some(position) = self.positions.get_mut(&partition) {
-                    position.offset = offset;
-                }
+                let overtaken = if start == Start::End { &mut to_end } else { &mut to_beginning };
+                overtaken.push(TopicPartition::new(&partition.0, partition.1));
             } else if !failed.is_retriable() {
                 first_error.get_or_insert(failed);
+            }
+        }
+        for (partitions, start) in [(to_beginning, Start::Beginning), (to_end, Start::End)] {
+            for (at, offset) in self.resolve(&partitions, start).await? {
+                self.positions
+                    .entry((at.topic, at.partition))
+                    .and_modify(|position| position.offset = offset);
             }
         }
         first_error.map_or(Ok(()), Err)

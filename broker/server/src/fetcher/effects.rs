@@ -22,39 +22,51 @@ pub(super) struct EffectTarget {
     pub(super) leader_epoch: LeaderEpoch,
 }
 
-/// The syncs that must complete before the next fetch.
+/// The most partitions in one ListOffsets request, which keeps it below a leader's limit of array elements.
+const MAX_LOOKUPS: usize = 4_000;
+
+/// The effects that wait for a disk or for the leader, and are therefore performed for many partitions at once.
 #[derive(Default)]
-pub(super) struct PendingSyncs {
-    records: Vec<EffectTarget>,
+pub(super) struct Deferred {
+    flushes: Vec<EffectTarget>,
     /// The log start offset that each follower is about to report.
     log_starts: Vec<(EffectTarget, Offset)>,
+    /// The followers whose fetch offset is out of range.
+    lookups: Vec<EffectTarget>,
+}
+
+/// The partitions whose effects are to be run.
+#[derive(Clone, Copy)]
+pub(super) enum Scope<'a> {
+    All,
+    Replica(&'a Arc<Partition>),
+    /// One partition, whose records are at hand.
+    Response(&'a FetchedPartition),
 }
 
 impl ReplicaFetcher {
-    /// Runs the pending effects, with a `response` only those of its partition. Syncs are collected in `syncs`,
-    /// to be performed together.
-    pub(super) async fn run_effects(
-        &self,
-        connection: Option<&Connection>,
-        response: Option<&FetchedPartition>,
-        syncs: &mut PendingSyncs,
-    ) {
+    /// Runs the pending effects of `scope`, except those that it adds to `deferred`.
+    pub(super) async fn run_effects(&self, scope: Scope<'_>, deferred: &mut Deferred) {
+        let only = match scope {
+            Scope::All => None,
+            Scope::Replica(replica) => Some(replica),
+            Scope::Response(response) => Some(&response.replica),
+        };
         loop {
             let (id, leader_epoch, effect, fetch_offset) = {
                 let mut fetcher = self.fetcher.lock();
-                let next = match response {
-                    Some(response) => fetcher.next_effect_of(&response.replica.id),
+                let next = match only {
+                    Some(replica) => fetcher.next_effect_of(&replica.id),
                     None => fetcher.next_effect(),
                 };
                 let Some((id, leader_epoch, effect)) = next else { return };
                 (id, leader_epoch, effect, fetcher.follower(&id).map(Follower::log_end_offset))
             };
-            let replica = response.map(|response| response.replica.clone());
-            let Some(replica) = replica.or_else(|| self.context.replicas.get(id)) else { continue };
+            let Some(replica) = only.cloned().or_else(|| self.context.replicas.get(id)) else { continue };
             let target = EffectTarget { replica, leader_epoch };
             match effect {
                 FollowerEffect::Append => {
-                    if let Some(response) = response {
+                    if let Scope::Response(response) = scope {
                         self.append(&target, fetch_offset, response);
                     }
                 }
@@ -66,8 +78,8 @@ impl ReplicaFetcher {
                 FollowerEffect::Recopy { log_start_offset, purged_offset } => {
                     self.truncate(&target, Truncation::Recopy { log_start_offset, purged_offset }).await
                 }
-                FollowerEffect::ListOffsets => self.fetch_leader_offsets(connection, &target).await,
-                FollowerEffect::Flush => syncs.records.push(target),
+                FollowerEffect::ListOffsets => deferred.lookups.push(target),
+                FollowerEffect::Flush => deferred.flushes.push(target),
                 FollowerEffect::HighWatermarkAdvanced(offset) => {
                     self.with_log(&target, |log, high_watermark| {
                         *high_watermark = offset.max(log.log_start_offset())
@@ -79,25 +91,42 @@ impl ReplicaFetcher {
                         warn_on_error(&target, log.delete_records_before(offset))
                     });
                     target.replica.lock().data.wake_all();
-                    syncs.log_starts.push((target, offset));
+                    deferred.log_starts.push((target, offset));
                 }
             }
         }
     }
 
-    pub(super) async fn sync(&self, syncs: PendingSyncs) {
-        self.flush(syncs.records).await;
-        if syncs.log_starts.is_empty() {
+    /// Performs the deferred effects, and those that follow from them.
+    pub(super) async fn run_deferred(&self, connection: Option<&Connection>, mut deferred: Deferred) {
+        loop {
+            let Deferred { flushes, log_starts, lookups } = std::mem::take(&mut deferred);
+            self.flush(flushes).await;
+            self.sync_log_starts(log_starts).await;
+            if lookups.is_empty() {
+                return;
+            }
+            for targets in lookups.chunks(MAX_LOOKUPS) {
+                self.fetch_leader_offsets(connection, targets).await;
+            }
+            for target in &lookups {
+                self.run_effects(Scope::Replica(&target.replica), &mut deferred).await;
+            }
+        }
+    }
+
+    async fn sync_log_starts(&self, log_starts: Vec<(EffectTarget, Offset)>) {
+        if log_starts.is_empty() {
             return;
         }
         let logs: Vec<_> =
-            syncs.log_starts.iter().flat_map(|(it, _)| it.replica.lock().log.clone()).collect();
+            log_starts.iter().flat_map(|(target, _)| target.replica.lock().log.clone()).collect();
         let now = self.context.clock.wall_ms();
         // Success is read from the logs below.
         let _ =
             ottla_runtime::spawn_blocking(move || logs.iter().for_each(|log| _ = sync_log_start(log, now)))
                 .await;
-        for (target, offset) in &syncs.log_starts {
+        for (target, offset) in &log_starts {
             self.retract_unless_durable(target, *offset);
         }
     }
@@ -211,16 +240,16 @@ impl ReplicaFetcher {
         }
     }
 
-    async fn fetch_leader_offsets(&self, connection: Option<&Connection>, target: &EffectTarget) {
-        let offsets = match connection {
-            Some(open) => {
-                requests::leader_offsets(&self.context, open, &target.replica, target.leader_epoch).await
-            }
-            None => Err(ErrorCode::NetworkException),
+    async fn fetch_leader_offsets(&self, connection: Option<&Connection>, targets: &[EffectTarget]) {
+        let results = match connection {
+            Some(open) => requests::leader_offsets(&self.context, open, targets).await,
+            None => vec![Err(ErrorCode::NetworkException); targets.len()],
         };
-        self.complete(target, Some(offsets), |fetcher, id, offsets| {
-            fetcher.handle_leader_offsets(self.context.clock.now_ms(), id, offsets)
-        });
+        for (target, offsets) in targets.iter().zip(results) {
+            self.complete(target, Some(offsets), |fetcher, id, offsets| {
+                fetcher.handle_leader_offsets(self.context.clock.now_ms(), id, offsets)
+            });
+        }
     }
 }
 

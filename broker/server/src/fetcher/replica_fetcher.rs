@@ -1,6 +1,6 @@
 //! The fetch loop for one leader broker.
 
-use super::effects::PendingSyncs;
+use super::effects::{Deferred, Scope};
 use super::lanes::Lanes;
 use super::{FetcherContext, requests};
 use crate::replicas::{Partition, Replicas, Role};
@@ -108,14 +108,14 @@ impl ReplicaFetcher {
 
     async fn run(self: Arc<Self>) {
         let mut connection = None;
-        let mut syncs = PendingSyncs::default();
         while !self.stopped.load(Ordering::Acquire) {
             if self.context.registration.epoch().is_none() {
                 tokio::time::sleep(REGISTRATION_POLL_INTERVAL).await;
                 continue;
             }
-            self.run_effects(connection.as_ref(), None, &mut syncs).await;
-            self.sync(std::mem::take(&mut syncs)).await;
+            let mut deferred = Deferred::default();
+            self.run_effects(Scope::All, &mut deferred).await;
+            self.run_deferred(connection.as_ref(), deferred).await;
             let throttle_delay = self.context.replicas.quotas.follower.wait(self.context.clock.now_ms());
             let (request, next) = {
                 let mut fetcher = self.fetcher.lock();
@@ -171,13 +171,14 @@ impl ReplicaFetcher {
 
     /// Passes a response to the followers, and completes the resulting writes and syncs.
     pub(super) async fn apply(&self, connection: Option<&Connection>, partitions: &[FetchedPartition]) {
-        let (mut syncs, now_ms) = (PendingSyncs::default(), self.context.clock.now_ms());
+        let now_ms = self.context.clock.now_ms();
+        let mut deferred = Deferred::default();
         for partition in partitions {
             self.fetcher.lock().handle_partition(now_ms, &partition.replica.id, &partition.fetched);
             self.update_replicated_offset(partition);
-            self.run_effects(connection, Some(partition), &mut syncs).await;
+            self.run_effects(Scope::Response(partition), &mut deferred).await;
         }
-        self.sync(syncs).await;
+        self.run_deferred(connection, deferred).await;
     }
 
     async fn send_fetch(

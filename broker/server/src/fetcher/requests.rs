@@ -1,7 +1,7 @@
 //! The Fetch and ListOffsets requests that a follower sends.
 
+use super::effects::EffectTarget;
 use super::{FetcherContext, wire};
-use crate::replicas::Partition;
 use crate::rpc::connector::SILENCE_TIMEOUT;
 use crate::rpc::outage::Outage;
 use crate::rpc::versions::{FETCH_VERSION, LIST_OFFSETS_VERSION};
@@ -15,7 +15,8 @@ use ottla_client::{ClientError, ClientOptions, Connection};
 use ottla_core::fetch_session::SessionRequest;
 use ottla_core::replication::LeaderOffsets;
 use ottla_protocol::{RequestBody, StrBytes};
-use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
+use ottla_types::{BrokerId, ErrorCode, Offset, TopicIdPartition};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 const EARLIEST: i64 = -2;
@@ -71,44 +72,64 @@ fn fetch_request(
         .with_max_bytes(context.response_max_bytes)
 }
 
-/// Looks up the leader's log start and log end offsets.
-pub async fn leader_offsets(
+/// Looks up the leader's log start and log end offsets in one round trip. The results are in the order of `targets`.
+pub(super) async fn leader_offsets(
     context: &FetcherContext,
     connection: &Connection,
-    replica: &Partition,
-    epoch: LeaderEpoch,
-) -> Result<LeaderOffsets, ErrorCode> {
-    let log_start_offset = offset(context, connection, replica, epoch, EARLIEST).await?;
-    let log_end_offset = offset(context, connection, replica, epoch, LATEST).await?;
-    Ok(LeaderOffsets { log_start_offset, log_end_offset })
+    targets: &[EffectTarget],
+) -> Vec<Result<LeaderOffsets, ErrorCode>> {
+    // A request may name a partition only once. The leader handles the two in order, so no start exceeds its end.
+    let (starts, ends) = tokio::join!(
+        biased;
+        list_offsets(context, connection, targets, EARLIEST),
+        list_offsets(context, connection, targets, LATEST),
+    );
+    let both = |(start, end): (Result<Offset, ErrorCode>, Result<Offset, ErrorCode>)| {
+        Ok(LeaderOffsets { log_start_offset: start?, log_end_offset: end? })
+    };
+    starts.into_iter().zip(ends).map(both).collect()
 }
 
-async fn offset(
+async fn list_offsets(
     context: &FetcherContext,
     connection: &Connection,
-    replica: &Partition,
-    epoch: LeaderEpoch,
+    targets: &[EffectTarget],
     timestamp: i64,
-) -> Result<Offset, ErrorCode> {
-    let requested = ListOffsetsPartition::default()
-        .with_partition_index(replica.id.partition)
-        .with_current_leader_epoch(epoch.0)
-        .with_timestamp(timestamp);
-    let topic = ListOffsetsTopic::default()
-        .with_name(TopicName(StrBytes::from_string(replica.topic.to_string())))
-        .with_partitions(vec![requested]);
-    let request =
-        ListOffsetsRequest::default().with_replica_id(WireBrokerId(context.me.0)).with_topics(vec![topic]);
-    let body = RequestBody::ListOffsets(request);
-    let lost = |_: ClientError| ErrorCode::NetworkException;
-    let mut response =
-        connection.exchange(&body, LIST_OFFSETS_VERSION, context.socket_timeout).await.map_err(lost)?;
-    let response = ListOffsetsResponse::decode(&mut response, LIST_OFFSETS_VERSION)
-        .map_err(|_| ErrorCode::NetworkException)?;
-    let found = response.topics.first().and_then(|topic| topic.partitions.first());
-    let found = found.ok_or(ErrorCode::NetworkException)?;
-    match ErrorCode::from_code(found.error_code) {
-        ErrorCode::None => Ok(found.offset),
-        error => Err(error),
+) -> Vec<Result<Offset, ErrorCode>> {
+    let body = RequestBody::ListOffsets(list_offsets_request(context.me, targets, timestamp));
+    let response = connection.exchange(&body, LIST_OFFSETS_VERSION, context.socket_timeout).await.ok();
+    let response =
+        response.and_then(|mut body| ListOffsetsResponse::decode(&mut body, LIST_OFFSETS_VERSION).ok());
+    let mut results = BTreeMap::new();
+    for topic in response.iter().flat_map(|response| &response.topics) {
+        for partition in &topic.partitions {
+            let result = match ErrorCode::from_code(partition.error_code) {
+                ErrorCode::None => Ok(partition.offset),
+                error => Err(error),
+            };
+            results.insert((topic.name.as_str(), partition.partition_index), result);
+        }
     }
+    let result_of = |target: &EffectTarget| {
+        let key = (&*target.replica.topic, target.replica.id.partition);
+        results.get(&key).copied().unwrap_or(Err(ErrorCode::NetworkException))
+    };
+    targets.iter().map(result_of).collect()
+}
+
+fn list_offsets_request(me: BrokerId, targets: &[EffectTarget], timestamp: i64) -> ListOffsetsRequest {
+    let mut by_topic: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
+    for target in targets {
+        let partition = ListOffsetsPartition::default()
+            .with_partition_index(target.replica.id.partition)
+            .with_current_leader_epoch(target.leader_epoch.0)
+            .with_timestamp(timestamp);
+        by_topic.entry(&target.replica.topic).or_default().push(partition);
+    }
+    let topics = by_topic.into_iter().map(|(name, partitions)| {
+        ListOffsetsTopic::default()
+            .with_name(TopicName(StrBytes::from_string(name.to_owned())))
+            .with_partitions(partitions)
+    });
+    ListOffsetsRequest::default().with_replica_id(WireBrokerId(me.0)).with_topics(topics.collect())
 }

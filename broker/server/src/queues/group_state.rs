@@ -94,21 +94,27 @@ impl Queues {
 }
 
 impl Change {
-    async fn initialize(&self, lost: Vec<TopicIdPartition>) -> Result<(), ApiError> {
+    async fn initialize(&self, mut lost: Vec<TopicIdPartition>) -> Result<(), ApiError> {
         let group = self.queues.group(&self.group).await?;
-        for id in lost {
-            if group.is_initialized(id) && self.call(id, Operation::Read).await?.is_none() {
-                let key = self.key(id).to_string();
-                tracing::error!(
-                    "the state of share-partition {} is lost; delivering its records again",
-                    quote(&key)
-                );
-                self.call(id, Operation::Reset { created_ms: None, start_offset: Some(0) }).await?;
-            }
+        lost.retain(|id| group.is_initialized(*id));
+        for some in lost.chunks(CONCURRENT_CALLS) {
+            try_join_all(some.iter().map(|id| self.reset_if_lost(*id))).await?;
         }
         let missing = group.missing(&*self.queues.broker.metadata.image());
         let targets: Vec<_> = missing.into_iter().map(|(id, offset)| (id, Some(offset))).collect();
         if targets.is_empty() { Ok(()) } else { self.apply(StateChange::Initialize, &targets).await }
+    }
+
+    async fn reset_if_lost(&self, id: TopicIdPartition) -> Result<(), ApiError> {
+        if self.call(id, Operation::Read).await?.is_none() {
+            let key = self.key(id).to_string();
+            tracing::error!(
+                "the state of share-partition {} is lost; delivering its records again",
+                quote(&key)
+            );
+            self.call(id, Operation::Reset { created_ms: None, start_offset: Some(0) }).await?;
+        }
+        Ok(())
     }
 
     async fn apply(

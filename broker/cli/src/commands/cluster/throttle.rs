@@ -1,12 +1,14 @@
 //! Replication throttles for clusters without move plans. As with Kafka's reassignment tool, each broker gets
 //! a rate and each topic gets lists of throttled replicas.
 
+use anyhow::Context;
 use ottla_client::{Admin, AlterOp, ConfigResource, ResourceKind};
 use ottla_core::placement::Move;
 use ottla_types::{BrokerId, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
+const TOPICS_PER_REQUEST: usize = 200;
 const LEADERS: &str = "leader.replication.throttled.replicas";
 const FOLLOWERS: &str = "follower.replication.throttled.replicas";
 
@@ -37,13 +39,14 @@ impl Throttle {
 
     /// Applies the rate to each broker, in both directions.
     pub(super) async fn set(&self, admin: &Admin, bytes_per_second: u64) -> anyhow::Result<()> {
-        for (topic, (leaders, followers)) in &self.replicas {
-            let changes = [
+        let lists = self.replicas.iter().map(|(topic, (leaders, followers))| {
+            let changes = vec![
                 (LEADERS.to_owned(), AlterOp::Set(leaders.join(","))),
                 (FOLLOWERS.to_owned(), AlterOp::Set(followers.join(","))),
             ];
-            admin.alter_configs(&resource(ResourceKind::Topic, topic), &changes, false).await?;
-        }
+            (resource(ResourceKind::Topic, topic), changes)
+        });
+        alter_topics(admin, &Vec::from_iter(lists)).await?;
         for broker in &self.brokers {
             let rate = || AlterOp::Set(bytes_per_second.to_string());
             let changes = RATES.map(|key| (key.to_owned(), rate()));
@@ -58,12 +61,23 @@ impl Throttle {
 /// Removes the throttles from `topics` and from all brokers.
 pub(super) async fn clear(admin: &Admin, topics: &BTreeSet<String>) -> anyhow::Result<()> {
     let lists = [LEADERS, FOLLOWERS].map(|key| (key.to_owned(), AlterOp::Delete));
-    for topic in topics {
-        admin.alter_configs(&resource(ResourceKind::Topic, topic), &lists, false).await?;
-    }
+    let changes = topics.iter().map(|topic| (resource(ResourceKind::Topic, topic), lists.to_vec()));
+    alter_topics(admin, &Vec::from_iter(changes)).await?;
     let rates = RATES.map(|key| (key.to_owned(), AlterOp::Delete));
     for broker in admin.client().broker_ids().await? {
         admin.alter_configs(&resource(ResourceKind::Broker, &broker.to_string()), &rates, false).await?;
+    }
+    Ok(())
+}
+
+async fn alter_topics(
+    admin: &Admin,
+    changes: &[(ConfigResource, Vec<(String, AlterOp)>)],
+) -> anyhow::Result<()> {
+    for chunk in changes.chunks(TOPICS_PER_REQUEST) {
+        for (topic, result) in admin.alter_configs_of(chunk).await? {
+            result.with_context(|| format!("cannot change the throttle of topic {:?}", topic.name))?;
+        }
     }
     Ok(())
 }

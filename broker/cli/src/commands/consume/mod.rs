@@ -12,6 +12,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use ottla_client::{Admin, Client, Consumer, ConsumerOptions, Isolation, OffsetSpec, Start};
+use ottla_types::TopicPartition;
 use render::Renderer;
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write};
@@ -188,6 +189,7 @@ impl Reader {
     ) -> anyhow::Result<()> {
         let admin = Admin::new(client.clone());
         let from = if args.from_beginning { StartPosition::At(Start::Beginning) } else { args.from };
+        let mut partitions = Vec::new();
         for (topic, described) in admin.describe_topics(&args.topics).await? {
             let described =
                 described.with_context(|| format!("cannot read {topic:?} (see `ottla topic list`)"))?;
@@ -198,25 +200,24 @@ impl Reader {
                     output::count(all.len(), "partition")
                 );
             }
-            let partitions = if args.partition.is_empty() { all } else { args.partition.clone() };
-            for partition in partitions {
-                let end = match (args.until_end, from) {
-                    (false, StartPosition::At(_)) => None,
-                    _ => Some(admin.offset(&topic, partition, OffsetSpec::Latest, isolation).await?.offset),
-                };
-                let start = match (from, end) {
-                    (StartPosition::BeforeEnd(records), Some(end)) => {
-                        let first = admin.offset(&topic, partition, OffsetSpec::Earliest, isolation).await?;
-                        Start::Offset((end - records).max(first.offset))
-                    }
-                    (StartPosition::At(start), _) => start,
-                    (StartPosition::BeforeEnd(_), None) => Start::End,
-                };
-                self.consumer.assign(&topic, partition, start).await?;
-                if let Some(end) = end.filter(|_| args.until_end) {
-                    self.ends.insert((topic.clone(), partition), end);
+            let indexes = if args.partition.is_empty() { &all } else { &args.partition };
+            partitions.extend(indexes.iter().map(|index| TopicPartition::new(&topic, *index)));
+        }
+        let ends = match (args.until_end, from) {
+            (false, StartPosition::At(_)) => BTreeMap::new(),
+            _ => admin.offsets(&partitions, OffsetSpec::Latest, isolation).await?,
+        };
+        match from {
+            StartPosition::At(start) => self.consumer.assign_all(&partitions, start).await?,
+            StartPosition::BeforeEnd(records) => {
+                for (at, first) in admin.offsets(&partitions, OffsetSpec::Earliest, isolation).await? {
+                    let start = Start::Offset((ends[&at] - records).max(first));
+                    self.consumer.assign(&at.topic, at.partition, start).await?;
                 }
             }
+        }
+        if args.until_end {
+            self.ends.extend(ends.into_iter().map(|(at, end)| ((at.topic, at.partition), end)));
         }
         self.drop_finished();
         Ok(())

@@ -90,19 +90,34 @@ async fn rows(
         readers.extend(member.assignment.iter().map(|at| (at, member.client_id.as_str())));
     }
     let all: BTreeSet<&TopicPartition> = committed.keys().chain(readers.keys().copied()).collect();
+    let ends = end_offsets(admin, &Vec::from_iter(all.iter().copied().cloned())).await?;
     let mut rows = Vec::new();
     for at in all {
-        let end = admin.offset(&at.topic, at.partition, OffsetSpec::Latest, Isolation::ReadUncommitted).await;
-        let end = match end {
-            Ok(end) => Some(end.offset),
-            Err(error) if error.code() == Some(ottla_types::ErrorCode::UnknownTopicOrPartition) => None,
-            Err(error) => return Err(error),
-        };
+        let end = ends.get(at).copied();
         let committed = committed.get(at).map(|committed| committed.offset);
         let member = readers.get(at).map(|client_id| (*client_id).to_owned());
         rows.push(Row { at: at.clone(), committed, end, member });
     }
     Ok(rows)
+}
+
+/// Leaves out the partitions that no longer exist.
+async fn end_offsets(
+    admin: &Admin,
+    partitions: &[TopicPartition],
+) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
+    let (spec, isolation) = (OffsetSpec::Latest, Isolation::ReadUncommitted);
+    let mut ends = BTreeMap::new();
+    let mut failed = Vec::new();
+    for (at, result) in admin.offsets_of(partitions, spec, isolation).await {
+        match result {
+            Ok(end) => _ = ends.insert(at, end),
+            Err(ottla_types::ErrorCode::UnknownTopicOrPartition) => {}
+            Err(_) => failed.push(at),
+        }
+    }
+    ends.extend(admin.offsets(&failed, spec, isolation).await?);
+    Ok(ends)
 }
 
 fn members(group: &GroupDescription, awaited: &[AwaitedMember], args: &OutputArgs) -> anyhow::Result<()> {

@@ -93,12 +93,12 @@ async fn hint_about_skipped_records(admin: &Admin, group: &str, starts: &[(&Topi
     if !defaults_to_latest(admin, group).await {
         return;
     }
-    for (TopicPartition { topic, partition }, start) in starts {
-        let find = async |spec| {
-            Some(admin.offset(topic, *partition, spec, Isolation::ReadUncommitted).await.ok()?.offset)
-        };
-        let start = if start.is_some() { *start } else { find(OffsetSpec::Latest).await };
-        if find(OffsetSpec::Earliest).await.zip(start).is_some_and(|(first, start)| first < start) {
+    let partitions: Vec<_> = starts.iter().map(|(at, _)| (*at).clone()).collect();
+    let find = |spec| admin.offsets_of(&partitions, spec, Isolation::ReadUncommitted);
+    let (firsts, ends) = tokio::join!(find(OffsetSpec::Earliest), find(OffsetSpec::Latest));
+    for (at @ TopicPartition { topic, .. }, start) in starts {
+        let start = start.or(ends[*at].ok());
+        if firsts[*at].ok().zip(start).is_some_and(|(first, start)| first < start) {
             let advice = reset_advice(group, topic);
             return note!(
                 "hint: with {OFFSET_RESET}=latest, a group skips any records that {topic:?} has before its \

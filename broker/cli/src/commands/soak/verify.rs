@@ -3,6 +3,7 @@
 use super::ledger::Ledger;
 use anyhow::Context;
 use ottla_client::{Admin, Client, Consumer, ConsumerOptions, Isolation, OffsetSpec, Start};
+use ottla_types::TopicPartition;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
@@ -52,11 +53,10 @@ pub(super) async fn read_back(
 ) -> anyhow::Result<Violations> {
     let mut consumer = Consumer::new(client.clone(), ConsumerOptions::default());
     let admin = Admin::new(client.clone());
-    let mut ends = BTreeMap::new();
-    for partition in consumer.assign_topic(topic, Start::Beginning).await? {
-        let end = admin.offset(topic, partition, OffsetSpec::Latest, Isolation::ReadUncommitted).await?;
-        ends.insert(partition, end.offset);
-    }
+    let indexes = consumer.assign_topic(topic, Start::Beginning).await?;
+    let partitions: Vec<_> = indexes.into_iter().map(|index| TopicPartition::new(topic, index)).collect();
+    let ends = admin.offsets(&partitions, OffsetSpec::Latest, Isolation::ReadUncommitted).await?;
+    let ends: BTreeMap<i32, i64> = ends.into_iter().map(|(at, end)| (at.partition, end)).collect();
     let mut comparison = Comparison::default();
     loop {
         let reached = consumer.positions().filter(|(_, partition, at)| *at >= ends[partition]);

@@ -97,9 +97,14 @@ pub(super) async fn trim(args: TrimArgs) -> anyhow::Result<()> {
             }
         }
     }
-    for partition in partitions {
-        let first = admin.delete_records(&args.name, partition, args.before).await?;
-        output::line(&format!("{}-{partition}: log start offset is now {first}", args.name))?;
+    let mut first_error = None;
+    for (partition, result) in admin.delete_records_of(&args.name, &partitions, args.before).await {
+        match result {
+            Ok(first) => {
+                output::line(&format!("{}-{partition}: log start offset is now {first}", args.name))?
+            }
+            Err(error) => _ = first_error.get_or_insert(error),
+        }
     }
-    Ok(())
+    first_error.map_or(Ok(()), |error| Err(error.into()))
 }

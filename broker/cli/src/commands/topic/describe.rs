@@ -5,10 +5,15 @@ use crate::output::{self, Table};
 use anyhow::bail;
 use clap::Args;
 use ottla_client::{
-    Admin, ApiError, ClientError, ConfigEntry, ConfigResource, Isolation, OffsetSpec, PartitionDescription,
+    Admin, ApiError, ClientError, ConfigEntry, ConfigResource, Isolation, PartitionDescription,
     TopicDescription,
 };
+use ottla_types::TopicPartition;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The most topics whose settings are requested at once.
+const TOPICS_PER_REQUEST: usize = 200;
 
 #[derive(Debug, Args)]
 pub(crate) struct DescribeArgs {
@@ -35,29 +40,27 @@ pub(crate) struct DescribeArgs {
 
 pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin().await?;
-    let (topics, failed) = describe_topics(&admin, &args.names).await?;
+    let (mut topics, failed) = describe_topics(&admin, &args.names).await?;
+    retain_partitions(&mut topics, |_, partition| {
+        (!args.under_replicated || partition.isr.len() < partition.replicas.len())
+            && (!args.unavailable || partition.leader < 0)
+    });
+    let configs = describe_configs(&admin, &topics).await?;
+    retain_partitions(&mut topics, |topic, partition| {
+        !args.under_min_isr
+            || partition.leader >= 0 && partition.isr.len() < required(partition, &configs[topic])
+    });
+    let with_offsets: Vec<_> = topics.iter().filter(|_| args.offsets).flat_map(partitions_of).collect();
+    let logs = admin.log_ranges(&with_offsets, Isolation::ReadUncommitted).await?;
     let mut all = Vec::new();
-    for mut topic in topics {
-        topic.partitions.retain(|partition| {
-            (!args.under_replicated || partition.isr.len() < partition.replicas.len())
-                && (!args.unavailable || partition.leader < 0)
-        });
-        if topic.partitions.is_empty() {
-            continue;
-        }
-        let configs = admin.describe_configs(&ConfigResource::topic(&topic.name), None, false).await?;
-        topic.partitions.retain(|partition| {
-            !args.under_min_isr
-                || partition.leader >= 0 && partition.isr.len() < required(partition, &configs)
-        });
-        if topic.partitions.is_empty() {
-            continue;
-        }
-        let offsets = if args.offsets { Some(offsets(&admin, &topic).await?) } else { None };
+    for topic in topics {
+        let configs = &configs[&topic.name];
+        let offsets: Option<Vec<_>> =
+            args.offsets.then(|| partitions_of(&topic).map(|at| (logs[&at].start, logs[&at].end)).collect());
         if args.output.is_json() {
-            all.push(as_json(&topic, &configs, offsets.as_deref()));
+            all.push(as_json(&topic, configs, offsets.as_deref()));
         } else {
-            print(&topic, &configs, offsets.as_deref())?;
+            print(&topic, configs, offsets.as_deref())?;
         }
     }
     if args.output.is_json() {
@@ -89,13 +92,39 @@ async fn describe_topics(
     Ok((topics, failed))
 }
 
-async fn offsets(admin: &Admin, topic: &TopicDescription) -> Result<Vec<(i64, i64)>, ClientError> {
-    let mut offsets = Vec::new();
-    for partition in &topic.partitions {
-        let ask = |spec| admin.offset(&topic.name, partition.index, spec, Isolation::ReadUncommitted);
-        offsets.push((ask(OffsetSpec::Earliest).await?.offset, ask(OffsetSpec::Latest).await?.offset));
+/// Also drops the topics that have no partition left.
+fn retain_partitions(
+    topics: &mut Vec<TopicDescription>,
+    keeps: impl Fn(&str, &PartitionDescription) -> bool,
+) {
+    for topic in topics.iter_mut() {
+        topic.partitions.retain(|partition| keeps(&topic.name, partition));
     }
-    Ok(offsets)
+    topics.retain(|topic| !topic.partitions.is_empty());
+}
+
+fn partitions_of(topic: &TopicDescription) -> impl Iterator<Item = TopicPartition> {
+    topic.partitions.iter().map(|partition| TopicPartition::new(&topic.name, partition.index))
+}
+
+/// Returns an entry for each topic.
+async fn describe_configs(
+    admin: &Admin,
+    topics: &[TopicDescription],
+) -> Result<BTreeMap<String, Vec<ConfigEntry>>, ClientError> {
+    let mut resources: Vec<_> = topics.iter().map(|topic| ConfigResource::topic(&topic.name)).collect();
+    let mut configs = BTreeMap::new();
+    for chunk in resources.chunks(TOPICS_PER_REQUEST) {
+        let results = admin.describe_configs_of(chunk).await?.into_iter();
+        configs.extend(results.filter_map(|(resource, result)| Some((resource.name, result.ok()?))));
+    }
+    // A request of its own retries a failure, or explains it.
+    resources.retain(|resource| !configs.contains_key(&resource.name));
+    for resource in resources {
+        let entries = admin.describe_configs(&resource, None, false).await?;
+        configs.insert(resource.name, entries);
+    }
+    Ok(configs)
 }
 
 fn print(

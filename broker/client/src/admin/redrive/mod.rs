@@ -72,9 +72,10 @@ impl Admin {
             ))
         })?;
         let (committed, mut unread) = (self.group_offsets(&progress_group(group)).await?, BTreeMap::new());
-        for partition in self.client.partitions(&topic, false).await? {
-            let at = TopicPartition::new(&topic, partition);
-            let log = self.log_range(&at, crate::Isolation::ReadUncommitted).await?;
+        let indexes = self.client.partitions(&topic, false).await?;
+        let partitions: Vec<_> =
+            indexes.into_iter().map(|index| TopicPartition::new(&topic, index)).collect();
+        for (at, log) in self.log_ranges(&partitions, crate::Isolation::ReadUncommitted).await? {
             let start = committed.get(&at).map_or(log.start, |it| it.offset.max(log.start));
             unread.insert(at, start..log.end);
         }
