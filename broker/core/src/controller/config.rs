@@ -9,7 +9,10 @@ use crate::quota::Window;
 pub struct ControllerConfig {
     /// `broker.session.timeout.ms`: a broker that is silent for longer is fenced.
     pub session_timeout_ms: u64,
-    /// A broker whose connection broke is fenced after this long without a heartbeat.
+    /// `ottla.broker.reconnect.timeout.ms`: a broker whose connection broke is fenced after this long without a
+    /// heartbeat.
+    pub reconnect_timeout_ms: u64,
+    /// The shorter time that applies if the broker's address is unreachable too.
     pub suspect_timeout_ms: u64,
     /// The longest time that a starting broker stays fenced for the quorum to promote its voters.
     pub promotion_timeout_ms: u64,
@@ -47,6 +50,7 @@ impl ControllerConfig {
     pub fn new(seed: u64) -> Self {
         Self {
             session_timeout_ms: 9_000,
+            reconnect_timeout_ms: 4_000,
             suspect_timeout_ms: 300,
             promotion_timeout_ms: 5_000,
             unclean_recovery_timeout_ms: 5_000,

@@ -10,9 +10,6 @@ use crate::metadata::{BrokerImage, NodeId};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition};
 use std::collections::BTreeSet;
 
-/// Brokers that are killed together are still fenced together within this time.
-const EXITED_TIMEOUT_MS: u64 = 50;
-
 /// Renews a broker's session and requests state changes (KIP-631).
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct BrokerHeartbeat {
@@ -43,7 +40,7 @@ pub struct BrokerHeartbeat {
 /// The broker's state after a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct HeartbeatReply {
-    /// The broker has applied its own registration record.
+    /// The broker receives the metadata, and has applied its own registration and fencing.
     pub is_caught_up: bool,
     pub is_fenced: bool,
     /// The controlled shutdown is complete, and the process may exit.
@@ -83,7 +80,9 @@ impl Controller {
         if let Some(cordoned) = request.cordoned.filter(|&cordoned| cordoned != broker.cordoned) {
             draft.push(BrokerChange { cordoned: Some(cordoned), ..empty_change(&broker) });
         }
-        let is_caught_up = request.metadata_offset >= broker.epoch.0.max(0) as u64;
+        let knows_registration = request.metadata_offset >= broker.epoch.0.max(0) as u64;
+        let is_caught_up = knows_registration
+            && self.sessions.get(id).is_some_and(|session| session.metadata.is_caught_up(&self.config));
         let next = self.next_state(&draft, &broker, request, is_caught_up);
         let next = self.await_voters(now_ms, &draft, &broker, next);
         self.transition(&mut draft, &broker, next);
@@ -149,9 +148,8 @@ impl Controller {
     /// The live brokers that are fenced only because the quorum's voters are still changing.
     #[must_use]
     pub fn joining_nodes(&self, now_ms: u64) -> BTreeSet<NodeId> {
-        let is_alive = |session: &Session| {
-            session.suspect_since_ms.is_none() && now_ms < session.deadline_ms(&self.config)
-        };
+        let is_alive =
+            |session: &Session| session.suspicion.is_none() && now_ms < session.deadline_ms(&self.config);
         let joining = self
             .sessions
             .iter()
@@ -167,7 +165,7 @@ impl Controller {
             Shutdown::Begun => false,
             Shutdown::At(offset) => {
                 let mut others = self.sessions.iter().filter(|(other, _)| self.image.is_active(*other));
-                others.all(|(_, session)| session.metadata_offset >= offset)
+                others.all(|(_, session)| session.metadata.applied_offset >= offset)
             }
         }
     }
@@ -220,26 +218,9 @@ impl Controller {
         Err(ApiError::new(ErrorCode::StaleBrokerEpoch, message))
     }
 
-    /// Shortens a broker's session after its connection closed. A heartbeat restores the session.
-    pub(super) fn suspect(&mut self, now_ms: u64, id: BrokerId, epoch: BrokerEpoch) {
-        if let Some(session) = self.sessions.get_mut(id).filter(|session| session.epoch == epoch) {
-            session.suspect_since_ms.get_or_insert(now_ms);
-        }
-    }
-
-    /// Ends a broker's session almost at once, because its port is closed. A heartbeat restores the session.
-    pub fn presume_exited(&mut self, now_ms: u64, id: BrokerId) {
-        let since_ms =
-            now_ms.saturating_sub(self.config.suspect_timeout_ms.saturating_sub(EXITED_TIMEOUT_MS));
-        if let Some(session) = self.sessions.get_mut(id) {
-            session.suspect_since_ms =
-                Some(session.suspect_since_ms.map_or(since_ms, |known| known.min(since_ms)));
-        }
-    }
-
     /// Fences every broker whose session has expired.
     pub(super) fn fence_expired(&self, now_ms: u64, draft: &mut Draft) {
-        for id in self.mark_fenced(draft, |session| now_ms >= session.deadline_ms(&self.config)) {
+        for id in self.mark_fenced(draft, |_, session| now_ms >= session.deadline_ms(&self.config)) {
             sweep::remove_from_isrs(draft, &self.config, id, RemovalCause::Unavailable);
         }
     }
@@ -247,9 +228,13 @@ impl Controller {
     /// Fences the brokers whose session matches and returns them; the caller takes them out of their
     /// partitions. Brokers that are fenced together leave an ISR together, so none is elected in place of
     /// another and all stay eligible.
-    pub(super) fn mark_fenced(&self, draft: &mut Draft, matches: impl Fn(&Session) -> bool) -> Vec<BrokerId> {
+    pub(super) fn mark_fenced(
+        &self,
+        draft: &mut Draft,
+        matches: impl Fn(BrokerId, &Session) -> bool,
+    ) -> Vec<BrokerId> {
         let mut fenced = Vec::new();
-        for (id, session) in self.sessions.iter().filter(|(_, session)| matches(session)) {
+        for (id, session) in self.sessions.iter().filter(|(id, session)| matches(*id, session)) {
             if let Some(broker) =
                 draft.image.broker(id).filter(|broker| !broker.fenced && broker.epoch == session.epoch)
             {

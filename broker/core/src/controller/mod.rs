@@ -29,6 +29,7 @@ mod group_configs;
 mod heartbeat;
 mod invariants;
 pub mod membership;
+mod metadata_progress;
 mod mirrors;
 mod move_away;
 mod moves;
@@ -42,6 +43,7 @@ mod request;
 mod scram;
 mod sessions;
 mod share_configs;
+mod suspicion;
 mod sweep;
 #[cfg(test)]
 mod tests;
@@ -99,6 +101,8 @@ pub struct Controller {
     move_pace: moves::Pace,
     /// When this controller took over, monotonic milliseconds.
     since_ms: u64,
+    /// The time of the last [`observe_quorum`](Self::observe_quorum).
+    quorum_observed_ms: u64,
     /// The time of the next automatic preferred leader election.
     balance_at_ms: Option<u64>,
     /// The earliest time of the next search for displaced partitions that can move back.
@@ -131,9 +135,11 @@ impl Controller {
             balance_at_ms,
             since_ms: now_ms,
             repair_at_ms: now_ms,
+            quorum_observed_ms: now_ms,
             recoverable_since_ms: BTreeMap::new(),
         };
         controller.observe_permits(now_ms);
+        controller.note_fenced_offsets();
         controller
     }
 
@@ -146,6 +152,7 @@ impl Controller {
     /// Reports the log offset at which the last result's records were proposed.
     pub fn appended(&mut self, offset: u64) {
         self.image.set_offset(offset);
+        self.note_fenced_offsets();
         for session in self.sessions.values_mut() {
             if session.shutdown == Shutdown::Begun {
                 session.shutdown = Shutdown::At(offset);

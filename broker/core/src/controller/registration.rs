@@ -75,7 +75,7 @@ impl Controller {
             self.end_previous_incarnation(&mut draft, id, known.as_deref(), cause);
             if known.is_some_and(|known| !known.fenced) {
                 // No controller noticed this broker's failure, so the silent ones may have failed with it.
-                self.sessions.suspect_silent(now_ms);
+                self.suspect_silent(now_ms);
             }
         }
         self.sessions.begin(id, epoch, now_ms);
@@ -98,7 +98,7 @@ impl Controller {
         // unfences the live ones.
         let suspects_outage =
             cause == RemovalCause::UncleanShutdown && previous.is_some_and(|previous| !previous.fenced);
-        let absent = self.mark_fenced(draft, |session| suspects_outage && !session.has_heartbeat);
+        let absent = self.mark_fenced(draft, |_, session| suspects_outage && !session.has_heartbeat);
         if let Some(previous) = previous {
             lose_unplaced_replicas(draft, self, previous);
         }

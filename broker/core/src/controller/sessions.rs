@@ -2,6 +2,8 @@
 
 use super::ReplicaLogInfo;
 use super::config::ControllerConfig;
+use super::metadata_progress::MetadataProgress;
+use super::suspicion::Suspicion;
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicIdPartition};
 use std::collections::BTreeMap;
 
@@ -10,11 +12,11 @@ use std::collections::BTreeMap;
 pub(super) struct Session {
     pub epoch: BrokerEpoch,
     pub last_contact_ms: u64,
-    /// When the broker's connection closed, unless a heartbeat has arrived since.
-    pub suspect_since_ms: Option<u64>,
+    /// Present from the break of a connection until the next heartbeat.
+    pub suspicion: Option<Suspicion>,
     /// Since when the broker has been ready to be unfenced, while the quorum's voters are still changing.
     pub joining_since_ms: Option<u64>,
-    pub metadata_offset: u64,
+    pub metadata: MetadataProgress,
     pub shutdown: Shutdown,
     /// When the broker first requested a permit for its own shutdown.
     pub stopping_since_ms: Option<u64>,
@@ -52,9 +54,9 @@ impl Sessions {
         let session = Session {
             epoch,
             last_contact_ms: now_ms,
-            suspect_since_ms: None,
+            suspicion: None,
             joining_since_ms: None,
-            metadata_offset: 0,
+            metadata: MetadataProgress::default(),
             shutdown: Shutdown::None,
             stopping_since_ms: None,
             software_version: String::new(),
@@ -86,11 +88,8 @@ impl Sessions {
         self.by_broker.values_mut()
     }
 
-    /// Shortens the sessions that have not had a heartbeat yet.
-    pub fn suspect_silent(&mut self, now_ms: u64) {
-        for session in self.values_mut().filter(|session| !session.has_heartbeat) {
-            session.suspect_since_ms.get_or_insert(now_ms);
-        }
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = (BrokerId, &mut Session)> {
+        self.by_broker.iter_mut().map(|(id, session)| (*id, session))
     }
 
     /// True if the broker has an unexpired session.
@@ -103,14 +102,13 @@ impl Session {
     /// When the session expires unless a heartbeat arrives.
     pub fn deadline_ms(&self, config: &ControllerConfig) -> u64 {
         let silent = self.last_contact_ms + config.session_timeout_ms;
-        let suspect = self.suspect_since_ms.map(|since| since + config.suspect_timeout_ms);
-        suspect.map_or(silent, |suspect| suspect.min(silent))
+        self.suspicion.map_or(silent, |suspicion| suspicion.deadline_ms.min(silent))
     }
 
     pub fn touch(&mut self, now_ms: u64, metadata_offset: u64) {
         self.last_contact_ms = now_ms;
         self.has_heartbeat = true;
-        self.suspect_since_ms = None;
-        self.metadata_offset = self.metadata_offset.max(metadata_offset);
+        self.suspicion = None;
+        self.metadata.handle_heartbeat(metadata_offset);
     }
 }

@@ -27,7 +27,7 @@ apis! { |context, request|
     ListOffsets: Brief, PerResource => list_offsets::handle(context, &request);
     Metadata: Brief, PerResource,
         first duplicates::metadata(&mut request)
-        => metadata::handle_unless_hung(context, request).await;
+        => metadata::handle_unless_outdated(context, request).await;
     OffsetCommit: Brief, PerResource => offset_commit::handle(context, request).await;
     OffsetFetch: Brief, PerResource,
         first duplicates::offset_fetch(&mut request)

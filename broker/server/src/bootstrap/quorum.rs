@@ -270,6 +270,12 @@ impl node::Transport for PeerTransport {
         self.peers.as_ref().is_some_and(|peers| peers.has_exited(peer))
     }
 
+    fn probe(&mut self, peer: BrokerId) {
+        if let Some(peers) = &self.peers {
+            peers.probe(peer);
+        }
+    }
+
     fn is_down(&self, peer: BrokerId) -> bool {
         self.peers.as_ref().is_some_and(|peers| peers.is_down(peer))
     }

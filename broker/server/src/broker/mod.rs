@@ -120,7 +120,7 @@ impl Broker {
             topics_max: config.metrics_topics_max,
             partitions: config.partition_metrics,
         }));
-        let (peers, disconnects) = Peers::new(&config, &tls);
+        let (peers, peer_failures) = Peers::new(&config, &tls);
         let registration = Arc::new(Registration::new(config.node_id));
         let replicas = Arc::new(Replicas::new(activities));
         let founding = Arc::new(FoundingState::default());
@@ -174,7 +174,7 @@ impl Broker {
         inter_broker.attach(metadata.clone());
         authenticator.attach(metadata.clone());
         founding.finish();
-        tasks.spawn(pooled(metadata.clone().report_disconnects(disconnects)));
+        tasks.spawn(pooled(metadata.clone().report_peer_failures(peer_failures)));
         tasks.spawn(pooled(discovery::probe_seeds(config.quorum.clone(), peers.clone(), metadata.clone())));
         if config.role() == NodeRole::Broker {
             let (peers, metadata, registration) = (peers.clone(), metadata.clone(), registration.clone());

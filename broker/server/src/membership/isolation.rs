@@ -2,7 +2,8 @@
 //!
 //! A leader that is partitioned from the other brokers but not from its clients would keep accepting records
 //! that can never be replicated, long after it was replaced. So once no heartbeat has been acknowledged for
-//! `broker.session.timeout.ms`, producers get an error that makes them refresh their metadata.
+//! `broker.session.timeout.ms`, producers get an error that makes them refresh their metadata. The same holds
+//! as soon as the reply to a heartbeat reveals a fencing that the broker's metadata lacks.
 
 use crate::replicas::Partition;
 use ottla_types::ErrorCode;
@@ -50,7 +51,17 @@ impl Isolation {
         true
     }
 
-    /// True from a [`check`](Self::check) that found the session expired until its renewal.
+    /// Marks the broker as isolated, because it was fenced and has not received that change.
+    pub fn isolate(&self) {
+        if !self.isolated.swap(true, Ordering::AcqRel) {
+            tracing::warn!(
+                "the controller has fenced this broker, and its metadata is out of date: sending clients to other \
+                 brokers. If this lasts, check that the controller can reach advertised.listeners"
+            );
+        }
+    }
+
+    /// True from the expiry of the session, or from [`isolate`](Self::isolate), until its renewal.
     pub fn is_isolated(&self) -> bool {
         self.isolated.load(Ordering::Acquire)
     }

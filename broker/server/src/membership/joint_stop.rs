@@ -9,6 +9,7 @@ use crate::rpc::{Peers, handshake};
 use ottla_types::BrokerId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tokio::time::Instant;
 
 const INTERVAL: Duration = Duration::from_millis(150);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -42,6 +43,7 @@ pub async fn all_are_stopping(config: &BrokerConfig, metadata: &Metadata, peers:
         let others: Vec<_> =
             image.data_brokers().map(|broker| broker.id).filter(|id| *id != config.node_id).collect();
         let addresses: Vec<_> = others.iter().filter_map(|id| plane.addresses().address(*id)).collect();
+        let started = Instant::now();
         let responses = handshake::all(plane, &addresses, &request, HANDSHAKE_TIMEOUT).await.into_iter();
         let responses: BTreeMap<_, _> = responses
             .map(|(_, it)| (it.node, it.process.is_some_and(|process| process.is_stopping)))
@@ -55,8 +57,8 @@ pub async fn all_are_stopping(config: &BrokerConfig, metadata: &Metadata, peers:
             stopping.keeps_running(*id, response, is_active)
         });
         if running.count() == 0 {
-            // The others must see this broker's state before it exits.
-            return tokio::time::sleep(INTERVAL * 2).await;
+            // The others must see this broker's state before it exits, and their rounds take as long as this one.
+            return tokio::time::sleep((INTERVAL + started.elapsed()) * 2).await;
         }
     }
 }

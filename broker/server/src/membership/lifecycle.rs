@@ -4,6 +4,7 @@
 //! - the controller changes;
 //! - another broker's connection to this one breaks, so that this one may be suspected;
 //! - an election waits for the end of one of this broker's logs;
+//! - metadata is published while this broker is fenced, since it may now be unfenced;
 //! - metadata is published during a controlled shutdown, which waits until all brokers have seen it.
 
 use super::identity::Identity;
@@ -13,7 +14,9 @@ use crate::metadata::Metadata;
 use crate::network::{LogLimit, RepeatLimit};
 use crate::replicas::Outbox;
 use crate::replicas::Replicas;
-use ottla_core::controller::{ApiError, BrokerHeartbeat, RegisterBroker, ReplicaLogInfo, Reply, Request};
+use ottla_core::controller::{
+    ApiError, BrokerHeartbeat, HeartbeatReply, RegisterBroker, ReplicaLogInfo, Reply, Request,
+};
 use ottla_core::metadata::record::Endpoint;
 use ottla_core::metadata::{Image, feature};
 use ottla_storage::LogDirs;
@@ -193,7 +196,7 @@ impl Lifecycle {
                         Err(_) => return,
                     },
                     changed = published.changed() => match changed {
-                        Ok(()) if self.is_any_broker_leaving() || self.has_logs_to_report(reported_offset) => break,
+                        Ok(()) if self.is_any_broker_leaving() || self.has_news_to_report(reported_offset) => break,
                         Ok(()) => {}
                         Err(_) => return,
                     },
@@ -205,10 +208,13 @@ impl Lifecycle {
         }
     }
 
-    fn has_logs_to_report(&self, reported_offset: u64) -> bool {
+    fn has_news_to_report(&self, reported_offset: u64) -> bool {
         let image = self.metadata.image();
-        image.offset() > reported_offset
-            && ReplicaLogInfo::wanted_from(&image, self.config.node_id).next().is_some()
+        if image.offset() <= reported_offset {
+            return false;
+        }
+        let is_fenced = image.broker(self.config.node_id).is_some_and(|me| me.fenced);
+        is_fenced || ReplicaLogInfo::wanted_from(&image, self.config.node_id).next().is_some()
     }
 
     /// True if a controlled shutdown is waiting for all brokers to report the new metadata offset.
@@ -223,12 +229,11 @@ impl Lifecycle {
         self.update_disk_full();
         let response =
             self.metadata.submit_with_offset(Request::BrokerHeartbeat(request), HEARTBEAT_TIMEOUT).await;
-        if let Ok((Reply::BrokerHeartbeat(Ok(_)), offset)) = response {
-            self.registration.lease.renew(&self.metadata, offset, sent + self.config.broker_session_timeout);
-        }
-        match response.map(|(reply, _)| reply) {
-            Ok(Reply::BrokerHeartbeat(Ok(_))) => self.registration.isolation.renew(sent.into_std()),
-            Ok(Reply::BrokerHeartbeat(Err(error))) => {
+        match response {
+            Ok((Reply::BrokerHeartbeat(Ok(reply)), offset)) => {
+                self.handle_heartbeat_reply(reply, offset, sent)
+            }
+            Ok((Reply::BrokerHeartbeat(Err(error)), _)) => {
                 tracing::warn!(%error, "heartbeat refused");
                 let is_unknown =
                     matches!(error.code, ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered);
@@ -245,6 +250,21 @@ impl Lifecycle {
         let session = self.config.broker_session_timeout;
         if self.registration.isolation.check(Instant::now().into_std(), session) {
             self.fail_pending_produces();
+        }
+    }
+
+    /// `offset` is the controller's metadata offset, and `sent` the time of the request.
+    fn handle_heartbeat_reply(&self, reply: HeartbeatReply, offset: u64, sent: Instant) {
+        let registration = &self.registration;
+        registration.lease.renew(&self.metadata, offset, sent + self.config.broker_session_timeout);
+        let required_offset = if reply.is_fenced && !reply.is_caught_up { offset } else { 0 };
+        registration.required_offset.store(required_offset, Ordering::Release);
+        let image = self.metadata.image();
+        if registration.is_stale(&image) && registration.is_active_in(&image) {
+            registration.isolation.isolate();
+            self.fail_pending_produces();
+        } else {
+            registration.isolation.renew(sent.into_std());
         }
     }
 

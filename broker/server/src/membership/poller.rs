@@ -18,6 +18,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::Instant;
 
 /// The pause before a reconnection, and between checks for new controllers.
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -61,10 +62,12 @@ impl Poller {
         };
         let outage = Outage::default();
         loop {
+            let started = Instant::now();
             let mut attempt = self.peers.control.connector.connect(controller, &handshake, &options).await;
+            let connect_time = started.elapsed();
             let (mut pieces, mut has_polled) = (Assembler::new(self.peers.assembly_bytes), false);
             while let Ok(connection) = attempt {
-                attempt = self.poll(&connection, &mut pieces).await.map(|()| connection);
+                attempt = self.poll(&connection, connect_time, &mut pieces).await.map(|()| connection);
                 has_polled |= attempt.is_ok();
                 outage.record(controller, &address, &attempt);
             }
@@ -77,9 +80,16 @@ impl Poller {
         }
     }
 
-    async fn poll(&self, connection: &Connection, pieces: &mut Assembler) -> io::Result<()> {
+    async fn poll(
+        &self,
+        connection: &Connection,
+        connect_time: Duration,
+        pieces: &mut Assembler,
+    ) -> io::Result<()> {
         let cluster_id = self.peers.cluster_id().unwrap_or_default();
-        let request = wire::to_json(&PollRequest { cluster_id: cluster_id.to_owned(), node: self.node });
+        let connect_ms = Some(connect_time.as_millis() as u64);
+        let request =
+            wire::to_json(&PollRequest { cluster_id: cluster_id.to_owned(), node: self.node, connect_ms });
         let response =
             connection.exchange_raw(ApiKey::PeerPoll, 0, &request, mailboxes::POLL_WAIT + SILENCE_TIMEOUT);
         for body in mailboxes::bodies(response.await.map_err(io::Error::other)?) {

@@ -5,7 +5,7 @@ use crate::membership::lease::Lease;
 use ottla_core::metadata::Image;
 use ottla_types::{BrokerEpoch, BrokerId};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use tokio::sync::Notify;
 
 /// The broker epoch and the session of this process.
@@ -19,6 +19,8 @@ pub struct Registration {
     pub(super) is_full: AtomicBool,
     /// A hung disk keeps this broker from serving, so its metadata may be old.
     pub is_hung: AtomicBool,
+    /// The controller's metadata offset when it kept this broker fenced for being behind; otherwise 0.
+    pub(super) required_offset: AtomicU64,
     pub(super) heartbeat: Notify,
 }
 
@@ -31,6 +33,7 @@ impl Registration {
             lease: Lease::new(broker_id),
             is_full: AtomicBool::new(false),
             is_hung: AtomicBool::new(false),
+            required_offset: AtomicU64::new(0),
             heartbeat: Notify::new(),
         }
     }
@@ -48,6 +51,12 @@ impl Registration {
     /// stored metadata still shows the previous process as active.
     pub fn is_active_in(&self, image: &Image) -> bool {
         image.broker(self.broker_id).is_some_and(|broker| broker.is_active() && broker.epoch == self.epoch())
+    }
+
+    /// True if the controller has fenced this broker, and has metadata that `image` lacks. The leaders in `image`
+    /// cannot be trusted then, least of all this broker itself.
+    pub fn is_stale(&self, image: &Image) -> bool {
+        image.offset() < self.required_offset.load(Ordering::Acquire)
     }
 
     /// Triggers a heartbeat ahead of its interval.

@@ -6,7 +6,7 @@ use ottla_core::permit::{PermitPolicy, SingleReplicaPolicy};
 use ottla_core::quota::Window;
 use ottla_types::broker_key;
 
-/// How long a broker whose connection broke has to prove with a heartbeat that it is alive.
+/// How long a broker whose connection broke, and whose address is unreachable, has to send a heartbeat.
 const SUSPECT_TIMEOUT_MS: u64 = 200;
 
 pub fn of(config: &BrokerConfig) -> ControllerConfig {
@@ -22,6 +22,7 @@ pub fn of(config: &BrokerConfig) -> ControllerConfig {
         balance_interval_ms: balance.then(|| {
             settings.get::<u64>(broker_key!("leader.imbalance.check.interval.seconds")).saturating_mul(1000)
         }),
+        reconnect_timeout_ms: settings.get(broker_key!("ottla.broker.reconnect.timeout.ms")),
         suspect_timeout_ms: SUSPECT_TIMEOUT_MS,
         unclean_recovery_timeout_ms: settings.get(broker_key!("ottla.unclean.recovery.timeout.ms")),
         permit_policy: PermitPolicy {

@@ -14,7 +14,7 @@ pub mod recovery;
 mod topic_defaults;
 
 use crate::config::BrokerConfig;
-use crate::rpc::Peers;
+use crate::rpc::{PeerFailure, Peers};
 use arc_swap::ArcSwap;
 use node::Event;
 use ottla_core::metadata::{Image, NodeId};
@@ -127,14 +127,23 @@ impl Metadata {
         self.me
     }
 
-    /// Passes broken connections on to the node, which speeds up failure detection.
-    pub async fn report_disconnects(self: Arc<Self>, mut disconnects: UnboundedReceiver<BrokerId>) {
+    /// Passes broken connections and failed probes on to the node, which speeds up failure detection.
+    pub async fn report_peer_failures(self: Arc<Self>, mut failures: UnboundedReceiver<PeerFailure>) {
         while let Some(peers) = &self.peers
-            && let Some(peer) = disconnects.recv().await
+            && let Some(failure) = failures.recv().await
         {
-            tracing::debug!("lost a connection to broker {peer}");
-            peers.suspect(peer);
-            let _ = self.events.send(Event::PeerLost(peer));
+            let event = match failure {
+                PeerFailure::Disconnected(peer) => {
+                    tracing::debug!("lost a connection to broker {peer}");
+                    peers.suspect(peer);
+                    Event::PeerLost(peer)
+                }
+                PeerFailure::Unreachable(peer) => {
+                    tracing::debug!("the address of broker {peer} is unreachable");
+                    Event::PeerUnreachable(peer)
+                }
+            };
+            let _ = self.events.send(event);
         }
     }
 

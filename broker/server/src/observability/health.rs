@@ -38,6 +38,12 @@ impl Health for BrokerHealth {
         if !self.registration.is_active_in(&image) {
             return Err("not registered with the controller".to_owned());
         }
+        if self.registration.is_stale(&image) {
+            return Err(
+                "fenced, and receives no metadata: the controller must be able to reach advertised.listeners"
+                    .to_owned(),
+            );
+        }
         if self.registration.is_hung.load(std::sync::atomic::Ordering::Acquire) {
             return Err("a log directory hangs".to_owned());
         }

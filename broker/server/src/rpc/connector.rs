@@ -14,28 +14,40 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
+use tokio::time::{Instant, timeout};
 
 /// An inter-broker connection is closed once the peer's host has acknowledged nothing for this long.
 pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The head start that a lookup gets before the last known address is tried in parallel.
 const LOOKUP_HEAD_START: Duration = Duration::from_millis(300);
 
+/// The last TCP connection that a `host:port` accepted.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LastKnown {
+    pub at: SocketAddr,
+    /// The time that the TCP handshake took, which is about one round trip.
+    pub connect_time: Duration,
+}
+
 /// Connects to brokers and caches the last known socket address of each `host:port`.
 #[derive(Debug)]
 pub struct Connector {
     pub book: AddressBook,
-    last_known: Mutex<BTreeMap<String, SocketAddr>>,
+    last_known: Mutex<BTreeMap<String, LastKnown>>,
     head_start: Duration,
+    /// The limit for all steps of a connection together, from the lookup to the login.
+    setup_timeout: Duration,
     tls: Option<ClientTls>,
     login: Option<Login>,
 }
 
 impl Connector {
-    pub fn new(tls: Option<ClientTls>, login: Option<Login>) -> Self {
+    pub fn new(tls: Option<ClientTls>, login: Option<Login>, setup_timeout: Duration) -> Self {
         Self {
             book: AddressBook::default(),
             last_known: Mutex::default(),
             head_start: LOOKUP_HEAD_START,
+            setup_timeout,
             tls,
             login,
         }
@@ -46,7 +58,8 @@ impl Connector {
         ClientOptions { tls: self.tls.clone(), sasl: self.login.clone(), ..options.clone() }
     }
 
-    /// Connects to `peer` within `options.connect_timeout`, without negotiating API versions.
+    /// Connects to `peer` without negotiating API versions. `options.connect_timeout` applies to each of the TCP and
+    /// TLS handshakes, so that an absent host is given up sooner than a distant one.
     pub async fn connect(
         &self,
         peer: BrokerId,
@@ -64,7 +77,11 @@ impl Connector {
             }
             Ok(connection)
         };
-        tokio::time::timeout(options.connect_timeout, connecting).await?
+        timeout(self.setup_timeout.max(options.connect_timeout), connecting).await?
+    }
+
+    pub(super) fn last_known(&self, address: &str) -> Option<LastKnown> {
+        self.last_known.lock().get(address).copied()
     }
 
     /// Drops the cached addresses of names that are no longer in use.
@@ -81,11 +98,10 @@ impl Connector {
         lookup: impl Future<Output = io::Result<Vec<SocketAddr>>>,
     ) -> io::Result<Connection> {
         let mut lookup = std::pin::pin!(lookup);
-        let last_known = self.last_known.lock().get(address).copied();
-        let Some(last_known) = last_known else {
+        let Some(LastKnown { at: last_known, .. }) = self.last_known(address) else {
             return self.connect_resolved(address, options, &lookup.await?).await;
         };
-        match tokio::time::timeout(self.head_start, lookup.as_mut()).await {
+        match timeout(self.head_start, lookup.as_mut()).await {
             Ok(Ok(found)) => self.connect_resolved(address, options, &found).await,
             Ok(Err(_)) => connect_verified(peer, address, last_known, handshake, options).await,
             Err(_) => tokio::select! {
@@ -103,9 +119,10 @@ impl Connector {
         options: &ClientOptions,
         found: &[SocketAddr],
     ) -> io::Result<Connection> {
-        let stream = TcpStream::connect(found).await?;
+        let started = Instant::now();
+        let stream = timeout(options.connect_timeout, TcpStream::connect(found)).await??;
         let at = stream.peer_addr()?;
-        self.last_known.lock().insert(address.to_owned(), at);
+        self.last_known.lock().insert(address.to_owned(), LastKnown { at, connect_time: started.elapsed() });
         Connection::from_stream(stream, at.to_string(), address, options).await.map_err(io::Error::other)
     }
 }
@@ -117,7 +134,7 @@ async fn connect_verified(
     handshake: &Handshake,
     options: &ClientOptions,
 ) -> io::Result<Connection> {
-    let stream = TcpStream::connect(at).await?;
+    let stream = timeout(options.connect_timeout, TcpStream::connect(at)).await??;
     let connection =
         Connection::from_stream(stream, at.to_string(), address, options).await.map_err(io::Error::other)?;
     let response = handshake::exchange(&connection, handshake, options.connect_timeout).await?;
@@ -182,7 +199,7 @@ mod tests {
     }
 
     fn without_head_start() -> Connector {
-        Connector { head_start: Duration::ZERO, ..Connector::new(None, None) }
+        Connector { head_start: Duration::ZERO, ..Connector::new(None, None, Duration::ZERO) }
     }
 
     async fn failed_lookup() -> io::Result<Vec<SocketAddr>> {

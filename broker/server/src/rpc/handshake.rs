@@ -5,14 +5,15 @@ use super::wire::{self, Handshake, HandshakeResponse};
 use crate::network::RepeatLimit;
 use ottla_client::{ClientError, ClientOptions, Connection};
 use ottla_protocol::ApiKey;
+use ottla_runtime::TcpStream;
 use std::io;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
-/// Sends `request` to all addresses in parallel, each on a temporary connection. Returns the responses that
-/// arrive within `timeout`, ordered by broker id.
+/// Sends `request` to all addresses in parallel, each on a temporary connection. Returns the responses, ordered
+/// by broker id. `timeout` applies to each step, because TLS and SASL add several round trips to a distant broker.
 pub async fn all(
     plane: &Plane,
     addresses: &[String],
@@ -31,6 +32,8 @@ pub async fn attempt_all(
 ) -> (Vec<(String, HandshakeResponse)>, Vec<String>) {
     let options = plane.connector.secure(&ClientOptions {
         client_id: String::new(),
+        connect_timeout: timeout,
+        request_timeout: timeout,
         max_response_bytes: MAX_RESPONSE_BYTES,
         ..ClientOptions::default()
     });
@@ -38,12 +41,8 @@ pub async fn attempt_all(
     for address in addresses {
         let (address, request, options) = (address.clone(), request.clone(), options.clone());
         attempts.spawn(async move {
-            match tokio::time::timeout(timeout, attempt(&address, &options, &request, timeout)).await {
-                Ok(response) => Ok((address, response?)),
-                Err(_) => {
-                    Err(format!("{address} does not answer: its host is down, or a firewall blocks the port"))
-                }
-            }
+            let response = attempt(&address, &options, &request, timeout).await?;
+            Ok::<_, String>((address, response))
         });
     }
     let (mut responses, mut failures) = (Vec::new(), Vec::new());
@@ -65,9 +64,18 @@ async fn attempt(
     request: &Handshake,
     timeout: Duration,
 ) -> Result<HandshakeResponse, String> {
-    let connection = Connection::open_raw(address, options).await.inspect_err(warn_if_insecure);
-    let connection = connection.map_err(|error| error.to_string())?;
+    let silent = || format!("{address} does not answer: its host is down, or a firewall blocks the port");
+    let stream = tokio::time::timeout(timeout, TcpStream::connect(address)).await.map_err(|_| silent())?;
+    let connection = match stream {
+        Ok(stream) => Connection::from_stream(stream, address.to_owned(), address, options).await,
+        Err(error) => Err(ClientError::Connect { address: address.to_owned(), reason: error.to_string() }),
+    };
+    let connection = connection.inspect_err(warn_if_insecure).map_err(|error| match error {
+        ClientError::TimedOut { .. } => silent(),
+        error => error.to_string(),
+    })?;
     exchange(&connection, request, timeout).await.map_err(|error| match error.kind() {
+        io::ErrorKind::TimedOut => silent(),
         io::ErrorKind::PermissionDenied => format!("{address} does not authorize this node: see super.users"),
         _ => format!(
             "{address} accepts connections but not the quorum's requests: it is another listener or security \
@@ -93,7 +101,10 @@ pub async fn exchange(
     timeout: Duration,
 ) -> io::Result<HandshakeResponse> {
     let body = connection.exchange_raw(ApiKey::PeerHandshake, 0, &wire::to_json(request), timeout).await;
-    let body = body.map_err(io::Error::other)?;
+    let body = body.map_err(|error| match error {
+        ClientError::TimedOut { .. } => io::Error::new(io::ErrorKind::TimedOut, error),
+        error => io::Error::other(error),
+    })?;
     if wire::NotAuthorized::report(&body, &format!("the broker at {}", connection.address())) {
         return Err(io::ErrorKind::PermissionDenied.into());
     }

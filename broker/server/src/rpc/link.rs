@@ -8,7 +8,7 @@
 use super::connector::{Connector, SILENCE_TIMEOUT};
 use super::outage::Outage;
 use super::wire::Handshake;
-use super::{handshake, pieces};
+use super::{PeerFailure, handshake, pieces};
 use backon::{BackoffBuilder, ExponentialBuilder};
 use bytes::Bytes;
 use ottla_client::{ClientOptions, Connection, ResponseSender};
@@ -67,8 +67,8 @@ pub struct LinkOptions {
     pub peer: BrokerId,
     pub connector: Arc<Connector>,
     pub handshake: Handshake,
-    /// Receives `peer` whenever an established connection breaks.
-    pub disconnects: mpsc::UnboundedSender<BrokerId>,
+    /// Receives a failure whenever an established connection breaks.
+    pub failures: mpsc::UnboundedSender<PeerFailure>,
 }
 
 impl Link {
@@ -137,7 +137,7 @@ async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, status: Arc<
             attempt.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused);
         let has_exited = is_refused && lost_at.is_some_and(|at| at.elapsed() < EXIT_EVIDENCE);
         if !status.has_exited.swap(has_exited, Ordering::Relaxed) && has_exited {
-            let _ = link.disconnects.send(link.peer);
+            let _ = link.failures.send(PeerFailure::Disconnected(link.peer));
         }
         if let Ok(connection) = attempt {
             backoff = RECONNECT_BACKOFF.build();
@@ -148,7 +148,7 @@ async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, status: Arc<
             }
             lost_at = Some(tokio::time::Instant::now());
             status.is_down.store(true, Ordering::Relaxed);
-            let _ = link.disconnects.send(link.peer);
+            let _ = link.failures.send(PeerFailure::Disconnected(link.peer));
         }
         // Queued requests fail now, so that their callers can try another broker. Raft messages would be stale.
         while queue.try_recv().is_ok() {}

@@ -11,7 +11,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_core::metadata::NodeId;
 use ottla_types::BrokerId;
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -26,6 +26,8 @@ const RESPONSE_BYTES: usize = 512 << 10;
 #[derive(Debug)]
 struct Mailbox {
     node: NodeId,
+    /// The time that the broker took to open this connection.
+    connect_time: Duration,
     bodies: VecDeque<Bytes>,
     bytes: usize,
     filled: Arc<Notify>,
@@ -34,8 +36,8 @@ struct Mailbox {
 #[derive(Debug, Default)]
 pub struct Mailboxes {
     by_connection: Mutex<BTreeMap<u64, Mailbox>>,
-    /// The brokers whose last connection has closed.
-    lost: Mutex<BTreeSet<BrokerId>>,
+    /// The brokers whose last connection has closed, with the time that it had taken to open.
+    lost: Mutex<BTreeMap<BrokerId, Duration>>,
 }
 
 impl Mailboxes {
@@ -54,9 +56,10 @@ impl Mailboxes {
     }
 
     /// Returns the response to a poll, which is empty after [`POLL_WAIT`] without a message.
-    pub async fn poll(&self, connection: u64, node: NodeId) -> Bytes {
+    pub async fn poll(&self, connection: u64, node: NodeId, connect_time: Duration) -> Bytes {
         self.lost.lock().remove(&node.broker());
-        let empty = || Mailbox { node, bodies: VecDeque::new(), bytes: 0, filled: Arc::default() };
+        let empty =
+            || Mailbox { node, connect_time, bodies: VecDeque::new(), bytes: 0, filled: Arc::default() };
         let filled = self.by_connection.lock().entry(connection).or_insert_with(empty).filled.clone();
         loop {
             let response = self.take(connection);
@@ -81,8 +84,21 @@ impl Mailboxes {
 
     /// Returns the broker that polled on this connection, unless it has another.
     pub fn connection_closed(&self, connection: u64) -> Option<BrokerId> {
-        let broker = self.by_connection.lock().remove(&connection)?.node.broker();
-        (!self.is_polling(broker) && self.lost.lock().insert(broker)).then_some(broker)
+        let mailbox = self.by_connection.lock().remove(&connection)?;
+        let broker = mailbox.node.broker();
+        if self.is_polling(broker) {
+            return None;
+        }
+        let was_lost = self.lost.lock().insert(broker, mailbox.connect_time).is_some();
+        (!was_lost).then_some(broker)
+    }
+
+    /// The time that a polling broker took to open its current or last connection.
+    pub fn connect_time(&self, broker: BrokerId) -> Option<Duration> {
+        let lost = self.lost.lock().get(&broker).copied();
+        let mailboxes = self.by_connection.lock();
+        let current = mailboxes.values().rfind(|mailbox| mailbox.node.broker() == broker);
+        current.map(|mailbox| mailbox.connect_time).or(lost)
     }
 
     pub fn is_polling(&self, broker: BrokerId) -> bool {
@@ -90,12 +106,12 @@ impl Mailboxes {
     }
 
     pub fn is_lost(&self, broker: BrokerId) -> bool {
-        self.lost.lock().contains(&broker)
+        self.lost.lock().contains_key(&broker)
     }
 
     /// Forgets the loss of brokers that are no longer expected to poll.
     pub fn retain_lost(&self, is_expected: impl Fn(&BrokerId) -> bool) {
-        self.lost.lock().retain(is_expected);
+        self.lost.lock().retain(|broker, _| is_expected(broker));
     }
 }
 
@@ -118,7 +134,7 @@ mod tests {
         assert!(!mailboxes.deliver(node, &snapshot));
         let send =
             async { assert!(mailboxes.deliver(node, &snapshot) && mailboxes.deliver(node, &snapshot)) };
-        let (first, ()) = tokio::join!(biased; mailboxes.poll(1, node), send);
+        let (first, ()) = tokio::join!(biased; mailboxes.poll(1, node, POLL_WAIT), send);
         let responses =
             std::iter::successors(Some(first), |_| Some(mailboxes.take(1)).filter(|it| !it.is_empty()));
         let mut assembler = pieces::Assembler::new(u64::MAX);
@@ -127,5 +143,6 @@ mod tests {
         assert!(messages == [snapshot]);
         assert_eq!(mailboxes.connection_closed(1), Some(BrokerId(4)));
         assert!(mailboxes.is_lost(BrokerId(4)) && !mailboxes.is_polling(BrokerId(4)));
+        assert_eq!(mailboxes.connect_time(BrokerId(4)), Some(POLL_WAIT));
     }
 }

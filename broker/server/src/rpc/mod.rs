@@ -24,6 +24,7 @@ pub mod outage;
 pub mod pieces;
 pub mod plane;
 pub mod progress;
+mod reachability;
 pub mod versions;
 pub mod wire;
 
@@ -31,24 +32,35 @@ use crate::config::{BrokerConfig, Endpoint};
 use crate::tls::Tls;
 use address_book::AddressBook;
 use bytes::{Bytes, BytesMut};
+use connector::Connector;
 use link::{Link, LinkOptions, NoResponse};
 use mailboxes::Mailboxes;
 use ottla_client::{ClientOptions, Connection};
 use ottla_core::metadata::{Image, NodeId};
 use ottla_core::recovery::LogSummary;
 use ottla_protocol::{ApiKey, RequestBody, encode_request};
-use ottla_types::BrokerId;
+use ottla_types::{BrokerId, broker_key};
 use parking_lot::Mutex;
 use plane::{Lane, Plane};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use wire::{ControllerCall, ForwardedRequest, ForwardedResponse, Handshake, Process};
 
 /// The time within which the partitions of a dead broker normally have new leaders.
 const FAILOVER_TIME: Duration = Duration::from_millis(700);
+
+/// A sign that another broker may have failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PeerFailure {
+    /// An established connection broke, or its address refused the next one.
+    Disconnected(BrokerId),
+    /// The result of a failed [`Peers::probe`].
+    Unreachable(BrokerId),
+}
 
 /// The addresses of the other brokers and the connections to them.
 #[derive(Debug)]
@@ -66,18 +78,24 @@ pub struct Peers {
     pub mailboxes: Mailboxes,
     /// The brokers whose connection broke recently, with the time of the break.
     suspects: Mutex<BTreeMap<BrokerId, Instant>>,
-    disconnects: mpsc::UnboundedSender<BrokerId>,
+    probes: Mutex<BTreeMap<BrokerId, AbortHandle>>,
+    /// The value of `ottla.broker.reconnect.timeout.ms`.
+    reconnect_timeout: Duration,
+    failures: mpsc::UnboundedSender<PeerFailure>,
     runtime: tokio::runtime::Handle,
 }
 
 impl Peers {
-    /// Must be called on a tokio runtime. The receiver yields a peer's id whenever a link to it breaks.
-    pub fn new(config: &BrokerConfig, tls: &Tls) -> (Arc<Self>, mpsc::UnboundedReceiver<BrokerId>) {
-        let (disconnects, receiver) = mpsc::unbounded_channel();
-        let (name, controller) = (&config.inter_broker_listener, config.controller_listener.as_ref());
-        let data = Plane::new(name, tls.client_of(name), config.sasl.inter_broker_login.clone());
-        let control = controller
-            .map(|it| Plane::new(&it.name, tls.client_of(&it.name), config.sasl.controller_login.clone()));
+    /// Must be called on a tokio runtime.
+    pub fn new(config: &BrokerConfig, tls: &Tls) -> (Arc<Self>, mpsc::UnboundedReceiver<PeerFailure>) {
+        let (failures, receiver) = mpsc::unbounded_channel();
+        let reconnect_timeout = config.settings.get(broker_key!("ottla.broker.reconnect.timeout.ms"));
+        let plane = |listener: &str, login| {
+            Plane::new(listener, Connector::new(tls.client_of(listener), login, reconnect_timeout))
+        };
+        let controller = config.controller_listener.as_ref();
+        let data = plane(&config.inter_broker_listener, config.sasl.inter_broker_login.clone());
+        let control = controller.map(|listener| plane(&listener.name, config.sasl.controller_login.clone()));
         let control = control.unwrap_or_else(|| data.clone());
         let address = |plane: &Plane| {
             config.endpoint(&plane.listener).map(|Endpoint { host, port, .. }| format!("{host}:{port}"))
@@ -99,7 +117,9 @@ impl Peers {
             data,
             mailboxes: Mailboxes::default(),
             suspects: Mutex::default(),
-            disconnects,
+            probes: Mutex::default(),
+            reconnect_timeout,
+            failures,
             runtime: tokio::runtime::Handle::current(),
         };
         (Arc::new(peers), receiver)
@@ -199,7 +219,7 @@ impl Peers {
     /// The end of a broker's polls counts as the break of a link to it.
     pub fn incoming_closed(&self, connection: u64) {
         if let Some(broker) = self.mailboxes.connection_closed(connection) {
-            let _ = self.disconnects.send(broker);
+            let _ = self.failures.send(PeerFailure::Disconnected(broker));
         }
     }
 
@@ -305,7 +325,7 @@ impl Peers {
                 peer,
                 connector: plane.connector.clone(),
                 handshake: Handshake::new(self.me, self.cluster_id()),
-                disconnects: self.disconnects.clone(),
+                failures: self.failures.clone(),
             };
             Link::start(options, &self.runtime)
         };

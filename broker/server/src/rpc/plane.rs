@@ -3,7 +3,6 @@
 use super::address_book::AddressBook;
 use super::connector::Connector;
 use super::link::Link;
-use ottla_client::{ClientTls, Login};
 use ottla_types::BrokerId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -37,10 +36,10 @@ pub struct Plane {
 }
 
 impl Plane {
-    pub(super) fn new(listener: &str, tls: Option<ClientTls>, login: Option<Login>) -> Arc<Self> {
+    pub(super) fn new(listener: &str, connector: Connector) -> Arc<Self> {
         Arc::new(Self {
             listener: listener.to_owned(),
-            connector: Arc::new(Connector::new(tls, login)),
+            connector: Arc::new(connector),
             links: Mutex::default(),
             in_flight: std::array::from_fn(|_| Semaphore::new(MAX_IN_FLIGHT)),
         })

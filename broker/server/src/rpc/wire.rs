@@ -80,6 +80,9 @@ pub struct Process {
 pub struct PollRequest {
     pub cluster_id: String,
     pub node: NodeId,
+    /// The time that the sender took to open this connection and log in. Release 0.4.0 does not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connect_ms: Option<u64>,
 }
 
 /// An operation that only the quorum leader can perform.

@@ -41,10 +41,12 @@ fn a_disconnected_broker_is_fenced_early_unless_it_heartbeats() {
     let epoch = |id| controller.image().broker(BrokerId(id)).unwrap().epoch;
     let suspect = Request::SuspectBroker { broker: BrokerId(1), epoch: epoch(1) };
     controller.handle(100, suspect.clone());
+    controller.presume_unreachable(BrokerId(1));
     assert_eq!(controller.poll_timeout(), Some(400));
     controller.handle(200, Request::BrokerHeartbeat(heartbeat(&controller, 1)));
     assert!(controller.tick(400).records.is_empty());
     controller.handle(500, suspect);
+    controller.presume_unreachable(BrokerId(1));
     controller.tick(800);
     assert!(controller.image().broker(BrokerId(1)).unwrap().fenced);
 }

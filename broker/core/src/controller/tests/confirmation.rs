@@ -88,6 +88,8 @@ fn a_broker_that_stays_away_after_a_full_restart_keeps_no_partition() {
     let (controller, key) = replicated("1");
     let mut controller = Controller::new(controller.image().clone(), 0, config(8));
     (1..=2).for_each(|id| return_cleanly(&mut controller, id));
+    assert!(controller.take_suspects_to_probe().contains(&BrokerId(3)));
+    controller.presume_unreachable(BrokerId(3));
     controller.tick(config(8).suspect_timeout_ms);
     assert_eq!(state(&controller, key), (1, vec![1], vec![2, 3]));
 }

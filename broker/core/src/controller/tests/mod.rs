@@ -16,6 +16,7 @@ mod full_disks;
 mod internal_topics;
 mod isr;
 mod large;
+mod liveness;
 mod mirrors;
 mod move_plans;
 mod permits;

@@ -20,10 +20,14 @@ use std::sync::atomic::Ordering::Acquire;
 /// The first version that can request a topic by id.
 const TOPIC_IDS_FROM: i16 = 12;
 
-pub async fn handle_unless_hung(context: &Context, request: MetadataRequest) -> Response {
+pub async fn handle_unless_outdated(context: &Context, request: MetadataRequest) -> Response {
     if context.broker.registration.is_hung.load(Acquire) {
         return context
             .refuse_by_closing(ErrorCode::KafkaStorageError, "a log directory hangs; ask another broker");
+    }
+    if context.broker.registration.is_stale(&context.image()) {
+        let reason = "this broker is fenced and its metadata is out of date; ask another broker";
+        return context.refuse_by_closing(ErrorCode::BrokerNotAvailable, reason);
     }
     context.reply(&handle(context, request).await)
 }

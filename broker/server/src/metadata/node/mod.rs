@@ -7,6 +7,7 @@
 //! - A controller never outlives its term. Requests pending at its end fail with `NotController`.
 
 mod disk;
+mod liveness;
 mod messages;
 
 use super::QuorumLeader;
@@ -41,6 +42,8 @@ pub enum Event {
     Message(Bytes),
     /// The connection to another broker broke.
     PeerLost(BrokerId),
+    /// A [probe](Transport::probe) has failed.
+    PeerUnreachable(BrokerId),
     /// Another broker has the metadata of a later recovery.
     Superseded(Generation),
     /// Transfers the leadership, if a successor is available.
@@ -62,6 +65,8 @@ pub trait Transport: Send {
     fn is_down(&self, peer: BrokerId) -> bool;
     /// True if its host also refuses new connections, which a slow process does not cause.
     fn has_exited(&self, peer: BrokerId) -> bool;
+    /// Checks in the background that the address of `peer` accepts connections.
+    fn probe(&mut self, peer: BrokerId);
 }
 
 /// The state and the channels that the loop owns.
@@ -138,6 +143,7 @@ pub async fn run(node: Node, mut events: UnboundedReceiver<Event>) -> Result<(),
     };
     loop {
         running.settle()?;
+        running.probe_suspects();
         let wait = Duration::from_millis(running.next_wake_ms().saturating_sub(running.node.clock.now_ms()));
         let mut next = match tokio::time::timeout(wait, events.recv()).await {
             Ok(None) => return Ok(()),
@@ -173,6 +179,7 @@ impl Running {
             self.pending.retain(|pending| !pending.to.is_closed());
             self.node.quorum.tick();
             self.connect_to_voters();
+            self.fence_stalled_brokers(now);
             self.next_tick_ms = (self.next_tick_ms + self.node.tick_ms).max(now);
             self.plan_due = true;
         }
@@ -212,6 +219,7 @@ impl Running {
             Event::Message(bytes) => self.step(&bytes)?,
             Event::Superseded(generation) => self.follow_recovery(generation)?,
             Event::PeerLost(peer) => self.peer_lost(peer),
+            Event::PeerUnreachable(peer) => self.peer_unreachable(peer),
             Event::Resign => self.resign(),
             Event::Stop => return Ok(false),
         }
@@ -222,31 +230,6 @@ impl Running {
         let preferred = membership::successor_at_shutdown(&self.node.image, &self.node.quorum.status());
         if let Some(successor) = preferred.or_else(|| self.node.quorum.successor()) {
             self.node.quorum.transfer_leader(successor);
-        }
-    }
-
-    /// A broken connection is the first sign of a dead broker. Unless the peer proves to be alive, Raft
-    /// elects a new leader early and the controller moves the peer's partition leaderships.
-    fn peer_lost(&mut self, peer: BrokerId) {
-        let members = self.node.quorum.membership();
-        for node in members.nodes().filter(|node| node.broker() == peer) {
-            self.node.quorum.unreachable(node);
-            self.node.quorum.suspect(node);
-        }
-        self.suspect(peer);
-    }
-
-    fn suspect(&mut self, peer: BrokerId) {
-        let Some(epoch) = self.node.image.broker(peer).map(|broker| broker.epoch) else { return };
-        if self.node.quorum.can_propose()
-            && let Some(controller) = &mut self.controller
-        {
-            if self.node.transport.has_exited(peer) {
-                controller.presume_exited(self.node.clock.now_ms(), peer);
-            }
-            let request = Request::SuspectBroker { broker: peer, epoch };
-            let outcome = controller.handle(self.node.clock.now_ms(), request);
-            _ = self.propose(&outcome.records);
         }
     }
 

@@ -21,8 +21,8 @@ pub const ROWS: &[Setting] = &[
     .applied("Format of the audit log file: text or json."),
     row("ottla.audit.log.lines.per.second", Kind::Long, "100", between(0, 1_000_000), Medium, ReadOnly)
         .applied("Maximum decisions, and failed logins, logged per second for one client; 0 means no limit."),
-    row("ottla.broker.reconnect.timeout.ms", Kind::Long, "2000", between(0, 3_600_000), Medium, ReadOnly)
-        .applied("Time within which a broker that lost its connection to the controller must reconnect."),
+    row("ottla.broker.reconnect.timeout.ms", Kind::Long, "4000", between(100, 3_600_000), Medium, ReadOnly)
+        .applied("Time in which a broker whose connection broke, but whose port is open, must send a heartbeat."),
     row(CLEANUP_PAUSED, Kind::Boolean, "false", ANY, Medium, ClusterWide).applied(
         "Whether retention and compaction are suspended, except in internal topics; a recovery sets this.",
     ),

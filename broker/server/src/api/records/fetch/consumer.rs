@@ -31,6 +31,7 @@ struct Progress {
 #[derive(PartialEq, Eq, Clone, Copy)]
 struct Scan {
     metadata_offset: u64,
+    is_stale: bool,
     connection: u64,
     reader: Reader,
     period: u64,
@@ -64,6 +65,7 @@ pub(super) async fn read(
     let (metadata_offset, mut now_ms) = (context.image().offset(), context.broker.clock.now_ms());
     let scan = Scan {
         metadata_offset,
+        is_stale: context.broker.registration.is_stale(&context.image()),
         connection: context.connection.id,
         reader,
         period: now_ms / FULL_SCAN_INTERVAL_MS,
@@ -104,9 +106,13 @@ impl ConsumerFetch<'_> {
         let mut access = ReadAccess::new(context, &image);
         let any_replica = context.version >= ANY_REPLICA_FROM;
         let rack_replicas = if any_replica { rack_replicas(context, &image, self.rack) } else { Vec::new() };
+        // A consumer would otherwise wait here for records that are written to the new leader.
+        let is_stale = context.broker.registration.is_stale(&image);
+        let current = if is_stale { Err(ErrorCode::NotLeaderOrFollower) } else { Ok(()) };
         for rank in ranks {
             let (_, key, position) = session.at_rank(rank);
-            let replica = access.check(&key.topic).and_then(|()| context.replica_of(&image, key));
+            let replica =
+                access.check(&key.topic).and(current).and_then(|()| context.replica_of(&image, key));
             let preferred = match &replica {
                 Ok(replica) if !rack_replicas.is_empty() => {
                     replica.preferred_read_replica(&rack_replicas, position.fetch_offset)
