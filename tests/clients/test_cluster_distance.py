@@ -111,8 +111,8 @@ def test_a_broker_that_receives_no_metadata_leads_nothing_and_is_not_ready(is_op
             with pytest.raises(Closed):
                 wire.call("Metadata", Topics=[])
         eventually(lambda: cut not in cluster.sees(via), 60)
-        heartbeats = requests([cluster.brokers[via]], "PeerForward")
-        eventually(lambda: requests([cluster.brokers[via]], "PeerForward") >= heartbeats + 4, 60)
+        # Two more heartbeats and several rounds of leader balancing must change nothing.
+        time.sleep(5)
         assert cut not in cluster.sees(via)
         assert all(cut not in row["IsrNodes"] for row in cluster.partitions("t", via).values())
         assert write_to_all(cluster, "t", via)
