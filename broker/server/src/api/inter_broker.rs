@@ -31,7 +31,6 @@ use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 /// A standalone broker serves only handshakes and status requests, which are short.
 const STANDALONE_BODY_BYTES: usize = 1024;
@@ -281,8 +280,7 @@ impl InterBrokerApi {
             self.founding.handle_poll(poll.node.broker());
             return None;
         }
-        let connect_time = Duration::from_millis(poll.connect_ms.unwrap_or(0));
-        let body = self.peers.mailboxes.poll(request.connection.id, poll.node, connect_time).await;
+        let body = self.peers.mailboxes.poll(request.connection.id, poll.node, poll.probe).await;
         encode_raw_response(ApiKey::PeerPoll, request.header.correlation_id, &body).ok().map(Response::bytes)
     }
 

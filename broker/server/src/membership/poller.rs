@@ -7,7 +7,7 @@ use crate::metadata::Metadata;
 use crate::rpc::connector::SILENCE_TIMEOUT;
 use crate::rpc::outage::Outage;
 use crate::rpc::pieces::Assembler;
-use crate::rpc::wire::{self, Handshake, PollRequest};
+use crate::rpc::wire::{self, Handshake, PollRequest, ProbeTarget};
 use crate::rpc::{Peers, mailboxes};
 use ottla_client::{ClientOptions, Connection};
 use ottla_core::metadata::NodeId;
@@ -87,9 +87,10 @@ impl Poller {
         pieces: &mut Assembler,
     ) -> io::Result<()> {
         let cluster_id = self.peers.cluster_id().unwrap_or_default();
-        let connect_ms = Some(connect_time.as_millis() as u64);
+        let connect_ms = connect_time.as_millis() as u64;
+        let probe = self.peers.own_address.clone().map(|address| ProbeTarget { address, connect_ms });
         let request =
-            wire::to_json(&PollRequest { cluster_id: cluster_id.to_owned(), node: self.node, connect_ms });
+            wire::to_json(&PollRequest { cluster_id: cluster_id.to_owned(), node: self.node, probe });
         let response =
             connection.exchange_raw(ApiKey::PeerPoll, 0, &request, mailboxes::POLL_WAIT + SILENCE_TIMEOUT);
         for body in mailboxes::bodies(response.await.map_err(io::Error::other)?) {

@@ -7,6 +7,7 @@
 //! - A message is queued whole or dropped, and Raft retransmits what was dropped.
 
 use super::pieces;
+use super::wire::ProbeTarget;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_core::metadata::NodeId;
 use ottla_types::BrokerId;
@@ -26,8 +27,7 @@ const RESPONSE_BYTES: usize = 512 << 10;
 #[derive(Debug)]
 struct Mailbox {
     node: NodeId,
-    /// The time that the broker took to open this connection.
-    connect_time: Duration,
+    probe: Option<ProbeTarget>,
     bodies: VecDeque<Bytes>,
     bytes: usize,
     filled: Arc<Notify>,
@@ -36,8 +36,8 @@ struct Mailbox {
 #[derive(Debug, Default)]
 pub struct Mailboxes {
     by_connection: Mutex<BTreeMap<u64, Mailbox>>,
-    /// The brokers whose last connection has closed, with the time that it had taken to open.
-    lost: Mutex<BTreeMap<BrokerId, Duration>>,
+    /// The brokers whose last connection has closed.
+    lost: Mutex<BTreeMap<BrokerId, Option<ProbeTarget>>>,
 }
 
 impl Mailboxes {
@@ -56,10 +56,9 @@ impl Mailboxes {
     }
 
     /// Returns the response to a poll, which is empty after [`POLL_WAIT`] without a message.
-    pub async fn poll(&self, connection: u64, node: NodeId, connect_time: Duration) -> Bytes {
+    pub async fn poll(&self, connection: u64, node: NodeId, probe: Option<ProbeTarget>) -> Bytes {
         self.lost.lock().remove(&node.broker());
-        let empty =
-            || Mailbox { node, connect_time, bodies: VecDeque::new(), bytes: 0, filled: Arc::default() };
+        let empty = || Mailbox { node, probe, bodies: VecDeque::new(), bytes: 0, filled: Arc::default() };
         let filled = self.by_connection.lock().entry(connection).or_insert_with(empty).filled.clone();
         loop {
             let response = self.take(connection);
@@ -89,16 +88,16 @@ impl Mailboxes {
         if self.is_polling(broker) {
             return None;
         }
-        let was_lost = self.lost.lock().insert(broker, mailbox.connect_time).is_some();
+        let was_lost = self.lost.lock().insert(broker, mailbox.probe).is_some();
         (!was_lost).then_some(broker)
     }
 
-    /// The time that a polling broker took to open its current or last connection.
-    pub fn connect_time(&self, broker: BrokerId) -> Option<Duration> {
-        let lost = self.lost.lock().get(&broker).copied();
+    /// The target from the current or the last connection of a polling broker.
+    pub fn probe_target(&self, broker: BrokerId) -> Option<ProbeTarget> {
+        let lost = self.lost.lock().get(&broker).cloned().flatten();
         let mailboxes = self.by_connection.lock();
         let current = mailboxes.values().rfind(|mailbox| mailbox.node.broker() == broker);
-        current.map(|mailbox| mailbox.connect_time).or(lost)
+        current.map_or(lost, |mailbox| mailbox.probe.clone())
     }
 
     pub fn is_polling(&self, broker: BrokerId) -> bool {
@@ -132,9 +131,10 @@ mod tests {
         let (mailboxes, node) = (Mailboxes::default(), NodeId(4));
         let snapshot: Bytes = (0..3 << 20).map(|at| (at % 251) as u8).collect();
         assert!(!mailboxes.deliver(node, &snapshot));
+        let probe = Some(ProbeTarget { address: "b4:9092".to_owned(), connect_ms: 700 });
         let send =
             async { assert!(mailboxes.deliver(node, &snapshot) && mailboxes.deliver(node, &snapshot)) };
-        let (first, ()) = tokio::join!(biased; mailboxes.poll(1, node, POLL_WAIT), send);
+        let (first, ()) = tokio::join!(biased; mailboxes.poll(1, node, probe.clone()), send);
         let responses =
             std::iter::successors(Some(first), |_| Some(mailboxes.take(1)).filter(|it| !it.is_empty()));
         let mut assembler = pieces::Assembler::new(u64::MAX);
@@ -143,6 +143,6 @@ mod tests {
         assert!(messages == [snapshot]);
         assert_eq!(mailboxes.connection_closed(1), Some(BrokerId(4)));
         assert!(mailboxes.is_lost(BrokerId(4)) && !mailboxes.is_polling(BrokerId(4)));
-        assert_eq!(mailboxes.connect_time(BrokerId(4)), Some(POLL_WAIT));
+        assert_eq!(mailboxes.probe_target(BrokerId(4)), probe);
     }
 }

@@ -67,7 +67,7 @@ pub enum PeerFailure {
 pub struct Peers {
     me: BrokerId,
     /// The advertised address by which a move of this broker is noticed.
-    own_address: Option<String>,
+    pub own_address: Option<String>,
     cluster_id: OnceLock<String>,
     process: Mutex<Process>,
     /// The memory for Raft messages that arrive in pieces.

@@ -20,14 +20,16 @@ impl Peers {
     /// Reports [`PeerFailure::Unreachable`] unless the address of `peer` accepts a connection and keeps it open.
     /// This replaces an earlier probe of the same peer.
     pub fn probe(&self, peer: BrokerId) {
-        // A broker without a controller listener has an address only on the other plane.
-        let has_listener = self.addresses().address(peer).is_some();
-        let connector = if has_listener { &self.control.connector } else { &self.data.connector };
-        let address = connector.book.address(peer);
-        let known = address.as_deref().and_then(|address| connector.last_known(address));
-        // A firewall may hide a polling broker from the controllers, so its patience covers a whole login.
-        let connect_time = self.mailboxes.connect_time(peer).max(known.map(|known| known.connect_time));
-        let patience = connect_time.unwrap_or_default().saturating_mul(PATIENCE_FACTOR).max(MIN_PATIENCE);
+        let listener = self.addresses().address(peer);
+        let known = listener.as_deref().and_then(|address| self.control.connector.last_known(address));
+        let (address, connect_time) = match self.mailboxes.probe_target(peer) {
+            // A firewall may hide a polling broker from the controllers, so its patience covers a whole login.
+            Some(target) if listener.is_none() => {
+                (Some(target.address), Duration::from_millis(target.connect_ms))
+            }
+            _ => (listener, known.map_or(Duration::ZERO, |known| known.connect_time)),
+        };
+        let patience = connect_time.saturating_mul(PATIENCE_FACTOR).max(MIN_PATIENCE);
         let watch_time = self.reconnect_timeout;
         let failures = self.failures.clone();
         let task = self.runtime.spawn(pooled(async move {

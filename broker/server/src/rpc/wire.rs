@@ -80,9 +80,18 @@ pub struct Process {
 pub struct PollRequest {
     pub cluster_id: String,
     pub node: NodeId,
-    /// The time that the sender took to open this connection and log in. Release 0.4.0 does not send it.
+    /// Release 0.4.0 does not send this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub connect_ms: Option<u64>,
+    pub probe: Option<ProbeTarget>,
+}
+
+/// How a controller checks that a broker whose polls have ended still runs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProbeTarget {
+    /// The broker's inter-broker address. A dedicated controller does not know which listener that is.
+    pub address: String,
+    /// The time that the broker took to open its connection and log in.
+    pub connect_ms: u64,
 }
 
 /// An operation that only the quorum leader can perform.

@@ -52,7 +52,7 @@ pub(super) fn samples() -> Vec<Sample> {
         sample("result.status", response(CallResult::Status(status), Some(BROKER))),
         sample("result.failed", response(CallResult::Failed(ErrorCode::NotController), None)),
         sample("not_authorized", NotAuthorized { unauthorized_principal: "User:broker".into() }),
-        sample("poll", PollRequest { cluster_id: "cluster".into(), node }),
+        sample("poll", PollRequest { cluster_id: "cluster".into(), node, probe: None }),
         sample("progress", ProgressRequest { cluster_id: "cluster".into(), probes }),
         sample("progress_response", vec![progress(Some(1_700_000_000_000)), progress(None), None]),
     ]
