@@ -75,7 +75,7 @@ fn replay_into(replayed: &mut Replayed, log: &Recovered) -> Result<(), Box<dyn s
     Ok(())
 }
 
-/// Returns `source` without brokers, permits, move plans and leaders, and with the counters of `generation`. The
+/// Returns `source` without brokers, permits, planned moves and leaders, and with the counters of `generation`. The
 /// `replaced` topics are left out but do not count as deleted, so their logs are kept as stray logs.
 pub fn next_image(
     source: &Image,
@@ -93,7 +93,7 @@ pub fn next_image(
     for mut record in kept.to_records() {
         match &mut record.kind {
             Some(Kind::RegisterBroker(_) | Kind::VotePreference(_) | Kind::GrantPermit(_)) => continue,
-            Some(Kind::MovePlan(_) | Kind::MoveChange(_)) => continue,
+            Some(Kind::MovePlan(_) | Kind::MoveChange(_) | Kind::IntendedReplicas(_)) => continue,
             Some(Kind::Partitions(topic)) => {
                 topic.partitions.iter_mut().for_each(|it| reset(it, first_epoch))
             }
