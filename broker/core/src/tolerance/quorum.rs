@@ -1,6 +1,8 @@
 //! Finds the losses that would take the majority from the metadata quorum.
 
 use super::{Layout, Loss, Node, Nodes, Stop, Victim, Vote};
+use crate::controller::membership::selection::{self, Availability, Candidate, Priority, UNKNOWN_RACK};
+use crate::metadata::NodeId;
 use ottla_types::tolerance::Cause;
 use std::collections::BTreeSet;
 
@@ -26,24 +28,49 @@ pub(super) fn find_stops<'a>(layout: &'a Layout, nodes: &Nodes<'a>, each: &mut d
 }
 
 /// Explains why the quorum would not survive `loss` even if all its voters were running.
-fn cause_in_layout(layout: &Layout, loss: Loss<'_>) -> Cause {
+fn cause_in_layout<'a>(layout: &'a Layout, loss: Loss<'_>) -> Cause {
     let is_zone = matches!(loss, Loss::Zone(_));
-    let are_enough = |is_candidate: &dyn Fn(&Node) -> bool| {
-        let candidates = layout.nodes.iter().filter(|node| is_candidate(node));
-        let domains: BTreeSet<Loss<'_>> = candidates
-            .map(|node| if is_zone { Loss::Zone(node.rack.as_deref()) } else { Loss::Broker(node.id) })
-            .collect();
-        domains.len() >= DOMAINS_NEEDED
+    let domain_of =
+        |node: &'a Node| if is_zone { Loss::Zone(node.rack.as_deref()) } else { Loss::Broker(node.id) };
+    // Voters are better only if they survive every loss of this kind, and not just this one.
+    let are_tolerant = |voters: &[&'a Node]| {
+        let survivors =
+            |lost: &'a Node| voters.iter().filter(|voter| domain_of(voter) != domain_of(lost)).count();
+        !voters.is_empty() && voters.iter().all(|lost| 2 * survivors(lost) > voters.len())
     };
-    if !are_enough(&|node| node.vote != Vote::Ineligible) {
-        return if is_zone { Cause::TooFewZones } else { Cause::TooFewBrokers };
+    if are_tolerant(&best_voters(layout, |_| true)) {
+        let can_move_now = are_tolerant(&best_voters(layout, |node| node.is_active));
+        return if can_move_now { Cause::Voters } else { Cause::Degraded };
     }
-    let may_vote = |node: &Node| !matches!(node.vote, Vote::Ineligible | Vote::Barred);
-    let is_preferred = |node: &&Node| matches!(node.vote, Vote::Wanted | Vote::Dedicated);
-    let preferred_voters = layout.nodes.iter().filter(|node| node.is_voter).filter(is_preferred);
-    let lost_preferred = preferred_voters.filter(|node| loss.takes(node, node.metadata_directory)).count();
-    if !are_enough(&may_vote) || lost_preferred > 1 {
-        return Cause::ChosenVoters;
+    let candidates = layout.nodes.iter().filter(|node| node.vote != Vote::Ineligible);
+    let domains: BTreeSet<Loss<'_>> = candidates.map(domain_of).collect();
+    if domains.len() >= DOMAINS_NEEDED {
+        Cause::ChosenVoters
+    } else if is_zone {
+        Cause::TooFewZones
+    } else {
+        Cause::TooFewBrokers
     }
-    if are_enough(&|node| may_vote(node) && node.is_active) { Cause::Voters } else { Cause::Degraded }
+}
+
+/// The voters that the controller would choose among the nodes that are available.
+pub(super) fn best_voters(layout: &Layout, is_available: impl Fn(&Node) -> bool) -> Vec<&Node> {
+    let has_racks = layout.nodes.iter().any(|node| node.rack.is_some());
+    let counted = || layout.nodes.iter().filter(|node| node.vote != Vote::Ineligible);
+    let candidates =
+        counted().filter(|node| node.vote != Vote::Barred && is_available(node)).map(|node| Candidate {
+            node: NodeId::new(node.id, node.metadata_directory),
+            rack: has_racks.then(|| node.rack.as_deref().unwrap_or(UNKNOWN_RACK)),
+            priority: match node.vote {
+                Vote::Wanted => Priority::Wanted,
+                Vote::Dedicated => Priority::DedicatedController,
+                _ => Priority::Normal,
+            },
+            availability: Availability::Up,
+            is_voter: false,
+            is_leader: false,
+        });
+    let selected =
+        selection::select(&candidates.collect::<Vec<_>>(), selection::most_seats(counted().count()));
+    counted().filter(|node| selected.voters.iter().any(|voter| voter.broker() == node.id)).collect()
 }

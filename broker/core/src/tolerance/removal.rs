@@ -1,13 +1,11 @@
 //! Predicts the tolerance that a cluster loses when brokers are drained and removed.
 
+use super::quorum::best_voters;
 use super::{Layout, Loss, Node, Stop, Victim, Vote, find_stops, summarize};
 use crate::placement::{self, AllowedRacks, PlacementError};
 use ottla_types::tolerance::{Cause, Tolerance};
 use ottla_types::{BrokerId, is_internal_topic};
 use std::collections::BTreeMap;
-
-/// The number of voters that shows whether any choice of voters can survive a loss.
-const SMALLEST_TOLERANT_QUORUM: usize = 3;
 
 /// Returns only the risks that the removal of `leaving` would add. Both sides are compared with all brokers
 /// running and the best choice of voters, so that the answer does not change during a restart.
@@ -43,28 +41,19 @@ fn exposure(stop: &Stop<'_>) -> (bool, Victim) {
     (matches!(stop.loss, Loss::Zone(_)), stop.victim)
 }
 
-/// Starts all nodes, brings all replicas in sync, and gives the votes to as many racks as possible.
+/// Starts all nodes, brings all replicas in sync, and lets the controller choose the voters.
 fn settle(layout: &mut Layout) {
     layout.lost_voters = 0;
     for node in &mut layout.nodes {
         node.is_active = true;
-        node.is_voter = false;
         node.directories.clear();
     }
     for partition in layout.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
         partition.isr.clone_from(&partition.replicas);
     }
-    let may_vote = |node: &Node| !matches!(node.vote, Vote::Ineligible | Vote::Barred);
-    let candidates = layout.nodes.iter().filter(|node| may_vote(node)).count();
-    let voters = if candidates >= SMALLEST_TOLERANT_QUORUM { SMALLEST_TOLERANT_QUORUM } else { 1 };
-    for _ in 0..voters {
-        let votes_in_rack = |node: &Node| {
-            layout.nodes.iter().filter(|other| other.is_voter && other.rack == node.rack).count()
-        };
-        let learners = layout.nodes.iter().enumerate().filter(|(_, node)| may_vote(node) && !node.is_voter);
-        if let Some((position, _)) = learners.min_by_key(|(_, node)| votes_in_rack(node)) {
-            layout.nodes[position].is_voter = true;
-        }
+    let voters: Vec<BrokerId> = best_voters(layout, |_| true).into_iter().map(|node| node.id).collect();
+    for node in &mut layout.nodes {
+        node.is_voter = voters.contains(&node.id);
     }
 }
 

@@ -61,6 +61,14 @@ fn a_zone_with_a_majority_of_the_voters_is_a_fault_only_if_other_voters_would_do
 }
 
 #[test]
+fn dedicated_controllers_in_one_zone_are_a_choice() {
+    let mut layout = cluster("aaabc", &[1, 2, 3, 4, 5]);
+    assert_eq!(risks(&assess(&layout)), ["zone a voters 1 0 0"]);
+    layout.nodes[..3].iter_mut().for_each(|node| node.vote = Vote::Dedicated);
+    assert_eq!(risks(&assess(&layout)), ["zone a chosen_voters 1 0 0"]);
+}
+
+#[test]
 fn a_laptop_gets_one_finding_that_is_no_fault() {
     let mut layout = cluster("-", &[1]);
     layout.topics = vec![topic("t", 1, &[&[1], &[1]]), topic(OFFSETS_TOPIC, 1, &[&[1]])];

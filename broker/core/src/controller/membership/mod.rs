@@ -12,7 +12,7 @@
 //!   survives the loss of one broker and, if its layout allows it, of one rack.
 
 mod nodes;
-mod selection;
+pub(crate) mod selection;
 #[cfg(test)]
 mod tests;
 

@@ -7,7 +7,6 @@
 use super::selection::{self, Availability, Candidate, Priority, Selection, UNKNOWN_RACK};
 use crate::metadata::record::Preference;
 use crate::metadata::{BrokerImage, Image, NodeId};
-use ottla_types::limits;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The nodes of the registered brokers.
@@ -109,11 +108,7 @@ impl<'a> Nodes<'a> {
 
     /// The number of voters to aim for. Failures do not change it, because it assumes that all nodes are up.
     fn seats(&self) -> usize {
-        let most = match self.brokers.len() - self.uncounted.len() {
-            0..3 => 1,
-            3..5 => 3,
-            _ => limits::VOTERS,
-        };
+        let most = selection::most_seats(self.brokers.len() - self.uncounted.len());
         selection::select(&self.candidates(), most).seats
     }
 

@@ -9,17 +9,18 @@
 //!   therefore does not change it.
 
 use crate::metadata::NodeId;
+use ottla_types::limits;
 use std::collections::BTreeSet;
 
 /// The fewest voters that can be spread over racks.
 const MIN_SPREAD_SEATS: usize = 3;
 
 /// Stands for the rack of all nodes that have none, if others have one. No broker registers an empty name.
-pub(super) const UNKNOWN_RACK: &str = "";
+pub(crate) const UNKNOWN_RACK: &str = "";
 
 /// A node that may vote.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Candidate<'a> {
+pub(crate) struct Candidate<'a> {
     pub node: NodeId,
     /// `None` if no node of the cluster has a rack.
     pub rack: Option<&'a str>,
@@ -31,7 +32,7 @@ pub(super) struct Candidate<'a> {
 
 /// The user's choice of voters, from the highest priority to the lowest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Priority {
+pub(crate) enum Priority {
     /// An AddRaftVoter request named the node.
     Wanted,
     DedicatedController,
@@ -40,7 +41,7 @@ pub(super) enum Priority {
 
 /// How useful a node's vote is, from the most useful to the least.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Availability {
+pub(crate) enum Availability {
     Up,
     /// A fenced voter with a restart permit, which is expected back soon.
     Restarting,
@@ -54,16 +55,25 @@ pub(super) enum Availability {
 
 /// The voters that the quorum should have.
 #[derive(Debug)]
-pub(super) struct Selection {
+pub(crate) struct Selection {
     /// One, three or five. Fewer voters are selected if too few nodes are available.
     pub seats: usize,
     pub voters: BTreeSet<NodeId>,
 }
 
+/// The most voters that a cluster of this many nodes has.
+pub(crate) const fn most_seats(nodes: usize) -> usize {
+    match nodes {
+        0..3 => 1,
+        3..5 => 3,
+        _ => limits::VOTERS,
+    }
+}
+
 /// Fills `seats` seats, or only three if that is the only way to spread the voters.
 ///
 /// For example, racks of seven, one and one brokers get one voter each: three of five would be in the first.
-pub(super) fn select(candidates: &[Candidate<'_>], seats: usize) -> Selection {
+pub(crate) fn select(candidates: &[Candidate<'_>], seats: usize) -> Selection {
     if let Some(voters) = spread(candidates, seats) {
         return Selection::of(seats, &voters);
     }
@@ -78,7 +88,7 @@ pub(super) fn select(candidates: &[Candidate<'_>], seats: usize) -> Selection {
 }
 
 /// True if a majority of the voters, given by their racks, remains without any one rack.
-pub(super) fn is_spread(racks: &[Option<&str>]) -> bool {
+pub(crate) fn is_spread(racks: &[Option<&str>]) -> bool {
     racks.iter().filter(|rack| rack.is_some()).all(|lost| {
         let remaining = racks.iter().filter(|rack| *rack != lost).count();
         2 * remaining > racks.len()
