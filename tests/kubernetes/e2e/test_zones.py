@@ -38,7 +38,8 @@ def test_the_status_shows_each_brokers_zone_and_the_tolerance(cluster):
 def test_a_label_that_nodes_lack_stalls_the_cluster_and_a_late_one_is_applied(other_cluster):
     cluster = other_cluster.create(**other_cluster.spec, replicas=1, rack={"topologyKey": "example.com/room"})
     cluster.wait_stalled("RackUnknown", "example.com/room", "spec.rack.topologyKey")
-    eventually(lambda: cluster.condition("ZoneTolerant")[:2] == ("Unknown", "RackUnknown") and cluster.ready_pods(), 120)
+    eventually(lambda: cluster.condition("ZoneTolerant")[:2] == ("Unknown", "RackUnknown"), 120)
+    eventually(cluster.ready_pods, 120)
     before = cluster.uids()
     cluster.namespace.run("label", "pod", f"{cluster.name}-0", "example.com/room=r1")
     # The new pod has no label either, so the broker starts with the rack that its predecessor saw last.
