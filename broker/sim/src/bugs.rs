@@ -1,12 +1,13 @@
 //! The planted bugs that prove that the simulation can fail. Each name is a `fail_point!` in the broker.
 
 use crate::scenario::Profile::{self, *};
+use std::{fs, io};
 
 /// Each bug must be found within this many seeds of its profile.
 pub const MAX_SEEDS: usize = 100;
 
 /// Each bug, with the profile that is most likely to reveal it and the round of seeds to try first. Other
-/// changes can make a round stale, which costs only time: `--bugs` then searches, and prints the new one.
+/// changes can make a round stale, which costs only time: `--bugs` then searches, and `--store` keeps the new one.
 pub const BUGS: &[(&str, Profile, u64)] = &[
     ("ack-before-replication", Network, 0),
     ("ack-before-flush", Power, 1),
@@ -82,3 +83,18 @@ pub const BUGS: &[(&str, Profile, u64)] = &[
     ("panic-in-blocking-job", Overload, 0),
     ("exit-unasked", Overload, 0),
 ];
+
+/// Rewrites the bug's row in this source file, so that the next build tries `seed` first.
+///
+/// # Errors
+/// Fails if the file cannot be read or written, or has no such row.
+pub fn store(bug: &str, seed: u64) -> io::Result<()> {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/bugs.rs");
+    let source = fs::read_to_string(path)?;
+    let start = format!("    ({bug:?}, ");
+    let Some(old_row) = source.lines().find(|line| line.starts_with(&start)) else {
+        return Err(io::Error::other(format!("{path} has no row for it")));
+    };
+    let new_row = format!("{start}{:?}, {}),", Profile::of(seed), Profile::round(seed));
+    fs::write(path, source.replace(old_row, &new_row))
+}

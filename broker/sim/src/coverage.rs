@@ -1,6 +1,7 @@
 //! Counts how often a run takes the paths that a change of timing could make unreachable. The summary of a seed
 //! lists the counts, and `tests/seeds.rs` requires the fixed seeds to reach every path.
 
+use crate::scenario::Shape;
 use clap::ValueEnum;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -43,6 +44,30 @@ pub enum Path {
     DeadLetterRejected,
     DeadLetterAtLimit,
     CompactedShareState,
+    /// The cluster has ten or more brokers.
+    ShapeLarge,
+    /// One rack has at least two brokers more than another.
+    ShapeUnevenRacks,
+    /// The brokers are in racks and have several log directories.
+    ShapeSeveralDirectories,
+    ShapeDedicatedControllers,
+    /// A round trip between two racks takes 100 ms.
+    ShapeSlowLinks,
+    RackKilled,
+    RackLostPower,
+    RackCutOff,
+    /// A rack was lost while other faults were injected.
+    RackLostAmongFaults,
+    /// The cluster served its clients in time without a rack.
+    RackOutageSurvived,
+    /// As `RackOutageSurvived`, and the active controller was in that rack.
+    RackOutageOfControllerSurvived,
+    /// The controller moved a partition that it had placed in too few racks.
+    RackPlacementRepaired,
+    /// All connections were closed in a cluster with slow links.
+    DistantReconnect,
+    /// A leader that received no metadata lost its partitions in time.
+    StarvedLeaderReplaced,
     /// The leader of a mirror partition lost its process or its power in this state.
     MirrorCrashedFailed,
     MirrorCrashedAligning,
@@ -69,6 +94,21 @@ pub struct Coverage(BTreeMap<Path, u64>);
 impl Coverage {
     pub fn count(&mut self, path: Path) {
         *self.0.entry(path).or_default() += 1;
+    }
+
+    pub fn count_shape(&mut self, shape: &Shape) {
+        let traits = [
+            (Path::ShapeLarge, shape.brokers >= 10),
+            (Path::ShapeUnevenRacks, shape.has_uneven_racks()),
+            (Path::ShapeSeveralDirectories, shape.has_racks() && shape.log_dirs > 1),
+            (Path::ShapeDedicatedControllers, shape.controllers > 0),
+            (Path::ShapeSlowLinks, shape.has_slow_links()),
+        ];
+        for (path, is_present) in traits {
+            if is_present {
+                self.count(path);
+            }
+        }
     }
 }
 

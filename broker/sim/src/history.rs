@@ -4,6 +4,7 @@ use crate::coverage::Coverage;
 use crate::invariants::compaction::Compaction;
 use crate::invariants::coordinators::Replacements;
 use crate::invariants::queues::{Queue, state::Writes};
+use crate::invariants::spread::Placements;
 use crate::invariants::transactions::atomicity::Transactions;
 use crate::invariants::transactions::coordinator::Decisions;
 use crate::invariants::transactions::isolation::PartitionTransactions;
@@ -39,6 +40,11 @@ pub struct History {
     pub isr_expansion: Option<(BrokerId, BrokerId)>,
     /// The broker whose volume was reverted in place, until the cluster is healthy again.
     pub reverted: Option<BrokerId>,
+    /// The nodes of the rack whose outage is being timed.
+    pub lost_nodes: BTreeSet<BrokerId>,
+    /// The broker that `StarveLeader` has struck, until the cluster is healthy again.
+    pub starved: Option<BrokerId>,
+    pub placements: Placements,
     pub transactions: Transactions,
     pub decisions: Decisions,
     pub replacements: Replacements,
@@ -60,6 +66,7 @@ pub struct PartitionHistory {
     pub elected_ms: BTreeMap<LeaderEpoch, u64>,
     /// The records that were acknowledged with `acks=all`.
     pub acked: Vec<(Offset, RecordId)>,
+    pub last_ack: Option<Ack>,
     /// The records that were acknowledged with `acks=1`, which a failover may lose.
     pub weakly_acked: Vec<(Offset, RecordId)>,
     /// After a blackout, the log end offset that the next leader must have.
@@ -72,6 +79,13 @@ pub struct PartitionHistory {
     pub compaction: Compaction,
     pub queue: Queue,
     pub share_writes: Writes,
+}
+
+/// A record that was acknowledged with `acks=all`, and the time at which its request was sent.
+#[derive(Debug, Clone, Copy)]
+pub struct Ack {
+    pub sent_ms: u64,
+    pub offset: Offset,
 }
 
 #[derive(Debug, Default)]

@@ -52,11 +52,14 @@ struct Args {
     #[arg(long)]
     profile: Option<Profile>,
     /// Plant this bug. Without --seed, try its stored seed and then search for one that reveals it.
-    #[arg(long, value_parser = PossibleValuesParser::new(BUGS.iter().map(|(name, ..)| name)))]
+    #[arg(long, group = "planted", value_parser = PossibleValuesParser::new(BUGS.iter().map(|(name, ..)| name)))]
     bug: Option<String>,
     /// Plant each bug in turn and find a seed that reveals it.
-    #[arg(long, conflicts_with = "bug")]
+    #[arg(long, group = "planted")]
     bugs: bool,
+    /// With --bugs or --bug, replace each stale round in src/bugs.rs by the one that was found.
+    #[arg(long, requires = "planted", conflicts_with = "seed")]
+    store: bool,
     /// List the profiles and the counted paths.
     #[arg(long, exclusive = true)]
     list: bool,
@@ -167,7 +170,10 @@ fn find_bugs(args: &Args) -> bool {
         match &found {
             Some((seed, line)) if *seed == stored => println!("{bug}: found: {line}"),
             Some((seed, line)) => {
-                println!("{bug}: found in round {} instead of {round}: {line}", Profile::round(*seed))
+                println!("{bug}: found in round {} instead of {round}: {line}", Profile::round(*seed));
+                if args.store {
+                    bugs::store(bug, *seed).unwrap_or_else(|error| panic!("cannot store {bug}: {error}"));
+                }
             }
             None => println!("{bug}: NOT FOUND"),
         }

@@ -1,5 +1,6 @@
 //! Runs the simulation. These tests need optimization, so only `tests/run seeds` includes them.
 
+use std::collections::BTreeMap;
 use std::process::Command;
 
 /// Returns the standard output and the log of a successful run.
@@ -22,19 +23,38 @@ fn round() -> usize {
     simulate("--list").0.matches("profile=").count()
 }
 
+/// The profiles whose further seeds run while the first round has missed a path, and the limit on their rounds.
+fn search_for(path: &str) -> (&'static [&'static str], usize) {
+    let starts_with = |prefixes: &[&str]| prefixes.iter().any(|prefix| path.starts_with(prefix));
+    if starts_with(&["Mirror"]) {
+        // A mirror run has only some of the operations, and crashes in only some states.
+        (&["mirror"], 40)
+    } else if starts_with(&["RackLostAmongFaults"]) {
+        (&["scaling"], 20)
+    } else if starts_with(&["Shape", "Rack"]) {
+        (&["racks"], 20)
+    } else if starts_with(&["Distant", "Starved"]) {
+        (&["distance"], 10)
+    } else {
+        // In many runs, records expire before the log reaches its size limit, or no crash meets a cleaning.
+        (&["retention", "compaction"], 20)
+    }
+}
+
 #[test]
 #[ignore = "needs --profile sim"]
-fn the_first_seeds_pass_and_reach_every_profile_and_path() {
+fn the_first_seeds_pass_and_reach_every_profile_shape_and_path() {
     let count = std::env::var("OTTLA_SIM_SEEDS").unwrap_or_else(|_| round().to_string());
-    // In many runs, records expire before the log reaches its size limit, or no crash meets a cleaning.
-    let mut further = (1..20).flat_map(|n| ["retention", "compaction"].map(|profile| (profile, n * round())));
-    // A mirror run has only some of the operations, and crashes in only some states.
-    let mut further_mirrors = (1..40).map(|n| ("mirror", n * round()));
     let mut report = simulate(&format!("--seeds {count}")).0;
+    let mut further = BTreeMap::new();
     for expected in simulate("--list").0.lines() {
+        let (profiles, rounds) = search_for(expected);
+        let candidates = further.entry(profiles).or_insert_with(|| {
+            (1..rounds).flat_map(move |n| profiles.iter().map(move |profile| (profile, n * round())))
+        });
         while !report.contains(&format!(" {expected}")) {
-            let next = if expected.starts_with("Mirror") { further_mirrors.next() } else { further.next() };
-            let (profile, from) = next.unwrap_or_else(|| panic!("no seed has {expected}\n{report}"));
+            let (profile, from) =
+                candidates.next().unwrap_or_else(|| panic!("no seed has {expected}\n{report}"));
             report += &simulate(&format!("--profile {profile} --from {from} --seeds 1")).0;
         }
     }

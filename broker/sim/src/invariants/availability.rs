@@ -1,11 +1,12 @@
 //! Load and latency alone remove no broker from the cluster and no replica from an ISR, and delay no election.
+//! Closed connections remove no broker either, also where a reconnect crosses a slow link.
 
 use super::metadata::partition_pairs;
 use crate::history::History;
 use crate::scenario::Profile;
 use crate::system::now_ms;
 use ottla_core::metadata::Image;
-use ottla_types::LeaderEpoch;
+use ottla_types::{BrokerId, LeaderEpoch};
 
 /// Much shorter than the creation of a large topic's logs.
 const MAX_TAKEOVER_MS: u64 = 2_000;
@@ -25,9 +26,10 @@ pub fn elections_take_effect(history: &mut History) {
     }
 }
 
-pub fn check(profile: Profile, before: &Image, after: &Image) {
-    if matches!(profile, Profile::LargeTopics | Profile::Latency) {
-        for &broker in before.brokers().keys() {
+/// Only the broker that is `starved` of metadata may be fenced.
+pub fn check(profile: Profile, starved: Option<BrokerId>, before: &Image, after: &Image) {
+    if profile.keeps_brokers_healthy() {
+        for &broker in before.brokers().keys().filter(|broker| Some(**broker) != starved) {
             assert!(
                 !before.is_active(broker) || after.is_active(broker),
                 "healthy broker {broker} was fenced"

@@ -1,13 +1,14 @@
 //! A broker stops answering for a coordinator or a share-partition within one session timeout of its replacement.
 
+use crate::scenario::SESSION_TIMEOUT_MS;
 use crate::system::now_ms;
 use crate::workload::MAIN_TOPIC;
 use ottla_core::metadata::Image;
 use ottla_types::{BrokerId, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use std::collections::BTreeMap;
 
-/// `broker.session.timeout.ms`, and the time that the controller may need to publish the replacement.
-const LEASE_MS: u64 = 3_000 + 500;
+/// The session timeout, and the time that the controller may need to publish the replacement.
+const LEASE_MS: u64 = SESSION_TIMEOUT_MS + 500;
 /// A replaced controller extends leases until it notices its own replacement, which a short pause can delay.
 const STEP_DOWN_MS: u64 = 6_000;
 

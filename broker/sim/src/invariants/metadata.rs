@@ -21,12 +21,12 @@ pub fn topic_ids_are_new(history: &History, after: &Image) {
     }
 }
 
-/// When the last of three or more brokers is unfenced, the quorum survives the loss of any of them. The
-/// controller gives up on that only after its promotion timeout.
+/// When the last node is unfenced and three or more may vote, the quorum survives the loss of any of them.
+/// The controller gives up on that only after its promotion timeout.
 pub fn ready_brokers_have_a_full_quorum(history: &mut History, image: &Image) {
     let (brokers, voters) = (image.brokers(), &image.membership().voters);
-    let are_all_ready =
-        brokers.len() >= 3 && brokers.values().all(|broker| !broker.fenced && !broker.cordoned);
+    let candidates = brokers.values().filter(|broker| !broker.is_broker_only()).count();
+    let are_all_ready = candidates >= 3 && brokers.values().all(|broker| !broker.fenced && !broker.cordoned);
     // A leader that was unregistered by force keeps running and voting.
     let applies = are_all_ready && voters.iter().all(|voter| brokers.contains_key(&voter.broker()));
     for broker in brokers.values() {

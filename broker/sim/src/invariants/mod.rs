@@ -14,10 +14,13 @@ mod leadership;
 pub mod logs;
 mod metadata;
 pub mod mirrors;
+pub mod outage;
 mod permits;
 pub mod queues;
 pub mod recovery;
 pub mod retention;
+pub mod spread;
+pub mod staleness;
 pub mod transactions;
 
 use crate::coverage::Path;
@@ -129,7 +132,8 @@ fn observe_image(history: &mut History, profile: Profile, image: &Image) {
         metadata::ready_brokers_have_a_full_quorum(history, image);
         history.replacements.observe(&before, image, history.controllers.len());
         permits::check(&before, image);
-        availability::check(profile, &before, image);
+        availability::check(profile, history.starved, &before, image);
+        history.placements.observe(&before, image, &mut history.coverage);
         history.partitions.keys().for_each(|id| copies::electable_replicas_are_complete(history, *id));
     }
 }

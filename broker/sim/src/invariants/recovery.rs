@@ -1,5 +1,6 @@
 //! After the last fault the cluster returns to full health.
 
+use super::spread;
 use ottla_core::metadata::Image;
 use ottla_types::is_internal_topic;
 
@@ -10,7 +11,8 @@ use ottla_types::is_internal_topic;
 pub fn check_metadata(image: &Image) -> Result<(), String> {
     let brokers = image.brokers();
     for topic in image.topics().values() {
-        let min_replicas = if is_internal_topic(&topic.name) { brokers.len().min(3) } else { 1 };
+        let min_replicas =
+            if is_internal_topic(&topic.name) { image.data_brokers().count().min(3) } else { 1 };
         for (index, partition) in topic.partitions.iter().enumerate() {
             if partition.leader.is_none()
                 || partition.is_reassigning()
@@ -24,7 +26,7 @@ pub fn check_metadata(image: &Image) -> Result<(), String> {
         return Err(format!("a move plan is unfinished: {plan:?}"));
     }
     let membership = image.membership();
-    let expected_voters = if brokers.len() < 5 { 3 } else { 5 };
+    let expected_voters = spread::expected_voters(image);
     let are_registered = membership.nodes().all(|node| brokers.values().any(|broker| broker.node() == node));
     if membership.voters.len() != expected_voters || !are_registered {
         return Err(format!("the quorum should have {expected_voters} voters: {membership:?}"));

@@ -5,6 +5,7 @@
 
 mod socket;
 
+use crate::scenario::Shape;
 use crate::system::now_ms;
 use bytes::BytesMut;
 use ottla_protocol::ApiKey;
@@ -41,12 +42,15 @@ impl Site {
     }
 
     pub fn host(self, broker: BrokerId) -> HostId {
-        self as HostId * 10 + broker.0
+        self as HostId * 20 + broker.0
     }
 }
 
 /// The bytes that a sender may have in flight or unread at the receiver.
 const WINDOW_BYTES: usize = 64 << 10;
+
+/// How often the user timeouts of partitioned connections are checked, which visits every connection.
+const TIMEOUT_CHECK_MS: u64 = 10;
 
 /// Each run has a process of its own, and so its own value.
 static PORT: AtomicU16 = AtomicU16::new(9092);
@@ -85,9 +89,9 @@ impl NetworkFaults {
         let is_of_transaction = [ApiKey::AddPartitionsToTxn, ApiKey::WriteTxnMarkers]
             .iter()
             .any(|key| api_key == Some(key.code()));
-        if api_key == Some(ApiKey::PeerQuorum.code())
-            && let Some(&until) = self.metadata_delays.get(&to)
-        {
+        let is_of_quorum =
+            [ApiKey::PeerQuorum, ApiKey::PeerPoll].iter().any(|key| api_key == Some(key.code()));
+        if is_of_quorum && let Some(&until) = self.metadata_delays.get(&to) {
             until
         } else if api_key == Some(ApiKey::PeerForward.code())
             && now < self.controller_delays
@@ -148,13 +152,15 @@ struct Connection {
     ends: [Endpoint; 2],
     /// The API of the latest request, by which faults select one kind of traffic.
     api_key: Option<i16>,
+    /// The time that the distance between the two hosts adds to each segment.
+    latency_ms: u64,
     partitioned_ms: u64,
 }
 
 impl Connection {
     fn send(&mut self, to: usize, segment: Segment, faults: &NetworkFaults) {
         let end = &mut self.ends[to];
-        end.inbound.push_back((faults.delivery_ms(end.host, self.api_key), segment));
+        end.inbound.push_back((faults.delivery_ms(end.host, self.api_key) + self.latency_ms, segment));
     }
 
     fn receive(&mut self, side: usize, segment: Segment, faults: &NetworkFaults) {
@@ -179,9 +185,11 @@ impl Connection {
     }
 
     fn count_partitioned_ms(&mut self) {
-        self.partitioned_ms += 1;
-        for end in self.ends.iter_mut().filter(|end| end.user_timeout_ms == Some(self.partitioned_ms)) {
-            end.fail(ErrorKind::TimedOut);
+        self.partitioned_ms += TIMEOUT_CHECK_MS;
+        for end in &mut self.ends {
+            if end.error.is_none() && end.user_timeout_ms.is_some_and(|ms| ms <= self.partitioned_ms) {
+                end.fail(ErrorKind::TimedOut);
+            }
         }
     }
 }
@@ -196,6 +204,8 @@ struct Backlog {
 #[derive(Debug, Default)]
 pub struct Network {
     pub faults: NetworkFaults,
+    /// The one-way latency of each slow link, by the connecting and the accepting host.
+    latencies_ms: BTreeMap<(HostId, HostId), u64>,
     connections: BTreeMap<u64, Connection>,
     /// The ids of connections with segments in flight, so that idle connections cost nothing.
     busy: Vec<u64>,
@@ -207,11 +217,20 @@ pub struct Network {
 pub type SharedNetwork = Arc<Mutex<Network>>;
 
 impl Network {
+    /// Slows the links between the racks of a cluster. The clients are close to every rack.
+    pub fn separate_racks(&mut self, site: Site, shape: &Shape) {
+        for from in shape.nodes() {
+            for to in shape.nodes().filter(|to| shape.rack(*to) != shape.rack(from)) {
+                self.latencies_ms.insert((site.host(from), site.host(to)), shape.round_trip_ms / 2);
+            }
+        }
+    }
+
     /// Ends expired faults and delivers the segments that are due.
     pub fn tick(&mut self) {
         let now = now_ms();
-        if !self.faults.partitions.is_empty() {
-            self.faults.partitions.retain(|_, until| now < *until);
+        self.faults.partitions.retain(|_, until| now < *until);
+        if !self.faults.partitions.is_empty() && now.is_multiple_of(TIMEOUT_CHECK_MS) {
             for connection in self.connections.values_mut() {
                 let (a, b) = (connection.ends[0].host, connection.ends[1].host);
                 if self.faults.partitions.contains_key(&(a, b))
@@ -265,6 +284,14 @@ impl Network {
     pub fn partition(&mut self, from: HostId, to: HostId, duration_ms: u64) {
         let until = self.faults.partitions.entry((from, to)).or_default();
         *until = (*until).max(now_ms() + duration_ms);
+    }
+
+    /// Resets both ends of every established connection. An attempt to connect is not refused.
+    pub fn close_connections(&mut self) {
+        for connection in self.connections.values_mut().filter(|connection| connection.ends[0].is_established)
+        {
+            connection.ends.iter_mut().for_each(|end| end.fail(ErrorKind::ConnectionReset));
+        }
     }
 
     /// Replaces everything that `host` has in flight by a reset, as its kernel does not survive a power loss.

@@ -21,7 +21,8 @@ pub async fn connect(network: SharedNetwork, from: HostId, to: SocketAddr) -> io
     let id = {
         let network = &mut *network.lock();
         network.next_id += 1;
-        network.connections.insert(network.next_id, Connection { ends, ..Connection::default() });
+        let latency_ms = network.latencies_ms.get(&(from, host)).copied().unwrap_or(0);
+        network.connections.insert(network.next_id, Connection { ends, latency_ms, ..Connection::default() });
         network.next_id
     };
     let socket = SimSocket { network, id, side: 0 };

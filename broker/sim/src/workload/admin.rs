@@ -21,6 +21,8 @@ use rand::seq::{IndexedRandom, IteratorRandom, SliceRandom};
 use rand::{random_bool, random_range, rng};
 
 const TEMPORARY_TOPIC_PREFIX: &str = "temporary";
+const OUTAGE_TOPIC_PREFIX: &str = "outage";
+const MAX_OUTAGE_TOPICS: usize = 2;
 const MAX_PARTITIONS: usize = 6;
 
 pub struct Administrator {
@@ -51,7 +53,7 @@ impl Administrator {
             }
             sleep_ms(500).await;
         }
-        if self.image().move_plans().values().any(|plan| plan.done > 0) {
+        if self.image().move_plans().values().any(|plan| move_plans::is_own(plan) && plan.done > 0) {
             self.history.lock().coverage.count(Path::PlannedMoveDone);
         }
     }
@@ -61,30 +63,31 @@ impl Administrator {
     }
 
     fn session(&self) -> Session {
-        Session::new(self.scenario.brokers, self.history.clone())
+        Session::new(self.scenario.shape.brokers, self.history.clone())
     }
 
     async fn connect(&self) -> Option<Admin> {
-        let bootstrap = address(random_range(1..=self.scenario.brokers)).to_string();
+        let bootstrap = address(random_range(1..=self.scenario.shape.brokers)).to_string();
         Client::connect(&bootstrap, client_options()).await.ok().map(Admin::new)
     }
 
     async fn perform(&self, operation: Operation) -> Option<()> {
         let (admin, image) = (self.connect().await?, self.image());
-        let broker = *image.brokers().keys().choose(&mut rng())?;
+        let broker = image.data_brokers().choose(&mut rng())?.id;
         match operation {
             Operation::CreateOrDeleteTopic => self.create_or_delete(&admin).await,
             Operation::CreateLargeTopic if image.topics().len() < 3 => {
                 self.create_topic(format!("{LARGE_TOPIC_PREFIX}{}", now_ms()), 80).await
             }
+            Operation::CreateTopicDuringOutage => self.create_during_outage(&image).await,
             Operation::AddPartition => {
                 let count = MAX_PARTITIONS.min(image.topic_by_name(MAIN_TOPIC)?.partitions.len() + 1);
                 admin.create_partitions(MAIN_TOPIC, count as i32, None).await.ok()?;
             }
-            Operation::Reassign => _ = admin.reassign(&[random_reassignment(&image, 3)?]).await,
+            Operation::Reassign => _ = self.reassign(&admin, &[random_reassignment(&image, 3)?]).await,
             Operation::RemoveAndReturnReplica => self.remove_and_return_replica(&admin, &image).await?,
             Operation::ChangeReplicationFactor => {
-                _ = admin.reassign(&[random_reassignment(&image, random_range(2..4))?]).await
+                _ = self.reassign(&admin, &[random_reassignment(&image, random_range(2..4))?]).await
             }
             Operation::ElectPreferredLeaders => _ = admin.elect_leaders(None, false).await,
             Operation::ChangeMinInsyncReplicas => {
@@ -107,23 +110,48 @@ impl Administrator {
                 let is_downgrade = i32::from(level) < image.feature(TRANSACTION_VERSION);
                 admin.update_features(&[(TRANSACTION_VERSION.to_owned(), level)], is_downgrade).await.ok()?;
             }
-            Operation::MoveTransactionCoordinator => move_leader(&admin, &image, TRANSACTIONS_TOPIC).await?,
-            Operation::MoveShareCoordinator => move_leader(&admin, &image, SHARE_STATE_TOPIC).await?,
-            Operation::MoveLeader => move_leader(&admin, &image, MAIN_TOPIC).await?,
-            Operation::MovePlan => move_plans::submit_or_alter(&admin, &image).await,
+            Operation::MoveTransactionCoordinator => {
+                self.move_leader(&admin, &image, TRANSACTIONS_TOPIC).await?
+            }
+            Operation::MoveShareCoordinator => self.move_leader(&admin, &image, SHARE_STATE_TOPIC).await?,
+            Operation::MoveLeader => self.move_leader(&admin, &image, MAIN_TOPIC).await?,
+            Operation::MovePlan => move_plans::submit_or_alter(&admin, &image, &self.history).await,
             Operation::Drain => {
                 self.drain(broker).await;
                 self.uncordon(broker).await;
             }
-            Operation::Decommission if image.brokers().len() > 3 => {
-                self.decommission(*image.brokers().keys().max()?).await
+            Operation::Decommission if broker_ids(&image).len() > 3 => {
+                self.decommission(BrokerId(broker_ids(&image).pop()?)).await
             }
-            Operation::Misuse => misuse(&admin, broker.0).await,
+            Operation::Misuse => misuse(&admin, image.brokers().keys().choose(&mut rng())?.0).await,
             Operation::DeleteRecords => delete_records(self.session()).await?,
-            Operation::MoveReplicas => move_replicas(self.session(), broker, self.scenario.log_dirs).await?,
+            Operation::MoveReplicas => {
+                move_replicas(self.session(), broker, self.scenario.shape.log_dirs).await?
+            }
             Operation::CreateLargeTopic | Operation::Decommission => {}
         }
         Some(())
+    }
+
+    /// Returns `None` without a response. The controller may execute the request even then.
+    async fn reassign(&self, admin: &Admin, moves: &[Move]) -> Option<()> {
+        for (partition, _) in moves {
+            self.history.lock().placements.hand_over(partition);
+        }
+        admin.reassign(moves).await.ok().map(drop)
+    }
+
+    async fn move_leader(&self, admin: &Admin, image: &Image, topic: &str) -> Option<()> {
+        self.reassign(admin, &[next_preferred_leader(image, topic)?]).await?;
+        admin.elect_leaders(None, false).await.ok().map(drop)
+    }
+
+    async fn create_during_outage(&self, image: &Image) {
+        let existing = image.topics().values().filter(|topic| topic.name.starts_with(OUTAGE_TOPIC_PREFIX));
+        let is_broker_down = image.data_brokers().any(|broker| broker.fenced);
+        if is_broker_down && existing.count() < MAX_OUTAGE_TOPICS {
+            self.create_topic(format!("{OUTAGE_TOPIC_PREFIX}{}", now_ms()), 2).await;
+        }
     }
 
     async fn remove_and_return_replica(&self, admin: &Admin, image: &Image) -> Option<()> {
@@ -135,12 +163,14 @@ impl Administrator {
         }
         let change = |replicas: &[i32]| [(TopicPartition::new(COMPACTED_TOPIC, 0), Some(replicas.to_vec()))];
         let count = || self.image().topic_by_name(COMPACTED_TOPIC).map(|it| it.partitions[0].replicas.len());
-        let _ = admin.reassign(&change(&active)).await;
+        self.reassign(admin, &change(&active)).await;
         sleep_ms(random_range(1_000..3_000)).await;
         if count() == Some(2) {
             let restore = &change(&all);
-            self.until(|admin| async move { admin.reassign(restore).await.is_ok() && count() == Some(3) })
-                .await;
+            self.until(|admin| async move {
+                self.reassign(&admin, restore).await.is_some() && count() == Some(3)
+            })
+            .await;
             self.history.lock().coverage.count(Path::ReplicaReturned);
         }
         Some(())
@@ -220,7 +250,7 @@ impl Administrator {
         let deadline_ms = now_ms() + 10_000;
         self.until(|admin| async move {
             let is_cordoned = admin.cordon(broker.0, true).await.is_ok();
-            let _ = admin.reassign(&moves_off(&self.image(), broker)).await;
+            self.reassign(&admin, &moves_off(&self.image(), broker)).await;
             is_cordoned && self.image().replica_count(broker) == 0 || now_ms() > deadline_ms
         })
         .await;
@@ -279,16 +309,16 @@ type Move = (TopicPartition, Option<Vec<i32>>);
 fn random_reassignment(image: &Image, replicas: usize) -> Option<Move> {
     let topic = image.topics().values().choose(&mut rng())?;
     let (index, partition) = (0..).zip(&topic.partitions).choose(&mut rng())?;
-    let mut brokers: Vec<i32> = image.brokers().keys().map(|broker| broker.0).collect();
+    let mut brokers = broker_ids(image);
     brokers.shuffle(&mut rng());
     let target = brokers.get(..replicas)?.to_vec();
     let is_cancelled = partition.is_reassigning() && random_bool(0.4);
     Some((TopicPartition::new(&*topic.name, index), (!is_cancelled).then_some(target)))
 }
 
-async fn move_leader(admin: &Admin, image: &Image, topic: &str) -> Option<()> {
-    admin.reassign(&[next_preferred_leader(image, topic)?]).await.ok()?;
-    admin.elect_leaders(None, false).await.ok().map(drop)
+/// The registered nodes that can hold replicas, in ascending order.
+pub(super) fn broker_ids(image: &Image) -> Vec<i32> {
+    image.data_brokers().map(|broker| broker.id.0).collect()
 }
 
 fn next_preferred_leader(image: &Image, topic: &str) -> Option<Move> {
@@ -301,8 +331,8 @@ fn next_preferred_leader(image: &Image, topic: &str) -> Option<Move> {
 fn moves_off(image: &Image, broker: BrokerId) -> Vec<Move> {
     let moves = image.partitions_of(broker).filter_map(|id| {
         let partition = image.partition(id).filter(|partition| !partition.is_reassigning())?;
-        let spare =
-            image.brokers().keys().filter(|other| !partition.replicas.contains(other)).choose(&mut rng())?;
+        let spares = image.data_brokers().filter(|other| !partition.replicas.contains(&other.id));
+        let spare = spares.choose(&mut rng())?.id;
         let target =
             partition.replicas.iter().map(|replica| if *replica == broker { spare.0 } else { replica.0 });
         Some((TopicPartition::new(&*image.topic(id.topic_id)?.name, id.partition), Some(target.collect())))

@@ -16,7 +16,7 @@ pub use session::{MAIN_TOPIC, TRIMMED_TOPIC};
 
 use crate::history::SharedHistory;
 use crate::invariants::queues;
-use crate::scenario::{DEADLINE_MS, Scenario, WORKLOAD_END_MS, is_before_recovery};
+use crate::scenario::{DEADLINE_MS, Profile, Scenario, WORKLOAD_END_MS, is_before_recovery};
 use crate::system::now_ms;
 use admin::Administrator;
 use consumer::Isolation;
@@ -28,7 +28,7 @@ use tokio::task::{AbortHandle, JoinSet};
 
 /// Runs until every record is acknowledged, consumed and committed by each group.
 pub async fn run(scenario: Scenario, history: SharedHistory) {
-    let session = Session::new(scenario.brokers, history.clone());
+    let session = Session::new(scenario.shape.brokers, history.clone());
     let administrator = Administrator::new(scenario.clone(), history.clone());
     let topics = [
         Some((MAIN_TOPIC, scenario.partitions)),
@@ -36,6 +36,13 @@ pub async fn run(scenario: Scenario, history: SharedHistory) {
         (scenario.has_compaction && !scenario.has_queue).then_some((COMPACTED_TOPIC, 2)),
         scenario.has_queue.then_some((DEAD_LETTER_TOPIC, 2)),
     ];
+    // The controller can spread a topic only over the racks that it knows.
+    let awaited_brokers =
+        if scenario.profile == Profile::Racks { scenario.shape.brokers as usize } else { 0 };
+    while history.lock().image.data_brokers().count() < awaited_brokers {
+        assert!(now_ms() < DEADLINE_MS, "not all brokers have registered");
+        sleep_ms(100).await;
+    }
     for (name, partitions) in topics.into_iter().flatten() {
         while history.lock().image.topic_by_name(name).is_none() {
             sleep_ms(300).await;
@@ -44,11 +51,11 @@ pub async fn run(scenario: Scenario, history: SharedHistory) {
     }
     if scenario.has_queue {
         administrator.configure_group(queue::GROUP, queue::settings()).await;
-        queue::start(&session, scenario.brokers);
+        queue::start(&session, scenario.shape.brokers);
     }
     let administrator = tokio::spawn(administrator.run());
     let groups = if scenario.has_groups { group::start(&session) } else { Vec::new() };
-    for broker in (1..=scenario.brokers).filter(|_| scenario.has_groups || scenario.has_transactions) {
+    for broker in (1..=scenario.shape.brokers).filter(|_| scenario.has_groups || scenario.has_transactions) {
         tokio::spawn(straggler::run(session.fork(), BrokerId(broker)));
     }
     let members =

@@ -1,17 +1,28 @@
 //! Submits and steers move plans, which then run during the faults and the administrator's other changes.
 
+use super::admin::broker_ids;
+use crate::history::SharedHistory;
 use ottla_client::{Admin, MoveLimits, MovePlanAction, NewMovePlan, PlannedMove};
-use ottla_core::metadata::Image;
+use ottla_core::metadata::{Image, MovePlanImage};
+use ottla_types::TopicPartition;
 use rand::seq::{IteratorRandom, SliceRandom};
 use rand::{random_bool, random_range, rng};
 
-/// Alters an unfinished plan, or submits one that may replace or overlap another.
-pub async fn submit_or_alter(admin: &Admin, image: &Image) {
+const NAME_PREFIX: &str = "simulation/";
+
+/// Whether the administrator has submitted the plan, and not the controller.
+pub fn is_own(plan: &MovePlanImage) -> bool {
+    plan.name.starts_with(NAME_PREFIX)
+}
+
+/// Alters an unfinished plan of the administrator, or submits one that may replace or overlap another.
+pub async fn submit_or_alter(admin: &Admin, image: &Image, history: &SharedHistory) {
     let limits = MoveLimits {
         max_moves: Some(random_range(1..5)),
         bytes_per_second: random_bool(0.7).then(|| random_range(1_000..30_000)),
     };
-    let existing = image.unfinished_plans().choose(&mut rng()).filter(|_| random_bool(0.6));
+    let existing =
+        image.unfinished_plans().filter(|plan| is_own(plan)).choose(&mut rng()).filter(|_| random_bool(0.6));
     if let Some(plan) = existing {
         let action = match random_range(0..5) {
             0 => MovePlanAction::Pause,
@@ -21,15 +32,19 @@ pub async fn submit_or_alter(admin: &Admin, image: &Image) {
         };
         _ = admin.alter_move_plan(&plan.name, action).await;
     } else {
-        let name = format!("simulation/{}", random_range(0..2));
+        let name = format!("{NAME_PREFIX}{}", random_range(0..2));
         let plan = NewMovePlan { name, reason: String::new(), moves: random_moves(image), limits };
+        for planned in &plan.moves {
+            history.lock().placements.hand_over(&TopicPartition::new(&*planned.topic, planned.partition));
+        }
         _ = admin.submit_move_plan(plan).await;
     }
 }
 
-/// Lets every plan run at the default pace.
+/// Lets every plan of the administrator run at the default pace.
 pub async fn resume_all(admin: &Admin, image: &Image) {
-    let names: Vec<String> = image.unfinished_plans().map(|plan| plan.name.clone()).collect();
+    let names: Vec<String> =
+        image.unfinished_plans().filter(|plan| is_own(plan)).map(|plan| plan.name.clone()).collect();
     for name in names {
         for action in [MovePlanAction::SetLimits(MoveLimits::default()), MovePlanAction::Resume] {
             _ = admin.alter_move_plan(&name, action).await;
@@ -38,7 +53,7 @@ pub async fn resume_all(admin: &Admin, image: &Image) {
 }
 
 fn random_moves(image: &Image) -> Vec<PlannedMove> {
-    let mut brokers: Vec<i32> = image.brokers().keys().map(|broker| broker.0).collect();
+    let mut brokers = broker_ids(image);
     let partitions = image
         .topics()
         .values()

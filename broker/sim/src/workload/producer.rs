@@ -1,6 +1,7 @@
 //! A producer for one partition. It sends bursts of up to five batches and retries each until it succeeds.
 
 use super::session::{Session, Target, sleep_ms};
+use crate::history::Ack;
 use crate::invariants::clients::acked_is_committed;
 use crate::records::{NewBatch, RecordId, Timing, Update};
 use crate::scenario::{ProducerConfig, Profile, Scenario, WORKLOAD_END_MS};
@@ -91,12 +92,12 @@ impl Producer {
         let error = ErrorCode::from_code(response.error_code);
         tracing::debug!(topic = topic.as_str(), id.partition, batch.producer, ?batch.sequences, %error, response.base_offset, "produced");
         if error == ErrorCode::None {
-            self.record_ack(batch, response.base_offset);
+            self.record_ack(batch, response.base_offset, sent_ms);
         }
         error
     }
 
-    fn record_ack(&self, batch: &NewBatch, base_offset: Offset) {
+    fn record_ack(&self, batch: &NewBatch, base_offset: Offset, sent_ms: u64) {
         let mut history = self.session.history.lock();
         let partition = history.partition(self.target.id);
         for (offset, sequence) in (base_offset..).zip(batch.sequences.clone()) {
@@ -104,6 +105,7 @@ impl Producer {
             if self.config.acks == -1 {
                 acked_is_committed(partition, offset, id);
                 partition.acked.push((offset, id));
+                partition.last_ack = Some(Ack { sent_ms, offset });
             } else {
                 partition.weakly_acked.push((offset, id));
             }

@@ -10,6 +10,7 @@ use ottla_client::{ClientOptions, Connection};
 use ottla_core::coordinator::partition_for;
 use ottla_core::metadata::{Image, TopicImage};
 use ottla_types::{BrokerId, ErrorCode, OFFSETS_TOPIC, Offset, TopicIdPartition, is_internal_topic};
+use rand::seq::IteratorRandom;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -161,8 +162,11 @@ impl Session {
         self.connections.get(&id).cloned()
     }
 
+    /// Avoids a rack whose outage is being timed, as a real client keeps asking a broker that responds.
     pub async fn any_broker(&mut self) -> Option<Connection> {
-        self.broker(rand::random_range(1..=self.brokers)).await
+        let lost = self.history.lock().lost_nodes.clone();
+        let id = (1..=self.brokers).filter(|id| !lost.contains(&BrokerId(*id))).choose(&mut rand::rng())?;
+        self.broker(id).await
     }
 
     /// Makes one attempt to reach the partition's leader, and returns its connection and epoch.

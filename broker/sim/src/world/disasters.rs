@@ -19,7 +19,6 @@ use std::sync::Arc;
 const CLONE_HOST: HostId = 50;
 /// No disaster begins so late that it would outlast the fault phase.
 const MAX_DISASTER_MS: u64 = 5_000;
-const RECOVERY_MS: u64 = 15_000;
 /// The checksum of a segment's first batch.
 const CRC_POSITIONS: std::ops::Range<usize> = 17..21;
 
@@ -42,14 +41,6 @@ impl World {
         self.history.lock().reverted = None;
         self.history.lock().coverage.count(path);
         Some(())
-    }
-
-    fn advance_until(&mut self, check: impl Fn(&Self) -> Result<(), String>) {
-        let deadline_ms = now_ms() + RECOVERY_MS;
-        while let Err(reason) = check(self) {
-            assert!(now_ms() < deadline_ms, "the cluster did not recover from a disaster: {reason}");
-            self.advance(10);
-        }
     }
 
     fn brokers(&self) -> Vec<BrokerId> {

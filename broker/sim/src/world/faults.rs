@@ -131,6 +131,10 @@ impl World {
                 let faults = &mut self.network.lock().faults;
                 (faults.jitter, faults.resets) = (until_ms, until_ms);
             }
+            Fault::CloseConnections => self.close_connections(),
+            Fault::StarveLeader => self.starve_leader()?,
+            Fault::LoseRack => self.lose_rack_for(broker, ms * 3 / 2)?,
+            Fault::RackOutage => self.run_rack_outage(ms)?,
             Fault::Disaster(disaster) => self.strike(disaster, broker, ms)?,
             Fault::StepClock => host.clock.wall_offset_ms += random_range(-7_200_000..7_200_000),
         }
@@ -147,11 +151,11 @@ impl World {
         partitions.map(|partition| partition.leader).filter(|leader| !leader.is_none()).choose(&mut rng())
     }
 
-    fn controller(&self) -> Option<BrokerId> {
+    pub(super) fn controller(&self) -> Option<BrokerId> {
         self.history.lock().controllers.values().last().copied()
     }
 
-    fn partition(&self, from: BrokerId, to: BrokerId, is_symmetric: bool, ms: u64) {
+    pub(super) fn partition(&self, from: BrokerId, to: BrokerId, is_symmetric: bool, ms: u64) {
         if from != to {
             tracing::debug!(%from, %to, is_symmetric, ms, "partition");
             self.network.lock().partition(self.machine(from), self.machine(to), ms);
@@ -174,7 +178,7 @@ impl World {
         Some(())
     }
 
-    fn delay_metadata(&mut self, broker: BrokerId, ms: u64) {
+    pub(super) fn delay_metadata(&mut self, broker: BrokerId, ms: u64) {
         self.network.lock().faults.metadata_delays.insert(self.machine(broker), now_ms() + ms);
     }
 
@@ -207,7 +211,7 @@ impl World {
     fn fail_syncs(&mut self, broker: BrokerId, ms: u64) {
         self.impair_disk(broker, ms, SimDisk::fail_syncs);
         // A broker survives the failure of a further directory, which stays offline until a restart.
-        if self.scenario.log_dirs > 1 {
+        if self.scenario.shape.log_dirs > 1 {
             self.after(ms, move |world| world.kill(broker, 500));
         }
     }
@@ -216,7 +220,7 @@ impl World {
         let mut history = self.history.lock();
         history.brokers.get(&broker).filter(|state| !state.logs.is_empty())?;
         let host = self.hosts.get_mut(&broker).filter(|host| host.is_healthy())?;
-        let dir = LOG_DIRS[random_range(1..self.scenario.log_dirs)];
+        let dir = LOG_DIRS[random_range(1..self.scenario.shape.log_dirs)];
         host.fail_directory(dir);
         history.coverage.count(coverage::Path::DirectoryFailed);
         drop(history);
@@ -263,7 +267,7 @@ impl World {
         Some(())
     }
 
-    fn cut_power(&mut self, broker: BrokerId, down_ms: u64) {
+    pub(super) fn cut_power(&mut self, broker: BrokerId, down_ms: u64) {
         self.kill(broker, down_ms);
         self.hosts.entry(broker).and_modify(|host| host.reboot());
         let mut network = self.network.lock();
@@ -275,8 +279,8 @@ impl World {
     }
 
     fn cut_all_power(&mut self, down_ms: u64) {
-        for broker in 1..=self.scenario.brokers {
-            self.cut_power(BrokerId(broker), down_ms + random_range(0..1_500));
+        for node in self.scenario.shape.nodes() {
+            self.cut_power(node, down_ms + random_range(0..1_500));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::network::{HostId, SharedNetwork, address};
 use crate::process::{Process, Volume};
-use crate::scenario::{Disaster, Fault, LOG_DIRS, Scenario};
+use crate::scenario::{Disaster, Fault, LOG_DIRS, SESSION_TIMEOUT_MS, Scenario};
 use crate::system::{HostClock, now_ms};
 use ottla_server::config::{BrokerConfig, Sources};
 use ottla_server::observability::logging::Levels;
@@ -16,7 +16,6 @@ use tokio::sync::Notify;
 /// Short timeouts and small limits, so that half a minute contains many failovers, snapshots and segments.
 const SETTINGS: &[&str] = &[
     "broker.heartbeat.interval.ms=500",
-    "broker.session.timeout.ms=3000",
     "log.message.timestamp.after.max.ms=9223372036854775807",
     "replica.fetch.backoff.ms=500",
     "ottla.unclean.recovery.timeout.ms=4000",
@@ -186,6 +185,11 @@ impl Host {
         self.start_ms = self.start_ms.max(now_ms() + down_ms);
     }
 
+    /// Ends the downtime of a killed process.
+    pub fn start_now(&mut self) {
+        self.start_ms = now_ms();
+    }
+
     /// Discards the page cache. The process must have been killed.
     pub fn reboot(&mut self) {
         self.volume.disk.crash_machine();
@@ -195,16 +199,25 @@ impl Host {
 }
 
 fn configuration(id: BrokerId, machine: HostId, scenario: &Scenario) -> BrokerConfig {
-    // Brokers beyond the third join the running cluster, which then grows its quorum.
-    let voters = [1, 2, 3].map(|voter| format!("{voter}@{}", address(scenario.site.host(BrokerId(voter)))));
+    let shape = &scenario.shape;
+    let voters = shape.founders().map(|voter| format!("{voter}@{}", address(scenario.site.host(voter))));
+    let is_controller = shape.is_dedicated_controller(id);
+    let listener = if is_controller { "CONTROLLER" } else { "PLAINTEXT" };
+    let log_dirs = if is_controller { 1 } else { shape.log_dirs };
     let mut flags = vec![
         format!("node.id={id}"),
-        format!("listeners=PLAINTEXT://{}", address(machine)),
+        format!("listeners={listener}://{}", address(machine)),
         format!("controller.quorum.voters={}", voters.join(",")),
-        format!("log.dirs={}", LOG_DIRS[..scenario.log_dirs].join(",")),
+        format!("log.dirs={}", LOG_DIRS[..log_dirs].join(",")),
         format!("log.cleaner.enable={}", scenario.has_compaction),
         format!("replica.lag.time.max.ms={}", scenario.max_replica_lag_ms),
+        format!("broker.session.timeout.ms={SESSION_TIMEOUT_MS}"),
     ];
+    flags.extend(shape.rack(id).map(|rack| format!("broker.rack={rack}")));
+    if shape.controllers > 0 {
+        flags.push(format!("process.roles={}", if is_controller { "controller" } else { "broker" }));
+        flags.push("controller.listener.names=CONTROLLER".to_owned());
+    }
     flags.extend(SETTINGS.iter().map(ToString::to_string));
     if scenario.has_queue {
         flags.extend(QUEUE_SETTINGS.iter().map(ToString::to_string));

@@ -1,14 +1,18 @@
 //! One run: brokers, clients and faults, advanced together one millisecond at a time.
 
 mod disasters;
+mod distance;
 mod faults;
 mod host;
 mod pair;
+mod racks;
 
 pub use pair::Pair;
 
 use crate::history::SharedHistory;
-use crate::invariants::{self, availability, clients, directories, logs, recovery, retention, transactions};
+use crate::invariants::{
+    self, availability, clients, directories, logs, recovery, retention, spread, transactions,
+};
 use crate::network::{CLIENTS, HostId, NetworkFaults, SharedNetwork};
 use crate::process::{Process, Volume};
 use crate::scenario::{DEADLINE_MS, FAULT_PHASE_MS, Profile, Scenario};
@@ -23,6 +27,9 @@ use rand::random_range;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+
+/// How long a cluster may take to recover from a single fault.
+const RECOVERY_MS: u64 = 15_000;
 
 /// A fault, or the end of one, that waits for a condition.
 struct Trigger {
@@ -61,10 +68,12 @@ impl World {
     }
 
     fn without_clients(scenario: Scenario, levels: Levels, network: SharedNetwork) -> Self {
+        network.lock().separate_racks(scenario.site, &scenario.shape);
         Self {
             history: SharedHistory::default(),
-            hosts: (1..=scenario.brokers)
-                .map(BrokerId)
+            hosts: scenario
+                .shape
+                .nodes()
                 .map(|id| (id, Host::new(id, scenario.site.host(id), &scenario)))
                 .collect(),
             clients: None,
@@ -82,6 +91,7 @@ impl World {
     /// Runs the scenario to its end and returns a one-line summary.
     pub fn run(&mut self) -> String {
         self.history.lock().clocks = self.hosts.iter().map(|(id, host)| (*id, host.clock)).collect();
+        self.history.lock().coverage.count_shape(&self.scenario.shape);
         if self.scenario.profile == Profile::LargeTopics {
             // Creating the logs of a large topic then takes longer than a broker's session.
             self.hosts.values().for_each(|host| host.volume.set_max_latency_us(30_000));
@@ -96,7 +106,7 @@ impl World {
         while self.clients.is_some() {
             self.advance(100);
         }
-        while let Err(reason) = self.check_health().and_then(|()| self.check_settled()) {
+        while let Err(reason) = self.check_calm().and_then(|()| self.check_settled()) {
             assert!(now_ms() < DEADLINE_MS, "the cluster did not recover: {reason}");
             self.advance(100);
         }
@@ -108,7 +118,7 @@ impl World {
         for _ in 0..duration_ms {
             system::tick();
             self.network.lock().tick();
-            (1..=self.scenario.brokers).for_each(|id| self.step_broker(BrokerId(id)));
+            self.scenario.shape.nodes().for_each(|id| self.step_broker(id));
             HostClock::default().enter();
             self.clients.take_if(|clients| clients.step().is_some());
             self.fire_triggers();
@@ -120,6 +130,15 @@ impl World {
                 self.kill(id, 0);
                 self.hosts.remove(&id);
             }
+        }
+    }
+
+    /// Waits for the recovery from a fault that had the cluster to itself.
+    fn advance_until(&mut self, check: impl Fn(&Self) -> Result<(), String>) {
+        let deadline_ms = now_ms() + RECOVERY_MS;
+        while let Err(reason) = check(self) {
+            assert!(now_ms() < deadline_ms, "the cluster did not recover from a single fault: {reason}");
+            self.advance(10);
         }
     }
 
@@ -181,6 +200,14 @@ impl World {
         recovery::check_metadata(image)
     }
 
+    /// Succeeds if the cluster is healthy, and the controller has no voter or replica left to move.
+    fn check_calm(&self) -> Result<(), String> {
+        self.check_health()?;
+        let history = self.history.lock();
+        spread::check_voters(&history.image)?;
+        history.placements.check(&history.image)
+    }
+
     /// Succeeds if the work that follows the last request is complete on a healthy cluster.
     fn check_settled(&self) -> Result<(), String> {
         let history = self.history.lock();
@@ -219,7 +246,7 @@ impl World {
             "profile={:?} brokers={} simulated_ms={} faults={} acked={} weakly_acked={} consumed={} commits={} \
              committed_transactions={} aborted_transactions={} {}trace={:016x}",
             self.scenario.profile,
-            self.scenario.brokers,
+            self.scenario.shape.brokers,
             now_ms(),
             self.injected_faults,
             history.partitions.values().map(|partition| partition.acked.len()).sum::<usize>(),

@@ -79,7 +79,7 @@ impl Pair {
         self.network.lock().tick();
         for cluster in &mut self.clusters {
             let _span = enter(&self.current, cluster.scenario.site);
-            (1..=cluster.scenario.brokers).for_each(|id| cluster.step_broker(BrokerId(id)));
+            cluster.scenario.shape.nodes().for_each(|id| cluster.step_broker(id));
             HostClock::default().enter();
             cluster.fire_triggers();
         }

@@ -41,7 +41,8 @@ pub struct Stage {
 
 impl Stage {
     pub fn new(scenario: &Scenario, histories: [SharedHistory; 2]) -> Self {
-        let Scenario { brokers, partitions, .. } = *scenario;
+        let brokers = scenario.shape.brokers;
+        let partitions = scenario.partitions;
         Self { mirrors: Arc::default(), requests: Arc::default(), brokers, partitions, histories }
     }
 
