@@ -123,7 +123,10 @@ impl Administrator {
             Operation::Decommission if broker_ids(&image).len() > 3 => {
                 self.decommission(BrokerId(broker_ids(&image).pop()?)).await
             }
-            Operation::Misuse => misuse(&admin, image.brokers().keys().choose(&mut rng())?.0).await,
+            Operation::Misuse => {
+                let node = *image.brokers().keys().choose(&mut rng())?;
+                misuse(&admin, node.0).await
+            }
             Operation::DeleteRecords => delete_records(self.session()).await?,
             Operation::MoveReplicas => {
                 move_replicas(self.session(), broker, self.scenario.shape.log_dirs).await?
