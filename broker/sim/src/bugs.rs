@@ -77,6 +77,8 @@ pub const BUGS: &[(&str, Profile, u64)] = &[
     ("mirror-stops-before-commit", Mirror, 0),
     ("mirror-skips-alignment", Mirror, 0),
     ("mirror-overwrites-commits", Mirror, 1),
+    ("skip-placement-repair", Racks, 0),
+    ("tolerance-ignores-min-isr", Racks, 0),
     ("read-on-serving-thread", Overload, 0),
     ("write-on-serving-thread", Power, 1),
     ("panic-in-task", Overload, 0),

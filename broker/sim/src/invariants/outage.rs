@@ -4,7 +4,9 @@
 use crate::history::{History, topic_setting};
 use crate::scenario::{Rack, SESSION_TIMEOUT_MS};
 use crate::system::now_ms;
-use ottla_core::metadata::{Image, MIN_INSYNC_REPLICAS};
+use ottla_core::metadata::{Image, MIN_INSYNC_REPLICAS, StaticSettings};
+use ottla_core::tolerance::{self, Layout};
+use ottla_types::tolerance::Domain;
 use ottla_types::{Offset, TopicIdPartition, is_internal_topic};
 use std::collections::BTreeMap;
 
@@ -12,8 +14,9 @@ pub const MAX_FAILOVER_MS: u64 = SESSION_TIMEOUT_MS + 5_000;
 
 /// Whether the product promises that the cluster works without the rack.
 pub fn is_tolerated(image: &Image, rack: Rack) -> bool {
-    let _ = (image, rack);
-    false
+    let layout = Layout::of(image, &StaticSettings::new(), |_| true);
+    let zone = Domain::Zone { rack: Some(rack.to_owned()) };
+    tolerance::assess(&layout).risks.iter().all(|risk| risk.domain != zone)
 }
 
 /// The loss of the nodes in [`History::lost_nodes`].

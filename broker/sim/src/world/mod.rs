@@ -200,7 +200,7 @@ impl World {
         recovery::check_metadata(image)
     }
 
-    /// Succeeds if the cluster is healthy, and the controller has no voter or replica left to move.
+    /// Succeeds if the cluster is healthy, and its voters and replicas are spread over the racks.
     fn check_calm(&self) -> Result<(), String> {
         self.check_health()?;
         let history = self.history.lock();

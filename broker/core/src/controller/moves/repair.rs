@@ -34,6 +34,7 @@ impl Controller {
         self.repair_at_ms = now_ms + REPAIR_INTERVAL_MS;
         let is_enabled: bool =
             draft.image.broker_config(broker_key!(PLACEMENT_REPAIR), BrokerId::NONE, &self.config.file);
+        crate::fail_point!("skip-placement-repair", let is_enabled = false);
         if !is_enabled {
             // The intentions are kept, so the repair continues when it is enabled again.
             let running = draft.image.unfinished_plans().find(|plan| plan.name == REPAIR_PLAN);
