@@ -4,7 +4,7 @@ use super::World;
 use crate::coverage::Path;
 use crate::invariants::outage::{self, MAX_FAILOVER_MS, Outage};
 use crate::network::CLIENTS;
-use crate::scenario::{DEADLINE_MS, Rack, WORKLOAD_END_MS};
+use crate::scenario::{DEADLINE_MS, Rack, SESSION_TIMEOUT_MS, WORKLOAD_END_MS};
 use crate::system::now_ms;
 use ottla_types::BrokerId;
 use rand::{random_bool, random_range};
@@ -33,6 +33,8 @@ impl World {
         self.lose_rack(rack, DEADLINE_MS);
         if is_tolerated {
             self.await_failover(rack);
+        } else {
+            self.advance(SESSION_TIMEOUT_MS);
         }
         // The administrator creates topics meanwhile.
         self.advance(1_000 + ms / 2);
@@ -41,6 +43,10 @@ impl World {
         self.network.lock().faults.partitions.clear();
         for node in nodes {
             self.hosts.get_mut(&node)?.start_now();
+        }
+        if !is_tolerated {
+            // Without a quorum no node was fenced, so the metadata looks healthy before there is a controller.
+            self.advance(SESSION_TIMEOUT_MS);
         }
         self.advance_until(Self::check_calm);
         Some(())
