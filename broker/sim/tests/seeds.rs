@@ -29,7 +29,7 @@ fn search_for(path: &str) -> (&'static [&'static str], usize) {
     if starts_with(&["Mirror"]) {
         // A mirror run has only some of the operations, and crashes in only some states.
         (&["mirror"], 40)
-    } else if starts_with(&["RackLostAmongFaults"]) {
+    } else if starts_with(&["ShapeLarge", "RackLostAmongFaults"]) {
         (&["scaling"], 20)
     } else if starts_with(&["Shape", "Rack"]) {
         (&["racks"], 20)

@@ -47,6 +47,7 @@ impl MetadataProgress {
     }
 
     fn is_stalled(&self, config: &ControllerConfig) -> bool {
+        crate::fail_point!("lead-without-metadata", return false);
         self.stalled_ms >= config.session_timeout_ms
     }
 

@@ -42,6 +42,7 @@ impl Controller {
         if let Some(session) = self.sessions.get_mut(id).filter(|session| session.epoch == epoch) {
             session.suspicion.get_or_insert(Suspicion::new(now_ms, &self.config));
         }
+        crate::fail_point!("fence-before-reconnect", self.presume_unreachable(id));
     }
 
     /// Shortens the sessions that have not had a heartbeat yet.

@@ -34,6 +34,7 @@ impl<'a> Nodes<'a> {
             uncounted = matching(&BrokerImage::is_broker_only);
         }
         let has_racks = brokers.values().any(|broker| broker.rack.is_some());
+        crate::fail_point!("vote-without-racks", let has_racks = false);
         Self { image, brokers, uncounted, joining: joining.clone(), has_racks }
     }
 
