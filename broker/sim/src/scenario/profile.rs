@@ -58,7 +58,7 @@ impl Profile {
         (Self::round(seed) * STRIDE + index % STRIDE) ^ ((index / STRIDE) << 56)
     }
 
-    /// The share of the runs that have a [production shape](super::Shape), which costs two to four times as much.
+    /// The share of the runs that have a [production shape](super::Shape), which costs more to simulate.
     pub(super) fn production_share(self) -> f64 {
         use Profile::*;
         match self {
