@@ -22,7 +22,7 @@ use rand::{random_bool, random_range, rng};
 
 const TEMPORARY_TOPIC_PREFIX: &str = "temporary";
 const OUTAGE_TOPIC_PREFIX: &str = "outage";
-const MAX_OUTAGE_TOPICS: usize = 2;
+const MAX_OUTAGE_TOPICS: usize = 4;
 const MAX_PARTITIONS: usize = 6;
 
 pub struct Administrator {
@@ -149,11 +149,16 @@ impl Administrator {
         admin.elect_leaders(None, false).await.ok().map(drop)
     }
 
+    /// Creates one topic for each set of fenced brokers, because only some outages leave too few racks.
     async fn create_during_outage(&self, image: &Image) {
+        let fenced = image.data_brokers().filter(|broker| broker.fenced);
+        let ids: Vec<String> = fenced.map(|broker| broker.id.to_string()).collect();
+        // Before the first fault, a fenced broker is only starting.
+        let is_outage = !ids.is_empty() && now_ms() >= FAULT_PHASE_MS.start;
+        let name = format!("{OUTAGE_TOPIC_PREFIX}{}", ids.join("-"));
         let existing = image.topics().values().filter(|topic| topic.name.starts_with(OUTAGE_TOPIC_PREFIX));
-        let is_broker_down = image.data_brokers().any(|broker| broker.fenced);
-        if is_broker_down && existing.count() < MAX_OUTAGE_TOPICS {
-            self.create_topic(format!("{OUTAGE_TOPIC_PREFIX}{}", now_ms()), 2).await;
+        if is_outage && existing.count() < MAX_OUTAGE_TOPICS && image.topic_id(&name).is_none() {
+            self.create_topic(name, 1).await;
         }
     }
 
