@@ -240,11 +240,13 @@ impl Running {
         let members = self.node.quorum.membership();
         let status = self.node.quorum.status();
         let joining = controller.joining_nodes(self.node.clock.now_ms());
-        if let Some(successor) = membership::successor(&self.node.image, &status, &joining) {
+        // A broker stops joining when the controller unfences it, and the committed image shows that only later.
+        let image = controller.image();
+        if let Some(successor) = membership::successor(image, &status, &joining) {
             tracing::info!("metadata quorum: handing leadership to broker {}", successor.broker());
             return self.node.quorum.transfer_leader(successor);
         }
-        let Some(change) = membership::plan(&self.node.image, &members, &status, &joining) else { return };
+        let Some(change) = membership::plan(image, &members, &status, &joining) else { return };
         // A rejected proposal is planned again at the next tick.
         if self.node.quorum.propose_membership(change).is_ok() {
             let (what, node) = match change {
