@@ -16,7 +16,7 @@ pub struct Tolerance {
     pub risks: Vec<Risk>,
 }
 
-/// What the loss of one domain would stop for one cause.
+/// The things that the loss of one domain would stop for one cause.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Risk {
     pub domain: Domain,
