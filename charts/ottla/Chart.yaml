@@ -2,7 +2,7 @@ apiVersion: v2
 name: ottla
 description: Ottla, a replicated log for Kubernetes that speaks Kafka's protocol. The operator, and optionally a cluster with topics.
 type: application
-version: 0.4.0
+version: 0.5.0
 appVersion: "0.1.0"
 kubeVersion: ">=1.28.0-0"
 home: https://github.com/ottla/ottla

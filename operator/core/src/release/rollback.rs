@@ -3,17 +3,19 @@
 use super::{MANAGER, access, items, retain, text};
 use crate::cluster::{FeaturesStatus, ImageLevels};
 use crate::quantity::is_larger;
-use ottla_core::metadata::feature::{METADATA_VERSION, TRANSACTION_VERSION};
+use ottla_core::metadata::feature::{METADATA_VERSION, SHARE_VERSION, TRANSACTION_VERSION};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The versions of the chart whose Jobs behave differently.
+/// The versions of the chart whose Jobs or images behave differently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Chart {
     /// Up to 0.2, the Job applies the values verbatim.
     V0_2,
     /// The Job of 0.3 retains the omitted fields that protect records.
     V0_3,
+    /// The Job of 0.4 behaves like the current one, but its image reads fewer formats.
+    V0_4,
     Current,
 }
 
@@ -34,8 +36,15 @@ impl Chart {
         match version.get(..4) {
             Some("0.1." | "0.2.") => Self::V0_2,
             Some("0.3.") => Self::V0_3,
+            Some("0.4.") => Self::V0_4,
             _ => Self::Current,
         }
+    }
+
+    /// True if the chart's operator rolls out an image without checking it, and its Job judges no rollback.
+    #[must_use]
+    pub const fn lacks_checks(self) -> bool {
+        matches!(self, Self::V0_2 | Self::V0_3)
     }
 
     /// Plans the rollback of `existing` to `resource`, for which the revision may have `remove: true`.
@@ -50,14 +59,16 @@ impl Chart {
     ) -> Result<Restore, String> {
         let mut notes = Vec::new();
         match (existing, self) {
-            (Some(_), Self::Current) if is_removal => notes.push("a rollback does not delete it".to_owned()),
+            (Some(_), Self::V0_4 | Self::Current) if is_removal => {
+                notes.push("a rollback does not delete it".to_owned())
+            }
             (Some(_), _) if is_removal => return Err("the revision would delete it".to_owned()),
             (None, _) if !is_removal && !matches!(text(&resource["kind"]), "Topic" | "Group") => {
                 return Err("it was deleted, and creating it again could widen access".to_owned());
             }
             (None, _) | (_, Self::V0_2) => {}
             (Some(existing), Self::V0_3) => retain::records(&mut resource["spec"], &existing["spec"]),
-            (Some(existing), Self::Current) => {
+            (Some(existing), Self::V0_4 | Self::Current) => {
                 notes = omissions(&resource["spec"], &existing["spec"]);
                 spell_out_defaults(&mut resource["spec"], existing);
                 retain::retain_omitted(&mut resource, existing);
@@ -103,12 +114,13 @@ impl Chart {
     /// The highest feature levels of the chart's own image. Later images report theirs before a rollout.
     /// A feature that is absent, such as `share.version`, has the level 0.
     pub(crate) fn image_levels(self) -> Option<BTreeMap<String, i32>> {
-        let (metadata, transactions) = match self {
-            Self::V0_2 => (2, 0),
-            Self::V0_3 => (3, 2),
+        let levels: &[(&str, i32)] = match self {
+            Self::V0_2 => &[(METADATA_VERSION, 2), (TRANSACTION_VERSION, 0)],
+            Self::V0_3 => &[(METADATA_VERSION, 3), (TRANSACTION_VERSION, 2)],
+            Self::V0_4 => &[(METADATA_VERSION, 5), (SHARE_VERSION, 2), (TRANSACTION_VERSION, 2)],
             Self::Current => return None,
         };
-        Some([(METADATA_VERSION.to_owned(), metadata), (TRANSACTION_VERSION.to_owned(), transactions)].into())
+        Some(levels.iter().map(|(name, level)| ((*name).to_owned(), *level)).collect())
     }
 }
 

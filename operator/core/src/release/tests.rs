@@ -130,6 +130,20 @@ fn brokers_never_return_to_an_image_that_cannot_read_their_metadata() {
 }
 
 #[test]
+fn level_6_rules_out_an_unknown_image_of_chart_0_4() {
+    let objections = |level: i32| {
+        let levels = json!([
+            {"name": "ottla.metadata.version", "level": level, "supported": 6},
+            {"name": "share.version", "level": 2, "supported": 2},
+        ]);
+        let existing = json!({"status": {"features": {"levels": levels}}});
+        Chart::from_label("ottla-0.4.0").objections("Cluster", &existing, &json!({"image": "old"})).concat()
+    };
+    assert_eq!(objections(5), "");
+    assert_eq!(objections(6), "old supports ottla.metadata.version up to 5, but the cluster is at 6");
+}
+
+#[test]
 fn share_groups_rule_out_the_images_that_lack_them() {
     let objections = |level: i32| {
         let levels = json!([{"name": "share.version", "level": level, "supported": 2}]);

@@ -81,7 +81,7 @@ impl Guard {
         }
         if !revision.definitions.is_empty() {
             rehearsal.objections.extend(self.unsupported(&revision, current).await?);
-        } else if revision.chart != Chart::Current {
+        } else if revision.chart.lacks_checks() {
             anyhow::bail!("its chart is older, and its resource definitions are not part of the release");
         }
         Ok(rehearsal)

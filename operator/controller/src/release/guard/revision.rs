@@ -78,7 +78,7 @@ impl Revision {
             all.push(format!("the revision's chart does not support {}", parts.join(", ")));
         }
         // An older operator would roll out an incompatible image that this one holds back.
-        if self.chart != Chart::Current {
+        if self.chart.lacks_checks() {
             all.extend(self.chart.objections(kind, &resource.data, &resource.data["spec"]));
         }
         let (namespace, name) = (resource.namespace().unwrap_or_default(), resource.name_any());
