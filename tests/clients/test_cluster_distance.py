@@ -87,7 +87,7 @@ def test_a_killed_leader_is_replaced_without_waiting_for_a_timeout(fate, has_ded
         eventually(lambda: write_to_all(cluster, "t"), 60)
 
 
-@pytest.mark.parametrize("is_open", [pytest.param(False, id="refused", marks=pytest.mark.long), pytest.param(True, id="open")])
+@pytest.mark.parametrize("is_open", [pytest.param(False, marks=pytest.mark.long), True], ids=["refused", "open"])
 def test_a_broker_that_receives_no_metadata_leads_nothing_and_is_not_ready(is_open):
     # While the port is open, heartbeats refute the suspicion, and only the stalled log remains as evidence.
     settings = {"leader.imbalance.check.interval.seconds": 1}
