@@ -23,6 +23,7 @@ use rand::{random_bool, random_range, rng};
 const TEMPORARY_TOPIC_PREFIX: &str = "temporary";
 const OUTAGE_TOPIC_PREFIX: &str = "outage";
 const MAX_OUTAGE_TOPICS: usize = 4;
+const REPLICATION_FACTOR: i16 = 3;
 const MAX_PARTITIONS: usize = 6;
 
 pub struct Administrator {
@@ -157,8 +158,17 @@ impl Administrator {
         let is_outage = !ids.is_empty() && now_ms() >= FAULT_PHASE_MS.start;
         let name = format!("{OUTAGE_TOPIC_PREFIX}{}", ids.join("-"));
         let existing = image.topics().values().filter(|topic| topic.name.starts_with(OUTAGE_TOPIC_PREFIX));
-        if is_outage && existing.count() < MAX_OUTAGE_TOPICS && image.topic_id(&name).is_none() {
-            self.create_topic(name, 1).await;
+        if !is_outage || existing.count() >= MAX_OUTAGE_TOPICS || image.topic_id(&name).is_some() {
+            return;
+        }
+        // The controller gives up a rack only for a partition that would otherwise refuse writes.
+        self.create_topic_with_min_isr(name.clone(), 1, REPLICATION_FACTOR as usize).await;
+        // With that minimum, the cluster would tolerate the loss of no further rack.
+        let topic = &ConfigResource::topic(&name);
+        let usual = AlterOp::Set(self.scenario.min_insync_replicas.to_string());
+        let changes = &[(MIN_INSYNC_REPLICAS.to_owned(), usual)];
+        if self.image().topic_id(&name).is_some() {
+            self.until(|admin| async move { admin.alter_configs(topic, changes, false).await.is_ok() }).await;
         }
     }
 
@@ -185,9 +195,12 @@ impl Administrator {
     }
 
     pub async fn create_topic(&self, name: String, partitions: i32) {
+        self.create_topic_with_min_isr(name, partitions, self.scenario.min_insync_replicas).await;
+    }
+
+    async fn create_topic_with_min_isr(&self, name: String, partitions: i32, min_insync_replicas: usize) {
         let Some(admin) = self.connect().await else { return };
-        let mut configs =
-            vec![(MIN_INSYNC_REPLICAS.to_owned(), self.scenario.min_insync_replicas.to_string())];
+        let mut configs = vec![(MIN_INSYNC_REPLICAS.to_owned(), min_insync_replicas.to_string())];
         configs.extend(self.scenario.is_flushed.then(|| ("flush.messages".to_owned(), "1".to_owned())));
         let specific = match (&*name, self.scenario.retention) {
             (TRIMMED_TOPIC, Some(limits)) => vec![
@@ -209,7 +222,7 @@ impl Administrator {
         let topic = NewTopic {
             name,
             partitions: Some(partitions),
-            replication_factor: Some(3),
+            replication_factor: Some(REPLICATION_FACTOR),
             assignments: Vec::new(),
             configs,
         };
