@@ -79,7 +79,7 @@ pub const BUGS: &[(&str, Profile, u64)] = &[
     ("mirror-overwrites-commits", Mirror, 1),
     ("vote-without-racks", Racks, 6),
     ("skip-placement-repair", Racks, 0),
-    ("tolerance-ignores-min-isr", Racks, 12),
+    ("tolerate-every-loss", Racks, 12),
     ("fence-before-reconnect", Distance, 0),
     ("lead-without-metadata", Distance, 0),
     ("read-on-serving-thread", Overload, 0),

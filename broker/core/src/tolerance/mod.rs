@@ -100,6 +100,7 @@ impl<'a> Nodes<'a> {
 
 /// Calls `each` for everything that any loss would stop.
 fn find_stops<'a>(layout: &'a Layout, each: &mut dyn FnMut(Stop<'a>)) {
+    crate::fail_point!("tolerate-every-loss", return);
     let nodes = Nodes::of(layout);
     quorum::find_stops(layout, &nodes, each);
     partitions::find_stops(layout, &nodes, each);

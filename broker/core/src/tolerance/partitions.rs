@@ -47,7 +47,6 @@ pub(super) fn find_stops<'a>(layout: &'a Layout, nodes: &Nodes<'a>, each: &mut d
             let replicas = replicas(partition, nodes);
             // A leader does not ask for more in-sync replicas than the partition has.
             let required = topic.rules.min_insync_replicas.min(partition.replicas.len()).max(1);
-            crate::fail_point!("tolerance-ignores-min-isr", let required = 1);
             losses.clear();
             for replica in replicas.iter().filter(|replica| replica.is_in_sync) {
                 nodes.add_losses(replica.node, replica.directory, &mut losses);
