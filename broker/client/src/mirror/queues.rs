@@ -2,7 +2,7 @@
 
 use super::Filter;
 use super::groups::{has_members, is_share_group};
-use crate::{Admin, ClientError, Isolation};
+use crate::{Admin, ClientError, Isolation, OffsetSpec};
 use ottla_types::{Offset, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,18 +35,21 @@ async fn start_offsets(
 ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
     let (mut stored, mut starts) = (admin.share_group_offsets(group).await?, BTreeMap::new());
     let used: BTreeSet<_> = stored.keys().map(|at| at.topic.clone()).collect();
+    let mut added = Vec::new();
     for topic in topics.iter().filter(|topic| used.contains(*topic)) {
         for partition in 0..admin.client().topic(topic, false).await?.partitions.len() {
             let at = TopicPartition::new(topic, partition as i32);
             let refused = |error| ClientError::refused(format!("share group {group:?} in {at}"), error);
-            let start = match stored.remove(&at) {
-                Some(offset) => offset.map_err(refused)?.start_offset,
-                // A partition that was added to a topic in use starts at its first record.
-                None => Some(admin.log_range(&at, Isolation::ReadUncommitted).await?.start),
+            let Some(offset) = stored.remove(&at) else {
+                added.push(at);
+                continue;
             };
+            let start = offset.map_err(refused)?.start_offset;
             starts.extend(start.map(|start| (at, start)));
         }
     }
+    // A partition that was added to a topic in use starts at its first record.
+    starts.extend(admin.offsets(&added, OffsetSpec::Earliest, Isolation::ReadUncommitted).await?);
     Ok(starts)
 }
 

@@ -4,7 +4,7 @@ use super::{POLL_INTERVAL, Reversal, SETTLE_TIMEOUT};
 use crate::commands::mirror::target::{abbreviate, partitions};
 use crate::output::note;
 use anyhow::{bail, ensure};
-use ottla_client::Isolation;
+use ottla_client::{Isolation, OffsetSpec};
 use ottla_client::mirror::MirrorStatus;
 use ottla_client::mirror::groups::{self, Group};
 use ottla_client::mirror::queues::{self, Queue};
@@ -15,9 +15,11 @@ impl Reversal<'_> {
     /// Finds the groups that have yet to read records from before the start of the copy.
     pub(super) async fn check_backlogs(&self, status: &MirrorStatus) -> anyhow::Result<()> {
         let (groups, queues) = (self.idle_groups().await?, self.idle_queues().await?);
-        for (topic, partition) in partitions(status).filter(|it| it.1.missing_offsets > 0) {
-            let at = TopicPartition::new(topic, partition.partition);
-            let start = self.admin.log_range(&at, Isolation::ReadUncommitted).await?.start;
+        let incomplete: Vec<TopicPartition> = partitions(status)
+            .filter(|(_, partition)| partition.missing_offsets > 0)
+            .map(|(topic, partition)| TopicPartition::new(topic, partition.partition))
+            .collect();
+        for (at, start) in self.admin.offsets(&incomplete, OffsetSpec::Earliest, Isolation::ReadUncommitted).await? {
             if let Some(queue) =
                 queues.iter().find(|it| it.start_offsets.get(&at).is_some_and(|it| *it < start))
             {
