@@ -136,13 +136,13 @@ mod tests {
 
     #[test]
     fn a_too_new_api_versions_request_is_answered_in_version_0() {
-        assert_eq!(negotiate_api_versions(5), (0, ErrorCode::UnsupportedVersion));
-        assert_eq!(negotiate_api_versions(4), (4, ErrorCode::None));
+        assert_eq!(negotiate_api_versions(6), (0, ErrorCode::UnsupportedVersion));
+        assert_eq!(negotiate_api_versions(5), (5, ErrorCode::None));
         let body = api_versions_response(ErrorCode::UnsupportedVersion);
         let frame = encode_response(ApiKey::ApiVersions, 0, 1, &body).unwrap();
         let (_, mut rest) = decode_response_header(frame.slice(4..), ApiKey::ApiVersions, 0).unwrap();
         let read = ApiVersionsResponse::decode(&mut rest, 0).unwrap();
         assert_eq!(read.error_code, 35);
-        assert!(read.api_keys.iter().any(|api| api.api_key == 18 && api.max_version == 4));
+        assert!(read.api_keys.iter().any(|api| api.api_key == 18 && api.max_version == 5));
     }
 }
