@@ -173,8 +173,11 @@ impl World {
         let coordinator = coordinators(&self.history.lock().image).choose(&mut rng())?;
         let ms = (7_000 + ms).min(WORKLOAD_END_MS - now_ms());
         self.isolate(coordinator.broker, ms);
-        // Another fault would take the majority that replaces the coordinator.
-        self.advance(ms.min(FAULT_PHASE_MS.end.saturating_sub(now_ms())));
+        // With fewer than five voters, another fault would take the majority that replaces the coordinator.
+        let voters = self.history.lock().image.membership().voters.len();
+        if voters < 5 {
+            self.advance(ms.min(FAULT_PHASE_MS.end.saturating_sub(now_ms())));
+        }
         Some(())
     }
 
