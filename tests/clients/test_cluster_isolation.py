@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
 import pytest
-from confluent_kafka import Consumer, KafkaException, TopicPartition
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from test_cluster_durability import create
 from test_cluster_incidents import ottla
 from test_groups_wire import code, commit, heartbeat, is_ready, join, stable
@@ -172,6 +172,39 @@ def test_health_names_a_leader_that_is_cut_off_before_its_session_expires():
         cluster.isolated.add(number)
         status, text = ottla(cluster.brokers[first], "cluster", "health")
         assert status == 1 and f"broker {number} has stale metadata" in text, text
+
+
+def test_clients_that_know_only_an_isolated_leader_find_its_successor(cluster):
+    first, second, number = roles(cluster)
+    victim = cluster.brokers[number]
+    create(cluster, [number, first, second])
+    producer = Producer({"bootstrap.servers": victim.bootstrap})
+    consumer = Consumer({"bootstrap.servers": victim.bootstrap, "group.id": "g", "enable.auto.commit": False})
+    with contextlib.closing(consumer):
+        consumer.assign([TopicPartition("t", 0, 0)])
+        producer.produce("t", b"before")
+        assert producer.flush(30) == 0
+        assert eventually(lambda: consumer.poll(0.1), 30).value() == b"before"
+        isolate(cluster, number)
+        failures = []
+        producer.produce("t", b"after", on_delivery=lambda error, _: failures.append(error))
+        assert (producer.flush(60), failures) == (0, [None])
+        assert eventually(lambda: consumer.poll(0.1), 60).value() == b"after"
+    status, text = ottla(victim, "cluster", "health")
+    assert status == 1 and "the bootstrap broker is cut off from the active controller" in text, text
+
+
+def test_without_a_quorum_stored_records_stay_readable(cluster):
+    number, second, third = roles(cluster)
+    create(cluster, [number, second, third])
+    with cluster.brokers[number].wire() as wire:
+        assert code(eventually(lambda: produce(wire, "t", batches.batch([b"stored"])))) == "NONE"
+    cluster.isolated.update(cluster.brokers)
+    eventually(lambda: "controller session expired" in cluster.brokers[number].output(500), 30)
+    consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "g", "enable.auto.commit": False})
+    with contextlib.closing(consumer):
+        consumer.assign([TopicPartition("t", 0, 0)])
+        assert eventually(lambda: consumer.poll(0.1), 30).value() == b"stored"
 
 
 CHANGES = [

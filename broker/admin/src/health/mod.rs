@@ -62,9 +62,7 @@ pub async fn check(admin: Admin, max_lag_seconds: u32) -> Result<Findings, Clien
     if let MetadataState::NoQuorum(reason) | MetadataState::Unconfirmed(reason) =
         admin.check_metadata().await?
     {
-        let next =
-            "start the missing brokers or repair the network between them, then `ottla cluster quorum`";
-        return Ok(problem("the cluster has no active controller", reason, next).into());
+        return Ok(without_controller(&admin, reason).await.into());
     }
     let status = admin.cluster_status().await?;
     let mut problems: Vec<Problem> =
@@ -110,11 +108,32 @@ pub async fn check(admin: Admin, max_lag_seconds: u32) -> Result<Findings, Clien
     let notices = unchecked.into_iter().chain(notices(&reports)).collect();
     let mut findings = Findings { problems, notices, ..Findings::default() };
     findings.add_tolerance(admin.tolerance().await);
-    findings.notices.extend(placement::uneven_leaders(&admin, &status).await);
+    findings.notices.extend(placement::assignments(&admin, &status).await.unwrap_or_else(|error| {
+        Some(problem("the assignments cannot be checked", error.to_string(), "`ottla cluster rebalance`"))
+    }));
     findings
         .notices
         .extend(reports.iter().filter_map(|(id, report)| placement::uneven_directories(*id, report)));
     Ok(findings)
+}
+
+/// The broker that was asked may be the only one without a controller, as when its zone is cut off.
+async fn without_controller(admin: &Admin, reason: String) -> Problem {
+    let ask = |id| {
+        let admin = admin.clone();
+        async move { (id, admin.check_metadata_of(id).await) }
+    };
+    let mut answers: JoinSet<_> = admin.client().broker_ids().await.into_iter().flatten().map(ask).collect();
+    while let Ok(Some(answer)) = tokio::time::timeout(SETTLE_TIME, answers.join_next()).await {
+        if let Ok((id, Ok(MetadataState::Current))) = answer {
+            let next = format!(
+                "repair the network between the brokers; to check the rest, use broker {id} as --bootstrap"
+            );
+            return problem("the bootstrap broker is cut off from the active controller", reason, next);
+        }
+    }
+    let next = "start the missing brokers or repair the network between them, then `ottla cluster quorum`";
+    problem("the cluster has no active controller", reason, next)
 }
 
 fn stuck_mirror(mirror: &MirrorStatus) -> Option<Problem> {

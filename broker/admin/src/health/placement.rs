@@ -4,8 +4,11 @@ use super::{Findings, Problem, problem};
 use crate::text::ids;
 use ottla_client::tolerance::Tolerance;
 use ottla_client::{Admin, BrokerReport, BrokerStatus, ClientError, ClusterStatus};
-use ottla_core::placement::overloaded;
+use ottla_core::diagnostics::Examples;
+use ottla_core::placement::{is_allowed, overloaded};
 use ottla_core::tolerance;
+
+const REBALANCE: &str = "`ottla cluster rebalance --execute`";
 
 impl Findings {
     /// Sorts the findings about the cluster's tolerance by their urgency.
@@ -43,21 +46,44 @@ fn missing_racks(tolerance: &Tolerance) -> Option<Problem> {
     ))
 }
 
+/// Notes the assignments that a rebalancing would improve.
+pub(super) async fn assignments(
+    admin: &Admin,
+    status: &ClusterStatus,
+) -> Result<Option<Problem>, ClientError> {
+    let mut restricted = admin.topic_rules().await?.unwrap_or_default();
+    restricted.retain(|_, rules| !rules.racks.is_empty());
+    // The leaders may be uneven on purpose if topics must stay in some racks.
+    if restricted.is_empty() {
+        return Ok(uneven_leaders(status));
+    }
+    let rack_of = |id: i32| status.brokers.iter().find(|broker| broker.id == id)?.rack.as_deref();
+    let mut outside = Examples::default();
+    for topic in admin.list_topics().await? {
+        let Some(rules) = restricted.get(&topic.name) else { continue };
+        let mut replicas = topic.partitions.iter().flat_map(|partition| &partition.replicas);
+        if replicas.any(|id| !is_allowed(&rules.racks, rack_of(*id))) {
+            outside.add(|| topic.name.clone());
+        }
+    }
+    let notice =
+        || problem("topics have replicas outside their allowed racks", outside.to_string(), REBALANCE);
+    Ok((outside != Examples::default()).then(notice))
+}
+
 /// Notes a broker that far more partitions prefer as their leader than others.
-pub(super) async fn uneven_leaders(admin: &Admin, status: &ClusterStatus) -> Option<Problem> {
+fn uneven_leaders(status: &ClusterStatus) -> Option<Problem> {
     let brokers: Vec<&BrokerStatus> = status.brokers.iter().filter(|broker| !broker.cordoned).collect();
-    let counts: Vec<usize> = brokers.iter().map(|broker| broker.preferred_leaders).collect();
-    let busiest = brokers[overloaded(&counts)?];
-    // A rebalancing cannot even out the leaders during an outage, or if topics must stay in some racks.
-    let rules = admin.topic_rules().await.ok().flatten();
-    let has_restrictions = rules.iter().flat_map(|rules| rules.values()).any(|rules| !rules.racks.is_empty());
-    if has_restrictions || brokers.iter().any(|broker| broker.fenced) {
+    // A rebalancing cannot even out the leaders during an outage.
+    if brokers.iter().any(|broker| broker.fenced) {
         return None;
     }
+    let counts: Vec<usize> = brokers.iter().map(|broker| broker.preferred_leaders).collect();
+    let busiest = brokers[overloaded(&counts)?];
     Some(problem(
         "the preferred leaders are uneven",
         format!("broker {} has {} of {}", busiest.id, busiest.preferred_leaders, status.partitions.total),
-        "`ottla cluster rebalance --execute`",
+        REBALANCE,
     ))
 }
 

@@ -46,6 +46,15 @@ impl Admin {
         }
     }
 
+    /// Like [`Admin::check_metadata`], for the broker with this id.
+    pub async fn check_metadata_of(&self, broker: i32) -> Result<MetadataState, ClientError> {
+        let what = format!("the state of the metadata of broker {broker}");
+        match self.ask_broker(broker, &what, AdminRequest::CheckMetadata {}).await? {
+            AdminResponse::Metadata(state) => Ok(state),
+            other => Err(unexpected(&what, &other)),
+        }
+    }
+
     /// Reports on one broker's disks, followers and groups. Apache Kafka and older Ottla versions do not
     /// support this request.
     pub async fn broker_report(&self, broker: i32) -> Result<BrokerReport, ClientError> {

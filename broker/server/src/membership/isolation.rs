@@ -2,11 +2,13 @@
 //!
 //! A leader that is partitioned from the other brokers but not from its clients would keep accepting records
 //! that can never be replicated, long after it was replaced. So once no heartbeat has been acknowledged for
-//! `broker.session.timeout.ms`, producers get an error that makes them refresh their metadata. The same holds
+//! `broker.session.timeout.ms`, producers, and consumers that have read everything, get an error that makes them
+//! refresh their metadata. The same holds
 //! as soon as the reply to a heartbeat reveals a fencing that the broker's metadata lacks.
 
 use crate::replicas::Partition;
-use ottla_types::ErrorCode;
+use crate::replicas::read::Reader;
+use ottla_types::{ErrorCode, Offset};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -72,6 +74,29 @@ impl Isolation {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         Ok(())
+    }
+
+    /// Refuses to let a consumer wait for records that may be written to a new leader. Stored records stay readable.
+    pub fn check_fetch(
+        &self,
+        replica: &Partition,
+        reader: Reader,
+        fetch_offset: Offset,
+    ) -> Result<(), ErrorCode> {
+        if !self.is_isolated() {
+            return Ok(());
+        }
+        // The read itself reports a replica that is hung or offline.
+        let Some(state) = replica.lock_unless_hung() else { return Ok(()) };
+        if state.leader().is_ok_and(|leader| leader.isr().len() == 1) {
+            return Ok(());
+        }
+        let high_watermark = state.high_watermark();
+        let readable_end = match (reader, state.log()) {
+            (Reader::CommittedConsumer, Ok(mut log)) => log.last_stable_offset(high_watermark),
+            _ => high_watermark,
+        };
+        if fetch_offset >= readable_end { Err(ErrorCode::NotLeaderOrFollower) } else { Ok(()) }
     }
 }
 

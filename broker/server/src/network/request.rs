@@ -63,6 +63,8 @@ pub struct ConnectionInfo {
     pub sampler: Mutex<Sampler>,
     pub throttle: Throttle,
     pub(crate) grants: Grants,
+    /// A write or a fetch was refused because the broker is cut off from the controller.
+    pub(crate) was_turned_away: AtomicBool,
     principal: OnceLock<Principal>,
     pub(super) sasl: OnceLock<Box<SaslState>>,
     is_broker: AtomicBool,
@@ -87,6 +89,7 @@ impl ConnectionInfo {
             sampler: Mutex::default(),
             throttle: Throttle::default(),
             grants: Grants::default(),
+            was_turned_away: AtomicBool::new(false),
             principal: OnceLock::new(),
             sasl: OnceLock::new(),
             is_broker: AtomicBool::new(false),

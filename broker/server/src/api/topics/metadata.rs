@@ -29,6 +29,13 @@ pub async fn handle_unless_outdated(context: &Context, request: MetadataRequest)
         let reason = "this broker is fenced and its metadata is out of date; ask another broker";
         return context.refuse_by_closing(ErrorCode::BrokerNotAvailable, reason);
     }
+    // This broker would only name itself as the leader again, and a client keeps asking where it has a connection.
+    // Other connections get an answer, because without any quorum no broker has a better one.
+    if context.broker.registration.isolation.is_isolated() && context.connection.was_turned_away.load(Acquire)
+    {
+        let reason = "this broker is cut off from the controller; ask another broker";
+        return context.refuse_by_closing(ErrorCode::BrokerNotAvailable, reason);
+    }
     context.reply(&handle(context, request).await)
 }
 

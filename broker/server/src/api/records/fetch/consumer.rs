@@ -15,6 +15,7 @@ use ottla_core::metadata::Image;
 use ottla_types::acl::Operation;
 use ottla_types::{BrokerId, ErrorCode};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
 const ANY_REPLICA_FROM: i16 = 11;
@@ -32,6 +33,7 @@ struct Progress {
 struct Scan {
     metadata_offset: u64,
     is_stale: bool,
+    is_isolated: bool,
     connection: u64,
     reader: Reader,
     period: u64,
@@ -66,6 +68,7 @@ pub(super) async fn read(
     let scan = Scan {
         metadata_offset,
         is_stale: context.broker.registration.is_stale(&context.image()),
+        is_isolated: context.broker.registration.isolation.is_isolated(),
         connection: context.connection.id,
         reader,
         period: now_ms / FULL_SCAN_INTERVAL_MS,
@@ -113,6 +116,14 @@ impl ConsumerFetch<'_> {
             let (_, key, position) = session.at_rank(rank);
             let replica =
                 access.check(&key.topic).and(current).and_then(|()| context.replica_of(&image, key));
+            let replica = replica.and_then(|replica| {
+                let isolation = &context.broker.registration.isolation;
+                if let Err(error) = isolation.check_fetch(&replica, self.reader, position.fetch_offset) {
+                    context.connection.was_turned_away.store(true, Ordering::Release);
+                    return Err(error);
+                }
+                Ok(replica)
+            });
             let preferred = match &replica {
                 Ok(replica) if !rack_replicas.is_empty() => {
                     replica.preferred_read_replica(&rack_replicas, position.fetch_offset)

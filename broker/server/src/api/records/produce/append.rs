@@ -13,7 +13,7 @@ use ottla_records::validate::{self, Validated};
 use ottla_storage::{AppendError, AppendOrigin, Verification, VerificationGuard};
 use ottla_types::{ErrorCode, TopicId, is_internal_topic};
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Relaxed, Release};
 use tokio::time::Instant;
 
 const ZSTD_FROM: i16 = 7;
@@ -227,6 +227,7 @@ fn validate(
     }
     let batch = validate::sole_batch(records)?;
     if let Err(code) = context.broker.registration.isolation.check_append(replica) {
+        context.connection.was_turned_away.store(true, Release);
         return Err(replica.refuse(&batch.header, code, now));
     }
     if batch.header.compression() == Compression::Zstd && context.version < ZSTD_FROM {
