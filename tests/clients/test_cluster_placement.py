@@ -94,7 +94,13 @@ def test_a_chosen_assignment_is_only_reported_and_the_remedies_repair_it(cluster
     summary = "the cluster would not survive the loss of zone a, because replicas are assigned to too few zones"
     assert remedies(cluster, "notices")[summary] == "`ottla cluster rebalance --execute`"
 
+    cluster.create("late", 6, 1)
+    with cluster.anyone() as wire:
+        assert alter_config(wire, 2, "late", {"ottla.placement.racks": "a"})["ErrorCode"] == 0
+    eventually(lambda: "topics have replicas outside their allowed racks" in remedies(cluster, "notices"))
+
     ottla(cluster, "rebalance", "--execute")
+    eventually(lambda: racks_of(cluster, "late") == {"a"})
     eventually(lambda: (racks_of(cluster, "chosen"), racks_of(cluster, "pinned")) == ({"abc"}, {"c"}))
     code, text = ottla(cluster, "drain", "3", "6", "--execute", check=False)
     assert (code, "to which a topic is restricted" in text) == (1, True), text

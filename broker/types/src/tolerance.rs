@@ -173,10 +173,12 @@ impl Cause {
                  false, run `ottla cluster rebalance --execute`"
             }
             Self::Assignment => "`ottla cluster rebalance --execute`",
-            Self::Degraded => "start the missing brokers, and wait until they are in sync",
+            Self::Degraded => {
+                "start the missing brokers or repair their disks, and wait until they are in sync"
+            }
             Self::TooFewZones => {
-                "for production, run brokers in three zones; each zone may hold only the replicas that \
-                 min.insync.replicas can spare"
+                "for production, use at least three zones; a zone may hold only the replicas that \
+                 min.insync.replicas can spare, so some topics need more zones or other settings"
             }
             Self::TooFewBrokers => {
                 "for production, run at least three brokers, and more than min.insync.replicas"

@@ -122,7 +122,7 @@ impl Controller {
             super::share_configs::check(&draft.image, &self.config.file, key, value)?;
             validate_configs::check_listener(&draft.image, key)?;
             self.check_mirror_setting(key)?;
-            self.check_placement_setting(key, value)?;
+            self.check_placement_setting(&resource.name, key, value)?;
         }
         if resource.kind == ConfigResourceKind::Group {
             group_configs::check(&draft.image, &self.config.file, &resource.name, after)?;

@@ -140,6 +140,11 @@ fn spread_all(fleet: &mut Fleet) {
 }
 
 fn move_into_allowed_racks(fleet: &mut Fleet, set: usize) {
+    // Moving only some replicas would crowd the allowed racks, and still not meet the restriction.
+    let is_inside = fleet.sets[set].iter().all(|&member| fleet.allows(set, member));
+    if is_inside || fleet.open().filter(|&broker| fleet.allows(set, broker)).count() < fleet.sets[set].len() {
+        return;
+    }
     for member in fleet.sets[set].clone() {
         if fleet.is_open(member)
             && !fleet.allows(set, member)

@@ -4,6 +4,7 @@ use crate::metadata::record::Preference;
 use crate::metadata::{BrokerImage, Image, MIN_INSYNC_REPLICAS, PartitionImage, StaticSettings, TopicImage};
 use ottla_types::tolerance::TopicRules;
 use ottla_types::{BrokerId, DirectoryId, TopicIdPartition, topic_key};
+use std::collections::BTreeSet;
 
 /// A cluster, reduced to what decides its tolerance.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -121,6 +122,20 @@ impl Layout {
                 .collect(),
         });
         Self { nodes, lost_voters, topics: topics.collect() }
+    }
+
+    /// Counts the replicas in `full` directories as out of sync. The replica of an idle partition stays in the ISR
+    /// there, but cannot acknowledge the next write.
+    #[must_use]
+    pub fn with_full_directories(mut self, full: &BTreeSet<DirectoryId>) -> Self {
+        for partition in self.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            for (broker, directory) in partition.replicas.iter().zip(&partition.directories) {
+                if full.contains(directory) {
+                    partition.isr.retain(|member| member != broker);
+                }
+            }
+        }
+        self
     }
 }
 

@@ -144,6 +144,16 @@ fn a_disk_takes_its_own_replicas_and_the_metadata_disk_takes_all() {
 }
 
 #[test]
+fn a_replica_on_a_full_disk_cannot_be_relied_on() {
+    let disks = [1, 2, 3].map(|id| DirectoryId(Uuid::from_u128(100 + id)));
+    let mut layout = cluster("---", &[1, 2, 3]);
+    layout.topics = vec![topic("t", 2, &[&[1, 2, 3]])];
+    layout.topics[0].partitions[0].directories = disks.to_vec();
+    let layout = layout.with_full_directories(&[disks[2]].into());
+    assert_eq!(risks(&assess(&layout)), ["broker 1 degraded 0 0 1", "broker 2 degraded 0 0 1"]);
+}
+
+#[test]
 fn a_hidden_topic_is_counted_but_not_named() {
     let mut layout = cluster("---", &[1, 2, 3]);
     layout.topics = vec![topic("open", 1, &[&[1]]), Topic { is_hidden: true, ..topic("secret", 1, &[&[1]]) }];

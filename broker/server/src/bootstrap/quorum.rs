@@ -198,6 +198,7 @@ pub async fn start(
         transport: Box::new(transport),
         publisher,
         leader,
+        full_directories: metadata.full_directories.clone(),
         tick_ms,
     };
     let (report, failed) = tokio::sync::oneshot::channel();

@@ -20,8 +20,9 @@ use node::Event;
 use ottla_core::metadata::{Image, NodeId};
 use ottla_core::quota::Limits;
 use ottla_core::recovery::Generation;
-use ottla_types::BrokerId;
+use ottla_types::{BrokerId, DirectoryId};
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use tokio::sync::watch;
@@ -50,6 +51,8 @@ pub struct Metadata {
     peers: Option<Arc<Peers>>,
     /// The start of the step that the publisher is applying to the replicas.
     pub applying_since: Mutex<Option<tokio::time::Instant>>,
+    /// The full log directories of all brokers, as last seen while this broker was the active controller.
+    pub full_directories: Arc<Mutex<BTreeSet<DirectoryId>>>,
     /// Present from the start of the node until the logs are reported.
     loaded_logs: Mutex<Option<log_report::LoadedLogs>>,
 }
@@ -73,6 +76,7 @@ impl Metadata {
             peers,
             loaded_logs: Mutex::default(),
             applying_since: Mutex::default(),
+            full_directories: Arc::default(),
         })
     }
 

@@ -131,6 +131,9 @@ impl BrokerHealth {
                 }
             }
         }
+        let full_directories = self.metadata.full_directories.lock().clone();
+        let layout = Layout::of(&image, &self.config.static_settings, |_| false)
+            .with_full_directories(&full_directories);
         ControllerSample {
             // The bound drops the least severe states first.
             unhealthy: unhealthy.into_iter().rev().take(self.config.metrics_topics_max).collect(),
@@ -139,7 +142,7 @@ impl BrokerHealth {
             is_fenced: image.brokers().values().map(|other| (other.id, other.fenced)).collect(),
             voters: image.membership().voters.len(),
             topics: image.topics().len(),
-            tolerance: tolerance::assess(&Layout::of(&image, &self.config.static_settings, |_| false)),
+            tolerance: tolerance::assess(&layout),
             partitions: partitions().count(),
             offline_partitions: partitions().filter(|partition| partition.leader.is_none()).count(),
         }

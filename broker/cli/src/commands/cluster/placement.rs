@@ -1,5 +1,6 @@
 //! Reads the placement of replicas, on which the plans of the CLI are based.
 
+use crate::output::{count, note};
 use anyhow::bail;
 use ottla_client::Admin;
 use ottla_core::placement::{AllowedRacks, Availability, Broker};
@@ -47,6 +48,13 @@ impl Placement {
             current.partitions.push(at);
             current.replicas.push(replicas);
             current.removing.push(removing);
+        }
+        let hidden = status.partitions.total.saturating_sub(current.partitions.len());
+        if topics.is_empty() && hidden > 0 {
+            note!(
+                "warning: the plan leaves out {} of topics that you may not describe",
+                count(hidden, "partition")
+            );
         }
         Ok(current)
     }

@@ -343,6 +343,12 @@ fn no_request_gives_a_replica_to_a_broker_outside_the_allowed_racks() {
     zoned.grow("t", 4);
     assert_eq!(zoned.racks(zoned.sets().concat()), ["a".to_owned(), "b".to_owned()].into());
 
+    zoned.create("free", 1, 3, &[]).unwrap();
+    let too_narrow = [(PLACEMENT_RACKS.to_owned(), "a".to_owned())].into();
+    let refused =
+        zoned.controller.store(&mut zoned.controller.draft(), &ConfigResource::topic("free"), &too_narrow);
+    assert_eq!(refused.unwrap_err().code, ErrorCode::InvalidConfig);
+
     let before = zoned.image().clone();
     assert!(matches!(zoned.send(one_move("p", "t", &[1, 3])), Reply::MovePlan(Err(_))));
     let moves = vec![(TopicPartition::new("t", 0), Some(ids(&[1, 3])))];

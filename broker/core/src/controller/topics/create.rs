@@ -55,7 +55,7 @@ impl Controller {
             validate_configs::check(ConfigResourceKind::Topic, &topic.name, key, value)?;
             crate::controller::share_configs::check(&self.image, &self.config.file, key, value)?;
             self.check_mirror_setting(key)?;
-            self.check_placement_setting(key, value)?;
+            self.check_placement_setting(&topic.name, key, value)?;
         }
         let sets = self.replica_sets(&draft.image, topic, *remaining)?;
         if !ottla_types::is_internal_topic(&topic.name) {

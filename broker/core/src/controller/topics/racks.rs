@@ -16,9 +16,10 @@ pub fn parse(value: Option<&str>) -> Vec<String> {
 }
 
 impl Controller {
-    /// Refuses a restriction that older brokers would ignore, or that no broker satisfies.
+    /// Refuses a restriction that older brokers would ignore, or whose racks cannot hold the replicas of `topic`.
     pub(in crate::controller) fn check_placement_setting(
         &self,
+        topic: &str,
         key: &str,
         value: &str,
     ) -> Result<(), ApiError> {
@@ -28,11 +29,19 @@ impl Controller {
         self.require_metadata_version(feature::PLACEMENT, key)
             .map_err(|error| ApiError { code: ErrorCode::InvalidConfig, ..error })?;
         let allowed = parse(Some(value));
-        if self.image.data_brokers().any(|broker| placement::is_allowed(&allowed, broker.rack.as_deref())) {
+        let brokers = self
+            .image
+            .data_brokers()
+            .filter(|broker| placement::is_allowed(&allowed, broker.rack.as_deref()))
+            .count();
+        let partitions = self.image.topic_by_name(topic).into_iter().flat_map(|topic| &topic.partitions);
+        let replicas = partitions.map(|partition| partition.target_replicas().len()).max().unwrap_or(1);
+        if allowed.is_empty() || brokers >= replicas {
             return Ok(());
         }
         Err(invalid(format!(
-            "Invalid value {value} for configuration {key}: No broker is in any of these racks."
+            "Invalid value {value} for configuration {key}: These racks have {brokers} broker(s), and the topic \
+             needs at least {replicas}."
         )))
     }
 }

@@ -24,8 +24,10 @@ use ottla_core::quorum::{
 };
 use ottla_core::recovery::{Generation, LogSummary};
 use ottla_storage::MetadataLog;
-use ottla_types::{BrokerId, ErrorCode};
+use ottla_types::{BrokerId, DirectoryId, ErrorCode};
+use parking_lot::Mutex;
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::{oneshot, watch};
@@ -81,6 +83,8 @@ pub struct Node {
     pub publisher: Publisher,
     /// Announces leader changes to the rest of the broker.
     pub leader: watch::Sender<QuorumLeader>,
+    /// Shares the controller's knowledge of full disks with the metrics.
+    pub full_directories: Arc<Mutex<BTreeSet<DirectoryId>>>,
     /// The interval between Raft ticks.
     pub tick_ms: u64,
 }
@@ -180,6 +184,9 @@ impl Running {
             self.node.quorum.tick();
             self.connect_to_voters();
             self.fence_stalled_brokers(now);
+            if let Some(controller) = &self.controller {
+                *self.node.full_directories.lock() = controller.full_directories();
+            }
             self.next_tick_ms = (self.next_tick_ms + self.node.tick_ms).max(now);
             self.plan_due = true;
         }

@@ -4,10 +4,10 @@ use super::{POLL_INTERVAL, Reversal, SETTLE_TIMEOUT};
 use crate::commands::mirror::target::{abbreviate, partitions};
 use crate::output::note;
 use anyhow::{bail, ensure};
-use ottla_client::{Isolation, OffsetSpec};
 use ottla_client::mirror::MirrorStatus;
 use ottla_client::mirror::groups::{self, Group};
 use ottla_client::mirror::queues::{self, Queue};
+use ottla_client::{Isolation, OffsetSpec};
 use ottla_types::TopicPartition;
 use std::time::Instant;
 
@@ -19,7 +19,9 @@ impl Reversal<'_> {
             .filter(|(_, partition)| partition.missing_offsets > 0)
             .map(|(topic, partition)| TopicPartition::new(topic, partition.partition))
             .collect();
-        for (at, start) in self.admin.offsets(&incomplete, OffsetSpec::Earliest, Isolation::ReadUncommitted).await? {
+        for (at, start) in
+            self.admin.offsets(&incomplete, OffsetSpec::Earliest, Isolation::ReadUncommitted).await?
+        {
             if let Some(queue) =
                 queues.iter().find(|it| it.start_offsets.get(&at).is_some_and(|it| *it < start))
             {

@@ -198,7 +198,9 @@ async fn submit(context: &Context, request: AdminRequest, command: Request) -> A
         (Err(code), _) => return failed(code, "no active controller has answered".to_owned()),
     };
     match (reply, request) {
-        (Reply::Sessions(_), AdminRequest::DescribeTolerance {}) => tolerance::describe(context),
+        (Reply::Sessions(sessions), AdminRequest::DescribeTolerance {}) => {
+            tolerance::describe(context, &sessions)
+        }
         (Reply::Sessions(_), AdminRequest::DescribeTopicRules {}) => tolerance::topic_rules(context),
         (Reply::Sessions(sessions), _) => {
             let controller = context.broker.metadata.controller();

@@ -2,6 +2,7 @@
 
 use crate::api::Context;
 use crate::process::blocking;
+use ottla_core::controller::BrokerSession;
 use ottla_core::metadata::Image;
 use ottla_core::tolerance::{self, Layout};
 use ottla_protocol::cluster_admin::AdminResponse;
@@ -9,10 +10,14 @@ use ottla_protocol::cluster_admin::AdminResponse;
 /// From this size on, a pass over the partitions takes too long for a network thread.
 const MANY_PARTITIONS: usize = 1_000;
 
-pub(super) fn describe(context: &Context) -> AdminResponse {
+pub(super) fn describe(context: &Context, sessions: &[BrokerSession]) -> AdminResponse {
     let image = context.image();
     let file = &context.broker.config.static_settings;
-    let assess = || tolerance::assess(&Layout::of(&image, file, |topic| context.may_describe_topic(topic)));
+    let full = sessions.iter().flat_map(|session| session.full_directories.iter().copied()).collect();
+    let assess = || {
+        let layout = Layout::of(&image, file, |topic| context.may_describe_topic(topic));
+        tolerance::assess(&layout.with_full_directories(&full))
+    };
     AdminResponse::Tolerance(blocking::run_if(is_large(&image), assess))
 }
 
