@@ -4,11 +4,12 @@ import collections
 import json
 
 import pytest
+from test_cluster_control import ottla
+from test_groups_metrics import scrape
+
 from harness.cluster import Cluster
 from harness.waiting import eventually
 from harness.wire import alter_config, create_topic
-from test_cluster_control import ottla
-from test_groups_metrics import scrape
 
 pytestmark = [pytest.mark.ottla_only("Ottla's own placement and health check"), pytest.mark.timeout(240)]
 
@@ -52,6 +53,11 @@ def create(cluster, topic, partitions, configs):
         assert create_topic(wire, topic, partitions, configs, 3)["ErrorCode"] == 0
 
 
+def assign(cluster, topic, brokers):
+    """Creates a topic of 30 partitions that all have these replicas."""
+    cluster.create(topic, -1, -1, assignments=[{"PartitionIndex": index, "BrokerIds": brokers} for index in range(30)])
+
+
 def enable_repair(cluster, value):
     with cluster.anyone() as wire:
         assert alter_config(wire, BROKER, "", {"ottla.placement.repair.enable": value})["ErrorCode"] == 0
@@ -72,8 +78,10 @@ def test_topics_that_are_created_while_a_rack_is_down_end_up_in_every_rack(clust
     for number in (3, 6):
         cluster.brokers[number].restart()
 
-    eventually(lambda: [summary.split("because ")[-1] for summary in remedies(cluster, "problems")] == ["an outage forced replicas into too few zones"], 60)
-    at_risk = [name for broker in cluster.brokers.values() for name in scrape(broker) if name.startswith("ottla_failure_domain_at_risk")]
+    cause = "an outage forced replicas into too few zones"
+    eventually(lambda: [summary.split("because ")[-1] for summary in remedies(cluster, "problems")] == [cause], 60)
+    series = [name for broker in cluster.brokers.values() for name in scrape(broker)]
+    at_risk = [name for name in series if name.startswith("ottla_failure_domain_at_risk")]
     assert any('kind="zone"' in name and 'cause="displaced"' in name for name in at_risk), at_risk
 
     enable_repair(cluster, None)
@@ -85,7 +93,7 @@ def test_topics_that_are_created_while_a_rack_is_down_end_up_in_every_rack(clust
 
 
 def test_a_chosen_assignment_is_only_reported_and_the_remedies_repair_it(cluster):
-    cluster.create("chosen", -1, -1, assignments=[{"PartitionIndex": index, "BrokerIds": [1, 4, 2]} for index in range(30)])
+    assign(cluster, "chosen", [1, 4, 2])
     cluster.create("pinned", 4, 1, {"ottla.placement.racks": "c"})
     report = health(cluster)
     assert report["healthy"]
@@ -109,7 +117,7 @@ def test_a_chosen_assignment_is_only_reported_and_the_remedies_repair_it(cluster
 
 def test_uneven_leaders_and_an_added_disk_are_noted_with_commands_that_even_them_out():
     with Cluster() as cluster:
-        cluster.create("t", -1, -1, assignments=[{"PartitionIndex": index, "BrokerIds": [1, 2, 3]} for index in range(30)])
+        assign(cluster, "t", [1, 2, 3])
         grown = cluster.brokers[3]
         grown.stop()
         grown.settings["log.dirs"] = f"{grown.data_dirs[0]},{grown.folder}/added"
