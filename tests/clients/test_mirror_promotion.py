@@ -15,9 +15,9 @@ pytestmark = pytest.mark.ottla_only("Kafka has no mirrors")
 PRODUCER_ID = 1_000_000
 
 
-def write(cluster, values):
-    """Each call begins the sequences of one producer id again, as a producer of another cluster would."""
-    for sequence, value in enumerate(values):
+def write(cluster, values, first_sequence=0):
+    """By default the sequences of one producer id begin again, as those of another cluster's producer would."""
+    for sequence, value in enumerate(values, first_sequence):
         at.write(cluster, "t", value, producer=(PRODUCER_ID, 0, sequence))
 
 
@@ -108,7 +108,8 @@ def test_drills_switches_and_a_failback_take_no_offset(source, mirror, tmp_path_
         write(standby.target, values)
     mirror.wait_copied("t")
     mirror.stop("t")
-    write(east, "LOST")
+    write(east, "LOST", first_sequence=len("fg"))
+    assert_holds_only(east, "abcdefgLOST")
     write(west, "hi")
     back.start("t", existing="truncate").assert_equal("t")
     back.promote("t")
