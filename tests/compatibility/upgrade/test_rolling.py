@@ -2,6 +2,7 @@
 
 import functools
 import itertools
+import signal
 from contextlib import ExitStack
 
 import pytest
@@ -51,8 +52,8 @@ class Roll:
 
         eventually(is_settled, 120, pause=0.2)
 
-    def controller(self):
-        with self.cluster.anyone() as wire:
+    def controller(self, asked_broker=None):
+        with asked_broker.wire() if asked_broker else self.cluster.anyone() as wire:
             asked = [{"TopicName": "__cluster_metadata", "Partitions": [{"PartitionIndex": 0}]}]
             quorum = succeed(wire.call("DescribeQuorum", {"Topics": asked}, 1)["Topics"][0]["Partitions"])[0]
         return self.cluster.brokers[quorum["LeaderId"]]
@@ -68,12 +69,20 @@ class Roll:
         self.settle()
 
     def elect_controller_of(self, executable):
-        """A controller that stops prefers one successor, so later attempts kill it and leave the choice to chance."""
+        """The successor of a stopped or killed controller is predictable, so later attempts suspend it first."""
         for attempt in range(MAX_ELECTIONS):
             if (controller := eventually(self.controller)).executable == executable:
                 return controller
+            if attempt > 0:
+                self.suspend_until_replaced(controller)
             self.restart(controller, controller.executable, is_killed=attempt > 0)
         raise AssertionError(f"no broker of {executable} became the controller")
+
+    def suspend_until_replaced(self, controller):
+        """Its connections stay open, so the random election timeouts choose the successor."""
+        other = next(broker for broker in self.cluster.brokers.values() if broker is not controller)
+        controller.signal(signal.SIGSTOP)
+        eventually(lambda: self.controller(other) is not controller, 120)
 
     def wait_for_progress(self):
         before = [(numbers, len(numbers)) for numbers in self.ledger.acknowledged.values()]
