@@ -79,7 +79,7 @@ class Roll:
         raise AssertionError(f"no broker of {executable} became the controller")
 
     def suspend_until_replaced(self, controller):
-        """Its connections stay open, so the random election timeouts choose the successor."""
+        """The connections of a suspended controller stay open, so the random election timeouts choose the successor."""
         other = next(broker for broker in self.cluster.brokers.values() if broker is not controller)
         controller.signal(signal.SIGSTOP)
         eventually(lambda: self.controller(other) is not controller, 120)
