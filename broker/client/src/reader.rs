@@ -17,8 +17,15 @@ use std::time::Duration;
 /// The last Fetch version that identifies topics by name.
 const FETCH_VERSION: i16 = 12;
 const FETCH_BYTES: i32 = 2 << 20;
+/// A range of at most this many offsets is read in small fetches, so that many partitions can be read at once.
+const SHORT_RANGE: i64 = 1_000;
+const SMALL_FETCH_BYTES: i32 = 128 << 10;
 /// Compaction can leave a gap at the end of a log. This many empty responses in a row are taken for one.
 const EMPTY_FETCHES: usize = 6;
+
+pub(crate) fn is_short(range: &Range<Offset>) -> bool {
+    range.end - range.start <= SHORT_RANGE
+}
 
 /// Repeats `call` with the current leader while it fails with a retriable error.
 pub(crate) async fn with_leader<T>(
@@ -102,12 +109,13 @@ impl<'a> Batches<'a> {
         isolation: Isolation,
     ) -> Self {
         let (client, fetched) = (admin.client(), split(Bytes::new()));
+        let fetch_bytes = if is_short(&unread) { SMALL_FETCH_BYTES } else { FETCH_BYTES };
         Self {
             client,
             at,
             unread,
             isolation,
-            fetch_bytes: FETCH_BYTES,
+            fetch_bytes,
             fetched,
             aborted: Vec::new(),
             hidden: BTreeSet::new(),

@@ -9,6 +9,7 @@ pub mod queues;
 mod selection;
 mod source;
 pub mod verify;
+mod window;
 
 pub use config::{MirrorConfig, StartPosition, is_secret};
 pub use ottla_types::mirror::{

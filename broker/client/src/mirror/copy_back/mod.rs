@@ -9,12 +9,15 @@ mod writer;
 
 use super::fence::set_read_only;
 use super::groups::{self, Group};
+use super::window::{self, LongRanges};
 use super::{Filter, MirrorState, MirrorStatus, Source, TopicOrigin, TopicStatus};
 use crate::{Admin, ClientError};
+use futures::{StreamExt, TryStreamExt, stream};
 use ottla_types::{Offset, TopicId, TopicPartition};
 use partition::Partition;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::{Mutex, PoisonError};
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CopyBackError {
@@ -66,40 +69,22 @@ impl<'a> CopyBack<'a> {
         status: &MirrorStatus,
         filter: &'a Filter,
     ) -> Result<Self, CopyBackError> {
-        let mut plan = Self { admin, source, filter, topics: Vec::new(), partitions: Vec::new() };
         let origins = admin.topic_origins().await?;
-        for topic in &status.topics {
-            plan.add(topic, origins.iter().find(|origin| origin.name == topic.name)).await?;
-        }
+        let lookups = status.topics.iter().map(|topic| {
+            let origin = origins.iter().find(|origin| origin.name == topic.name);
+            partitions_of(admin, source, topic, origin)
+        });
+        let partitions = in_windows(lookups).await?.into_iter().flatten().collect();
+        let topics = status.topics.iter().map(|topic| topic.name.clone()).collect();
+        let plan = Self { admin, source, filter, topics, partitions };
         plan.idle_groups().await?;
-        for partition in &plan.partitions {
-            partition.resume(BTreeMap::new()).await?;
-        }
+        let long_ranges = &LongRanges::new();
+        let checks = plan
+            .partitions
+            .iter()
+            .map(|partition| async move { partition.resume(BTreeMap::new(), long_ranges).await.map(drop) });
+        in_windows(checks).await?;
         Ok(plan)
-    }
-
-    async fn add(&mut self, topic: &TopicStatus, origin: Option<&TopicOrigin>) -> Result<(), CopyBackError> {
-        let name = topic.name.clone();
-        let stops =
-            origin.and_then(|origin| origin.stops.as_ref()).filter(|_| topic.state() == MirrorState::Stopped);
-        let Some((origin, stops)) = origin.zip(stops) else { return Err(CopyBackError::NotPromoted(name)) };
-        let original = self.source.admin().client().topic(&name, false).await?;
-        if !origin.source_topic_id.0.is_nil() && origin.source_topic_id != TopicId(original.topic_id) {
-            return Err(CopyBackError::OtherTopic(name));
-        }
-        let partitions = self.admin.client().partitions(&name, false).await?;
-        if partitions.len() > original.partitions.len() {
-            return Err(CopyBackError::MissingPartitions { topic: name, partitions: partitions.len() });
-        }
-        self.partitions.extend(partitions.into_iter().map(|index| Partition {
-            here: self.admin,
-            source: self.source.admin(),
-            at: TopicPartition::new(&name, index),
-            // A partition that was added after the promotion shares nothing with the source.
-            stop_offset: stops.get(index as usize).map_or(0, |stop| stop.offset),
-        }));
-        self.topics.push(name);
-        Ok(())
     }
 
     async fn idle_groups(&self) -> Result<Vec<Group>, CopyBackError> {
@@ -114,27 +99,88 @@ impl<'a> CopyBack<'a> {
     /// `progress` receives a partition and the number of its offsets that remain.
     pub async fn run(
         self,
-        mut progress: impl FnMut(&TopicPartition, i64),
+        progress: impl FnMut(&TopicPartition, i64),
     ) -> Result<(Vec<Copied>, Vec<Group>), CopyBackError> {
         set_read_only(self.admin, &self.topics, true).await?;
         let mut groups = self.idle_groups().await?;
         self.source.unfence(&self.topics).await?;
         let producer = crate::producer::init_producer_id(self.source.admin().client()).await?;
-        let (mut copied, mut ends) = (Vec::new(), Vec::new());
-        for partition in &self.partitions {
-            let mut committed: Vec<_> =
-                groups.iter_mut().filter_map(|it| it.offsets.get_mut(&partition.at)).collect();
-            let mut cursor = partition.resume(committed.iter().map(|it| (it.offset, None)).collect()).await?;
-            copied.push(partition.copy(&mut cursor, producer, &mut progress).await?);
-            committed.iter_mut().for_each(|it| it.offset = cursor.translate(it.offset));
-            ends.push(cursor.range.end);
-        }
+        let long_ranges = &LongRanges::new();
+        let progress = &Mutex::new(progress);
+        let report = |at: &TopicPartition, remaining: i64| {
+            progress.lock().unwrap_or_else(PoisonError::into_inner)(at, remaining);
+        };
+        let copies = self.partitions.iter().map(|partition| {
+            let committed = groups.iter().filter_map(|group| group.offsets.get(&partition.at));
+            let offsets: Vec<Offset> = committed.map(|committed| committed.offset).collect();
+            async move {
+                let mut cursor =
+                    partition.resume(offsets.iter().map(|it| (*it, None)).collect(), long_ranges).await?;
+                let copied = partition.copy(&mut cursor, producer, report).await?;
+                let translated = offsets.iter().map(|it| (*it, cursor.translate(*it))).collect();
+                Ok(Finished { copied, end_here: cursor.range.end, translated })
+            }
+        });
+        let finished: Vec<Finished> = in_windows(copies).await?;
         // A leader may have accepted records before it applied the setting.
-        for (partition, end) in self.partitions.iter().zip(ends) {
-            if partition.stable_range(self.admin, "here").await?.end != end {
-                return Err(CopyBackError::Incomplete(partition.at.clone()));
+        let checks = self.partitions.iter().zip(&finished).map(async |(partition, finished)| {
+            if partition.stable_range(self.admin, "here").await?.end == finished.end_here {
+                Ok(())
+            } else {
+                Err(CopyBackError::Incomplete(partition.at.clone()))
+            }
+        });
+        in_windows(checks).await?;
+        for Finished { copied, translated, .. } in &finished {
+            for committed in groups.iter_mut().filter_map(|group| group.offsets.get_mut(&copied.at)) {
+                committed.offset = translated[&committed.offset];
             }
         }
-        Ok((copied, groups))
+        Ok((finished.into_iter().map(|finished| finished.copied).collect(), groups))
     }
+}
+
+/// One partition whose records are at the source.
+struct Finished {
+    copied: Copied,
+    /// The end of the log here when the copy began.
+    end_here: Offset,
+    /// The offset at the source for each offset that a group has committed here.
+    translated: BTreeMap<Offset, Offset>,
+}
+
+/// Checks that `topic` can return to the source.
+async fn partitions_of<'a>(
+    admin: &'a Admin,
+    source: &'a Source,
+    topic: &TopicStatus,
+    origin: Option<&TopicOrigin>,
+) -> Result<Vec<Partition<'a>>, CopyBackError> {
+    let name = topic.name.clone();
+    let stops =
+        origin.and_then(|origin| origin.stops.as_ref()).filter(|_| topic.state() == MirrorState::Stopped);
+    let Some((origin, stops)) = origin.zip(stops) else { return Err(CopyBackError::NotPromoted(name)) };
+    let original = source.admin().client().topic(&name, false).await?;
+    if !origin.source_topic_id.0.is_nil() && origin.source_topic_id != TopicId(original.topic_id) {
+        return Err(CopyBackError::OtherTopic(name));
+    }
+    let indexes = admin.client().partitions(&name, false).await?;
+    if indexes.len() > original.partitions.len() {
+        return Err(CopyBackError::MissingPartitions { topic: name, partitions: indexes.len() });
+    }
+    let partitions = indexes.into_iter().map(|index| Partition {
+        here: admin,
+        source: source.admin(),
+        at: TopicPartition::new(&name, index),
+        // A partition that was added after the promotion shares nothing with the source.
+        stop_offset: stops.get(index as usize).map_or(0, |stop| stop.offset),
+    });
+    Ok(partitions.collect())
+}
+
+/// Returns the results of `steps` in order, or the first error in that order.
+async fn in_windows<T>(
+    steps: impl Iterator<Item = impl Future<Output = Result<T, CopyBackError>>>,
+) -> Result<Vec<T>, CopyBackError> {
+    stream::iter(steps).buffered(window::WIDTH).try_collect().await
 }

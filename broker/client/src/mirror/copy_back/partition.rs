@@ -2,12 +2,14 @@
 
 use super::writer::Writer;
 use super::{Copied, CopyBackError};
+use crate::mirror::window::LongRanges;
 use crate::reader::Records;
 use crate::{Admin, Isolation};
 use ottla_records::{BatchHeader, Record, TimestampType};
 use ottla_types::{Offset, TopicPartition};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use tokio::sync::SemaphorePermit;
 
 pub(super) struct Partition<'a> {
     pub(super) here: &'a Admin,
@@ -27,6 +29,7 @@ pub(super) struct Cursor<'a> {
     next_here: Offset,
     next_at_source: Offset,
     translations: Translations,
+    _turn: Option<SemaphorePermit<'a>>,
 }
 
 impl Cursor<'_> {
@@ -71,12 +74,28 @@ impl Partition<'_> {
     }
 
     /// Returns a cursor after the records that earlier runs have copied. Fails if the source has any other.
-    pub(super) async fn resume(&self, translations: Translations) -> Result<Cursor<'_>, CopyBackError> {
-        let range = self.stable_range(self.here, "here").await?;
+    pub(super) async fn resume<'a>(
+        &'a self,
+        translations: Translations,
+        long_ranges: &'a LongRanges,
+    ) -> Result<Cursor<'a>, CopyBackError> {
+        let mut range = self.stable_range(self.here, "here").await?;
+        let turn = long_ranges.admit(&range).await;
+        if turn.is_some() {
+            // Retention may have moved the start of the log during the wait.
+            range = self.stable_range(self.here, "here").await?;
+        }
         let written = self.stable_range(self.source, "at the source").await?;
         let (records, stop) = (Records::new(self.here, &self.at, range.clone()), self.stop_offset);
-        let mut cursor =
-            Cursor { partition: self, records, range, next_here: stop, next_at_source: stop, translations };
+        let mut cursor = Cursor {
+            partition: self,
+            records,
+            range,
+            next_here: stop,
+            next_at_source: stop,
+            translations,
+            _turn: turn,
+        };
         let changed = |offset| CopyBackError::SourceChanged { at: self.at.clone(), offset };
         let mut at_source = Records::new(self.source, &self.at, written.clone());
         while let Some(found) = at_source.next().await? {
@@ -103,7 +122,7 @@ impl Partition<'_> {
         &self,
         cursor: &mut Cursor<'_>,
         producer: (i64, i16),
-        progress: &mut impl FnMut(&TopicPartition, i64),
+        progress: impl Fn(&TopicPartition, i64),
     ) -> Result<Copied, CopyBackError> {
         let first = cursor.next_at_source;
         let mut writer = Writer::new(self.source.client(), &self.at, producer);

@@ -5,13 +5,13 @@
 mod batches;
 mod keys;
 
+use super::window::{self, LongRanges};
 use super::{MirrorStatus, Source};
 use crate::{Admin, ClientError, ConfigResource, Isolation};
 use futures::{StreamExt, stream};
 use ottla_types::{ErrorCode, Offset, TopicPartition};
 use std::ops::Range;
 
-const CONCURRENT_PARTITIONS: usize = 4;
 /// Retention can overtake a comparison, which then begins again.
 const ATTEMPTS: usize = 3;
 
@@ -49,29 +49,39 @@ pub async fn compare(
             Pair { source: source.admin(), copy, at, stop_offset: partition.stop_offset }
         })
     });
-    let comparisons = pairs.map(|pair| async move { (pair.compare().await, pair.at) });
-    let mut results = stream::iter(comparisons).buffered(CONCURRENT_PARTITIONS);
+    let long_ranges = &LongRanges::new();
+    let comparisons = pairs.map(|pair| async move { (pair.compare(long_ranges).await, pair.at) });
+    let mut results = stream::iter(comparisons).buffered(window::WIDTH);
     while let Some((result, at)) = results.next().await {
         report(at, result);
     }
 }
 
 impl Pair<'_> {
-    async fn compare(&self) -> Result<Comparison, ClientError> {
+    async fn compare(&self, long_ranges: &LongRanges) -> Result<Comparison, ClientError> {
         for _ in 1..ATTEMPTS {
-            match self.attempt().await {
+            match self.attempt(long_ranges).await {
                 Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {}
                 result => return result,
             }
         }
-        self.attempt().await
+        self.attempt(long_ranges).await
     }
 
-    async fn attempt(&self) -> Result<Comparison, ClientError> {
+    async fn ranges(&self) -> Result<Comparison, ClientError> {
         // The copy is read first, so that a growing source is never behind it.
         let copy = self.copy.log_range(&self.at, Isolation::ReadUncommitted).await?;
         let source = self.source.log_range(&self.at, Isolation::ReadUncommitted).await?;
-        let mut comparison = Comparison::of_ranges(&source, &copy, self.stop_offset);
+        Ok(Comparison::of_ranges(&source, &copy, self.stop_offset))
+    }
+
+    async fn attempt(&self, long_ranges: &LongRanges) -> Result<Comparison, ClientError> {
+        let mut comparison = self.ranges().await?;
+        let turn = long_ranges.admit(&comparison.offsets).await;
+        if turn.is_some() {
+            // Retention may have moved the start of a log during the wait.
+            comparison = self.ranges().await?;
+        }
         comparison.is_by_key = self.is_compacted(self.source).await? || self.is_compacted(self.copy).await?;
         let difference = if comparison.is_by_key {
             keys::compare(self, &mut comparison).await?
