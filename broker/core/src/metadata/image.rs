@@ -104,6 +104,12 @@ impl BrokerImage {
         self.supports(super::feature::CONTROLLER_ONLY)
     }
 
+    /// True if new replicas may be assigned to the broker, whether or not it is running.
+    #[must_use]
+    pub fn accepts_replicas(&self) -> bool {
+        !self.cordoned && !self.is_controller_only()
+    }
+
     /// True for a broker that follows the metadata log but never votes.
     #[must_use]
     pub fn is_broker_only(&self) -> bool {

@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 
 /// Plans an even distribution of `partitions` over the active brokers.
 ///
-/// The plan first moves replicas into their allowed racks, and maximizes rack diversity. It then moves replicas until the brokers' counts differ by at
-/// most one, as far as racks allow, and finally balances the preferred leaders. Inactive and cordoned brokers
-/// keep their replicas.
+/// The plan first moves replicas into their allowed racks, and maximizes rack diversity. It then moves
+/// replicas until the brokers' counts differ by at most one, as far as racks allow, and finally balances the
+/// preferred leaders. Inactive and cordoned brokers keep their replicas.
 #[must_use]
 pub fn rebalance(
     brokers: &[Broker],

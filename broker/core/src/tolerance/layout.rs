@@ -99,7 +99,7 @@ impl Node {
             is_active: broker.is_active(),
             is_voter: image.membership().voters.contains(&broker.node()),
             vote,
-            accepts_replicas: !broker.cordoned && !broker.is_controller_only(),
+            accepts_replicas: broker.accepts_replicas(),
             directories: broker.directories.clone(),
             metadata_directory: broker.metadata_directory,
         }
@@ -107,6 +107,10 @@ impl Node {
 }
 
 impl Layout {
+    pub(super) fn has_racks(&self) -> bool {
+        self.nodes.iter().any(|node| node.rack.is_some())
+    }
+
     /// Reads the layout from the metadata. `file` supplies `min.insync.replicas` if the metadata has none.
     #[must_use]
     pub fn of(image: &Image, file: &StaticSettings, is_visible: impl Fn(&str) -> bool) -> Self {

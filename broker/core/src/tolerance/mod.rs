@@ -81,7 +81,7 @@ impl<'a> Nodes<'a> {
     fn of(layout: &'a Layout) -> Self {
         Self {
             by_id: layout.nodes.iter().map(|node| (node.id, node)).collect(),
-            has_racks: layout.nodes.iter().any(|node| node.rack.is_some()),
+            has_racks: layout.has_racks(),
         }
     }
 

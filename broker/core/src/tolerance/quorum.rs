@@ -34,9 +34,8 @@ fn cause_in_layout<'a>(layout: &'a Layout, loss: Loss<'_>) -> Cause {
         |node: &'a Node| if is_zone { Loss::Zone(node.rack.as_deref()) } else { Loss::Broker(node.id) };
     // Voters are better only if they survive every loss of this kind, and not just this one.
     let are_tolerant = |voters: &[&'a Node]| {
-        let survivors =
-            |lost: &'a Node| voters.iter().filter(|voter| domain_of(voter) != domain_of(lost)).count();
-        !voters.is_empty() && voters.iter().all(|lost| 2 * survivors(lost) > voters.len())
+        let domains: Vec<_> = voters.iter().map(|voter| Some(domain_of(voter))).collect();
+        !voters.is_empty() && selection::is_spread(&domains)
     };
     if are_tolerant(&best_voters(layout, |_| true)) {
         let can_move_now = are_tolerant(&best_voters(layout, |node| node.is_active));
@@ -55,7 +54,7 @@ fn cause_in_layout<'a>(layout: &'a Layout, loss: Loss<'_>) -> Cause {
 
 /// The voters that the controller would choose among the nodes that are available.
 pub(super) fn best_voters(layout: &Layout, is_available: impl Fn(&Node) -> bool) -> Vec<&Node> {
-    let has_racks = layout.nodes.iter().any(|node| node.rack.is_some());
+    let has_racks = layout.has_racks();
     let counted = || layout.nodes.iter().filter(|node| node.vote != Vote::Ineligible);
     let candidates =
         counted().filter(|node| node.vote != Vote::Barred && is_available(node)).map(|node| Candidate {

@@ -87,11 +87,11 @@ pub(crate) fn select(candidates: &[Candidate<'_>], seats: usize) -> Selection {
     Selection::of(seats, &fill(candidates, seats, |_| false))
 }
 
-/// True if a majority of the voters, given by their racks, remains without any one rack.
-pub(crate) fn is_spread(racks: &[Option<&str>]) -> bool {
-    racks.iter().filter(|rack| rack.is_some()).all(|lost| {
-        let remaining = racks.iter().filter(|rack| *rack != lost).count();
-        2 * remaining > racks.len()
+/// True if a majority of the voters, given by their failure domains, remains without any one known domain.
+pub(crate) fn is_spread<Domain: PartialEq>(domains: &[Option<Domain>]) -> bool {
+    domains.iter().filter(|domain| domain.is_some()).all(|lost| {
+        let remaining = domains.iter().filter(|domain| *domain != lost).count();
+        2 * remaining > domains.len()
     })
 }
 

@@ -138,7 +138,7 @@ fn is_obsolete(image: &Image, key: TopicIdPartition, planned: &MoveImage) -> boo
     let Some(partition) = image.partition(key) else { return true };
     let mut new =
         planned.target.iter().filter(|id| !planned.original.contains(id) && !partition.isr.contains(id));
-    new.any(|id| image.broker(*id).is_none_or(|broker| broker.cordoned || broker.is_controller_only()))
+    new.any(|id| image.broker(*id).is_none_or(|broker| !broker.accepts_replicas()))
 }
 
 fn end_move(draft: &mut Draft, id: u64, key: TopicIdPartition, stage: MoveStage) {

@@ -108,9 +108,7 @@ fn is_worth_reaching(
     current: &[BrokerId],
     intended: &[BrokerId],
 ) -> bool {
-    let accepts_replicas = |id: &BrokerId| {
-        image.broker(*id).is_some_and(|broker| !broker.cordoned && !broker.is_controller_only())
-    };
+    let accepts_replicas = |id: &BrokerId| image.broker(*id).is_some_and(|broker| broker.accepts_replicas());
     let rack_count = |brokers: &[BrokerId]| {
         let racks: BTreeSet<_> = brokers.iter().filter_map(|id| Some(&image.broker(*id)?.rack)).collect();
         racks.len()
