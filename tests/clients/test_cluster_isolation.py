@@ -7,11 +7,13 @@ from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from test_cluster_distance import readiness
 from test_cluster_durability import create
 from test_cluster_incidents import ottla
 from test_groups_wire import code, commit, heartbeat, is_ready, join, stable
 
 from harness import batches
+from harness.cluster import Cluster
 from harness.relays import RelayedCluster
 from harness.transactions import COMMIT, GROUP_KEY, STATE_TOPIC, TRANSACTION_KEY, TV1, Client
 from harness.waiting import eventually
@@ -192,6 +194,26 @@ def test_clients_that_know_only_an_isolated_leader_find_its_successor(cluster):
         assert eventually(lambda: consumer.poll(0.1), 60).value() == b"after"
     status, text = ottla(victim, "cluster", "health")
     assert status == 1 and "the bootstrap broker is cut off from the active controller" in text, text
+
+
+def test_a_broker_is_not_ready_while_it_is_cut_off(cluster):
+    victim = roles(cluster)[-1]
+    isolate(cluster, victim)
+    eventually(lambda: "cut off from the controller" in readiness(cluster.brokers[victim]), 30)
+    assert [readiness(cluster.brokers[number]) for number in cluster.running()] == ["ok", "ok"]
+    cluster.isolated.clear()
+    eventually(lambda: readiness(cluster.brokers[victim]) == "ok", 30)
+
+
+def test_the_survivor_of_a_lost_quorum_stays_ready():
+    with Cluster(settings=SETTINGS) as cluster:
+        survivor, *others = (cluster.brokers[number] for number in roles(cluster))
+        eventually(lambda: readiness(survivor) == "ok", 30)
+        for broker in others:
+            broker.signal(signal.SIGSTOP)
+        eventually(lambda: "cut off from the controller" in readiness(survivor), 30)
+        others[0].kill()
+        eventually(lambda: readiness(survivor) == "ok", 30)
 
 
 def test_without_a_quorum_stored_records_stay_readable(cluster):

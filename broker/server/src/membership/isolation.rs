@@ -3,8 +3,8 @@
 //! A leader that is partitioned from the other brokers but not from its clients would keep accepting records
 //! that can never be replicated, long after it was replaced. So once no heartbeat has been acknowledged for
 //! `broker.session.timeout.ms`, producers, and consumers that have read everything, get an error that makes them
-//! refresh their metadata. The same holds
-//! as soon as the reply to a heartbeat reveals a fencing that the broker's metadata lacks.
+//! refresh their metadata. The same holds as soon as the reply to a heartbeat reveals a fencing that the broker's
+//! metadata lacks.
 
 use crate::replicas::Partition;
 use crate::replicas::read::Reader;
@@ -19,11 +19,17 @@ pub struct Isolation {
     /// The send time of the last acknowledged heartbeat. The controller's session timer started no earlier.
     renewed_at: Mutex<Instant>,
     isolated: AtomicBool,
+    /// The last probe of the voters found that a majority of them may be running without this broker.
+    may_have_quorum_elsewhere: AtomicBool,
 }
 
 impl Default for Isolation {
     fn default() -> Self {
-        Self { renewed_at: Mutex::new(Instant::now()), isolated: AtomicBool::new(false) }
+        Self {
+            renewed_at: Mutex::new(Instant::now()),
+            isolated: AtomicBool::new(false),
+            may_have_quorum_elsewhere: AtomicBool::new(false),
+        }
     }
 }
 
@@ -66,6 +72,16 @@ impl Isolation {
     /// True from the expiry of the session, or from [`isolate`](Self::isolate), until its renewal.
     pub fn is_isolated(&self) -> bool {
         self.isolated.load(Ordering::Acquire)
+    }
+
+    pub fn set_may_have_quorum_elsewhere(&self, is_possible: bool) {
+        self.may_have_quorum_elsewhere.store(is_possible, Ordering::Release);
+    }
+
+    /// True if the cluster may be carrying on without this broker. If the quorum is known to be lost instead, no
+    /// other broker could serve a client better.
+    pub fn is_left_behind(&self) -> bool {
+        self.is_isolated() && self.may_have_quorum_elsewhere.load(Ordering::Acquire)
     }
 
     /// Refuses a write to a partition that may have a new leader.

@@ -44,6 +44,9 @@ impl Health for BrokerHealth {
                     .to_owned(),
             );
         }
+        if self.registration.isolation.is_left_behind() {
+            return Err("cut off from the controller, and receives no metadata".to_owned());
+        }
         if self.registration.is_hung.load(std::sync::atomic::Ordering::Acquire) {
             return Err("a log directory hangs".to_owned());
         }

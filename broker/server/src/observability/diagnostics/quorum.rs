@@ -8,8 +8,11 @@ use crate::rpc::Peers;
 use crate::rpc::handshake;
 use crate::rpc::wire::Handshake;
 use ottla_protocol::cluster_admin::MetadataState;
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 /// How long the controller, and then each voter, has to respond.
@@ -70,12 +73,26 @@ impl QuorumMonitor {
         })
     }
 
+    /// True unless so many voters are known to be down that the others have no majority without this broker.
+    async fn may_have_quorum_elsewhere(&self) -> bool {
+        let image = self.metadata.image();
+        let voters = &image.membership().voters;
+        let others = voters.iter().map(|voter| voter.broker()).filter(|id| *id != self.config.node_id);
+        let addresses = others.filter_map(|id| self.peers.addresses().address(id));
+        let probes: JoinSet<bool> = addresses.map(may_be_running).collect();
+        let running = probes.join_all().await.into_iter().filter(|may_run| *may_run).count();
+        2 * running > voters.len()
+    }
+
     /// Logs a lost quorum or a stuck registration, until the task is aborted.
     pub async fn run(self: Arc<Self>) {
         static LIMIT: RepeatLimit = RepeatLimit::new();
         let (mut had_controller, mut had_metadata) = (Instant::now(), Instant::now());
         while !self.metadata.is_standalone() {
             tokio::time::sleep(PROBE_TIMEOUT).await;
+            let isolation = &self.registration.isolation;
+            let may_have_quorum = isolation.is_isolated() && self.may_have_quorum_elsewhere().await;
+            isolation.set_may_have_quorum_elsewhere(may_have_quorum);
             if self.metadata.controller().node.is_some() && !self.registration.isolation.is_isolated() {
                 had_controller = Instant::now();
             } else if had_controller.elapsed() >= ELECTION_TIME
@@ -107,5 +124,13 @@ impl QuorumMonitor {
                 );
             }
         }
+    }
+}
+
+/// False if the port refuses connections or the name is gone. Silence looks the same as a broken network.
+async fn may_be_running(address: String) -> bool {
+    match tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await {
+        Ok(Err(error)) => matches!(error.kind(), ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable),
+        Ok(Ok(_)) | Err(_) => true,
     }
 }
