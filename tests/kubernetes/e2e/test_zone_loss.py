@@ -4,9 +4,11 @@ import contextlib
 import itertools
 import select
 import socket
+import subprocess
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
@@ -287,3 +289,39 @@ def test_each_zone_can_fail_without_a_loss_and_with_a_short_pause(zoned, nodes):
         wait_zone_tolerant(zoned)
         ledger.verify()
     assert max(pauses.values()) <= SESSION_SECONDS + MARGIN_SECONDS, pauses
+
+
+def in_network_of(pod, *command):
+    """Runs a command of this machine in the network namespace of a broker's pod."""
+    config = f"/etc/ottla/{pod['metadata']['name']}.properties".encode()
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if config in (process / "cmdline").read_bytes().split(b"\0"):
+                return subprocess.run(["nsenter", "--target", process.name, "--net", *command], check=True)
+    raise AssertionError(f"no process reads {config}")
+
+
+def test_the_operator_and_the_clients_leave_a_zone_that_is_cut_off_from_the_other_brokers(zoned, nodes):
+    wait_zone_tolerant(zoned)
+    pods = list(zoned.pods().values())
+    # The operator asks the broker with the lowest id first.
+    node = next(pod for pod in pods if pod["metadata"]["name"] == "zoned-0")["spec"]["nodeName"]
+    inside = [pod for pod in pods if pod["spec"]["nodeName"] == node]
+    outside = ",".join(pod["status"]["podIP"] for pod in pods if pod not in inside)
+    settings = {"bootstrap.servers": listener(zoned, "outside")["bootstrap"], "log_level": 0}
+    with contextlib.closing(Ledger(settings)) as ledger:
+        ledger.wait_for_progress()
+        for pod in inside:
+            in_network_of(pod, "iptables", "-A", "INPUT", "-s", outside, "-j", "DROP")
+            in_network_of(pod, "iptables", "-A", "OUTPUT", "-d", outside, "-j", "DROP")
+        eventually(lambda: len(zoned.ready_pods()) == BROKERS - len(inside), PATIENCE, what="the zone is unready")
+        eventually(lambda: zoned.condition("ZoneTolerant")[:2] == ("False", "Degraded"), PATIENCE, what="a status")
+        assert zoned.condition("Ready")[0] == "True"
+        late = Topic(zoned, "late")
+        zoned.namespace.apply([late.manifest(partitions=3)])
+        late.wait_ready()
+        ledger.wait_for_progress()
+        for pod in inside:
+            in_network_of(pod, "iptables", "-F")
+        wait_zone_tolerant(zoned)
+        ledger.verify()

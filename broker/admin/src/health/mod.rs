@@ -53,9 +53,17 @@ impl From<Problem> for Findings {
 
 /// A cluster that cannot be checked has that as its problem.
 pub async fn findings(admin: Result<Admin, ClientError>, max_lag_seconds: u32) -> Findings {
-    let next = "check --bootstrap, and the processes and logs of the brokers; after lost disks, see docs/recovery.md";
     let checked = async { check(admin?, max_lag_seconds).await }.await;
-    checked.unwrap_or_else(|error| problem("the cluster does not respond", error.to_string(), next).into())
+    checked.unwrap_or_else(|error| failed_check(&error).into())
+}
+
+fn failed_check(error: &ClientError) -> Problem {
+    if error.code() == Some(ottla_types::ErrorCode::ClusterAuthorizationFailed) {
+        let next = "repeat the check as a user with the permission Describe on the cluster";
+        return problem("the cluster cannot be checked", error.to_string(), next);
+    }
+    let next = "check --bootstrap, and the processes and logs of the brokers; after lost disks, see docs/recovery.md";
+    problem("the cluster does not respond", error.to_string(), next)
 }
 
 pub async fn check(admin: Admin, max_lag_seconds: u32) -> Result<Findings, ClientError> {

@@ -16,6 +16,8 @@ use std::time::Duration;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Bounds a single request as well as its retries.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// Enough for one broker to find that it has no quorum, and for another to confirm its metadata.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Caches one admin client per key, and replaces it when its target changes.
 #[derive(Debug, Default)]
@@ -41,6 +43,9 @@ impl Connector for KafkaConnector {
             let admin =
                 Admin::new(Client::connect(&target.addresses.join(","), options).await.map_err(text)?);
             check_addresses(admin.client(), &target).await?;
+            // This moves the client away from a broker that is cut off. If no broker has a quorum, the caller's
+            // first request reports that.
+            let _ = tokio::time::timeout(CONFIRM_TIMEOUT, Admin::confirmed(admin.client().clone())).await;
             self.clients().insert(key.to_owned(), (target, admin.clone()));
             Ok(Arc::new(KafkaBrokers { admin }) as Arc<dyn Brokers>)
         }

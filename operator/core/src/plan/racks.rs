@@ -47,8 +47,10 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
 pub(super) fn mismatch(observed: &Observed<'_>, broker: i32, pod: &PodView) -> Option<String> {
     let wanted = pod.rack.as_ref()?;
     let registered = observed.brokers.as_ref().ok()?.brokers.get(&broker)?;
-    // Until a new pod is ready, the registration may be that of its predecessor. A permit makes a pod unready.
-    let is_own = pod.is_ready || pod.is_running && !pod.is_terminating && registered.unused_permit.is_some();
+    // Until a new pod is ready, the registration may be that of its predecessor, which is no longer active.
+    let waits_for_restart = registered.is_active && registered.unused_permit.is_some();
+    // A permit makes a pod unready.
+    let is_own = pod.is_ready || pod.is_running && !pod.is_terminating && waits_for_restart;
     if !is_own || registered.rack.as_ref() == Some(wanted) {
         return None;
     }

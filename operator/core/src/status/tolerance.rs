@@ -44,14 +44,15 @@ fn zone_tolerant(observed: &Observed<'_>) -> Answer {
 }
 
 fn of_answer(tolerance: &Tolerance) -> Answer {
+    // While racks are rolled out, the causes and remedies would be those of a zone that does not exist.
+    if tolerance.zones.is_empty() || !tolerance.without_rack.is_empty() {
+        let message = format!("the zones of brokers {:?} are unknown; see spec.rack", tolerance.without_rack);
+        return (None, "RackUnknown", message);
+    }
     let found = findings(tolerance.risks.iter().filter(|risk| risk.domain.is_zone()));
     if let Some(first) = found.first() {
         let each: Vec<String> = found.iter().map(describe).collect();
         return (Some(false), reason(first.cause), each.join("; also, "));
-    }
-    if tolerance.zones.is_empty() || !tolerance.without_rack.is_empty() {
-        let message = format!("the zones of brokers {:?} are unknown; see spec.rack", tolerance.without_rack);
-        return (None, "RackUnknown", message);
     }
     let zones = tolerance.zones.join(", ");
     (Some(true), "Tolerant", format!("the cluster survives the loss of any one of the zones {zones}"))

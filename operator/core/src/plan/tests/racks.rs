@@ -34,6 +34,21 @@ fn brokers_that_started_before_their_labels_are_restarted() {
 }
 
 #[test]
+fn a_starting_pod_is_not_restarted_for_the_rack_of_its_predecessor() {
+    let model = settled(json!({"rack": {}}));
+    for (is_active, is_due) in [(true, true), (false, false)] {
+        let mut observed = model.observe();
+        observed.pods.get_mut(&1).unwrap().is_ready = false;
+        let registered = observed.brokers.as_mut().unwrap().brokers.get_mut(&1).unwrap();
+        registered.rack = None;
+        registered.is_active = is_active;
+        registered.permit = Some(1);
+        registered.unused_permit = Some(PermitScope::Broker);
+        assert_eq!(crate::plan::racks::mismatch(&observed, 1, &observed.pods[&1]).is_some(), is_due);
+    }
+}
+
+#[test]
 fn a_broker_that_moved_to_another_zone_is_restarted_only_if_it_kept_its_rack() {
     for (is_label_late, restarts) in [(true, 1), (false, 0)] {
         let mut model = settled(json!({"rack": {}}));

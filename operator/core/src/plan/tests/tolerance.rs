@@ -15,7 +15,11 @@ fn the_condition_shows_the_brokers_answer_and_changes_no_other() {
     for (answer, expected) in [
         (Some(Ok(zones(vec![]))), "True/Tolerant"),
         (Some(Ok(zones(vec![risk(zone.clone(), Cause::Assignment)]))), "`ottla cluster rebalance --execute`"),
-        (Some(Ok(zones(vec![risk(zone, Cause::Voters)]))), "False/Voters"),
+        (Some(Ok(zones(vec![risk(zone.clone(), Cause::Voters)]))), "False/Voters"),
+        (
+            Some(Ok(Tolerance { without_rack: vec![2], ..zones(vec![risk(zone, Cause::Assignment)]) })),
+            "Unknown/RackUnknown",
+        ),
         (Some(Ok(Tolerance { without_rack: vec![2], ..zones(vec![]) })), "Unknown/RackUnknown"),
         (Some(Ok(Tolerance::default())), "Unknown/RackUnknown"),
         (Some(Err("timed out".to_owned())), "Unknown/BrokersUnreachable: timed out"),
