@@ -123,6 +123,8 @@ pub struct PodView {
     /// The image of the broker container.
     pub image: String,
     pub is_ready: bool,
+    /// The node's last report of the broker container. It stays true if the node is lost.
+    pub is_container_ready: bool,
     /// The broker container is running.
     pub is_running: bool,
     /// The broker container has ended at least once.

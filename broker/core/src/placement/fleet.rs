@@ -144,6 +144,11 @@ impl<'a> Fleet<'a> {
 
     /// The reason why no broker can take another replica of a set.
     pub fn shortage(&self, set: usize, replication_factor: usize) -> PlacementError {
+        let not_cordoned = (0..self.len()).filter(|&broker| !self.is_cordoned(broker));
+        if let Some(down) = self.best_among(not_cordoned, set, None) {
+            debug_assert!(!self.is_open(down), "an active broker could take the replica");
+            return PlacementError::BrokerDown { replication_factor, broker: self.ids[down] };
+        }
         match self.allowed.of(set) {
             [] => PlacementError::TooFewBrokers { replication_factor, brokers: self.open().count() },
             racks => PlacementError::TooFewAllowedBrokers { replication_factor, racks: racks.to_vec() },

@@ -114,6 +114,11 @@ pub enum PlacementError {
         racks.join(", ")
     )]
     TooFewAllowedBrokers { replication_factor: usize, racks: Vec<String> },
+    #[error(
+        "the replication factor {replication_factor} cannot be reached while broker {} is down; start that broker",
+        broker.0
+    )]
+    BrokerDown { replication_factor: usize, broker: BrokerId },
     #[error("the replication factor must be at least 1")]
     NoReplicas,
 }

@@ -163,6 +163,18 @@ proptest! {
 }
 
 #[test]
+fn a_plan_that_only_a_stopped_broker_could_complete_names_that_broker() {
+    let mut brokers = brokers(4, 0);
+    brokers[3].availability = Availability::Inactive;
+    let sets = [vec![BrokerId(0), BrokerId(1), BrokerId(2)]];
+    let anywhere = AllowedRacks::default();
+    let down =
+        |replication_factor| Err(PlacementError::BrokerDown { replication_factor, broker: BrokerId(3) });
+    assert_eq!(drain(&brokers, &sets, &anywhere, &[BrokerId(0)], 1), down(3));
+    assert_eq!(change_replication_factor(&brokers, &sets, &anywhere, 4, 1), down(4));
+}
+
+#[test]
 fn cordoned_brokers_are_skipped_and_inactive_ones_are_a_last_resort() {
     let mut brokers = brokers(4, 0);
     brokers[0].availability = Availability::Cordoned;

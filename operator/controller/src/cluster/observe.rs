@@ -270,6 +270,7 @@ pub(super) fn pod_view(pod: &Pod, topology: Option<&str>) -> PodView {
         restarted_at: annotation(names::RESTARTED_AT),
         image: pod.spec.as_ref().and_then(broker_image).unwrap_or_default(),
         is_ready: is("Ready") && !is_terminating,
+        is_container_ready: broker.is_some_and(|container| container.ready),
         is_running: running.is_some(),
         has_exited: broker.is_some_and(|container| {
             container.state.iter().chain(&container.last_state).any(|state| state.terminated.is_some())

@@ -51,7 +51,10 @@ fn drain(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &mut Pl
                 Ok(moves) => plan.steps.extend(start(observed, view, DRAIN, reason, moves)),
                 Err(error) => {
                     operation.message += &format!("; {error}");
-                    operation.wait = Some(WaitReason::ReplicationFactor);
+                    operation.wait = Some(match error {
+                        PlacementError::BrokerDown { .. } => WaitReason::BrokerNotBack,
+                        _ => WaitReason::ReplicationFactor,
+                    });
                 }
             }
         }

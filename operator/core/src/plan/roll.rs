@@ -157,6 +157,17 @@ fn blocker(
             return Some((Some(broker), WaitReason::BrokerNotBack, message));
         }
     }
+    // A fenced broker fails its readiness probe, unless no node runs the probe. Such a pod would never finish
+    // terminating, and its permit would hold up all move plans.
+    let is_down =
+        |broker: &i32| view.brokers.get(broker).is_some_and(|it| !it.is_active && it.permit.is_none());
+    if let Some((&broker, pod)) = observed.pods.iter().find(|(id, pod)| pod.is_container_ready && is_down(id))
+    {
+        let node = pod.node.as_deref().unwrap_or_default();
+        let message =
+            format!("broker {broker} is down, and its node {node} has not reported that; check the node");
+        return Some((Some(broker), WaitReason::BrokerNotBack, message));
+    }
     // A permit for the whole cluster was granted without any check, so no restart may rest on it.
     let held = view.brokers.iter().find(|(broker, view)| {
         view.permit.is_some() && !due.contains_key(broker)

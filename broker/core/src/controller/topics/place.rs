@@ -123,7 +123,7 @@ fn refusal(image: &Image, allowed: &[String], replication_factor: usize, error: 
             "The target replication factor of {replication_factor} cannot be reached because only {brokers} \
              broker(s) are registered."
         ),
-        PlacementError::TooFewAllowedBrokers { .. } => error.to_string(),
+        PlacementError::TooFewAllowedBrokers { .. } | PlacementError::BrokerDown { .. } => error.to_string(),
         PlacementError::NoReplicas => "The replication factor must be positive.".to_owned(),
     };
     let message = format!("Unable to replicate the partition {replication_factor} time(s): {why}");

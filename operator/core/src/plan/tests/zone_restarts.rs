@@ -54,6 +54,24 @@ fn without_racks_or_with_older_brokers_the_status_has_the_reason_and_brokers_res
 }
 
 #[test]
+fn a_roll_waits_for_a_lost_node_but_restarts_a_broker_that_is_fenced_on_a_running_one() {
+    let mut model = by_zone(6);
+    model.cluster.spec.pod_template.annotations.insert("roll".to_owned(), String::new());
+    model.run(1);
+    for is_node_lost in [true, false] {
+        let mut observed = model.observe();
+        observed.set.as_mut().unwrap().is_settled = true;
+        observed.brokers.as_mut().unwrap().brokers.get_mut(&1).unwrap().is_active = false;
+        let pod = observed.pods.get_mut(&1).unwrap();
+        pod.is_ready = false;
+        pod.is_container_ready = is_node_lost;
+        let plan = next(&observed);
+        assert_eq!(plan.disruption.is_none(), is_node_lost);
+        assert_eq!(plan.operation.unwrap().message.contains("check the node"), is_node_lost);
+    }
+}
+
+#[test]
 fn the_brokers_setting_cannot_contradict_the_field() {
     let mut model = by_zone(3);
     model.cluster.spec.config.insert(PERMIT_SAME_RACK.to_owned(), "false".to_owned());
