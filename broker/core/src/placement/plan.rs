@@ -18,12 +18,32 @@ pub fn rebalance(
     allowed: &AllowedRacks<'_>,
     seed: u64,
 ) -> Vec<Move> {
-    let mut fleet = Fleet::new(brokers, partitions, allowed, seed);
+    let order = scattered(partitions.len());
+    let sets: Vec<Vec<BrokerId>> = order.iter().map(|&partition| partitions[partition].clone()).collect();
+    let allowed: AllowedRacks<'_> = order.iter().map(|&partition| allowed.of(partition)).collect();
+    let mut fleet = Fleet::new(brokers, &sets, &allowed, seed);
     spread_all(&mut fleet);
     balance_replicas(&mut fleet);
     let may_lead = fleet.may_lead();
     balance_leaders(&mut fleet.sets, &may_lead);
-    fleet.moves(partitions)
+    let mut moves = fleet.moves(&sets);
+    for planned in &mut moves {
+        planned.partition = order[planned.partition];
+    }
+    moves.sort_unstable_by_key(|planned| planned.partition);
+    moves
+}
+
+/// Orders the indexes below `count` so that each end of the order has an even share of any run of neighbours.
+///
+/// Balancing takes partitions from the ends of its lists, and the partitions of a topic are neighbours in its
+/// input. In that order, it would move whole topics, and with them their whole load.
+fn scattered(count: usize) -> Vec<usize> {
+    /// 2^64 divided by the golden ratio, whose multiples are spread most evenly.
+    const STEP: u64 = 0x9E37_79B9_7F4A_7C15;
+    let mut order: Vec<usize> = (0..count).collect();
+    order.sort_unstable_by_key(|&index| (index as u64).wrapping_mul(STEP));
+    order
 }
 
 /// Plans only the moves that bring `partitions` into their allowed racks, and maximize their rack diversity.

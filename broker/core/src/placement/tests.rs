@@ -163,6 +163,23 @@ proptest! {
 }
 
 #[test]
+fn a_scale_up_spreads_each_topic_over_the_old_and_the_new_brokers() {
+    const PARTITIONS: usize = 24;
+    let topic = place(&brokers(3, 3), PARTITIONS, 3, 1).unwrap();
+    let mut sets: Vec<Vec<BrokerId>> = std::iter::repeat_n(topic, 5).flatten().collect();
+    for planned in rebalance(&brokers(6, 3), &sets.clone(), &AllowedRacks::default(), 1) {
+        sets[planned.partition] = planned.replicas;
+    }
+    for topic in sets.chunks(PARTITIONS) {
+        let counts = counts(topic);
+        assert_eq!(counts.len(), 6);
+        assert!(counts.values().all(|(replicas, _)| replicas.abs_diff(PARTITIONS / 2) <= 2), "{counts:?}");
+        let led_by_new: usize = counts.range(3..).map(|(_, (_, leaders))| leaders).sum();
+        assert!(led_by_new.abs_diff(PARTITIONS / 2) <= 2, "{counts:?}");
+    }
+}
+
+#[test]
 fn a_plan_that_only_a_stopped_broker_could_complete_names_that_broker() {
     let mut brokers = brokers(4, 0);
     brokers[3].availability = Availability::Inactive;

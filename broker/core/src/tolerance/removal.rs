@@ -22,6 +22,7 @@ pub fn after_removing(layout: &Layout, leaving: &[BrokerId]) -> Result<Tolerance
         }
     }
     settle(&mut before);
+    check_allowed_racks(&before, leaving)?;
     let mut after = before.clone();
     drain(&mut after, leaving)?;
     after.nodes.retain(|node| !leaving.contains(&node.id));
@@ -34,6 +35,22 @@ pub fn after_removing(layout: &Layout, leaving: &[BrokerId]) -> Result<Tolerance
         known.get(&exposure(stop)).is_none_or(|cause| cause.is_repairable() && !stop.cause.is_repairable())
     };
     Ok(summarize(&after, is_new))
+}
+
+/// A drain notices a shortage only where it moves a replica, but a topic may not have reached its racks yet.
+fn check_allowed_racks(layout: &Layout, leaving: &[BrokerId]) -> Result<(), PlacementError> {
+    for topic in layout.topics.iter().filter(|topic| !topic.rules.racks.is_empty()) {
+        let racks = &topic.rules.racks;
+        let is_allowed =
+            |node: &&Node| node.accepts_replicas && placement::is_allowed(racks, node.rack.as_deref());
+        let allowed = layout.nodes.iter().filter(is_allowed);
+        let remaining = allowed.clone().filter(|node| !leaving.contains(&node.id)).count();
+        let replication_factor = topic.partitions.iter().map(|it| it.replicas.len()).max().unwrap_or(0);
+        if remaining < replication_factor && remaining < allowed.count() {
+            return Err(PlacementError::TooFewAllowedBrokers { replication_factor, racks: racks.clone() });
+        }
+    }
+    Ok(())
 }
 
 /// Identifies a stop regardless of which zone or broker is lost.

@@ -178,6 +178,19 @@ fn a_removal_reports_only_the_tolerance_that_it_costs() {
     assert!(after_removing(&layout, &ids(&[3, 4, 5])).is_err());
 }
 
+#[test]
+fn a_removal_keeps_the_brokers_that_a_restricted_topic_has_yet_to_reach() {
+    let mut layout = cluster("abca", &[1, 2, 3]);
+    layout.topics = vec![topic("t", 1, &[&[2, 3]])];
+    assert!(after_removing(&layout, &ids(&[4])).is_ok());
+    layout.topics[0].rules.racks = vec!["a".to_owned()];
+    let error = after_removing(&layout, &ids(&[4])).unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        "the replication factor 2 cannot be reached in the racks a, to which a topic is restricted"
+    );
+}
+
 fn any_layout() -> impl Strategy<Value = Layout> {
     let node = (0..4u8, any::<bool>(), prop::bool::weighted(0.85));
     let partition = (prop::collection::btree_set(0..12i32, 1..5), 1..4usize);
