@@ -45,7 +45,7 @@ operator:
   podSecurityContext: {}
   # Node selector of the operator's pods.
   nodeSelector: {}
-  # Tolerations of the operator's pods.
+  # Tolerations of the operator's pods. Without any, the pods leave a failed node after 10 s.
   tolerations: []
   # Affinity of the operator's pods.
   affinity: {}

@@ -35,7 +35,18 @@ spec:
       {{- end }}
       {{- with .Values.operator.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
+      {{- else }}
+      {{- /* With Kubernetes' default, no status would change for five minutes after the loss of the node. */}}
+      tolerations:
+        - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 10}
+        - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 10}
       {{- end }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "ottla.selector" . | nindent 14 }}
       {{- with .Values.operator.affinity }}
       affinity: {{- toYaml . | nindent 8 }}
       {{- end }}

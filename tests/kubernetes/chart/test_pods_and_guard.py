@@ -42,3 +42,14 @@ def test_the_default_acls_of_the_administrator_are_marked():
         data = render(cluster={"enabled": True, "secure": True}, users=users)["ConfigMap", "ottla-resources"]["data"]
         admin = json.loads(data["user-ottla-admin.json"])
         assert ("annotations" in admin["metadata"]) == bool(admin["spec"]["acls"]) == is_marked
+
+
+def test_the_operator_leaves_a_failed_node_early_and_its_replicas_prefer_different_zones():
+    objects = render(operator={"replicas": 2})
+    (deployment,) = (item for item in objects.values() if item["kind"] == "Deployment")
+    pod = deployment["spec"]["template"]["spec"]
+    seconds = {item["key"].removeprefix("node.kubernetes.io/"): item["tolerationSeconds"] for item in pod["tolerations"]}
+    assert seconds == {"unreachable": 10, "not-ready": 10}
+    (spread,) = pod["topologySpreadConstraints"]
+    assert (spread["topologyKey"], spread["whenUnsatisfiable"]) == ("topology.kubernetes.io/zone", "ScheduleAnyway")
+    assert spread["labelSelector"] == deployment["spec"]["selector"]
