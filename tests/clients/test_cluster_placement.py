@@ -104,8 +104,9 @@ def test_a_chosen_assignment_is_only_reported_and_the_remedies_repair_it(cluster
 
     cluster.create("late", 6, 1)
     with cluster.anyone() as wire:
-        assert alter_config(wire, 2, "late", {"ottla.placement.racks": "a"})["ErrorCode"] == 0
+        assert alter_config(wire, 2, "late", {"ottla.placement.racks": "a,typo"})["ErrorCode"] == 0
     eventually(lambda: "topics have replicas outside their allowed racks" in remedies(cluster, "notices"))
+    assert "allowed racks have no broker" in remedies(cluster, "notices")
 
     ottla(cluster, "rebalance", "--execute")
     eventually(lambda: racks_of(cluster, "late") == {"a"})

@@ -117,7 +117,7 @@ pub async fn check(admin: Admin, max_lag_seconds: u32) -> Result<Findings, Clien
     let mut findings = Findings { problems, notices, ..Findings::default() };
     findings.add_tolerance(admin.tolerance().await);
     findings.notices.extend(placement::assignments(&admin, &status).await.unwrap_or_else(|error| {
-        Some(problem("the assignments cannot be checked", error.to_string(), "`ottla cluster rebalance`"))
+        vec![problem("the assignments cannot be checked", error.to_string(), "`ottla cluster rebalance`")]
     }));
     findings
         .notices
@@ -265,7 +265,7 @@ fn partitions(status: &ClusterStatus) -> impl Iterator<Item = Problem> {
     states.into_iter().filter(|(number, ..)| *number > 0).map(|(number, state, names, flag)| {
         problem(
             format!("{} {state}", count(number, "partition")),
-            names,
+            if names.is_empty() { "this user may not describe their topics" } else { names },
             format!("`ottla topic describe --{flag}`"),
         )
     })

@@ -2,11 +2,12 @@
 
 use super::{Findings, Problem, problem};
 use crate::text::ids;
-use ottla_client::tolerance::Tolerance;
+use ottla_client::tolerance::{Tolerance, TopicRules};
 use ottla_client::{Admin, BrokerReport, BrokerStatus, ClientError, ClusterStatus};
-use ottla_core::diagnostics::Examples;
+use ottla_core::diagnostics::{Examples, quote};
 use ottla_core::placement::{is_allowed, overloaded};
 use ottla_core::tolerance;
+use std::collections::BTreeMap;
 
 const REBALANCE: &str = "`ottla cluster rebalance --execute`";
 
@@ -47,15 +48,12 @@ fn missing_racks(tolerance: &Tolerance) -> Option<Problem> {
 }
 
 /// Notes the assignments that a rebalancing would improve.
-pub(super) async fn assignments(
-    admin: &Admin,
-    status: &ClusterStatus,
-) -> Result<Option<Problem>, ClientError> {
+pub(super) async fn assignments(admin: &Admin, status: &ClusterStatus) -> Result<Vec<Problem>, ClientError> {
     let mut restricted = admin.topic_rules().await?.unwrap_or_default();
     restricted.retain(|_, rules| !rules.racks.is_empty());
     // The leaders may be uneven on purpose if topics must stay in some racks.
     if restricted.is_empty() {
-        return Ok(uneven_leaders(status));
+        return Ok(uneven_leaders(status).into_iter().collect());
     }
     let rack_of = |id: i32| status.brokers.iter().find(|broker| broker.id == id)?.rack.as_deref();
     let mut outside = Examples::default();
@@ -68,7 +66,21 @@ pub(super) async fn assignments(
     }
     let notice =
         || problem("topics have replicas outside their allowed racks", outside.to_string(), REBALANCE);
-    Ok((outside != Examples::default()).then(notice))
+    let misplaced = (outside != Examples::default()).then(notice);
+    Ok(misplaced.into_iter().chain(empty_racks(&restricted, status)).collect())
+}
+
+/// Notes allowed racks that no broker is in, which are usually mistyped.
+fn empty_racks(restricted: &BTreeMap<String, TopicRules>, status: &ClusterStatus) -> Option<Problem> {
+    let is_empty = |rack: &&String| status.brokers.iter().all(|broker| broker.rack.as_ref() != Some(rack));
+    let mut found = Examples::default();
+    for (topic, rules) in restricted {
+        for rack in rules.racks.iter().filter(is_empty) {
+            found.add(|| format!("{} of topic {topic}", quote(rack)));
+        }
+    }
+    let next = "correct ottla.placement.racks or the Topic's placement, or start brokers in these racks";
+    (found != Examples::default()).then(|| problem("allowed racks have no broker", found.to_string(), next))
 }
 
 /// Notes a broker that far more partitions prefer as their leader than others.
