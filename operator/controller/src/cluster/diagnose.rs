@@ -45,7 +45,12 @@ fn container_problem(container: &ContainerStatus) -> Option<String> {
             .filter(|reason| *reason == "OOMKilled")
             .or(last_line)
             .unwrap_or("no message");
-        return Some(format!("container {name} exited with code {}: {cause}", exit.exit_code));
+        let exited = format!("container {name} exited with code {}: {cause}", exit.exit_code);
+        // A running container may be unready for a reason that has nothing to do with its last exit.
+        return Some(match state.running.as_ref().and_then(|running| running.started_at.as_ref()) {
+            Some(since) => format!("not ready, and running since {}; before that, {exited}", since.0),
+            None => exited,
+        });
     }
     let waiting = state.waiting.as_ref()?;
     let reason = waiting
