@@ -196,6 +196,30 @@ def test_clients_that_know_only_an_isolated_leader_find_its_successor(cluster):
     assert status == 1 and "the bootstrap broker is cut off from the active controller" in text, text
 
 
+def test_a_consumer_leaves_the_follower_in_its_rack_when_that_leaves_the_isr():
+    selector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+    cluster = RelayedCluster(settings={"replica.selector.class": selector, "replica.lag.time.max.ms": 3000})
+    for number, broker in cluster.brokers.items():
+        broker.settings["broker.rack"] = f"r{number}"
+    with cluster:
+        controller, leader, follower = roles(cluster)
+        create(cluster, [leader, follower, controller])
+        producer = Producer({"bootstrap.servers": cluster.bootstrap})
+        consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "g", "client.rack": f"r{follower}"})
+
+        def send_and_receive(value):
+            producer.produce("t", value)
+            assert producer.flush(30) == 0
+            return eventually(lambda: consumer.poll(0.1), 30).value() == value
+
+        with contextlib.closing(consumer):
+            consumer.assign([TopicPartition("t", 0, 0)])
+            assert send_and_receive(b"first") and send_and_receive(b"from the follower")
+            cluster.broken_links.append({leader, follower})
+            assert send_and_receive(b"from the leader")
+            assert follower not in cluster.partitions("t")[0]["IsrNodes"]
+
+
 def test_a_broker_is_not_ready_while_it_is_cut_off(cluster):
     victim = roles(cluster)[-1]
     isolate(cluster, victim)

@@ -28,11 +28,15 @@ def _peer_inode(connection):
 
 
 class RelayedCluster(Cluster):
-    """The relays hold back all traffic from and to the brokers in `isolated`, and deliver it later as TCP would."""
+    """The relays hold back all traffic from and to the brokers in `isolated`, and deliver it later as TCP would.
+
+    They do the same between two brokers whose ids are a set in `broken_links`.
+    """
 
     def __init__(self, size=3, settings=None):
         super().__init__(size, settings)
         self.isolated, self._closed = set(), threading.Event()
+        self.broken_links = []
         ports = dict(zip(self.brokers, free_ports(size), strict=True))
         for number, broker in self.brokers.items():
             broker.settings |= {
@@ -73,7 +77,7 @@ class RelayedCluster(Cluster):
                 end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while True:
                 for ready in select.select(list(peers), [], [])[0]:
-                    while ends & self.isolated and not self._closed.wait(0.02):
+                    while (ends & self.isolated or ends in self.broken_links) and not self._closed.wait(0.02):
                         pass
                     if not (data := ready.recv(1 << 16)):
                         return

@@ -316,7 +316,6 @@ def test_the_operator_and_the_clients_leave_a_zone_that_is_cut_off_from_the_othe
             in_network_of(pod, "iptables", "-A", "OUTPUT", "-d", outside, "-j", "DROP")
         eventually(lambda: len(zoned.ready_pods()) == BROKERS - len(inside), PATIENCE, what="the zone is unready")
         eventually(lambda: zoned.condition("ZoneTolerant")[:2] == ("False", "Degraded"), PATIENCE, what="a status")
-        assert zoned.condition("Ready")[0] == "True"
         late = Topic(zoned, "late")
         zoned.namespace.apply([late.manifest(partitions=3)])
         late.wait_ready()

@@ -13,7 +13,7 @@ use kafka_protocol::messages::FetchRequest;
 use ottla_core::fetch_session::{Context as SessionContext, Kind, PartitionKey, TopicRef};
 use ottla_core::metadata::Image;
 use ottla_types::acl::Operation;
-use ottla_types::{BrokerId, ErrorCode};
+use ottla_types::{BrokerId, ErrorCode, TopicIdPartition};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
@@ -122,6 +122,9 @@ impl ConsumerFetch<'_> {
                     context.connection.was_turned_away.store(true, Ordering::Release);
                     return Err(error);
                 }
+                if !self.rack.is_empty() && has_fallen_behind(context, &image, replica.id) {
+                    return Err(ErrorCode::NotLeaderOrFollower);
+                }
                 Ok(replica)
             });
             let preferred = match &replica {
@@ -154,6 +157,13 @@ impl ConsumerFetch<'_> {
         });
         entries.unzip()
     }
+}
+
+/// True if this broker has left the ISR of a partition that has a leader. A consumer that the leader once sent
+/// here would wait for records that may never arrive.
+fn has_fallen_behind(context: &Context, image: &Image, id: TopicIdPartition) -> bool {
+    let me = context.broker.config.node_id;
+    image.partition(id).is_some_and(|partition| !partition.leader.is_none() && !partition.isr.contains(&me))
 }
 
 /// The active brokers in the consumer's rack, or none if this broker should serve it (KIP-392).
