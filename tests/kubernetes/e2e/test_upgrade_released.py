@@ -85,6 +85,6 @@ def test_an_upgrade_can_be_rolled_back_until_that_is_refused(released, image, ma
 
         upgrade(partitions=4, listeners=LISTENERS, paused=True)
         refusal = release.refused_rollback(1)
-        assert "spec.listeners" in refusal
+        assert ("spec.listeners" in refusal) == is_before_0_4, "later operators support listeners"
         assert ("partitions can only grow" in refusal) == is_before_0_4, "later charts keep the partitions"
         load.more()
