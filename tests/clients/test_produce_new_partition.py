@@ -1,5 +1,7 @@
 """The first batches of an idempotent producer in a partition that has never held a record."""
 
+import time
+
 import pytest
 from confluent_kafka import Producer
 from test_produce import code, init_producer
@@ -22,6 +24,22 @@ def test_a_second_batch_cannot_overtake_one_that_arrived_before_the_partition_ex
     wait_for_leader(wire, name)
     assert [send(sequence) for sequence in (1, 0, 1)] == ["NOT_LEADER_OR_FOLLOWER", "NONE", "NONE"]
     assert client.read(name) == ["0", "1"]
+
+
+@pytest.mark.ottla_only("Kafka 4.3 accepts any first sequence (KAFKA-15591)")
+def test_a_continued_sequence_waits_once_for_all_partitions_of_a_new_topic(wire, name):
+    producer = init_producer(wire)
+
+    def send(partition):
+        return code(produce(wire, name, batches.batch([b"v"], producer=(*producer, 7)), partition))
+
+    create_topic(wire, name, 4)
+    wait_for_leader(wire, name)
+    assert send(0) == "NOT_LEADER_OR_FOLLOWER"
+    eventually(lambda: send(0) == "NONE")
+    # The partitions got their leader one after another.
+    time.sleep(1)
+    assert [send(partition) for partition in (1, 2, 3)] == ["NONE"] * 3
 
 
 @pytest.mark.long

@@ -8,6 +8,12 @@ use ottla_records::{BatchSummary, RecordBatch, TimestampType};
 use ottla_types::{ErrorCode, TimestampMs, TransactionVersion};
 
 impl Log {
+    /// Records that the replica has become the leader. An empty log then briefly refuses the batches that may have
+    /// overtaken a producer's first one.
+    pub const fn begin_leadership(&mut self, now: TimestampMs) {
+        self.rejected.begin_leadership(now);
+    }
+
     /// Whether an idempotent producer has already appended this batch.
     pub fn is_duplicate(&self, batch: &RecordBatch) -> bool {
         batch.header.has_producer()

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 const PRODUCERS_KEPT: usize = 1_000;
 /// The default `delivery.timeout.ms`, after which a client no longer retries the batch.
 const KEPT_MS: i64 = 120_000;
-/// The time for which a new log waits for a producer's first batch. Clients retry within a second.
+/// The time for which the new leader of an empty log waits for first batches. Clients retry within a second.
 const FIRST_BATCH_WAIT_MS: i64 = 5_000;
 
 /// A producer's earliest rejected batch that has not been appended since.
@@ -28,13 +28,13 @@ struct Rejection {
     sequence: i32,
     code: ErrorCode,
     at: TimestampMs,
-    /// The time of the first rejection in this epoch, whereas `at` is that of the latest.
-    since: TimestampMs,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct RejectedBatches {
     producers: BTreeMap<ProducerId, Rejection>,
+    /// The time at which the replica last became the leader.
+    leader_since: Option<TimestampMs>,
 }
 
 impl RejectedBatches {
@@ -54,9 +54,8 @@ impl RejectedBatches {
     /// Records that `batch` was rejected with the retriable error `code`.
     pub(crate) fn record(&mut self, batch: &BatchSummary, code: ErrorCode, now: TimestampMs) {
         let id = batch.producer_id;
-        let since = self.rejected_since(batch).unwrap_or(now);
         let rejected =
-            Rejection { epoch: batch.producer_epoch, sequence: batch.base_sequence, code, at: now, since };
+            Rejection { epoch: batch.producer_epoch, sequence: batch.base_sequence, code, at: now };
         match self.producers.get_mut(&id) {
             Some(known) if known.epoch > rejected.epoch => {}
             Some(known) if known.epoch == rejected.epoch && precedes(known.sequence, rejected.sequence) => {
@@ -86,19 +85,19 @@ impl RejectedBatches {
         is_before.then_some(rejected.code)
     }
 
-    /// Whether a log that has never held a record refuses `batch`, because the producer's first batch may have
-    /// arrived before the replica existed (KAFKA-15591).
-    ///
-    /// The wait is limited, because a producer continues its sequence in a topic that was deleted and created
-    /// again. A sequence error would be fatal for librdkafka there.
-    pub(crate) fn awaits_first_batch(&self, batch: &BatchSummary, now: TimestampMs) -> bool {
-        let is_recent = |since: TimestampMs| now.saturating_sub(since).abs() < FIRST_BATCH_WAIT_MS;
-        batch.base_sequence > 0 && self.rejected_since(batch).is_none_or(is_recent)
+    pub(crate) const fn begin_leadership(&mut self, now: TimestampMs) {
+        self.leader_since = Some(now);
     }
 
-    fn rejected_since(&self, batch: &BatchSummary) -> Option<TimestampMs> {
-        let known = self.producers.get(&batch.producer_id)?;
-        (known.epoch == batch.producer_epoch).then_some(known.since)
+    /// Whether a log that has never held a record refuses `batch`, because the producer's first batch may have
+    /// been sent before the replica existed or led (KAFKA-15591).
+    ///
+    /// The wait is limited, because a producer continues its sequence in a topic that was deleted and created
+    /// again. A sequence error would be fatal for librdkafka there. It starts with the leadership, after which
+    /// every rejection is recorded here, so the partitions of a new topic all wait at the same time.
+    pub(crate) fn awaits_first_batch(&mut self, batch: &BatchSummary, now: TimestampMs) -> bool {
+        let since = *self.leader_since.get_or_insert(now);
+        batch.base_sequence > 0 && now.saturating_sub(since).abs() < FIRST_BATCH_WAIT_MS
     }
 
     /// Clears the producer's entry once the rejected batch, or a later one, has been appended.
@@ -169,12 +168,23 @@ mod tests {
 
     #[test]
     fn retries_do_not_prolong_the_wait_for_a_first_batch() {
-        let (mut rejected, end) = (rejected(4), 1_000 + FIRST_BATCH_WAIT_MS);
+        let mut rejected = RejectedBatches::default();
+        rejected.begin_leadership(1_000);
+        let end = 1_000 + FIRST_BATCH_WAIT_MS;
         rejected.record(&batch(0, 4, 2, 0), CODE, end - 1);
         assert!(rejected.awaits_first_batch(&batch(0, 4, 2, 0), end - 1));
         assert!(!rejected.awaits_first_batch(&batch(0, 0, 2, 0), end - 1));
         assert!(!rejected.awaits_first_batch(&batch(0, 4, 2, 0), end));
-        assert!(rejected.awaits_first_batch(&batch(1, 4, 2, 0), end));
+    }
+
+    #[test]
+    fn only_a_new_leadership_starts_the_wait_for_a_first_batch() {
+        let mut rejected = RejectedBatches::default();
+        rejected.begin_leadership(1_000);
+        let later = 1_000 + FIRST_BATCH_WAIT_MS;
+        assert!(!rejected.awaits_first_batch(&batch(0, 4, 2, 0), later));
+        rejected.begin_leadership(later);
+        assert!(rejected.awaits_first_batch(&batch(0, 4, 2, 0), later));
     }
 
     #[test]

@@ -323,7 +323,8 @@ impl ReplicaApplier {
     ) {
         begin_epoch(state, partition, replica);
         let high_watermark = self.known_high_watermark(replica, state);
-        let Ok(log) = lock_log(&state.log) else { return };
+        let Ok(mut log) = lock_log(&state.log) else { return };
+        log.begin_leadership(self.clock.wall_ms());
         let position = LogPosition {
             log_start_offset: log.log_start_offset(),
             log_end_offset: log.log_end_offset(),
