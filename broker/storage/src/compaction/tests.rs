@@ -41,6 +41,21 @@ fn copy_of_compacted_log(replicated_offset: Offset) -> Log {
 }
 
 #[test]
+fn an_idle_log_becomes_cleanable_after_the_max_compaction_lag() {
+    let config =
+        LogConfig { compact: true, delete: false, max_compaction_lag_ms: 100, ..LogConfig::default() };
+    let disk = Arc::new(SimDisk::new(1));
+    let mut log = Log::open(disk, Path::new("/"), Arc::new(config), Recovery::default(), 0).unwrap().0;
+    let mut builder = RecordBatchBuilder::new(BuilderOptions::default());
+    builder.append(1_000, Some(b"key"), Some(b"value"), &[]).unwrap();
+    log.append_as_leader(&[RecordBatch::new(&builder.build()).unwrap()], LeaderEpoch(0), 1_000).unwrap();
+    for (now, is_due) in [(1_100, false), (1_101, true)] {
+        log.apply_retention(1, now).unwrap();
+        assert_eq!(log.log_to_clean(1, now).unwrap().is_due(0.5), is_due);
+    }
+}
+
+#[test]
 fn a_copy_knows_where_an_epoch_ends_while_a_replica_may_have_diverged_there() {
     assert_eq!(copy_of_compacted_log(1).end_offset_for_epoch(LeaderEpoch(0)), Some((LeaderEpoch(0), 1)));
 }

@@ -54,10 +54,13 @@ impl Log {
 
     /// Deletes segments below `high_watermark` that exceed `retention.ms` or `retention.bytes` or lie below
     /// the log start offset, and unlinks files whose delay has passed. Returns true if the log start offset
-    /// advanced.
+    /// advanced. Also rolls an active segment that is due for compaction.
     pub fn apply_retention(&mut self, high_watermark: Offset, now: TimestampMs) -> Result<bool, LogError> {
         self.check_online()?;
         self.take_deleted_files(now).remove(&**self.log_dir.disk());
+        if !self.log_dir.is_full() && self.exceeds_compaction_lag(now)? {
+            self.roll(now)?;
+        }
         let mut count = self.segments_below_start();
         if self.config.delete {
             count = count.max(self.expired_segments(now)?).max(self.surplus_segments());
@@ -76,6 +79,23 @@ impl Log {
             self.take_deleted_files(now).remove(&**self.log_dir.disk());
         }
         Ok(self.offsets.start() != before)
+    }
+
+    /// Whether the active segment has a record older than `max.compaction.lag.ms`. That segment is never compacted,
+    /// and in an idle log no append would roll it.
+    fn exceeds_compaction_lag(&mut self, now: TimestampMs) -> Result<bool, LogError> {
+        let lag_ms = self.config.max_compaction_lag_ms;
+        if !self.config.compact || lag_ms == i64::MAX || self.segments.active().size_bytes == 0 {
+            return Ok(false);
+        }
+        let (dir, active) = self.active_mut();
+        let created_ms = active.created_ms;
+        let first = match active.first_timestamp {
+            Some(known) => Ok(Some(known)),
+            None => active.read_first_timestamp(dir),
+        };
+        let first = self.report_disk_error(first)?.filter(|timestamp| *timestamp >= 0);
+        Ok(now.saturating_sub(first.unwrap_or(created_ms)) > lag_ms)
     }
 
     /// Reads the timestamps that [`Self::apply_retention`] needs, and may run in a [`crate::cache_only`] attempt.
