@@ -67,13 +67,14 @@ impl Controller {
                 cancel(&mut update, partition, name, policy.unclean_election)?;
             }
             Some(target) => {
-                let plan = ReassignmentPlan::new(partition, target);
+                let plan = ReassignmentPlan::new(partition, target, policy.min_insync_replicas);
                 plan.check(&draft.image, name, partition, allow_replication_factor_change)?;
                 let mut chooser = self.directory_chooser(&draft.image);
                 update.assigned = plan
                     .new_brokers(partition)
                     .map(|&broker| (broker, chooser.choose(broker, true)))
                     .collect();
+                update.isr.retain(|broker| plan.replicas.contains(broker));
                 (update.replicas, update.adding, update.removing) =
                     (plan.replicas, plan.adding, plan.removing);
             }
@@ -110,6 +111,23 @@ pub(super) fn cancel(
     Ok(())
 }
 
+/// The replicas that an unfinished reassignment was adding, and that leave at once when `target` replaces it. If they
+/// stayed, a cancellation would take them for original ones. Those that the partition needs stay nevertheless.
+fn abandoned_replicas(
+    partition: &PartitionImage,
+    target: &[BrokerId],
+    min_insync_replicas: usize,
+) -> Vec<BrokerId> {
+    let mut abandoned = partition.adding.clone();
+    abandoned.retain(|broker| !target.contains(broker));
+    let remaining_isr = partition.isr.iter().filter(|broker| !abandoned.contains(broker)).count();
+    if remaining_isr < min_insync_replicas {
+        let candidates = [&partition.isr, &partition.elr, &partition.last_known_elr];
+        abandoned.retain(|broker| !candidates.iter().any(|replicas| replicas.contains(broker)));
+    }
+    abandoned
+}
+
 /// The replica lists of a partition while it moves to `target`.
 struct ReassignmentPlan {
     target: Vec<BrokerId>,
@@ -119,13 +137,14 @@ struct ReassignmentPlan {
 }
 
 impl ReassignmentPlan {
-    fn new(partition: &PartitionImage, target: Vec<BrokerId>) -> Self {
+    fn new(partition: &PartitionImage, target: Vec<BrokerId>, min_insync_replicas: usize) -> Self {
         // Replicas that an unfinished reassignment is adding must still catch up.
         let is_new =
             |broker: &BrokerId| !partition.replicas.contains(broker) || partition.adding.contains(broker);
         let adding = target.iter().copied().filter(is_new).collect();
         let removed = partition.replicas.iter().copied().filter(|broker| !target.contains(broker));
-        let removing: Vec<BrokerId> = removed.collect();
+        let abandoned = abandoned_replicas(partition, &target, min_insync_replicas);
+        let removing: Vec<BrokerId> = removed.filter(|broker| !abandoned.contains(broker)).collect();
         let replicas = target.iter().chain(&removing).copied().collect();
         Self { target, replicas, adding, removing }
     }

@@ -76,6 +76,30 @@ fn a_replaced_reassignment_still_waits_for_its_adding_replicas() {
 }
 
 #[test]
+fn cancelling_a_reassignment_that_replaced_another_restores_the_original_replicas() {
+    for isr in [&[1, 2][..], &[1, 2, 3]] {
+        let mut controller = cluster(5);
+        let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
+        reassign(&mut controller, Some(&[3, 4]), false);
+        isr::shrink(&mut controller, key, 1, isr);
+        assert_eq!(reassign(&mut controller, Some(&[1, 5]), false), ErrorCode::None);
+        assert_eq!(lists(&controller, key), [vec![1, 5, 2], vec![5], vec![2]]);
+        assert_eq!(reassign(&mut controller, None, false), ErrorCode::None);
+        assert_eq!(lists(&controller, key), [vec![1, 2], vec![], vec![]]);
+    }
+}
+
+#[test]
+fn a_replaced_reassignment_keeps_a_new_replica_that_the_minimum_isr_needs() {
+    let mut controller = cluster(5);
+    let key = create(&mut controller, "t", &[&[1, 2]], &[("min.insync.replicas", "2")])[0];
+    reassign(&mut controller, Some(&[3, 4]), true);
+    isr::shrink(&mut controller, key, 1, &[1, 3]);
+    reassign(&mut controller, Some(&[1, 5]), true);
+    assert_eq!(lists(&controller, key), [vec![1, 5, 3, 2], vec![5], vec![3, 2]]);
+}
+
+#[test]
 fn invalid_targets_are_rejected() {
     let mut controller = cluster(2);
     create(&mut controller, "t", &[&[1, 2]], &[]);
