@@ -3,7 +3,7 @@
 //! The operator signs it with the cluster CA and keeps it only in memory.
 
 use super::{Brokers, Target};
-use crate::context::{Context, key};
+use crate::context::{Context, key, kube_message};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt};
@@ -86,7 +86,13 @@ impl CredentialCache {
 /// Reads the cluster CA and returns credentials from it, or else the latest ones.
 pub(crate) async fn load(context: &Context, namespace: &str, cluster: &str) -> Result<Credentials, String> {
     let secrets: Api<Secret> = Api::namespaced(context.client.clone(), namespace);
-    let secret = secrets.get(&names::cluster_ca(cluster)).await.ok();
+    let secret = match secrets.get_opt(&names::cluster_ca(cluster)).await {
+        Ok(secret) => secret,
+        Err(error) => {
+            let unreadable = format!("the Secret of the cluster CA cannot be read: {}", kube_message(&error));
+            return context.credentials.get(namespace, cluster, None).map_err(|_| unreadable);
+        }
+    };
     let authority = secret.and_then(|secret| Authority::from_secret(&secret).ok());
     context.credentials.get(namespace, cluster, authority.as_ref())
 }

@@ -40,11 +40,19 @@ pub(super) async fn observe(
         Ok::<_, ReconcileError>((bundle, clients_ca, read_secrets(context, &cluster, users).await))
     };
     let (bundle, clients_ca, secrets) = read.await.map_err(|error| error.to_string())?;
+    // Only the Users with certificates need the CA, so the others are still reconciled.
+    let clients_ca = clients_ca.and_then(|secret| {
+        Authority::from_secret(&secret)
+            .inspect_err(
+                |error| tracing::warn!(%error, cluster = name, "the Secret of the clients CA is unusable"),
+            )
+            .ok()
+    });
     let view = UsersView {
         access,
         secrets,
         ca_bundles: bundle.and_then(|bundle| bundle.data).unwrap_or_default(),
-        clients_ca: clients_ca.and_then(|secret| Authority::from_secret(&secret).ok()),
+        clients_ca,
         cluster,
         now: Timestamp::now(),
     };

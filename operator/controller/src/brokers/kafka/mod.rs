@@ -54,7 +54,15 @@ impl KafkaBrokers {
         let mut found = BTreeMap::new();
         for batch in resources.chunks(MAX_BATCH_TOPICS) {
             for (resource, response) in self.admin.describe_configs_of(batch).await.map_err(text)? {
-                let Ok(mut entries) = response else { continue };
+                let mut entries = match response {
+                    Ok(entries) => entries,
+                    // A Group reports its missing settings itself, and a deleted topic has none.
+                    Err(_) if kind == ResourceKind::Group => continue,
+                    Err(error) if error.code == ErrorCode::UnknownTopicOrPartition => continue,
+                    Err(error) => {
+                        return Err(format!("cannot read the settings of {}: {error}", resource.name));
+                    }
+                };
                 entries
                     .retain(|entry| matches!(entry.source, "DYNAMIC_TOPIC_CONFIG" | "DYNAMIC_GROUP_CONFIG"));
                 let set = entries.into_iter().filter_map(|entry| Some((entry.key, entry.value?)));

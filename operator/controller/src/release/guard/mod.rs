@@ -74,7 +74,7 @@ impl Guard {
                 maps.get_opt(&revision.values.name_any()).await?.and_then(|map| map.uid());
         }
         let mut rehearsal = Rehearsal::run(&self.client, &revision.values, revision.chart).await?;
-        if self.has_failed(secret, &revision).await {
+        if self.has_failed(secret, &revision).await? {
             rehearsal
                 .objections
                 .push("the revision never deployed; choose another from helm history".to_owned());
@@ -89,14 +89,15 @@ impl Guard {
 
     /// The image of a failed revision may not exist, so that its Job would lock the release. The operator can
     /// read the history only if it watches the release's namespace.
-    async fn has_failed(&self, secret: &Secret, revision: &Revision) -> bool {
-        let Some(name) = &revision.source else { return false };
+    async fn has_failed(&self, secret: &Secret, revision: &Revision) -> kube::Result<bool> {
+        let Some(name) = &revision.source else { return Ok(false) };
         let secrets = Api::<Secret>::namespaced(self.client.clone(), &secret.namespace().unwrap_or_default());
         let is_failure = |status: &String| status == "failed" || status.starts_with("pending");
-        secrets
-            .get_metadata(name)
-            .await
-            .is_ok_and(|source| source.labels().get("status").is_some_and(is_failure))
+        match secrets.get_metadata(name).await {
+            Ok(source) => Ok(source.labels().get("status").is_some_and(is_failure)),
+            Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     /// Checks every watched resource against the revision's operator, whether or not the values name it.
