@@ -4,6 +4,7 @@
 //! A partition is identified by name, as in the transaction's record. A topic that was re-created meanwhile
 //! also gets the marker, because the producer may have written to it in the same transaction.
 
+use super::awaited::AwaitedPartitions;
 use super::peer_client::PeerClient;
 use super::receipts::{self, Receipt, Receipts};
 use super::{MarkerWriter, Shard};
@@ -44,12 +45,19 @@ impl MarkerSender {
         })
     }
 
-    /// Retries until each partition has replicated the marker or no longer exists, and then tells `shard`. It
+    /// Retries until each partition has replicated the marker or was deleted, and then tells `shard`. It
     /// gives up only when the shard is unloaded.
-    pub fn write(self: &Arc<Self>, shard: Arc<Shard>, id: Arc<str>, marker: Marker) {
+    pub fn write(
+        self: &Arc<Self>,
+        shard: Arc<Shard>,
+        awaited: Arc<AwaitedPartitions>,
+        id: Arc<str>,
+        marker: Marker,
+    ) {
         let delivery = Delivery {
             sender: self.clone(),
             shard,
+            awaited,
             id,
             started: Instant::now(),
             backoff: MIN_BACKOFF,
@@ -61,7 +69,7 @@ impl MarkerSender {
 
     /// Sends the marker to all leaders at once.
     fn attempt(&self, delivery: Delivery, marker: Marker) {
-        let parts = self.split_by_leader(marker);
+        let parts = self.split_by_leader(marker, &delivery.awaited);
         // The parts hold all references, so the one that completes last owns the delivery.
         let deliveries = std::iter::repeat_n(Arc::new(delivery), parts.len());
         for ((leader, marker), delivery) in parts.into_iter().zip(deliveries) {
@@ -69,15 +77,17 @@ impl MarkerSender {
         }
     }
 
-    /// Returns at least one part, and leaves out deleted partitions. The image is at least as new as the one in
-    /// which they were added.
-    fn split_by_leader(&self, marker: Marker) -> Vec<(BrokerId, Marker)> {
+    /// Returns at least one part, and leaves out deleted partitions. An `awaited` one has no leader yet.
+    fn split_by_leader(&self, marker: Marker, awaited: &AwaitedPartitions) -> Vec<(BrokerId, Marker)> {
+        let awaited = awaited.among(&marker.partitions);
         let image = self.metadata.image();
         let empty = Marker { partitions: Vec::new(), ..marker };
         let mut parts = Vec::<(_, Marker)>::new();
         for partition in marker.partitions {
-            let Some(leader) = image.partition_by_name(&partition).map(|found| found.leader) else {
-                continue;
+            let leader = match image.partition_by_name(&partition) {
+                Some(found) => found.leader,
+                None if awaited.contains(&partition) => BrokerId::NONE,
+                None => continue,
             };
             let index = parts.iter().position(|(known, _)| *known == leader).unwrap_or_else(|| {
                 parts.push((leader, empty.clone()));
@@ -97,6 +107,7 @@ impl MarkerSender {
 struct Delivery {
     sender: Arc<MarkerSender>,
     shard: Arc<Shard>,
+    awaited: Arc<AwaitedPartitions>,
     id: Arc<str>,
     started: Instant,
     /// The pause before the next attempt.
@@ -124,9 +135,12 @@ impl Delivery {
         if let Some(suppressed) =
             (self.started.elapsed() > REPORT_AFTER).then(|| LIMIT.pass(partition)).flatten()
         {
+            let is_unknown = self.sender.metadata.image().partition_by_name(partition).is_none();
+            let condition =
+                if is_unknown { "returns, or ottla.cleanup.paused is removed" } else { "accepts its marker" };
             tracing::warn!(
                 %partition, %error, suppressed,
-                "cannot complete the transaction of {} until this partition accepts its marker; retrying",
+                "cannot complete the transaction of {} until this partition {condition}; retrying",
                 quote(&self.id)
             );
         }

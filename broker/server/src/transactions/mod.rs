@@ -4,6 +4,7 @@
 //! as leaderships move, appends their records, sends their markers, and carries the verification requests of
 //! this broker's partitions to whichever broker coordinates the transaction.
 
+mod awaited;
 mod marker_sender;
 mod marker_writer;
 mod metrics;
@@ -24,6 +25,7 @@ use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
+use crate::replicas::topic_settings::is_cleanup_paused;
 use crate::rpc::Peers;
 use marker_sender::MarkerSender;
 use metrics::TransactionMetrics;
@@ -64,7 +66,9 @@ impl TransactionCoordinator {
         let Dependencies { config, clock, metadata, registration, replicas, peers, markers } = dependencies;
         let client = PeerClient { metadata: metadata.clone(), peers };
         let context = ShardContext {
+            config: config.clone(),
             clock,
+            metadata: metadata.clone(),
             markers: MarkerSender::new(client.clone(), markers),
             metrics: TransactionMetrics::default(),
         };
@@ -127,10 +131,19 @@ impl TransactionCoordinator {
             let mut machine = machine::Shard::new(machine_config(&self.config), epoch, self.quota.clone())
                 .with_unclean_epoch(unclean_epoch);
             machine.set_level(level);
-            Transactions { machine, context: self.context.clone(), timed_out: Vec::new() }
+            Transactions {
+                machine,
+                context: self.context.clone(),
+                timed_out: Vec::new(),
+                awaited: Arc::default(),
+            }
         });
+        let is_paused = is_cleanup_paused(image, &self.config);
         for shard in self.shards.all() {
-            shard.update(|it, _| it.machine.set_level(level));
+            shard.update(|transactions, _| {
+                transactions.machine.set_level(level);
+                transactions.awaited.update(image, is_paused);
+            });
         }
     }
 }

@@ -1,11 +1,15 @@
 //! The effects of a transaction shard's state machine: responses, markers, metrics and log messages.
 
+use super::awaited::AwaitedPartitions;
 use super::marker_sender::MarkerSender;
 use super::metrics::TransactionMetrics;
+use crate::config::BrokerConfig;
 use crate::coordinator::shard::{self, StateMachine};
+use crate::metadata::Metadata;
 use crate::network::{LogLimit, RepeatLimit};
 use crate::process::clock::Clock;
 use crate::replicas::Partition;
+use crate::replicas::topic_settings::is_cleanup_paused;
 use ottla_core::coordinator::codec::RecordError;
 use ottla_core::diagnostics::quote;
 use ottla_core::group::{Timestamps, append_error};
@@ -20,7 +24,9 @@ pub type Shard = shard::Shard<Transactions>;
 /// The dependencies that all shards share.
 #[derive(Debug)]
 pub(super) struct ShardContext {
+    pub config: Arc<BrokerConfig>,
     pub clock: Clock,
+    pub metadata: Arc<Metadata>,
     pub markers: Arc<MarkerSender>,
     pub metrics: TransactionMetrics,
 }
@@ -31,6 +37,7 @@ pub struct Transactions {
     pub(super) context: Arc<ShardContext>,
     /// The ids whose abort is reported, unless its append fails.
     pub(super) timed_out: Vec<Arc<str>>,
+    pub(super) awaited: Arc<AwaitedPartitions>,
 }
 
 impl Shard {
@@ -69,6 +76,12 @@ impl StateMachine for Transactions {
 
     fn loaded(&mut self, now: Timestamps) {
         self.machine.loaded(now);
+        let image = self.context.metadata.image();
+        if is_cleanup_paused(&image, &self.context.config) {
+            let transactions = self.machine.list().expect("a loaded shard lists its transactions");
+            self.awaited
+                .add_missing(&image, transactions.flat_map(|(_, transaction)| &transaction.partitions));
+        }
     }
 
     fn next_batch(&self, now_ms: u64) -> Option<Batch> {
@@ -90,7 +103,7 @@ impl StateMachine for Transactions {
 
     fn committed(&mut self, shard: &Arc<Shard>, sequence: Sequence, now: Timestamps) {
         for (id, marker) in self.machine.committed(sequence, now) {
-            self.context.markers.write(shard.clone(), id, marker);
+            self.context.markers.write(shard.clone(), self.awaited.clone(), id, marker);
         }
     }
 
