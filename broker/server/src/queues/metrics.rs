@@ -25,6 +25,8 @@ pub(super) struct QueueMetrics {
     pub state_failures: AtomicI64,
     /// A share-partition keeps its last counts while it cannot be described.
     samples: Mutex<BTreeMap<ShareKey, RecordCounts>>,
+    /// The share-partitions whose last measurement failed. Locked after `samples`.
+    unmeasured: Mutex<BTreeSet<ShareKey>>,
 }
 
 impl QueueMetrics {
@@ -58,7 +60,12 @@ impl Queues {
                 });
                 let _ = inspected.await;
             }
+            // The state of an unknown partition is kept, but has no leader to describe it.
+            let image = self.broker.metadata.image();
+            keys.retain(|key| image.partition(key.id).is_some());
+            drop(image);
             self.metrics.samples.lock().retain(|key, _| keys.contains(key));
+            self.metrics.unmeasured.lock().retain(|key| keys.contains(key));
             for some in Vec::from_iter(keys).chunks(CONCURRENT_SAMPLES) {
                 self.sample(some).await;
             }
@@ -68,6 +75,11 @@ impl Queues {
     async fn sample(self: &Arc<Self>, keys: &[ShareKey]) {
         let mut lost = BTreeMap::<_, Vec<_>>::new();
         for (key, found) in keys.iter().zip(join_all(keys.iter().map(|key| self.describe(key))).await) {
+            if found.is_err() {
+                self.metrics.unmeasured.lock().insert(key.clone());
+            } else {
+                self.metrics.unmeasured.lock().remove(key);
+            }
             match found {
                 Ok(Some(progress)) => {
                     _ = self.metrics.samples.lock().insert(key.clone(), progress.counts.unwrap_or_default())
@@ -143,7 +155,13 @@ impl Queues {
         let (name, shown) =
             ("ottla_share_group_records", totals.iter().take(self.broker.config.metrics_groups_max));
         out.family(name, "gauge", "Unfinished records of a share group, by state.");
-        for ((group, topic), it) in shown.clone() {
+        // An old sample, or a sum of some partitions, would pass for the present backlog.
+        let unmeasured = self.metrics.unmeasured.lock();
+        let unknown: BTreeSet<(&str, &str)> = unmeasured
+            .iter()
+            .filter_map(|key| Some((&*key.group, &*image.topic(key.id.topic_id)?.name)))
+            .collect();
+        for ((group, topic), it) in shown.clone().filter(|(names, _)| !unknown.contains(*names)) {
             let states = ["available", "in_flight", "delayed", "archiving"].into_iter();
             for (state, value) in states.zip([it.available, it.in_flight, it.delayed, it.archiving]) {
                 out.sample(name, &[("group", group), ("topic", topic), ("state", state)], value);
