@@ -2,10 +2,12 @@
 
 mod batch;
 pub mod codec;
+mod missing;
 mod pattern;
 mod re2;
 
 pub use batch::{Batch, EncodedRecord, Sequence};
+pub use missing::{Presence, UnknownPartitions};
 pub use pattern::{Pattern, PatternError};
 pub use re2::Alphabet;
 

@@ -9,17 +9,20 @@ use super::context::{AppendId, CoordinatorResult, Effect, Timestamps, Token};
 use super::offsets::{CommitPartition, CommitRequest, CommitTopic, Committer, FetchGroup, FetchTopic};
 use super::records::{Decoded, Record};
 use super::{CoordinatorConfig, GroupSettings, RequestContext, Shard, Topic, Topics};
+use crate::coordinator::Presence;
 use bytes::Bytes;
-use ottla_types::{ErrorCode, ProducerId, TopicId, Uuid};
-use std::collections::{BTreeMap, BTreeSet};
+use ottla_types::{ErrorCode, ProducerId, TopicId, TopicIdPartition, Uuid};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Topics by name, with ids derived from the names.
 #[derive(Debug, Clone, Default)]
 pub struct FixedTopics {
     pub topics: BTreeMap<Arc<str>, Topic>,
-    /// `has` reports every topic as existing unless it is listed here.
-    pub deleted: BTreeSet<&'static str>,
+    /// Every topic counts as existing unless it is listed here.
+    pub missing: BTreeMap<&'static str, Presence>,
+    /// The ids of topics whose name was used again.
+    pub replaced: Vec<TopicId>,
     pub version: i64,
 }
 
@@ -47,8 +50,21 @@ impl Topics for FixedTopics {
     }
 
     fn has(&self, name: &str, id: TopicId) -> bool {
-        !self.deleted.contains(name)
+        !self.missing.contains_key(name)
             && self.topics.get(name).is_none_or(|topic| id.is_zero() || topic.id == id)
+    }
+
+    fn presence(&self, id: TopicIdPartition) -> Presence {
+        if self.replaced.contains(&id.topic_id) {
+            return Presence::Deleted;
+        }
+        if let Some((_, presence)) = self.missing.iter().find(|(name, _)| topic_id(name) == id.topic_id) {
+            return *presence;
+        }
+        match self.by_id(id.topic_id) {
+            Some(topic) if id.partition >= topic.partitions => Presence::Unknown,
+            Some(_) | None => Presence::Exists,
+        }
     }
 
     fn names(&self) -> Vec<Arc<str>> {

@@ -1,8 +1,9 @@
 //! Implements [`Topics`] for the metadata image.
 
 use super::topics::{Topic, Topics};
+use crate::coordinator::Presence;
 use crate::metadata::{Image, TopicImage};
-use ottla_types::TopicId;
+use ottla_types::{TopicId, TopicIdPartition};
 use std::sync::Arc;
 
 /// The racks of each partition's replicas; empty if no broker has a rack.
@@ -40,6 +41,15 @@ impl Topics for Image {
 
     fn has(&self, name: &str, id: TopicId) -> bool {
         self.topic_id(name).is_some_and(|found| id.is_zero() || found == id)
+    }
+
+    fn presence(&self, id: TopicIdPartition) -> Presence {
+        // An adopted stray log can bring back a topic whose deletion is still recorded.
+        match self.topic(id.topic_id) {
+            Some(topic) if topic.partition(id.partition).is_some() => Presence::Exists,
+            None if self.was_deleted(id.topic_id) => Presence::Deleted,
+            Some(_) | None => Presence::Unknown,
+        }
     }
 
     fn names(&self) -> Vec<Arc<str>> {

@@ -92,6 +92,7 @@ proptest! {
                 1 | 2 => {
                     let topic = harness.topics.topics.get_mut("topic").unwrap();
                     let old = std::mem::replace(&mut topic.id, TopicId(Uuid::from_u128(number as u128)));
+                    harness.topics.replaced.push(old);
                     expected = -1;
                     // In the other case the coordinator misses the deletion.
                     if event == 1 {
@@ -144,6 +145,7 @@ fn sessions_do_not_run_while_the_process_or_the_replication_stalls() {
 #[test]
 fn one_round_expires_all_offsets_of_a_large_group() {
     let mut harness = harness();
+    harness.topics.set("topic", 2_500);
     for partition in 0..2_500 {
         let from = Committer {
             member_id: "",

@@ -95,6 +95,16 @@ pub struct CoordinatorConfig {
     /// The value of `offsets.retention.minutes` in milliseconds.
     pub offsets_retention_ms: i64,
     pub offsets_retention_check_interval_ms: u64,
+    /// The value of `ottla.cleanup.paused`.
+    pub is_cleanup_paused: bool,
+}
+
+impl CoordinatorConfig {
+    /// The retention of offsets, and of the state of unknown partitions; `None` while nothing expires.
+    #[must_use]
+    pub fn retention_ms(&self) -> Option<i64> {
+        (!self.is_cleanup_paused).then_some(self.offsets_retention_ms)
+    }
 }
 
 impl Default for CoordinatorConfig {
@@ -121,6 +131,7 @@ impl Default for CoordinatorConfig {
             offset_metadata_max_bytes: 4_096,
             offsets_retention_ms: 7 * 24 * 60 * 60 * 1_000,
             offsets_retention_check_interval_ms: 600_000,
+            is_cleanup_paused: false,
         }
     }
 }

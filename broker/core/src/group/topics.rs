@@ -1,6 +1,7 @@
 //! The topic metadata that group coordination needs.
 
-use ottla_types::TopicId;
+use crate::coordinator::Presence;
+use ottla_types::{TopicId, TopicIdPartition};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,6 +19,8 @@ pub trait Topics {
     fn by_id(&self, id: TopicId) -> Option<Topic>;
     /// True if the topic exists with this id. A zero id matches any.
     fn has(&self, name: &str, id: TopicId) -> bool;
+    /// Tells a deleted partition from one that is merely unknown.
+    fn presence(&self, id: TopicIdPartition) -> Presence;
     /// All topic names in ascending order.
     fn names(&self) -> Vec<Arc<str>>;
     /// Increases with every change of topics, partitions or racks. The metadata log offset is sufficient.
@@ -43,6 +46,10 @@ impl Topics for NoTopics {
 
     fn has(&self, _: &str, _: TopicId) -> bool {
         false
+    }
+
+    fn presence(&self, _: TopicIdPartition) -> Presence {
+        Presence::Unknown
     }
 
     fn names(&self) -> Vec<Arc<str>> {

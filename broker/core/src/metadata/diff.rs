@@ -5,11 +5,11 @@ use imbl::ordmap::DiffItem;
 use std::sync::Arc;
 
 impl Image {
-    /// Returns the topics of `old` that this image no longer has.
+    /// Returns the topics of `old` whose deletion this image records.
     #[must_use]
     pub fn topics_deleted_since(&self, old: &Self) -> Vec<Arc<TopicImage>> {
         let deleted = old.topics.diff(&self.topics).filter_map(|item| match item {
-            DiffItem::Remove(_, topic) => Some(topic.clone()),
+            DiffItem::Remove(id, topic) => self.was_deleted(*id).then(|| topic.clone()),
             DiffItem::Add(..) | DiffItem::Update { .. } => None,
         });
         deleted.collect()

@@ -8,9 +8,10 @@
 use super::memory::{Charge, MemoryQuota, RANGE_BYTES};
 use super::record::Record;
 use super::stored::{RecordState, ShareKey, Snapshot, Update, Version};
-use crate::coordinator::{Batch, EncodedRecord, Sequence};
+use crate::coordinator::{Batch, EncodedRecord, Presence, Sequence, UnknownPartitions};
 use crate::fail_point;
-use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs, TopicId};
+use crate::group::Timestamps;
+use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs, TopicIdPartition};
 use rangemap::RangeMap;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -82,6 +83,7 @@ impl Entry {
 #[derive(Debug)]
 pub struct Shard<T> {
     entries: BTreeMap<ShareKey, Entry>,
+    unknown: UnknownPartitions,
     quota: Arc<MemoryQuota>,
     max_updates_per_snapshot: usize,
     is_loaded: bool,
@@ -98,6 +100,7 @@ impl<T> Shard<T> {
     pub fn new(quota: Arc<MemoryQuota>, max_updates_per_snapshot: usize) -> Self {
         Self {
             entries: BTreeMap::new(),
+            unknown: UnknownPartitions::default(),
             quota,
             max_updates_per_snapshot: max_updates_per_snapshot.min(i16::MAX as usize),
             is_loaded: false,
@@ -234,14 +237,28 @@ impl<T> Shard<T> {
         self.replay(record);
     }
 
-    /// Deletes the state of deleted topics, and the updates that an interrupted deletion has left.
-    pub fn retain_topics(&mut self, exists: impl Fn(TopicId) -> bool, now: TimestampMs) {
-        let unused = self
-            .entries
-            .iter()
-            .filter(|(key, entry)| self.is_loaded && (entry.version.is_none() || !exists(key.id.topic_id)));
-        for key in unused.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
-            self.delete(&key, now);
+    /// Deletes the state of deleted topics and of partitions that have been unknown for `retention_ms`, which is
+    /// `None` while cleanup is paused. Also deletes the updates that an interrupted deletion has left.
+    pub fn delete_obsolete(
+        &mut self,
+        presence: impl Fn(TopicIdPartition) -> Presence,
+        retention_ms: Option<i64>,
+        now: Timestamps,
+    ) {
+        if !self.is_loaded {
+            return;
+        }
+        let mut obsolete = Vec::new();
+        for (key, entry) in &self.entries {
+            if entry.version.is_none()
+                || self.unknown.is_obsolete(key.id, presence(key.id), retention_ms, now.now_ms)
+            {
+                obsolete.push(key.clone());
+            }
+        }
+        self.unknown.end_scan();
+        for key in obsolete {
+            self.delete(&key, now.wall_ms);
         }
     }
 

@@ -11,6 +11,7 @@ mod settings;
 mod shard;
 
 pub use metrics::GroupMetrics;
+pub use settings::coordinator_config;
 pub use shard::{RebalanceReply, Shard, TransactionalWrite};
 
 use crate::config::BrokerConfig;

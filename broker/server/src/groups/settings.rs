@@ -1,6 +1,7 @@
 //! Resolves the broker's group settings and the per-group overrides.
 
 use crate::config::BrokerConfig;
+use crate::replicas::topic_settings::is_cleanup_paused;
 use ottla_core::group::settings::ShareSettings;
 use ottla_core::group::{AssignorName, CoordinatorConfig, GroupSettings, MigrationPolicy, Overrides};
 use ottla_core::metadata::{ConfigResource, ConfigResourceKind, Image};
@@ -36,7 +37,8 @@ fn overrides(config: &BrokerConfig, image: &Image, group_id: &str) -> Overrides 
     }
 }
 
-fn coordinator_config(config: &BrokerConfig, image: &Image) -> CoordinatorConfig {
+/// The settings that do not depend on the group.
+pub fn coordinator_config(config: &BrokerConfig, image: &Image) -> CoordinatorConfig {
     let settings = &config.settings;
     let default = CoordinatorConfig::default();
     let assignors: Vec<String> = settings.get(broker_key!("group.consumer.assignors"));
@@ -64,6 +66,7 @@ fn coordinator_config(config: &BrokerConfig, image: &Image) -> CoordinatorConfig
             .unwrap_or(default.offset_metadata_max_bytes),
         offsets_retention_ms: retention_minutes.saturating_mul(MINUTE_MS),
         offsets_retention_check_interval_ms: settings.get(broker_key!("offsets.retention.check.interval.ms")),
+        is_cleanup_paused: is_cleanup_paused(image, config),
         group_share_max_size: settings.get(broker_key!("group.share.max.size")),
         group_share: ShareSettings {
             session_timeout_ms: settings.get(broker_key!("group.share.session.timeout.ms")),

@@ -1,13 +1,16 @@
 //! The share coordinator: one shard for each partition of `__share_group_state` that this broker leads.
 
 use super::Queues;
+use crate::config::BrokerConfig;
 use crate::coordinator::shard::{Shard, StateMachine};
+use crate::groups::coordinator_config;
 use crate::metadata::Metadata;
 use crate::network::LogLimit;
 use crate::replicas::Partition;
+use crate::replicas::topic_settings::is_cleanup_paused;
 use ottla_core::coordinator::codec::RecordError;
 use ottla_core::coordinator::{Batch, Sequence};
-use ottla_core::group::Timestamps;
+use ottla_core::group::{Timestamps, Topics};
 use ottla_core::metadata::Image;
 use ottla_core::share::{self, Operation, Record, Response, ShareKey};
 use ottla_types::{ErrorCode, broker_key};
@@ -19,6 +22,9 @@ use tokio::task::JoinSet;
 pub(super) struct ShareState {
     machine: share::Shard<oneshot::Sender<Response>>,
     metadata: Arc<Metadata>,
+    config: Arc<BrokerConfig>,
+    /// The monotonic time of the next scan for obsolete state.
+    next_scan_ms: u64,
 }
 
 impl Queues {
@@ -31,9 +37,13 @@ impl Queues {
         self.shards.follow(image, self.broker.clock, tasks, |_, _| ShareState {
             machine: share::Shard::new(self.quota.clone(), max_updates),
             metadata: self.broker.metadata.clone(),
+            config: self.broker.config.clone(),
+            next_scan_ms: u64::MAX,
         });
-        if !image.topics_deleted_since(before).is_empty() {
-            self.shards.all().iter().for_each(|shard| shard.update(ShareState::forget_deleted_topics));
+        let config = &self.broker.config;
+        let has_pause_changed = is_cleanup_paused(image, config) != is_cleanup_paused(before, config);
+        if has_pause_changed || !image.topics_deleted_since(before).is_empty() {
+            self.shards.all().iter().for_each(|shard| shard.update(ShareState::delete_obsolete));
         }
     }
 
@@ -47,7 +57,7 @@ impl Queues {
     /// Passes an operation to the local shard of `key`.
     pub(super) async fn coordinate(&self, key: &ShareKey, operation: Operation) -> Response {
         let (image, (sender, receiver)) = (self.broker.metadata.image(), oneshot::channel());
-        // State of a topic that this broker does not know yet would look like that of a deleted one.
+        // This broker may not know the partition yet, so the caller has to retry.
         image.partition(key.id).ok_or(ErrorCode::CoordinatorNotAvailable)?;
         self.shards
             .of(&image, &key.to_string())?
@@ -59,9 +69,11 @@ impl Queues {
 }
 
 impl ShareState {
-    fn forget_deleted_topics(&mut self, now: Timestamps) {
+    fn delete_obsolete(&mut self, now: Timestamps) {
         let image = self.metadata.image();
-        self.machine.retain_topics(|id| image.topic(id).is_some(), now.wall_ms);
+        let settings = coordinator_config(&self.config, &image);
+        self.machine.delete_obsolete(|id| image.presence(id), settings.retention_ms(), now);
+        self.next_scan_ms = now.now_ms.saturating_add(settings.offsets_retention_check_interval_ms);
     }
 }
 
@@ -82,7 +94,7 @@ impl StateMachine for ShareState {
 
     fn loaded(&mut self, now: Timestamps) {
         self.machine.loaded();
-        self.forget_deleted_topics(now);
+        self.delete_obsolete(now);
     }
 
     fn next_batch(&self, now_ms: u64) -> Option<Batch> {
@@ -106,10 +118,14 @@ impl StateMachine for ShareState {
     }
 
     fn poll_timeout(&self) -> u64 {
-        self.machine.poll_timeout()
+        self.machine.poll_timeout().min(self.next_scan_ms)
     }
 
-    fn handle_timeout(&mut self, _: Timestamps) {}
+    fn handle_timeout(&mut self, now: Timestamps) {
+        if now.now_ms >= self.next_scan_ms {
+            self.delete_obsolete(now);
+        }
+    }
 
     fn respond(&mut self) {
         self.machine.drain_responses().for_each(|(sender, response)| _ = sender.send(response));

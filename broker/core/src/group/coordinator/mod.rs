@@ -57,6 +57,7 @@ use super::settings::GroupSettings;
 use super::timers::{Key, Payload, Timers};
 use super::topics::Topics;
 use super::{classic as classic_group, offsets as offset_store};
+use crate::coordinator::UnknownPartitions;
 use crate::diagnostics::GroupEvent;
 use ottla_types::ErrorCode;
 use std::collections::BTreeMap;
@@ -88,6 +89,8 @@ pub struct Shard {
     progress: Option<Progress>,
     /// The group at which the scan for expired offsets resumes; `None` between scans.
     expiry_cursor: Option<Arc<str>>,
+    /// The unknown partitions that have offsets or share state here.
+    unknown: UnknownPartitions,
     /// Downgraded groups, each of which replaces its consumer group when its record is replayed.
     downgrades: BTreeMap<Arc<str>, classic_group::Group>,
 }
@@ -124,6 +127,10 @@ impl Shard {
 
     /// Applies changed broker settings or group overrides.
     pub fn set_settings(&mut self, settings: Arc<GroupSettings>) {
+        if settings.broker.is_cleanup_paused {
+            // The pause may end before the next scan.
+            self.unknown = UnknownPartitions::default();
+        }
         self.settings = settings;
     }
 
@@ -159,7 +166,7 @@ impl Shard {
         self.measure_memory();
         self.memory.mark_loaded();
         // Topics may have been deleted while no coordinator was active. Remove their offsets right away.
-        let interval_ms = if self.offsets.has_deleted_topics(request_ctx.topics) {
+        let interval_ms = if self.offsets.has_missing_partitions(request_ctx.topics) {
             0
         } else {
             self.settings.broker.offsets_retention_check_interval_ms

@@ -84,11 +84,13 @@ impl Shard {
 
     /// Scans the next groups for expired offsets, and deletes empty groups that have no offsets left.
     fn expire_offsets(&mut self, request_ctx: RequestContext<'_>) -> CoordinatorResult<()> {
-        let retention_ms = self.settings.broker.offsets_retention_ms;
+        let retention_ms = self.settings.broker.retention_ms();
         let interval_ms = self.settings.broker.offsets_retention_check_interval_ms;
         let from = self.expiry_cursor.take();
+        let mut unknown = std::mem::take(&mut self.unknown);
         let mut cursor: Option<Arc<str>> = None;
         let (state, mut ctx) = self.begin(request_ctx);
+        let now_ms = ctx.at.now_ms;
         ctx.atomic = false;
         let after = from.map_or(Bound::Unbounded, Bound::Included);
         for (scanned, (id, group)) in state.groups.range((after, Bound::Unbounded)).enumerate() {
@@ -98,15 +100,23 @@ impl Shard {
                 break;
             }
             if let Ok(mut draft) = share::draft(state.groups, &mut ctx, id, false) {
-                draft.forget_deleted_topics();
+                draft.forget_partitions(|id, presence| {
+                    unknown.is_obsolete(id, presence, retention_ms, now_ms)
+                });
             }
-            let retention = group.expiry_base();
+            let retention = group.expiry_base().zip(retention_ms);
             let expiry = GroupExpiry {
-                retention: retention.map(|base| Retention { wall_ms: ctx.at.wall_ms, retention_ms, base }),
+                retention: retention.map(|(base, retention_ms)| Retention {
+                    wall_ms: ctx.at.wall_ms,
+                    retention_ms,
+                    base,
+                }),
                 is_subscribed_to: &|topic| group.is_subscribed_to(topic),
                 topics: ctx.topics,
+                unknown_retention_ms: retention_ms,
+                now_ms,
             };
-            let (tombstones, all_expired) = expired(state.offsets, id, &expiry, limit);
+            let (tombstones, all_expired) = expired(state.offsets, id, &expiry, &mut unknown, limit);
             ctx.counters.offset_expirations += tombstones.len() as u64;
             ctx.records.extend(tombstones);
             if !all_expired && ctx.records.len() >= MAX_TOMBSTONES {
@@ -123,6 +133,10 @@ impl Shard {
             ctx.on_stored(Completion::Retry(Key::OffsetExpiry, Payload::None));
         }
         let result = ctx.finish(());
+        if cursor.is_none() {
+            unknown.end_scan();
+        }
+        self.unknown = unknown;
         self.expiry_cursor = cursor;
         result
     }

@@ -1,8 +1,10 @@
 //! Retention of committed offsets (KIP-211).
 
 use super::store::{Committed, Store};
+use crate::coordinator::{Presence, UnknownPartitions};
+use crate::group::Topics;
 use crate::group::records::{OffsetKey, Record};
-use ottla_types::TimestampMs;
+use ottla_types::{TimestampMs, TopicIdPartition};
 use std::sync::Arc;
 
 /// The start of an offset's retention period.
@@ -41,8 +43,18 @@ pub struct GroupExpiry<'a> {
     pub retention: Option<Retention>,
     /// Offsets of subscribed topics are exempt from retention.
     pub is_subscribed_to: &'a dyn Fn(&str) -> bool,
-    /// Offsets of deleted topics expire immediately.
-    pub topics: &'a dyn crate::group::Topics,
+    pub topics: &'a dyn Topics,
+    /// The retention of the offsets of unknown partitions; `None` while cleanup is paused.
+    pub unknown_retention_ms: Option<i64>,
+    pub now_ms: u64,
+}
+
+/// The presence of the partition for which an offset was committed.
+pub(super) fn presence(topics: &dyn Topics, name: &str, id: TopicIdPartition) -> Presence {
+    if !id.topic_id.is_zero() {
+        return topics.presence(id);
+    }
+    if topics.has(name, id.topic_id) { Presence::Exists } else { Presence::Unknown }
 }
 
 /// Returns up to `limit` tombstones for expired offsets, and whether they cover all of the group's offsets.
@@ -50,6 +62,7 @@ pub fn expired(
     store: &Store,
     group: &Arc<str>,
     expiry: &GroupExpiry<'_>,
+    unknown: &mut UnknownPartitions,
     limit: usize,
 ) -> (Vec<Record>, bool) {
     let mut tombstones = Vec::new();
@@ -58,8 +71,14 @@ pub fn expired(
         let retention = expiry.retention.filter(|_| !(expiry.is_subscribed_to)(topic));
         for (partition, committed) in partitions {
             let pending = store.is_pending(group, topic, *partition);
-            let is_old = !expiry.topics.has(topic, committed.value.topic_id)
-                || retention.is_some_and(|retention| retention.is_expired(committed));
+            let id = TopicIdPartition { topic_id: committed.value.topic_id, partition: *partition };
+            let is_old = match presence(expiry.topics, topic, id) {
+                Presence::Exists => retention.is_some_and(|retention| retention.is_expired(committed)),
+                // No deletion can be matched to an offset without a topic id, and a new topic of the name would
+                // inherit it. Only a pause keeps it.
+                Presence::Unknown if id.topic_id.is_zero() => expiry.unknown_retention_ms.is_some(),
+                missing => unknown.is_obsolete(id, missing, expiry.unknown_retention_ms, expiry.now_ms),
+            };
             if pending || tombstones.len() >= limit || !is_old {
                 all = false;
                 continue;

@@ -8,6 +8,8 @@
 //! (batched fetches).
 
 mod expiry;
+#[cfg(test)]
+mod missing_tests;
 mod pending;
 mod plan;
 mod request;

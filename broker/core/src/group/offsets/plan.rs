@@ -57,7 +57,7 @@ fn is_longer(metadata: &str, max: usize) -> bool {
 }
 
 /// Returns the committed offsets, with -1 and no error for a partition that has none. Offsets of a deleted
-/// topic are hidden even before their tombstones are written.
+/// or unknown topic are hidden, so that another topic of the same name never inherits them.
 pub fn fetch(
     store: &Store,
     cluster: &dyn crate::group::Topics,

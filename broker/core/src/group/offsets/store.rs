@@ -3,11 +3,13 @@
 //! The store changes only by replay, and keeps one copy of each name per group. A transactional offset
 //! replaces a committed one only if its record is later in the log.
 
+use super::expiry::presence;
 use super::pending::Pending;
+use crate::coordinator::Presence;
 use crate::group::MAX_CHECKED_ENTRIES;
 use crate::group::footprint::{OFFSET_BYTES, OFFSET_TOPIC_BYTES};
 use crate::group::records::{OffsetKey, OffsetValue};
-use ottla_types::{Offset, ProducerId, TopicId};
+use ottla_types::{Offset, ProducerId, TopicId, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -117,11 +119,14 @@ impl Store {
         all.filter(|(_, topics)| concerned(topics)).map(|(group, _)| Arc::clone(group)).collect()
     }
 
-    /// True if an offset was committed for a topic that `cluster` no longer has.
-    pub(in crate::group) fn has_deleted_topics(&self, cluster: &dyn crate::group::Topics) -> bool {
+    /// True if an offset was committed for a partition that `cluster` lacks.
+    pub(in crate::group) fn has_missing_partitions(&self, cluster: &dyn crate::group::Topics) -> bool {
         let mut topics = self.groups.values().flatten();
         topics.any(|(name, partitions)| {
-            partitions.values().any(|known| !cluster.has(name, known.value.topic_id))
+            partitions.iter().any(|(&partition, known)| {
+                let id = TopicIdPartition { topic_id: known.value.topic_id, partition };
+                presence(cluster, name, id) != Presence::Exists
+            })
         })
     }
 

@@ -15,10 +15,9 @@ pub(super) fn assign(group: &Group, topics: &dyn Topics) -> Vec<Partitions> {
         let Some(topic) = topics.by_id(topic_id) else { continue };
         let subscribers = (0..members.len())
             .filter(|at| members[*at].metadata.subscribed_topics.binary_search(&topic.name).is_ok());
-        pools
-            .entry(subscribers.collect())
-            .or_default()
-            .extend(indexes.iter().map(|&partition| TopicIdPartition { topic_id, partition }));
+        pools.entry(subscribers.collect()).or_default().extend(
+            indexes.range(..topic.partitions).map(|&partition| TopicIdPartition { topic_id, partition }),
+        );
     }
     let mut targets = vec![Partitions::new(); members.len()];
     for (subscribers, partitions) in pools.iter().filter(|(subscribers, _)| !subscribers.is_empty()) {

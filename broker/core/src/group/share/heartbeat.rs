@@ -102,7 +102,7 @@ impl Draft<'_, '_> {
         if metadata != before.metadata {
             self.push(ShareRecord::Member(member_id.clone(), Some(metadata.clone())));
         }
-        self.forget_deleted_topics();
+        self.follow_topics(&member_id);
         self.update_target();
         let (member_epoch, assigned) =
             (self.group.assignment_epoch(), self.group.members[&member_id].target.clone());

@@ -4,12 +4,13 @@
 //! read, and commits [`Draft::finish`]. A former group coordinator, or a request that arrives late, thus changes
 //! nothing.
 
-use super::{Draft, Group};
-use crate::group::Topics;
+use super::{Draft, Group, Member, each_partition};
+use crate::coordinator::Presence;
 use crate::group::consumer::Partitions;
 use crate::group::records::{ShareRecord, StatePartitions};
+use crate::group::{Topic, Topics};
 use crate::share::UNRESOLVED;
-use ottla_types::{ErrorCode, Offset, TopicIdPartition};
+use ottla_types::{ErrorCode, Offset, TopicId, TopicIdPartition};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -39,6 +40,26 @@ impl Group {
     #[must_use]
     pub fn is_initialized(&self, id: TopicIdPartition) -> bool {
         self.state.initialized.get(&id.topic_id).is_some_and(|indexes| indexes.contains(&id.partition))
+    }
+
+    /// True if the member's target has a missing partition, or if nobody's has one that it could consume. A topic
+    /// has no gaps between its partitions, so the last one tells.
+    fn is_target_stale(&self, member: &Member, topics: &dyn Topics) -> bool {
+        let has_missing = member.target.iter().any(|(&topic_id, indexes)| {
+            let last = indexes.last().map(|&partition| TopicIdPartition { topic_id, partition });
+            last.is_some_and(|id| topics.presence(id) != Presence::Exists)
+        });
+        let is_unassigned = |topic: Topic| {
+            let initialized = self.state.initialized.get(&topic.id);
+            let Some(last) = initialized.and_then(|indexes| indexes.range(..topic.partitions).next_back())
+            else {
+                return false;
+            };
+            let mut targets = self.members.values().filter_map(|other| other.target.get(&topic.id));
+            !targets.any(|indexes| indexes.contains(last))
+        };
+        let subscribed = member.metadata.subscribed_topics.iter();
+        has_missing || subscribed.filter_map(|name| topics.by_name(name)).any(is_unassigned)
     }
 
     /// The subscribed partitions without state, each with its start offset.
@@ -99,14 +120,36 @@ impl Draft<'_, '_> {
         self.write_state(state);
     }
 
-    /// The share coordinators delete the state of such topics themselves.
-    pub fn forget_deleted_topics(&mut self) {
-        let mut state = StatePartitions::clone(&self.group.state);
-        for topics in [&mut state.initialized, &mut state.uncertain] {
-            topics.retain(|id, _| self.ctx.topics.by_id(*id).is_some());
+    /// Forgets the partitions that `is_obsolete` selects. The share coordinators delete their state themselves.
+    pub fn forget_partitions(&mut self, mut is_obsolete: impl FnMut(TopicIdPartition, Presence) -> bool) {
+        let stored = &self.group.state;
+        let all = each_partition(&stored.initialized).chain(each_partition(&stored.uncertain));
+        let obsolete: Vec<_> = all.filter(|id| is_obsolete(*id, self.ctx.topics.presence(*id))).collect();
+        if obsolete.is_empty() {
+            return;
         }
-        if state != *self.group.state {
-            self.write_state(state);
+        let mut state = StatePartitions::clone(stored);
+        for id in obsolete {
+            set(&mut state.initialized, id, false);
+            set(&mut state.uncertain, id, false);
+        }
+        self.write_state(state);
+    }
+
+    /// Forgets deleted topics, and starts a new epoch if a partition of `member` has become unknown or has
+    /// returned. Such a partition keeps its state, so nothing else would change the epoch.
+    pub(super) fn follow_topics(&mut self, member_id: &str) {
+        let topics = self.ctx.topics;
+        let stored = &self.group.state;
+        let is_deleted = |&topic_id: &TopicId| {
+            topics.presence(TopicIdPartition { topic_id, partition: 0 }) == Presence::Deleted
+        };
+        if stored.initialized.keys().chain(stored.uncertain.keys()).any(is_deleted) {
+            self.forget_partitions(|_, presence| presence == Presence::Deleted);
+        }
+        let is_settled = self.group.assignment_epoch() == self.group.epoch;
+        if is_settled && self.group.is_target_stale(&self.group.members[member_id], topics) {
+            self.bump_epoch();
         }
     }
 

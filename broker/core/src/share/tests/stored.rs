@@ -1,4 +1,6 @@
 use super::*;
+use crate::coordinator::Presence;
+use crate::group::Timestamps;
 
 fn snapshot() -> Snapshot {
     let ranges = vec![
@@ -39,7 +41,7 @@ fn compaction_leaves_nothing_of_a_deleted_share_partition() {
     let mut world = World::new(config());
     (0..13).for_each(|_| world.write());
     let mut coordinator = Coordinator::load(&world.coordinator.log, world.coordinator.log.len());
-    coordinator.shard.retain_topics(|_| false, 1);
+    coordinator.shard.delete_obsolete(|_| Presence::Deleted, None, Timestamps { now_ms: 1, wall_ms: 1 });
     assert_eq!(coordinator.call(Operation::Read), Ok(None));
     assert!(
         Coordinator::load(&coordinator.log, coordinator.log.len())
@@ -47,6 +49,24 @@ fn compaction_leaves_nothing_of_a_deleted_share_partition() {
             .iter()
             .all(|(_, value)| value.is_none())
     );
+}
+
+#[test]
+fn the_state_of_an_unknown_partition_is_kept_during_a_pause_and_for_the_retention() {
+    let mut world = World::new(config());
+    world.write();
+    let coordinator = &mut world.coordinator;
+    let before = coordinator.call(Operation::Read);
+    assert!(matches!(before, Ok(Some(_))));
+    let mut scan = |retention_ms, now_ms| {
+        let now = Timestamps { now_ms, wall_ms: 1 };
+        coordinator.shard.delete_obsolete(|_| Presence::Unknown, retention_ms, now);
+        coordinator.call(Operation::Read)
+    };
+    for (retention_ms, now_ms) in [(None, 0), (None, 500), (Some(100), 1_000), (Some(100), 1_099)] {
+        assert_eq!(scan(retention_ms, now_ms), before);
+    }
+    assert_eq!(scan(Some(100), 1_100), Ok(None));
 }
 
 #[test]
