@@ -9,7 +9,7 @@
 use ottla_types::TopicIdPartition;
 use std::collections::BTreeMap;
 
-/// What the metadata says about a partition.
+/// The status of a partition in the metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Presence {
     Exists,
