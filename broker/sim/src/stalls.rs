@@ -105,9 +105,9 @@ impl Disk for CheckedDisk {
         self.volume.disk.list(path)
     }
 
-    fn exists(&self, path: &Path) -> bool {
+    fn try_exists(&self, path: &Path) -> io::Result<bool> {
         self.wait("exists");
-        self.volume.disk.exists(path)
+        self.volume.disk.try_exists(path)
     }
 
     fn identity(&self, path: &Path) -> io::Result<String> {

@@ -6,7 +6,6 @@ use crate::error::{DiskError, IoContext};
 use ottla_types::{LeaderEpoch, Offset, TopicId, TopicPartition};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::io;
 use std::path::Path;
 
 /// Whether a replaced file must survive a power loss.
@@ -41,16 +40,6 @@ pub fn replace_file(
         }
     })();
     written.during("write", path)
-}
-
-/// Reads a small text file; `None` if it does not exist. Invalid UTF-8 indicates damaged content rather than
-/// a failing disk, so it is left for the parser to reject.
-pub(crate) fn read_text(disk: &dyn Disk, path: &Path) -> Result<Option<String>, DiskError> {
-    match disk.read_all(path) {
-        Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error).during("read", path),
-    }
 }
 
 /// Splits Kafka's `CheckpointFile` format (version 0, entry count, entries) into its entries.

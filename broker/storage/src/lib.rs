@@ -22,6 +22,7 @@ pub mod producer_state;
 pub mod salvage;
 mod segment;
 pub mod sim_disk;
+pub mod stored;
 
 pub use checkpoint::{Durability, replace_file};
 pub use config::LogConfig;

@@ -3,13 +3,14 @@
 //! The caller holds the locks of the log directories, and has not opened them as [`crate::LogDirs`]. Planning
 //! changes nothing. No repair deletes a record, and one that was interrupted can be planned and executed again.
 
-use crate::checkpoint::{Durability, format_offsets, parse_epochs, read_text, replace_file};
+use crate::checkpoint::{Durability, format_offsets, parse_epochs, replace_file};
 use crate::dirs::{read_checkpoint, read_checkpoints, unique_dir_name};
 use crate::disk::Disk;
 use crate::error::{DiskError, IoContext, OpenError};
 use crate::log::{IntactPrefix, Log};
 use crate::log_dir::{LogDir, replay_journal};
 use crate::names;
+use crate::stored::{self, read_text};
 use ottla_types::{LeaderEpoch, Offset, TopicId, TopicPartition};
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
@@ -47,7 +48,10 @@ pub struct StrayLog {
 /// Reads all stray logs in full. They are sorted by partition, with the most advanced copy first.
 pub fn stray_logs(disk: &Arc<dyn Disk>, dirs: &[PathBuf]) -> Result<Vec<StrayLog>, SalvageError> {
     let mut strays = Vec::new();
-    for dir in dirs.iter().filter(|dir| disk.exists(dir)) {
+    for dir in dirs {
+        if !stored::exists(&**disk, dir)? {
+            continue;
+        }
         // The directory's checkpoints describe the current logs, not these.
         let log_dir = LogDir::standalone(Arc::clone(disk), dir.clone());
         for entry in disk.list(dir).during("list", dir)?.into_iter().filter(|entry| entry.is_dir) {
@@ -170,10 +174,10 @@ pub fn set_aside(disk: &dyn Disk, dir: &Path, partition: &TopicPartition) -> Res
 }
 
 /// The last entry of the leader epoch checkpoint in the partition directory `log`. No segment is read.
-#[must_use]
-pub fn checkpointed_epoch(disk: &dyn Disk, log: &Path) -> Option<LeaderEpoch> {
-    let text = read_text(disk, &log.join(names::LEADER_EPOCH_CHECKPOINT)).ok()??;
-    parse_epochs(&text).ok()?.last().map(|(epoch, _)| *epoch)
+/// Returns `None` if the file is missing or damaged.
+pub fn checkpointed_epoch(disk: &dyn Disk, log: &Path) -> Result<Option<LeaderEpoch>, DiskError> {
+    let text = read_text(disk, &log.join(names::LEADER_EPOCH_CHECKPOINT))?;
+    Ok(text.and_then(|text| parse_epochs(&text).ok()?.last().map(|(epoch, _)| *epoch)))
 }
 
 fn rename_durably(disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), DiskError> {
@@ -199,7 +203,13 @@ fn current_log(
     if name == names::METADATA_DIR || names::parse_partition_dir(&name).is_none() {
         return Err(SalvageError::NoLog { partition: partition.clone() });
     }
-    let mut paths = dirs.iter().map(|dir| dir.join(&name)).filter(|path| disk.exists(path));
+    let mut found = Vec::new();
+    for path in dirs.iter().map(|dir| dir.join(&name)) {
+        if stored::exists(disk, &path)? {
+            found.push(path);
+        }
+    }
+    let mut paths = found.into_iter();
     match (paths.next(), paths.next()) {
         (Some(first), Some(second)) => Err(SalvageError::Ambiguous { first, second }),
         (only, _) => Ok(only),

@@ -57,8 +57,8 @@ impl Disk for CaseInsensitive {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         FsDisk.rename(&stored(from), &stored(to))
     }
-    fn exists(&self, path: &Path) -> bool {
-        stored(path).exists()
+    fn try_exists(&self, path: &Path) -> std::io::Result<bool> {
+        stored(path).try_exists()
     }
 }
 
@@ -82,7 +82,7 @@ fn a_topic_does_not_displace_one_that_differs_only_in_case() {
         matches!(create(&second, 11), Err(CreateError::CaseCollision { other, .. }) if other == "orders-0")
     );
     assert!(!dirs.delete(&second, 0).unwrap());
-    assert!(root.path().join("orders-0").exists() && dirs.stray_logs().is_empty());
+    assert!(root.path().join("orders-0").exists() && dirs.stray_logs().unwrap().is_empty());
 
     assert!(dirs.delete(&first, 0).unwrap());
     create(&second, 11).unwrap();

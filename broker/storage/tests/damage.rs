@@ -268,7 +268,7 @@ fn a_stray_log_is_adopted_only_in_place_of_an_empty_one() {
         machine.disk.crash_at(at);
         machine.loses_power = plan_adoption(&disk, &paths, &stray).unwrap().execute(&disk).is_err();
         machine.crash();
-        if disk.exists(&stray.path) {
+        if disk.try_exists(&stray.path).unwrap() {
             plan_adoption(&disk, &paths, &stray).unwrap().execute(&disk).unwrap();
         }
         assert_eq!(offsets(&machine.start()), 0..35);

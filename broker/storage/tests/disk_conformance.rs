@@ -102,7 +102,7 @@ fn missing_paths_are_not_found(disk: &dyn Disk, dir: &Path) {
     assert_eq!(kind(disk.rename(&missing, &dir.join("to"))), ErrorKind::NotFound);
     assert_eq!(kind(disk.create_dir(&missing.join("d"))), ErrorKind::NotFound);
     assert_eq!(kind(disk.create_dir(dir)), ErrorKind::AlreadyExists);
-    assert!(!disk.exists(&missing));
+    assert!(!disk.try_exists(&missing).unwrap());
 }
 
 fn a_rename_replaces_its_target(disk: &dyn Disk, dir: &Path) {
@@ -110,7 +110,7 @@ fn a_rename_replaces_its_target(disk: &dyn Disk, dir: &Path) {
     put(disk, &dir.join("b"), b"old");
     disk.rename(&dir.join("a"), &dir.join("b")).unwrap();
     assert_eq!(disk.read_all(&dir.join("b")).unwrap(), b"new");
-    assert!(!disk.exists(&dir.join("a")));
+    assert!(!disk.try_exists(&dir.join("a")).unwrap());
 }
 
 fn an_open_file_outlives_its_name(disk: &dyn Disk, dir: &Path) {
@@ -119,7 +119,7 @@ fn an_open_file_outlives_its_name(disk: &dyn Disk, dir: &Path) {
     disk.remove_file(&dir.join("a")).unwrap();
     let mut buffer = [0; 3];
     assert_eq!(file.read_at(&mut buffer, 0).unwrap(), 3);
-    assert!(!disk.exists(&dir.join("a")));
+    assert!(!disk.try_exists(&dir.join("a")).unwrap());
 }
 
 fn a_directory_is_renamed_and_removed_with_its_content(disk: &dyn Disk, dir: &Path) {
@@ -129,7 +129,7 @@ fn a_directory_is_renamed_and_removed_with_its_content(disk: &dyn Disk, dir: &Pa
     disk.rename(&dir.join("d"), &dir.join("x")).unwrap();
     assert_eq!(disk.read_all(&dir.join("x/e/f")).unwrap(), b"abc");
     disk.remove_dir_all(&dir.join("x")).unwrap();
-    assert!(!disk.exists(&dir.join("x/e/f")) && !disk.exists(&dir.join("x")));
+    assert!(!disk.try_exists(&dir.join("x/e/f")).unwrap() && !disk.try_exists(&dir.join("x")).unwrap());
 }
 
 fn a_listing_reports_types_and_sizes(disk: &dyn Disk, dir: &Path) {
@@ -177,7 +177,7 @@ fn a_power_loss_keeps_synced_data_and_invents_none() {
         assert_eq!(content[..2_000], [1; 2_000]);
         assert!(content[2_000..].iter().all(|&byte| byte == 0 || byte == 2));
         assert!(content.len() <= 5_000);
-        assert!(!(disk.exists(&dir.join("g")) && disk.exists(&dir.join("h"))));
+        assert!(!(disk.try_exists(&dir.join("g")).unwrap() && disk.try_exists(&dir.join("h")).unwrap()));
         assert!(file.len().is_err());
     }
 }

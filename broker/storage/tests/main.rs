@@ -26,6 +26,7 @@ mod model;
 mod previous_run;
 mod producers;
 mod promotion;
+mod read_failures;
 mod set_aside;
 mod transaction_index;
 mod transactions;

@@ -77,8 +77,12 @@ impl Disk for WatchedDisk {
         self.dirs.of(path).waiting(Metadata, || self.inner.list(path))
     }
 
-    fn exists(&self, path: &Path) -> bool {
-        self.dirs.of(path).waiting(Metadata, || self.inner.exists(path))
+    fn try_exists(&self, path: &Path) -> io::Result<bool> {
+        self.dirs.of(path).waiting(Metadata, || self.inner.try_exists(path))
+    }
+
+    fn free_inodes(&self, path: &Path) -> io::Result<Option<u64>> {
+        self.dirs.of(path).waiting(Metadata, || self.inner.free_inodes(path))
     }
 
     fn is_link(&self, path: &Path) -> bool {

@@ -135,7 +135,7 @@ impl LogDirs {
 
     /// The next startup would take the directory for an interrupted move, and perform one that was refused.
     fn discard_unfinished_future(&self, partition: &TopicPartition, path: &Path) {
-        if self.disk.exists(path) {
+        if self.disk.try_exists(path).unwrap_or(true) {
             // A rename works without file descriptors, and a removal without space.
             let aside = path.with_file_name(unique_dir_name(partition, names::DELETE_DIR));
             let discarded = if self.disk.rename(path, &aside).is_ok() { aside } else { path.to_owned() };

@@ -26,6 +26,8 @@ pub struct LogDirDescription {
     pub takes_partitions: bool,
     /// True while produce requests are rejected for lack of space.
     pub full: bool,
+    /// The directory is full because its volume can hold no more files.
+    pub lacks_inodes: bool,
     /// Free space on the volume, or -1 if unknown.
     pub free_bytes: i64,
     /// The size of the volume, or -1 if unknown.
@@ -66,8 +68,8 @@ impl LogDirs {
         }
     }
 
-    /// Collects one offset per log in a directory. A log that failed to load keeps its checkpointed value,
-    /// which the next startup needs to detect the same data loss.
+    /// Collects one offset per log in a directory. A log that failed to load or is missing keeps its checkpointed
+    /// value, which the next startup needs to detect the same data loss.
     fn offsets_in(
         &self,
         dir: usize,
@@ -76,6 +78,7 @@ impl LogDirs {
     ) -> BTreeMap<TopicPartition, Offset> {
         let mut kept = self.duplicates_in(dir);
         kept.extend(self.failed.read().iter().filter(|(_, it)| it.dir == dir).map(|(name, _)| name.clone()));
+        kept.extend(self.missing_logs());
         let entry =
             |partition| recorded(&self.dirs[dir].log_dir, &partition).map(|offset| (partition, offset));
         let mut offsets: BTreeMap<TopicPartition, Offset> = kept.into_iter().filter_map(entry).collect();
@@ -84,6 +87,14 @@ impl LogDirs {
         offsets.extend(current);
         offsets.retain(|_, offset| *offset > 0);
         offsets
+    }
+
+    /// The partitions that the replica journal lists, and of which no log is loaded.
+    fn missing_logs(&self) -> Vec<TopicPartition> {
+        let hosted = self.hosted.read();
+        let journal = self.journal.lock();
+        let journaled = journal.iter().map(|((_, index), topic)| TopicPartition::new(topic, index));
+        journaled.filter(|partition| !hosted.contains_key(partition)).collect()
     }
 
     /// Releases the resources of idle logs, removes deleted files and partitions, and rechecks full volumes.
@@ -248,6 +259,7 @@ impl Dir {
             takes_partitions: self.takes_partitions,
             offline: self.log_dir.offline_reason().map(str::to_owned),
             full: self.log_dir.is_full(),
+            lacks_inodes: self.log_dir.is_full() && !self.log_dir.is_hung() && self.log_dir.lacks_inodes(),
             free_bytes: bytes(space.map(|space| space.0)),
             total_bytes: bytes(space.map(|space| space.1)),
             logs: Vec::new(),

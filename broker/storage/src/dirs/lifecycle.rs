@@ -7,6 +7,7 @@ use crate::config::LogConfig;
 use crate::error::{DiskError, IoContext};
 use crate::log::Log;
 use crate::names;
+use crate::stored;
 use ottla_types::{DirectoryId, ErrorCode, Offset, TimestampMs, TopicId, TopicPartition, random_uuid};
 use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
@@ -103,12 +104,12 @@ impl LogDirs {
             return Err(CreateError::CaseCollision { partition: partition.clone(), other });
         }
         let path = root.join(name);
-        if is_foreign(&*self.disk, &path) {
+        if is_foreign(&*self.disk, &path)? {
             return Err(CreateError::Occupied { path });
         }
         let log = self.create_in(dir, partition, topic_id, config, now)?;
         let log = Arc::new(Mutex::new(log));
-        let entry = HostedLog { log: Arc::clone(&log), topic_id: Some(topic_id), dir };
+        let entry = HostedLog { log: Arc::clone(&log), topic_id: Some(topic_id), dir, is_moved_in: false };
         hosted.insert(partition.clone(), entry);
         Ok(log)
     }
@@ -133,7 +134,7 @@ impl LogDirs {
     pub(super) fn set_stray_aside(&self, dir: usize, partition: &TopicPartition) -> Result<(), DiskError> {
         let root = self.dirs[dir].log_dir.path();
         let path = root.join(partition.to_string());
-        if !self.disk.exists(&path) && !self.disk.is_link(&path) {
+        if !stored::exists(&*self.disk, &path)? && !self.disk.is_link(&path) {
             return Ok(());
         }
         if self.disk.list(&path).is_ok_and(|entries| entries.is_empty()) && !self.disk.is_link(&path) {
@@ -198,7 +199,8 @@ impl LogDirs {
             Err(error) if error.is_full() => {
                 remove_log_dir(&*self.disk, &from).during("remove", &from).inspect_err(report)?;
             }
-            Err(error) if dir.log_dir.is_confined_to(&from, &error) && !self.disk.exists(&from) => {}
+            Err(error)
+                if dir.log_dir.is_confined_to(&from, &error) && !stored::exists(&*self.disk, &from)? => {}
             Err(error) => return Err(error).inspect_err(report),
         }
         if let Some(removed) = hosted.remove(partition) {

@@ -5,7 +5,7 @@ use super::ownership::any_log_in;
 use super::replica_journal::ReplicaKey;
 use super::{Dir, HostedLog, LogDirs};
 use crate::config::LogConfig;
-use crate::error::{IoContext, OpenError};
+use crate::error::{DiskError, IoContext, OpenError};
 use crate::log::{Log, Recovery, RecoveryReport};
 use crate::log_dir::for_each_in_parallel;
 use crate::names;
@@ -77,14 +77,15 @@ impl LogDirs {
                 dir.log_dir.handle_error(&error);
             }
         }
-        self.reconcile_journal();
+        if self.dirs[0].log_dir.offline_reason().is_none() {
+            self.reconcile_journal();
+        }
         report.into_inner()
     }
 
     /// The path of some partition directory, if there is one. May be called before [`Self::load`].
-    #[must_use]
-    pub fn any_partition_dir(&self) -> Option<PathBuf> {
-        self.online().find_map(|dir| any_log_in(&*self.disk, dir.log_dir.path()))
+    pub fn any_partition_dir(&self) -> Result<Option<PathBuf>, DiskError> {
+        self.online().find_map(|dir| any_log_in(&*self.disk, dir.log_dir.path()).transpose()).transpose()
     }
 
     fn load_journal(&self) {
@@ -94,7 +95,8 @@ impl LogDirs {
             dirs.any(|dir| dir.trust_written || dir.log_dir.recovery_point(partition).is_some())
         };
         if let Err(error) = self.journal.lock().read(&*self.disk, counts) {
-            tracing::error!(%error, "cannot read the replica journal");
+            // Without the journal, a lost log would pass for a new one.
+            self.dirs[0].log_dir.fail(&error.to_string());
         }
     }
 
@@ -129,7 +131,8 @@ impl LogDirs {
             let entries = match self.disk.list(path).during("list", path) {
                 Ok(entries) => entries,
                 Err(error) => {
-                    dir.log_dir.handle_error(&error);
+                    // Even after a transient error, the directory's logs would otherwise count as lost.
+                    dir.log_dir.fail(&error.to_string());
                     continue;
                 }
             };
@@ -180,15 +183,19 @@ impl LogDirs {
         report: &Mutex<LoadReport>,
     ) -> Loaded {
         let Candidate { dir, path, partition } = candidate;
-        let topic_id = Log::read_topic_id(&*self.disk, path).unwrap_or_default();
+        // A log without a topic id is given that of the current topic, so a failed read must not look like that.
+        let stored_id = Log::read_topic_id(&*self.disk, path);
+        let topic_id = stored_id.as_ref().ok().copied().flatten();
+        let is_moved_in = !self.dirs[*dir].has_checkpointed(partition);
         let is_journaled = topic_id.is_some_and(|id| self.journal.lock().contains((id, partition.partition)));
         let recovery = self.dirs[*dir].recovery_of(partition, is_journaled);
         let log_dir = Arc::clone(&self.dirs[*dir].log_dir);
         let config = config_of(partition, topic_id);
-        match Log::open_in(log_dir, path.clone(), partition.clone(), config, recovery, now) {
+        let open = |_| Log::open_in(log_dir, path.clone(), partition.clone(), config, recovery, now);
+        match stored_id.map_err(OpenError::from).and_then(open) {
             Ok((log, one)) => {
                 report.lock().add(&one);
-                Ok(HostedLog { log: Arc::new(Mutex::new(log)), topic_id, dir: *dir })
+                Ok(HostedLog { log: Arc::new(Mutex::new(log)), topic_id, dir: *dir, is_moved_in })
             }
             Err(error) => {
                 tracing::error!(%partition, %error, "log not loaded; the replica stays offline");
@@ -224,6 +231,11 @@ impl Dir {
             }
             _ => {}
         }
+    }
+
+    fn has_checkpointed(&self, partition: &TopicPartition) -> bool {
+        self.log_dir.recovery_point(partition).is_some()
+            || self.high_watermarks.lock().contains_key(partition)
     }
 
     fn recovery_of(&self, partition: &TopicPartition, is_journaled: bool) -> Recovery {

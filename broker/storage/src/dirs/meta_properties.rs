@@ -1,12 +1,14 @@
 //! The `meta.properties` file, which ties a log directory to a cluster and a broker.
 
 use crate::DirsError;
-use crate::checkpoint::{Durability, format_properties, parse_properties, read_text, replace_file};
+use crate::checkpoint::{Durability, format_properties, parse_properties, replace_file};
 use crate::disk::Disk;
 use crate::error::DiskError;
 use crate::names;
+use crate::stored::read_text;
 use ottla_types::{BrokerId, DirectoryId};
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 /// The identity of a formatted log directory, in version 1 of Kafka's format.
@@ -25,11 +27,22 @@ impl MetaProperties {
         Ok(text.map(|text| Self::parse(&text)))
     }
 
-    /// The cluster of the first of `dirs` that has a readable file. A malformed one is an error, because its
-    /// broker must not pass for an empty one.
+    /// The cluster of the first of `dirs` that has a readable file. A malformed one is an error, and so
+    /// is an unreadable one if there is no other, because its broker must not pass for an empty one.
     pub fn find_cluster_id(disk: &dyn Disk, dirs: &[PathBuf]) -> Result<Option<String>, DirsError> {
-        let found = dirs.iter().find_map(|dir| Some((dir, Self::read(disk, dir).ok()??)));
-        let Some((dir, meta)) = found else { return Ok(None) };
+        let mut unreadable = None;
+        let found = dirs.iter().find_map(|dir| match Self::read(disk, dir) {
+            Ok(meta) => Some((dir, meta?)),
+            Err(error) => {
+                unreadable.get_or_insert(error);
+                None
+            }
+        });
+        let Some((dir, meta)) = found else {
+            // A path below a file holds nothing, and goes offline when it is opened.
+            let unreadable = unreadable.filter(|error| error.source.kind() != ErrorKind::NotADirectory);
+            return unreadable.map_or(Ok(None), |error| Err(DirsError::NoneUsable(error)));
+        };
         let meta =
             meta.map_err(|reason| DirsError::Meta { path: dir.join(names::META_PROPERTIES), reason })?;
         Ok(Some(meta.cluster_id))

@@ -15,7 +15,8 @@ pub fn find_metadata_dir(disk: &dyn Disk, dirs: &[PathBuf], configured: Option<&
     let holders = all.filter(|dir| {
         [names::METADATA_DIR, names::METADATA_APPLIED, &replacement]
             .iter()
-            .any(|name| disk.exists(&dir.join(name)))
+            // A directory that cannot be examined fails to open, and is handled like one that was left out.
+            .any(|name| disk.try_exists(&dir.join(name)).unwrap_or(false))
     });
     holders.min_by_key(|dir| Reverse(last_write_ms(disk, dir))).map(Path::to_owned)
 }

@@ -34,6 +34,7 @@ pub(crate) use open::{read_checkpoint, read_checkpoints};
 pub use previous_run::PreviousRun;
 
 use crate::disk::{Disk, DiskLock};
+use crate::error::{DiskError, IoContext};
 use crate::log::Log;
 use crate::log_dir::LogDir;
 use crate::names;
@@ -71,6 +72,8 @@ pub struct HostedLog {
     pub topic_id: Option<TopicId>,
     /// An index into `LogDirs::dirs`.
     dir: usize,
+    /// The log was found in a directory whose checkpoints did not know it.
+    is_moved_in: bool,
 }
 
 /// All log directories of a broker and the logs in them.
@@ -131,17 +134,16 @@ impl LogDirs {
     }
 
     /// Lists the logs and the ends of logs that were set aside, and that no administrator has removed yet.
-    #[must_use]
-    pub fn stray_logs(&self) -> Vec<(TopicPartition, PathBuf)> {
+    pub fn stray_logs(&self) -> Result<Vec<(TopicPartition, PathBuf)>, DiskError> {
         let mut strays = Vec::new();
         for root in self.online().map(|dir| dir.log_dir.path()) {
-            for entry in self.disk.list(root).unwrap_or_default() {
+            for entry in self.disk.list(root).during("list", root)? {
                 let partition = names::parse_set_aside_dir(&entry.name);
                 strays.extend(partition.map(|partition| (partition, root.join(&entry.name))));
             }
         }
         strays.sort();
-        strays
+        Ok(strays)
     }
 
     /// The directories that reject appends for lack of space.
@@ -153,6 +155,13 @@ impl LogDirs {
     #[must_use]
     pub fn get(&self, partition: &TopicPartition) -> Option<LogHandle> {
         self.hosted.read().get(partition).map(|hosted| Arc::clone(&hosted.log))
+    }
+
+    /// True if this start found the log in a directory where it had not been before, as after a move by hand. An
+    /// outdated copy in a directory that was left out for a while does not count.
+    #[must_use]
+    pub fn is_moved_in(&self, partition: &TopicPartition) -> bool {
+        self.hosted.read().get(partition).is_some_and(|hosted| hosted.is_moved_in)
     }
 
     /// True if the partition's log is loaded and not known to be damaged.

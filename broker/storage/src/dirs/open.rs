@@ -5,12 +5,13 @@ use super::ownership::any_log_in;
 use super::previous_run::is_other_volume;
 use super::replica_journal::ReplicaJournal;
 use super::{Dir, LogDirs, find_metadata_dir};
-use crate::checkpoint::{Durability, parse_offsets, read_text, replace_file};
+use crate::checkpoint::{Durability, parse_offsets, replace_file};
 use crate::disk::Disk;
 use crate::error::{DiskError, IoContext};
 use crate::log_dir::LogDir;
 use crate::log_dir::{self, Checkpoints};
 use crate::names;
+use crate::stored::{self, read_text};
 use ottla_types::{BrokerId, DirectoryId, ErrorCode, Offset, TopicPartition, base64_uuid, random_uuid};
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
@@ -149,11 +150,9 @@ fn lock_dir(disk: &dyn Disk, path: &Path) -> Result<Result<LockedDir, DiskError>
         Err(error) => return Ok(Err(error)),
     };
     match MetaProperties::read(disk, path) {
-        Ok(None) => match Some(path.join(names::METADATA_DIR))
-            .filter(|log| disk.exists(log))
-            .or_else(|| any_log_in(disk, path))
-        {
-            Some(log) => Err(DirsError::Meta {
+        Ok(None) => match any_data_in(disk, path) {
+            Err(error) => Ok(Err(error)),
+            Ok(Some(log)) => Err(DirsError::Meta {
                 path: path.join(names::META_PROPERTIES),
                 reason: format!(
                     "the file is missing although the directory holds the {} log {}; restore it, or see \
@@ -162,12 +161,18 @@ fn lock_dir(disk: &dyn Disk, path: &Path) -> Result<Result<LockedDir, DiskError>
                     log.display()
                 ),
             }),
-            None => Ok(Ok(LockedDir { path: path.to_owned(), lock, meta: None })),
+            Ok(None) => Ok(Ok(LockedDir { path: path.to_owned(), lock, meta: None })),
         },
         Ok(Some(Ok(meta))) => Ok(Ok(LockedDir { path: path.to_owned(), lock, meta: Some(meta) })),
         Ok(Some(Err(reason))) => Err(DirsError::Meta { path: path.join(names::META_PROPERTIES), reason }),
         Err(error) => Ok(Err(error)),
     }
+}
+
+/// The path of the metadata log or of some partition's log in `dir`.
+fn any_data_in(disk: &dyn Disk, dir: &Path) -> Result<Option<PathBuf>, DiskError> {
+    let metadata_log = dir.join(names::METADATA_DIR);
+    if stored::exists(disk, &metadata_log)? { Ok(Some(metadata_log)) } else { any_log_in(disk, dir) }
 }
 
 fn agreed_cluster_id(locked: &[LockedDir], options: &DirsOptions) -> Result<String, DirsError> {
@@ -223,7 +228,7 @@ fn format_and_read(
         && boot_id.as_deref() == Some(&options.boot_id)
         && !is_other_volume(&**disk, path, &options.boot_id)?;
     let clean_path = path.join(names::CLEAN_SHUTDOWN);
-    let clean = disk.exists(&clean_path);
+    let clean = stored::exists(&**disk, &clean_path)?;
     if clean {
         disk.remove_file(&clean_path).during("remove", &clean_path)?;
     }
@@ -235,13 +240,12 @@ fn format_and_read(
     let log_dir = LogDir::with_checkpoints(Arc::clone(disk), path.clone(), checkpoints);
     log_dir.journal.set_enabled(true);
     if !has_space {
-        tracing::warn!(dir = %path.display(), "log directory is full: produce requests are refused");
-        log_dir.set_full(true);
+        log_dir.mark_full();
     }
     Ok(Dir {
         log_dir,
         id: meta.directory_id,
-        takes_partitions: options.dirs.contains(path) || any_log_in(&**disk, path).is_some(),
+        takes_partitions: options.dirs.contains(path) || any_log_in(&**disk, path)?.is_some(),
         _lock: Some(locked.lock),
         trust_written,
         clean: clean && trust_written,

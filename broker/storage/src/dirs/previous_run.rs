@@ -7,10 +7,11 @@
 //! A marker needs no durable removal, because the controller accepts only the epoch that it assigned last.
 
 use super::{Dir, LogDirs};
-use crate::checkpoint::{Durability, read_text, replace_file};
+use crate::checkpoint::{Durability, replace_file};
 use crate::disk::Disk;
 use crate::error::{DiskError, IoContext};
 use crate::names;
+use crate::stored::read_text;
 use ottla_types::BrokerEpoch;
 use std::path::Path;
 

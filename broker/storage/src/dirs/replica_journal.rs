@@ -7,9 +7,10 @@
 //!
 //! Each line is `+` or `-`, the topic id, the topic name and the partition index. A partial line is ignored.
 
-use crate::checkpoint::{Durability, read_text, replace_file};
+use crate::checkpoint::{Durability, replace_file};
 use crate::disk::{Disk, DiskFile, write_all_at};
 use crate::error::{DiskError, IoContext};
+use crate::stored::read_text;
 use ottla_types::{TopicId, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

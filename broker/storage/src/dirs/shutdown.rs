@@ -6,6 +6,7 @@ use crate::error::{DiskError, IoContext};
 use crate::log::sync_together;
 use crate::log_dir::for_each_in_parallel;
 use crate::names;
+use crate::stored;
 use ottla_types::{BrokerEpoch, fail_point};
 use parking_lot::Mutex;
 
@@ -77,8 +78,10 @@ impl Dir {
         let path = root.join(names::CLEAN_SHUTDOWN);
         disk.create(&path).during("create", &path)?;
         let Some(epoch) = epoch else { return Ok(()) };
-        for path in CHECKPOINTS.iter().map(|name| root.join(name)).filter(|path| disk.exists(path)) {
-            disk.open(&path).and_then(|file| file.sync_data()).during("sync", &path)?;
+        for path in CHECKPOINTS.iter().map(|name| root.join(name)) {
+            if stored::exists(&**disk, &path)? {
+                disk.open(&path).and_then(|file| file.sync_data()).during("sync", &path)?;
+            }
         }
         self.write_marker(names::SYNCED, &epoch.to_string(), Durability::Synced)
     }

@@ -93,8 +93,11 @@ impl Disk for FsDisk {
         Ok(entries)
     }
 
-    fn exists(&self, path: &Path) -> bool {
-        path.exists()
+    fn try_exists(&self, path: &Path) -> io::Result<bool> {
+        match path.try_exists() {
+            Err(error) if error.kind() == io::ErrorKind::NotADirectory => Ok(false),
+            result => result,
+        }
     }
 
     fn is_link(&self, path: &Path) -> bool {
@@ -120,6 +123,11 @@ impl Disk for FsDisk {
         let volume = rustix::fs::statvfs(path)?;
         let block_bytes = volume.f_frsize;
         Ok((volume.f_bavail.saturating_mul(block_bytes), volume.f_blocks.saturating_mul(block_bytes)))
+    }
+
+    fn free_inodes(&self, path: &Path) -> io::Result<Option<u64>> {
+        let volume = rustix::fs::statvfs(path)?;
+        Ok((volume.f_files > 0).then_some(volume.f_favail))
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>> {

@@ -55,7 +55,8 @@ pub trait Disk: Send + Sync + Debug {
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
     /// The entries of a directory, in no particular order. A symbolic link is described by its target.
     fn list(&self, path: &Path) -> io::Result<Vec<DirEntry>>;
-    fn exists(&self, path: &Path) -> bool;
+    /// Fails if the answer is unknown, as without the permission to search the parent.
+    fn try_exists(&self, path: &Path) -> io::Result<bool>;
     fn is_link(&self, _path: &Path) -> bool {
         false
     }
@@ -63,6 +64,10 @@ pub trait Disk: Send + Sync + Debug {
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
     /// The available and total bytes of the volume that contains `path`.
     fn space_bytes(&self, path: &Path) -> io::Result<(u64, u64)>;
+    /// The number of files that can still be created on that volume; `None` if it sets no limit.
+    fn free_inodes(&self, _path: &Path) -> io::Result<Option<u64>> {
+        Ok(None)
+    }
     /// Locks a file exclusively, creating it if necessary. Fails with `WouldBlock` if it is already locked.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>>;
 

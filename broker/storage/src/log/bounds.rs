@@ -11,6 +11,7 @@ use super::Log;
 use crate::error::{DiskError, IoContext, LogError};
 use crate::names;
 use crate::segment::remove_if_exists;
+use crate::stored;
 use ottla_types::{Offset, TimestampMs};
 use parking_lot::Mutex;
 
@@ -144,9 +145,9 @@ impl Log {
             return Ok(());
         }
         let (disk, path) = (self.log_dir.disk(), self.dir.join(bounds.file_name()));
-        match self.bounds.recorded.map(|old| self.dir.join(old.file_name())).filter(|old| disk.exists(old)) {
-            Some(old) => disk.rename(&old, &path).during("rename", &old)?,
-            None => drop(disk.create(&path).during("create", &path)?),
+        match self.bounds.recorded.map(|old| self.dir.join(old.file_name())) {
+            Some(old) if stored::exists(&**disk, &old)? => disk.rename(&old, &path).during("rename", &old)?,
+            _ => drop(disk.create(&path).during("create", &path)?),
         }
         self.bounds.recorded = Some(bounds);
         Ok(())

@@ -11,8 +11,9 @@
 use super::files::Leftovers;
 use super::open::read_error;
 use super::{Log, Recovery};
-use crate::error::{DiskError, IoContext, OpenError};
+use crate::error::{DiskError, IoContext, OpenError, ReadError};
 use crate::names;
+use crate::stored;
 use ottla_types::Offset;
 
 impl Log {
@@ -131,7 +132,11 @@ impl Log {
         let epoch_before = self.epochs.epoch_at(self.segments[index].base_offset - 1);
         let (dir, segment) = self.segment(index);
         let Some(first) = segment.batch_at(dir, 0).map_err(read_error)? else { return Ok(true) };
-        let last = segment.last_batch(dir).ok().flatten().unwrap_or(first.header);
+        let last = match segment.last_batch(dir) {
+            Err(ReadError::Disk(error)) => return Err(error.into()),
+            // Recovery deals with a damaged end of the segment.
+            last => last.ok().flatten().unwrap_or(first.header),
+        };
         Ok(epoch_before != Some(first.header.leader_epoch.into())
             || last.last_offset() - start > i64::from(i32::MAX))
     }
@@ -141,6 +146,6 @@ impl Log {
     pub(super) fn remove_epochs_file(&self) -> Result<(), DiskError> {
         let path = self.dir.join(names::LEADER_EPOCH_CHECKPOINT);
         let disk = self.log_dir.disk();
-        if disk.exists(&path) { disk.remove_file(&path).during("remove", &path) } else { Ok(()) }
+        if stored::exists(&**disk, &path)? { disk.remove_file(&path).during("remove", &path) } else { Ok(()) }
     }
 }

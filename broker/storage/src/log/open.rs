@@ -6,7 +6,7 @@ use super::parts::{
 };
 use super::swap::finish_swaps;
 use super::{Log, Suspicion};
-use crate::checkpoint::{format_partition_metadata, parse_partition_metadata, read_text};
+use crate::checkpoint::{format_partition_metadata, parse_partition_metadata};
 use crate::config::LogConfig;
 use crate::disk::{Disk, write_all_at};
 use crate::error::{DiskError, IoContext, LogError, OpenError, ReadError};
@@ -14,6 +14,7 @@ use crate::log_dir::{LogDir, SpaceClaim};
 use crate::names;
 use crate::producer_state::{ProducerStates, RejectedBatches, VerificationGuards};
 use crate::segment::Segment;
+use crate::stored::read_text;
 use ottla_types::{Offset, TimestampMs, TopicId, TopicPartition};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

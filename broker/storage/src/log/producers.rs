@@ -170,7 +170,7 @@ impl Log {
         // The replay must begin at the snapshot even below the log start offset, or it could miss a marker and
         // leave that transaction open forever.
         let first_offset = self.segments[0].base_offset;
-        let newest = self.snapshots.load(self.segment_dir(), limit).filter(|(at, _)| *at >= first_offset);
+        let newest = self.snapshots.load(self.segment_dir(), limit)?.filter(|(at, _)| *at >= first_offset);
         let (start, states) = newest.unwrap_or((first_offset, ProducerStates::default()));
         self.replace_producers(states);
         self.replay_batches(start)

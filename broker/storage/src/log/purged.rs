@@ -2,9 +2,10 @@
 //! log from which it was copied had. Another replica that ends below it cannot catch up from this one.
 
 use super::Log;
-use crate::checkpoint::{Durability, read_text, replace_file};
+use crate::checkpoint::{Durability, replace_file};
 use crate::error::{DiskError, LogError};
 use crate::names;
+use crate::stored::read_text;
 use ottla_types::Offset;
 
 impl Log {

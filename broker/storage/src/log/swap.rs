@@ -8,6 +8,7 @@ use crate::error::{DiskError, IoContext, OpenError};
 use crate::names;
 use crate::segment::scan::{BatchScan, ScanStep};
 use crate::segment::{SegmentDir, remove_if_exists};
+use crate::stored;
 use ottla_types::Offset;
 
 /// Renames one file of a segment from the extra suffix `from` to `to`.
@@ -75,7 +76,7 @@ fn finish_swap(dir: SegmentDir<'_>, base_offset: Offset, names: &[String]) -> Re
     }
     for suffix in names::SEGMENT_SUFFIXES {
         let path = swap.file(base_offset, suffix);
-        if swap.disk.exists(&path) {
+        if stored::exists(swap.disk, &path)? {
             change_suffix(dir, base_offset, suffix, names::SWAP, "")?;
         }
     }

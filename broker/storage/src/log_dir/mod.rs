@@ -224,7 +224,7 @@ impl LogDir {
                 && self.disk.read_all(&identity).is_ok();
         }
         matches!(error.source.kind(), NotFound | IsADirectory | NotADirectory | PermissionDenied)
-            && self.disk.exists(&identity)
+            && self.disk.try_exists(&identity).unwrap_or(false)
     }
 
     /// Handles an I/O error. Lack of space marks the directory full, lack of file descriptors is only logged,
@@ -240,10 +240,21 @@ impl LogDir {
             self.fail(&error.to_string());
             return;
         }
-        if !self.set_full(true) {
-            tracing::warn!(dir = %self.path.display(), "log directory is full: produce requests are refused");
-        }
+        self.mark_full();
         reserve::release(&*self.disk, &self.path, &error.path);
+    }
+
+    pub(crate) fn mark_full(&self) {
+        if !self.set_full(true) {
+            let lacks = if self.lacks_inodes() { "inodes" } else { "bytes" };
+            tracing::warn!(dir = %self.path.display(), lacks, "log directory is full: produce requests are refused");
+        }
+    }
+
+    /// True if the volume can hold hardly any more files, however many bytes are free.
+    #[must_use]
+    pub fn lacks_inodes(&self) -> bool {
+        reserve::lacks_inodes(&*self.disk, &self.path)
     }
 
     pub(crate) fn recovery_point(&self, partition: &TopicPartition) -> Option<Offset> {

@@ -11,9 +11,15 @@ use std::path::Path;
 pub(super) const RESERVE_BYTES: u64 = 8 << 20;
 const METADATA_RESERVE_BYTES: u64 = 512 << 10;
 const METADATA_PIECE_BYTES: u64 = 64 << 10;
+/// Enough for the reserves, the checkpoints and the files of several new segments.
+const MIN_FREE_INODES: u64 = 32;
 
 /// Allocates the reserves if there is room. Returns whether the directory may accept records.
 pub(crate) fn restore(disk: &dyn Disk, dir: &Path) -> bool {
+    if lacks_inodes(disk, dir) {
+        return false;
+    }
+    // If the free space is unknown, the next write finds out.
     let Ok((free_bytes, total_bytes)) = disk.space_bytes(dir) else { return true };
     // A small volume cannot spare a reserve.
     if total_bytes > 4 * RESERVE_BYTES {
@@ -24,6 +30,10 @@ pub(crate) fn restore(disk: &dyn Disk, dir: &Path) -> bool {
         ensure(disk, &dir.join(names::METADATA_RESERVE), METADATA_RESERVE_BYTES, has_room);
     }
     free_bytes >= RESERVE_BYTES / 4
+}
+
+pub(super) fn lacks_inodes(disk: &dyn Disk, dir: &Path) -> bool {
+    matches!(disk.free_inodes(dir), Ok(Some(free)) if free < MIN_FREE_INODES)
 }
 
 /// Returns whether the file has its full size, after allocating it if `has_room`.

@@ -2,25 +2,37 @@
 
 use super::{MetadataLog, MetadataLogError, RecoveredMetadata, entry_of, hard_state, snapshot};
 use crate::disk::Disk;
-use crate::error::IoContext;
+use crate::error::{DiskError, IoContext, is_media_error};
 use crate::names;
+use crate::stored;
 use bytes::Bytes;
 use ottla_records::split;
 use std::path::Path;
 
 impl MetadataLog {
     /// Returns the snapshot and entries of the log in the log directory `root`, and the damage at which they end.
-    pub fn inspect(disk: &dyn Disk, root: &Path) -> (RecoveredMetadata, Option<MetadataLogError>) {
-        let (dir, mut found) = (Self::dir_in(disk, root), RecoveredMetadata::default());
-        let damage = disk.exists(&dir).then(|| read_into(&mut found, disk, &dir).err()).flatten();
-        (found, damage)
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read for another reason than a fault of the device. The log may then be intact.
+    pub fn inspect(
+        disk: &dyn Disk,
+        root: &Path,
+    ) -> Result<(RecoveredMetadata, Option<MetadataLogError>), DiskError> {
+        let dir = Self::dir_in(disk, root)?;
+        let mut found = RecoveredMetadata::default();
+        if !stored::exists(disk, &dir)? {
+            return Ok((found, None));
+        }
+        match read_into(&mut found, disk, &dir) {
+            Err(MetadataLogError::Disk(error)) if !is_media_error(&error.source) => Err(error),
+            result => Ok((found, result.err())),
+        }
     }
 
-    /// Reads [`Self::applied_index`] without opening the log; 0 if it is unknown.
-    #[must_use]
-    pub fn inspect_applied_index(disk: &dyn Disk, root: &Path) -> u64 {
-        let saved = disk.read_all(&root.join(names::METADATA_APPLIED)).ok();
-        super::decode_applied(saved.and_then(|file| hard_state::newest(&file)))
+    /// Reads [`Self::applied_index`] without opening the log; 0 if the file is missing or damaged.
+    pub fn inspect_applied_index(disk: &dyn Disk, root: &Path) -> Result<u64, DiskError> {
+        let saved = stored::read_bytes(disk, &root.join(names::METADATA_APPLIED))?;
+        Ok(super::decode_applied(saved.and_then(|file| hard_state::newest(&file))))
     }
 }
 

@@ -18,6 +18,7 @@ use crate::error::{AppendError, DiskError, IoContext, LogError, OpenError, ReadE
 use crate::log::{Log, Recovery};
 use crate::log_dir::LogDir;
 use crate::names;
+use crate::stored;
 use bytes::{Bytes, BytesMut};
 use hard_state::HardStateFile;
 use ottla_records::{BatchError, BuilderOptions, RecordBatch, RecordBatchBuilder, TimestampType, split};
@@ -113,7 +114,7 @@ impl MetadataLog {
         let (applied, saved) =
             HardStateFile::open(Arc::clone(&disk), log_dir.path().to_owned(), names::METADATA_APPLIED)?;
         let applied_index = decode_applied(saved);
-        if !disk.exists(&dir) {
+        if !stored::exists(&*disk, &dir)? {
             if applied_index > 0 {
                 let reason = format!("the directory is missing, but offset {applied_index} was committed");
                 return Err(MetadataLogError::Damaged { path: dir, reason });

@@ -10,6 +10,7 @@ use crate::disk::Disk;
 use crate::error::{DiskError, IoContext};
 use crate::log_dir::LogDir;
 use crate::names;
+use crate::stored;
 use ottla_types::TimestampMs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,11 +21,9 @@ fn sibling(root: &Path, suffix: &str) -> PathBuf {
 
 impl MetadataLog {
     /// The directory of the metadata log in the log directory `root`, even during a replacement.
-    #[must_use]
-    pub fn dir_in(disk: &dyn Disk, root: &Path) -> PathBuf {
-        Some(sibling(root, "next"))
-            .filter(|next| disk.exists(next))
-            .unwrap_or_else(|| root.join(names::METADATA_DIR))
+    pub fn dir_in(disk: &dyn Disk, root: &Path) -> Result<PathBuf, DiskError> {
+        let next = sibling(root, "next");
+        Ok(if stored::exists(disk, &next)? { next } else { root.join(names::METADATA_DIR) })
     }
 
     #[must_use]
@@ -44,7 +43,7 @@ impl MetadataLog {
         assert!(new.entries.is_empty(), "a new metadata log has no entries");
         complete(&**disk, root, now)?;
         let part = sibling(root, "part");
-        if disk.exists(&part) {
+        if stored::exists(&**disk, &part)? {
             disk.remove_dir_all(&part).during("remove", &part)?;
         }
         disk.create_dir(&part).during("create", &part)?;
@@ -63,16 +62,16 @@ impl MetadataLog {
 /// Completes a committed replacement, if there is one.
 pub(super) fn complete(disk: &dyn Disk, root: &Path, mut now: TimestampMs) -> Result<(), DiskError> {
     let (next, current) = (sibling(root, "next"), root.join(names::METADATA_DIR));
-    if !disk.exists(&next) {
+    if !stored::exists(disk, &next)? {
         return Ok(());
     }
     disk.sync_dir(root).during("sync", root)?;
-    while disk.exists(&sibling(root, &format!("{now}.old"))) {
+    while stored::exists(disk, &sibling(root, &format!("{now}.old")))? {
         now += 1;
     }
     for name in [names::METADATA_DIR, names::METADATA_APPLIED] {
         let path = root.join(name);
-        if disk.exists(&path) {
+        if stored::exists(disk, &path)? {
             disk.rename(&path, &root.join(format!("{name}.{now}.old"))).during("rename", &path)?;
         }
     }
@@ -103,13 +102,18 @@ mod tests {
             let is_done = MetadataLog::replace(&disk, root, &state(5), ("note", b"5"), 0).is_ok();
             assert!(is_done || seed < 399, "the last crash point follows the last step");
             sim.crash_machine();
-            let is_new = disk.read_all(&MetadataLog::dir_in(&*disk, root).join("note")).unwrap() == b"5";
+            let is_new =
+                disk.read_all(&MetadataLog::dir_in(&*disk, root).unwrap().join("note")).unwrap() == b"5";
             let expected = state(if is_new { 5 } else { 9 });
             assert!(is_new || !is_done, "seed {seed}");
-            assert_eq!(MetadataLog::inspect(&*disk, root).0.snapshot, expected.snapshot, "seed {seed}");
+            assert_eq!(
+                MetadataLog::inspect(&*disk, root).unwrap().0.snapshot,
+                expected.snapshot,
+                "seed {seed}"
+            );
             assert_eq!(open().1, expected, "seed {seed}");
             assert_eq!(
-                disk.exists(&sibling(root, "0.old").join(snapshot::file_name(9, 1))),
+                disk.try_exists(&sibling(root, "0.old").join(snapshot::file_name(9, 1))).unwrap(),
                 is_new,
                 "seed {seed}"
             );

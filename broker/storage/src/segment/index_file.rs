@@ -171,7 +171,7 @@ impl<E: IndexEntry> IndexFile<E> {
     pub(crate) fn truncate(&mut self, at: IndexPath<'_>, len: usize) -> io::Result<()> {
         self.last = None;
         // A file that was removed while the log is open is created again.
-        self.exists = self.exists && (len > 0 || self.file.is_some() || at.disk.exists(at.path));
+        self.exists = self.exists && (len > 0 || self.file.is_some() || at.disk.try_exists(at.path)?);
         if let Some(in_tail) = len.checked_sub(self.persisted as usize) {
             self.tail.truncate(in_tail);
         } else {

@@ -122,7 +122,12 @@ impl Segment {
         if let Some(max) = self.max_timestamp {
             return Ok(max);
         }
-        let last = self.with_times(dir, IndexFile::last).unwrap_or_default();
+        let last = match self.with_times(dir, IndexFile::last) {
+            Err((path, error)) if !is_index_damage(&error) => {
+                return Err(DiskError::new("read", path, error).into());
+            }
+            last => last.unwrap_or_default(),
+        };
         let indexed =
             last.map(|entry| (entry.timestamp, self.base_offset + i64::from(entry.relative_offset)));
         let max = match indexed {

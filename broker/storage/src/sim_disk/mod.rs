@@ -113,6 +113,23 @@ impl SimDisk {
         self.state.lock().failing = Some(path.to_owned());
     }
 
+    /// Fails one open, read, listing or existence check with the error number `errno`, after `reads` more have
+    /// succeeded.
+    pub fn fail_read_at(&self, reads: u64, errno: i32) {
+        self.state.lock().read_failure.set(Some((reads, errno)));
+    }
+
+    /// Ends the effect of [`Self::fail_read_at`], and returns true if its failure has happened.
+    pub fn end_read_failure(&self) -> bool {
+        self.state.lock().read_failure.take().is_none()
+    }
+
+    /// Whether `path` exists, regardless of any fault.
+    #[must_use]
+    pub fn exists(&self, path: &Path) -> bool {
+        self.state.lock().live.contains_key(path)
+    }
+
     /// Ends the effect of [`Self::fail_path`].
     pub fn repair_path(&self) {
         self.state.lock().failing = None;
@@ -251,8 +268,9 @@ impl Disk for SimDisk {
             .collect())
     }
 
-    fn exists(&self, path: &Path) -> bool {
-        self.state.lock().live.contains_key(path)
+    fn try_exists(&self, path: &Path) -> io::Result<bool> {
+        self.state.lock().check_readable(path)?;
+        Ok(self.exists(path))
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {

@@ -167,6 +167,8 @@ pub(super) struct State {
     pub(super) fail_syncs: bool,
     pub(super) is_out_of_descriptors: bool,
     pub(super) failing: Option<PathBuf>,
+    /// The number of accesses before one fails, and its error number.
+    pub(super) read_failure: std::cell::Cell<Option<(u64, i32)>>,
     pub(super) capacity_bytes: u64,
     used_bytes: u64,
     /// Incremented by each crash to invalidate open files and locks.
@@ -189,6 +191,7 @@ impl State {
             fail_syncs: false,
             is_out_of_descriptors: false,
             failing: None,
+            read_failure: std::cell::Cell::new(None),
             capacity_bytes: 1 << 40,
             used_bytes: 0,
             generation: 0,
@@ -215,6 +218,11 @@ impl State {
     pub(super) fn check_readable(&self, path: &Path) -> io::Result<()> {
         if self.stopped {
             return Err(stopped());
+        }
+        match self.read_failure.take() {
+            Some((0, errno)) => return Err(io::Error::from_raw_os_error(errno)),
+            Some((reads, errno)) => self.read_failure.set(Some((reads - 1, errno))),
+            None => {}
         }
         match &self.failing {
             Some(failing) if path.starts_with(failing) => Err(io::Error::from_raw_os_error(libc::EIO)),

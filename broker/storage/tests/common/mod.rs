@@ -73,7 +73,7 @@ impl Machine {
         self
     }
 
-    fn options(&self) -> DirsOptions {
+    pub fn options(&self) -> DirsOptions {
         DirsOptions {
             dirs: self.dirs.clone(),
             node_id: BrokerId(1),

@@ -1,10 +1,11 @@
 //! The leader epoch cache together with its checkpoint file (Kafka's `LeaderEpochFileCache`).
 
-use crate::checkpoint::{Durability, format_epochs, parse_epochs, read_text, replace_file};
+use crate::checkpoint::{Durability, format_epochs, parse_epochs, replace_file};
 use crate::epoch_cache::LeaderEpochCache;
 use crate::error::DiskError;
 use crate::names;
 use crate::segment::SegmentDir;
+use crate::stored::read_text;
 use ottla_types::{LeaderEpoch, Offset};
 use std::ops::Deref;
 

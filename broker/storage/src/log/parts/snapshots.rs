@@ -9,6 +9,7 @@ use crate::error::{DiskError, IoContext};
 use crate::names;
 use crate::producer_state::ProducerStates;
 use crate::segment::{SegmentDir, remove_if_exists};
+use crate::stored::{self, StoredError};
 use ottla_types::{Offset, TimestampMs};
 
 const MIN_BATCHES_PER_SNAPSHOT: usize = 256;
@@ -97,14 +98,24 @@ impl ProducerSnapshots {
     }
 
     /// Reads the newest valid snapshot at or below `limit`.
-    pub fn load(&self, dir: SegmentDir<'_>, limit: Offset) -> Option<(Offset, ProducerStates)> {
-        self.offsets.iter().rev().filter(|&&offset| offset <= limit).find_map(|&offset| {
+    pub fn load(
+        &self,
+        dir: SegmentDir<'_>,
+        limit: Offset,
+    ) -> Result<Option<(Offset, ProducerStates)>, DiskError> {
+        for &offset in self.offsets.iter().rev().filter(|&&offset| offset <= limit) {
             let path = dir.file(offset, names::SNAPSHOT);
-            let states = ProducerStates::decode(&dir.disk.read_all(&path).ok()?).inspect_err(|error| {
-                tracing::warn!(path = %path.display(), %error, "ignoring a corrupt producer snapshot");
-            });
-            Some((offset, states.ok()?))
-        })
+            match stored::read(dir.disk, &path, ProducerStates::decode) {
+                Ok(Some(states)) => return Ok(Some((offset, states))),
+                Ok(None) => {}
+                Err(StoredError::Damaged { reason, .. }) => {
+                    tracing::warn!(path = %path.display(), error = reason, "ignoring a corrupt producer snapshot");
+                }
+                // An older snapshot may lack producers whose batches retention has removed.
+                Err(StoredError::Unreadable(error)) => return Err(error),
+            }
+        }
+        Ok(None)
     }
 
     pub fn check(&self, log_end_offset: Offset) {

@@ -5,6 +5,7 @@ use crate::disk::{Disk, DiskFile, write_all_at};
 use crate::error::{DiskError, IoContext};
 use crate::log_dir::bulk_sync::sync_in_parallel;
 use crate::names;
+use crate::stored;
 use std::collections::BTreeMap;
 use std::io::ErrorKind::{IsADirectory, NotADirectory, NotFound};
 use std::path::Path;
@@ -66,7 +67,10 @@ impl Replay<'_> {
             Err(error) if matches!(error.kind(), NotFound | IsADirectory | NotADirectory) => {
                 // The segment or its log was deleted. That must be durable before the entries are discarded, or
                 // a power loss could restore the segment without its tail.
-                let parent = path.parent().filter(|parent| self.disk.exists(parent)).unwrap_or(self.dir);
+                let parent = match path.parent() {
+                    Some(parent) if stored::exists(self.disk, parent)? => parent,
+                    _ => self.dir,
+                };
                 self.disk.sync_dir(parent).during("sync", parent).map(|()| None)
             }
             Err(error) => Err(error).during("open", path),
