@@ -25,6 +25,7 @@ use ottla_core::diagnostics::ClusterEvents;
 use ottla_core::metadata::{Image, ImageDelta, NodeId};
 use ottla_core::quorum::{Quorum, QuorumConfig, Recovered, SNAPSHOT_AFTER_BYTES};
 use ottla_core::recovery::{Generation, LogSummary};
+use ottla_storage::MetadataLogError;
 use ottla_storage::{LogDir, LogDirs, MetadataLog};
 use ottla_types::{BrokerId, broker_key};
 use parking_lot::Mutex;
@@ -96,14 +97,14 @@ async fn load(parts: &NodeDependencies<'_>, me: NodeId, mode: &BootstrapMode) ->
     let founds = matches!(mode, BootstrapMode::Standalone | BootstrapMode::Found(_));
     if founds
         && found.snapshot.is_none()
-        && let Some(partition) = dirs.any_partition_dir()
+        && let Some(partition) = dirs.any_partition_dir().map_err(MetadataLogError::from)?
     {
         let (dir, partition) = (log_dir.path().display(), partition.display());
         return Err(StartError::MetadataLost(format!("{dir} has no metadata, but {partition} exists")));
     }
     let recovered = recovery::recovered(found, me, dirs.cluster_id(), &mut log, founds, clock)?;
     let mut image = snapshot_image(&recovered).map_err(|error| {
-        let dir = MetadataLog::dir_in(&**log_dir.disk(), log_dir.path());
+        let dir = log_dir.path().join(ottla_storage::names::METADATA_DIR);
         StartError::Snapshot(format!("{} is unreadable: {error}", dir.display()))
     })?;
     let stored = ottla_core::recovery::replay(&recovered).image;
@@ -128,7 +129,8 @@ async fn load(parts: &NodeDependencies<'_>, me: NodeId, mode: &BootstrapMode) ->
     {
         commit_all_records(dirs);
     }
-    let mut logs = LoadedLogs::new(me.broker(), dirs, &log_dir, &stored, clock.wall_ms());
+    let mut logs =
+        LoadedLogs::new(me.broker(), dirs, &log_dir, &stored, clock.wall_ms()).map_err(NodeError::from)?;
     // An older metadata log opens only after the applied offset was removed.
     logs.are_ahead |= log.applied_index() == 0;
     if config.quorum.names_other_than(me.broker()) {

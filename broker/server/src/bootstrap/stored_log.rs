@@ -36,7 +36,8 @@ pub async fn open(
         ) => error.to_string(),
         opened => return Ok(opened?),
     };
-    let committed = MetadataLog::inspect_applied_index(&**log_dir.disk(), log_dir.path());
+    let committed = MetadataLog::inspect_applied_index(&**log_dir.disk(), log_dir.path())
+        .map_err(MetadataLogError::from)?;
     let deadline = Instant::now() + RECOVERY_WAIT;
     while let Some(peers) = parts.peers.as_ref().filter(|_| Instant::now() < deadline) {
         let logs = discovery::probe(&parts.config.quorum, peers, Duration::ZERO).await;

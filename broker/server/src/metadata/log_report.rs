@@ -4,7 +4,7 @@
 //! neither serves nor removes a log before the controller has accounted for it.
 
 use super::Metadata;
-use crate::metadata::notes::Notes;
+use crate::metadata::notes::{Notes, NotesError};
 use crate::rpc::wire::{CallResult, ControllerCall};
 use ottla_core::controller::{Adoption, ApiError, LogReport, Reply, ReportedLog, Request};
 use ottla_core::metadata::Image;
@@ -44,8 +44,8 @@ impl LoadedLogs {
         metadata_dir: &Arc<LogDir>,
         stored: &Image,
         now: TimestampMs,
-    ) -> Self {
-        let repaired = Notes::read(&**metadata_dir.disk(), metadata_dir.path()).repaired;
+    ) -> Result<Self, NotesError> {
+        let repaired = Notes::read(&**metadata_dir.disk(), metadata_dir.path())?.repaired;
         let (mut logs, mut used) = (Vec::new(), ProducerId(-1));
         for (partition, topic_id) in dirs.inventory() {
             let Some(directory) = dirs.directory_of(&partition) else { continue };
@@ -67,7 +67,7 @@ impl LoadedLogs {
                     .partition_by_name(&log.partition)
                     .is_some_and(|known| known.leader_epoch < log.latest_epoch)
         };
-        Self {
+        Ok(Self {
             dirs: dirs.clone(),
             metadata_dir: metadata_dir.clone(),
             are_ahead: used >= stored.next_producer_id() || logs.iter().any(is_ahead),
@@ -75,7 +75,7 @@ impl LoadedLogs {
             next_producer_id: producer_id_after(used, now),
             registered_in: stored.broker(me).map(|_| Generation::of_offset(stored.offset())),
             comparison_delay: Duration::ZERO,
-        }
+        })
     }
 }
 
@@ -98,8 +98,6 @@ impl Metadata {
             logs = loaded.logs.len(),
             "the logs may be newer than the metadata: reporting them to the controller"
         );
-        let storage_error =
-            |error: ottla_storage::DiskError| ApiError::new(ErrorCode::KafkaStorageError, error.to_string());
         let mut may_miss_logs = false;
         for logs in loaded.logs.chunks(LOGS_PER_REQUEST) {
             let next_producer_id = loaded.next_producer_id;
@@ -188,4 +186,8 @@ impl Metadata {
             _ => None,
         }
     }
+}
+
+fn storage_error(error: impl ToString) -> ApiError {
+    ApiError::new(ErrorCode::KafkaStorageError, error.to_string())
 }

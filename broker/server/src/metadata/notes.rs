@@ -4,12 +4,13 @@
 
 use crate::metadata::node::NodeError;
 use crate::rpc::wire::{from_json, to_json};
+use ottla_storage::stored::{self, StoredError};
 use ottla_storage::{
     Disk, DiskError, Durability, LogDir, MetadataLog, MetadataLogError, RecoveredMetadata, replace_file,
 };
 use ottla_types::{TimestampMs, TopicPartition};
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const FILE: &str = ".ottla_recovery";
@@ -27,21 +28,50 @@ pub struct Notes {
     pub is_forked: bool,
 }
 
+/// The notes may exist, but are unknown.
+#[derive(Debug, thiserror::Error)]
+pub enum NotesError {
+    #[error(
+        "{0}; the file belongs to `ottla recover`, and the broker's user must be able to read and write it"
+    )]
+    Unreadable(#[from] DiskError),
+    #[error(
+        "{} is damaged: {reason}; repeat the last `ottla recover` with --execute, or remove the file if the broker \
+         has run since then",
+        path.display()
+    )]
+    Damaged { path: PathBuf, reason: String },
+}
+
+impl From<StoredError> for NotesError {
+    fn from(error: StoredError) -> Self {
+        match error {
+            StoredError::Damaged { path, reason } => Self::Damaged { path, reason },
+            StoredError::Unreadable(error) => Self::Unreadable(error),
+        }
+    }
+}
+
 impl Notes {
-    /// Reads the notes of the log directory `root`. A damaged file counts as empty, or it would block a recovery.
-    pub fn read(disk: &dyn Disk, root: &Path) -> Self {
-        let file = disk.read_all(&MetadataLog::dir_in(disk, root).join(FILE));
-        file.ok().and_then(|bytes| from_json(&bytes).ok()).unwrap_or_default()
+    /// Reads the notes of the log directory `root`. Only a missing file counts as empty, because a broker
+    /// deletes an adopted log that it has no note of.
+    pub fn read(disk: &dyn Disk, root: &Path) -> Result<Self, NotesError> {
+        let path = MetadataLog::dir_in(disk, root)?.join(FILE);
+        Ok(stored::read(disk, &path, from_json)?.unwrap_or_default())
     }
 
-    pub fn update(disk: &dyn Disk, root: &Path, change: impl FnOnce(&mut Self)) -> Result<(), DiskError> {
-        let old = Self::read(disk, root);
+    pub fn write(&self, disk: &dyn Disk, root: &Path) -> Result<(), DiskError> {
+        replace_file(disk, &MetadataLog::dir_in(disk, root)?.join(FILE), &to_json(self), Durability::Synced)
+    }
+
+    pub fn update(disk: &dyn Disk, root: &Path, change: impl FnOnce(&mut Self)) -> Result<(), NotesError> {
+        let old = Self::read(disk, root)?;
         let mut new = old.clone();
         change(&mut new);
-        if new == old {
-            return Ok(());
+        if new != old {
+            new.write(disk, root)?;
         }
-        replace_file(disk, &MetadataLog::dir_in(disk, root).join(FILE), &to_json(&new), Durability::Synced)
+        Ok(())
     }
 
     pub fn mark_forked(dir: &LogDir) {
@@ -69,7 +99,7 @@ impl Notes {
 
 /// Replaces a metadata log that a recovery has superseded with an empty one.
 pub fn start_over(dir: &Arc<LogDir>, now: TimestampMs) -> Result<MetadataLog, NodeError> {
-    let notes = Notes::read(&**dir.disk(), dir.path());
+    let notes = Notes::read(&**dir.disk(), dir.path())?;
     if notes.is_forked {
         return Err(NodeError::Forked);
     }

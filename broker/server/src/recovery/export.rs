@@ -30,6 +30,8 @@ pub(super) fn run(
     survey.release_reserves(disk);
     // The note keeps this broker from giving up its metadata log, so it stays until the copy is durable.
     save(&encode_backup(&survey.metadata.image)).map_err(RecoverError::SaveExport)?;
-    Notes::update(disk, &survey.root, |notes| notes.is_forked = false)?;
+    if survey.notes.is_forked {
+        Notes { is_forked: false, ..survey.notes.clone() }.write(disk, &survey.root)?;
+    }
     Ok(Report { outcome: Outcome::Executed, ..report })
 }

@@ -145,9 +145,14 @@ pub fn run(
         notes.replace_log(disk, &survey.root, &replacement.log, now)?;
     } else {
         // The note is written first, because a broker may delete an adopted log that it does not report.
-        Notes::update(&**disk, &survey.root, |notes| notes.repaired.extend(repairs.partitions()))?;
+        let mut notes = survey.notes.clone();
+        notes.repaired.extend(repairs.partitions());
+        notes.write(&**disk, &survey.root)?;
         repairs.execute(disk, &survey)?;
-        Notes::update(&**disk, &survey.root, |notes| notes.add_token(token))?;
+        if token.is_some() {
+            notes.add_token(token);
+            notes.write(&**disk, &survey.root)?;
+        }
     }
     Ok(Report { outcome: Outcome::Executed, ..report })
 }

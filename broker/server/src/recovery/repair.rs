@@ -13,6 +13,8 @@ use std::sync::Arc;
 pub(super) struct Repairs {
     adoptions: BTreeMap<TopicPartition, AdoptionPlan>,
     cuts: BTreeSet<TopicPartition>,
+    /// Adopted by an earlier run, whose notes may be damaged.
+    earlier: BTreeSet<TopicPartition>,
 }
 
 pub(super) fn plan(
@@ -28,13 +30,13 @@ pub(super) fn plan(
     let strays =
         if options.strays.is_empty() { Vec::new() } else { salvage::stray_logs(disk, &survey.dirs)? };
     for path in &options.strays {
-        match strays.iter().find(|stray| stray.path.file_name() == path.file_name()) {
-            Some(stray) => repairs.plan_adoption(disk, survey, stray, report)?,
-            None if was_adopted(survey, path) => {
-                report.warnings.push(format!("{} is adopted already", path.display()))
-            }
-            None => return Err(RecoverError::NoStray(path.clone())),
+        if let Some(stray) = strays.iter().find(|stray| stray.path.file_name() == path.file_name()) {
+            repairs.plan_adoption(disk, survey, stray, report)?;
+            continue;
         }
+        let partition = adopted_as(survey, path).ok_or_else(|| RecoverError::NoStray(path.clone()))?;
+        report.warnings.push(format!("{} is adopted already", path.display()));
+        repairs.earlier.insert(partition.clone());
     }
     for partition in &options.intact_prefixes {
         if repairs.adoptions.contains_key(partition) {
@@ -60,12 +62,13 @@ pub(super) fn plan(
     Ok(repairs)
 }
 
-/// True if an earlier run, which a crash may have interrupted, has renamed a stray log of this partition.
-fn was_adopted(survey: &Survey, path: &Path) -> bool {
+/// The partition as which an earlier run, which a crash may have interrupted, has adopted this stray log.
+fn adopted_as<'a>(survey: &'a Survey, path: &Path) -> Option<&'a TopicPartition> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let mut present = survey.logs.iter().map(|log| &log.partition);
-    present.any(|partition| {
-        survey.notes.repaired.contains(partition) && name.starts_with(&format!("{partition}."))
+    present.find(|partition| {
+        let may_be_noted = survey.notes.repaired.contains(*partition) || survey.notes_damage.is_some();
+        may_be_noted && name.starts_with(&format!("{partition}."))
     })
 }
 
@@ -103,7 +106,7 @@ impl Repairs {
     }
 
     pub fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
-        self.adoptions.keys().chain(&self.cuts).cloned()
+        self.adoptions.keys().chain(&self.cuts).chain(&self.earlier).cloned()
     }
 
     pub fn execute(&self, disk: &Arc<dyn Disk>, survey: &Survey) -> Result<(), RecoverError> {

@@ -2,7 +2,7 @@
 
 use super::{Mode, RecoverError, Report, Source};
 use crate::config::BrokerConfig;
-use crate::metadata::notes::Notes;
+use crate::metadata::notes::{Notes, NotesError};
 use crate::metadata::recovery::for_quorum;
 use ottla_core::recovery::{self, Generation, Replayed};
 use ottla_storage::{
@@ -39,6 +39,8 @@ pub(super) struct Survey {
     pub notes: Notes,
     pub logs: Vec<FoundLog>,
     strays: Vec<PathBuf>,
+    /// The path of the notes, if they are damaged.
+    pub notes_damage: Option<PathBuf>,
     /// The metadata log that was set aside last.
     pub former_metadata: Option<PathBuf>,
     _locks: Vec<Box<dyn DiskLock>>,
@@ -46,13 +48,24 @@ pub(super) struct Survey {
 
 impl Survey {
     pub fn take(config: &BrokerConfig, disk: &dyn Disk) -> Result<Self, RecoverError> {
-        let dirs: Vec<PathBuf> = config.data_dirs().into_iter().filter(|dir| disk.exists(dir)).collect();
+        let mut dirs = Vec::new();
+        for dir in config.data_dirs() {
+            if ottla_storage::stored::exists(disk, &dir)? {
+                dirs.push(dir);
+            }
+        }
         ottla_storage::refuse_kafka_dirs(disk, &dirs)?;
         let _locks = dirs.iter().map(|dir| lock(disk, dir)).collect::<Result<_, _>>()?;
         let root = find_metadata_dir(disk, &dirs, config.metadata_log_dir.as_deref())
             .or_else(|| config.metadata_log_dir.clone())
             .unwrap_or_else(|| config.log_dirs[0].clone());
-        let (stored, damage) = MetadataLog::inspect(disk, &root);
+        let (stored, damage) = MetadataLog::inspect(disk, &root)?;
+        // Damaged notes must not block a recovery, which writes new ones.
+        let (notes, notes_damage) = match Notes::read(disk, &root) {
+            Ok(notes) => (notes, None),
+            Err(NotesError::Damaged { path, .. }) => (Notes::default(), Some(path)),
+            Err(NotesError::Unreadable(error)) => return Err(error.into()),
+        };
         let mut metadata = recovery::replay(&for_quorum(stored));
         metadata.damage = metadata.damage.or(damage.map(|error| error.to_string()));
         let mut survey = Self {
@@ -62,8 +75,9 @@ impl Survey {
             cluster_id: config.cluster_id.clone(),
             has_peers: config.quorum.names_other_than(config.node_id),
             metadata,
-            applied_offset: MetadataLog::inspect_applied_index(disk, &root),
-            notes: Notes::read(disk, &root),
+            applied_offset: MetadataLog::inspect_applied_index(disk, &root)?,
+            notes,
+            notes_damage,
             root,
             logs: Vec::new(),
             strays: Vec::new(),
@@ -114,10 +128,10 @@ impl Survey {
             } else if entry.name.starts_with(names::METADATA_DIR) && entry.name.ends_with(".old") {
                 self.former_metadata = Some(path);
             } else if let Some(partition) = names::parse_partition_dir(&entry.name)
-                && disk.list(&path).is_ok_and(|files| files.iter().any(is_segment))
+                && disk.list(&path).map_err(RecoverError::io(&path))?.iter().any(is_segment)
             {
                 let (topic_id, latest_epoch) =
-                    (Log::read_topic_id(disk, &path)?, salvage::checkpointed_epoch(disk, &path));
+                    (Log::read_topic_id(disk, &path)?, salvage::checkpointed_epoch(disk, &path)?);
                 self.logs.push(FoundLog { dir: dir.to_owned(), partition, topic_id, latest_epoch });
             }
         }
@@ -159,6 +173,9 @@ impl Survey {
             .map(|damage| format!("the metadata log cannot be read beyond offset {offset}: {damage}"));
         let loss = (applied > offset)
             .then(|| format!("the metadata log has lost the changes after offset {offset}, up to {applied}"));
+        let notes = self.notes_damage.iter().map(|path| {
+            format!("{} is damaged, so the tokens and repairs of earlier runs are unknown", path.display())
+        });
         Report {
             mode,
             node_id: self.node_id.0,
@@ -175,7 +192,7 @@ impl Survey {
             forked: self.notes.is_forked,
             logs: self.logs.len(),
             stray_logs: self.strays.iter().map(|path| path.display().to_string()).collect(),
-            warnings: damage.chain(loss).collect(),
+            warnings: damage.chain(loss).chain(notes).collect(),
             ..Report::default()
         }
     }

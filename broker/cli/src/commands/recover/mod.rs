@@ -1,13 +1,17 @@
 //! `ottla recover` brings a cluster or a log back from the directories of a stopped broker.
 
+mod owner;
+
 use super::broker::BrokerArgs;
 use crate::args::OutputArgs;
 use crate::input::read_bytes;
 use crate::output::{self, note};
+use anyhow::Context;
 use clap::Args;
 use ottla_server::process::Host;
 use ottla_server::recovery::{self, Mode, Options, Outcome, Report, SaveExport};
 use ottla_types::{TopicPartition, limits};
+use owner::Owner;
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -91,11 +95,22 @@ fn recover(args: RecoverArgs) -> anyhow::Result<Report> {
         token: args.once,
         execute: args.execute,
     };
+    let config = args.broker.offline_config()?;
+    let owner = Owner::to_act_as(&config.data_dirs())?;
     let save: SaveExport<'_> = &|backup| {
         let path = args.export_metadata.as_ref().expect("only --export-metadata selects an export");
-        Ok(super::cluster::backup::save(path, backup)?)
+        // The export is the administrator's file, and may go where only root can write.
+        owner.iter().try_for_each(|_| owner::become_root())?;
+        super::cluster::backup::save(path, backup)?;
+        Ok(owner.iter().try_for_each(Owner::assume)?)
     };
-    Ok(recovery::run(&args.broker.offline_config()?, &Host::local(), &options, save)?)
+    let run = || recovery::run(&config, &Host::local(), &options, save);
+    let Some(owner) = &owner else { return Ok(run()?) };
+    let user = owner.user();
+    owner
+        .assume()
+        .with_context(|| format!("run this command as user {user}, who owns the broker's files"))?;
+    run().with_context(|| format!("acting as user {user}, who owns the broker's files"))
 }
 
 fn print(report: &Report) -> std::io::Result<()> {

@@ -96,6 +96,8 @@ pub const DAMAGE_ADVICE: &str = "No data was deleted. If the other brokers have 
 /// A fatal error of the metadata node.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
+    #[error(transparent)]
+    Notes(#[from] crate::metadata::notes::NotesError),
     /// The quorum's leader knows that the local log has lost entries.
     #[error("{0}. {DAMAGE_ADVICE}")]
     EntriesLost(StepError),
