@@ -11,7 +11,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from conftest import wait_for_leader
-from harness import batches
+from harness import batches, recovery
 from harness.tools import KafkaTools, dump_log, in_background, kcat
 from harness.waiting import eventually
 from harness.wire import create_topic, error_name, fetch, list_offset, produce
@@ -445,5 +445,7 @@ def test_a_log_with_unreadable_records_is_uncleanable_and_a_damaged_one_is_offli
         eventually(lambda: is_shown("ottla_offline_replicas 1"), 20)
         return
     eventually(lambda: is_shown("ottla_cleaner_uncleanable_partitions 1") and "cannot be cleaned" in broker.output(400), 20)
+    health = recovery.ottla("cluster", "health", "-b", broker.bootstrap, status=1, stream="stdout")
+    assert "cannot compact some logs, which grow without limit: t-0" in health
     with broker.wire() as wire:
         assert code(produce(wire, "t", batches.batch([(b"k", b"v")]))) == "NONE"

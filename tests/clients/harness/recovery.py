@@ -13,11 +13,11 @@ from .wire import Wire, fetch, produce
 METADATA = "__cluster_metadata-0"
 
 
-def ottla(*arguments, status=0):
+def ottla(*arguments, status=0, stream=None):
     command = [Ottla.binary(), *map(str, arguments)]
     done = subprocess.run(command, capture_output=True, text=True, env=clean_environment(), timeout=60, check=False)
     assert done.returncode == status, done
-    return done.stderr if status else done.stdout
+    return getattr(done, stream or ("stderr" if status else "stdout"))
 
 
 def recover(broker, *arguments):

@@ -1,6 +1,7 @@
 //! Finds the cluster's problems, each with a suggested next step.
 
 mod placement;
+mod storage;
 
 use crate::text::{count, ids, shell_word};
 use ottla_client::mirror::MirrorStatus;
@@ -99,7 +100,7 @@ pub async fn check(admin: Admin, max_lag_seconds: u32) -> Result<Findings, Clien
             )),
         }
     }
-    problems.extend(reports.iter().flat_map(|(id, report)| directories(*id, report)));
+    problems.extend(reports.iter().flat_map(|(id, report)| storage::problems(*id, report)));
     problems.extend(partitions(&status));
     problems.extend(reports.iter().flat_map(|(id, report)| unserved(*id, report, &status)));
     problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));
@@ -235,19 +236,6 @@ fn fenced(broker: &BrokerStatus) -> Problem {
         format!("its last heartbeat was {} s ago{restart}", broker.silent_ms / 1000),
         "start it; if it is running, check its log and that other brokers reach its advertised.listeners; `ottla cluster brokers`",
     )
-}
-
-fn directories(id: i32, report: &BrokerReport) -> impl Iterator<Item = Problem> {
-    let full = report.full_directories.iter().map(move |path| {
-        let shrink = if report.is_cleanup_paused { "resume retention" } else { "lower retention" };
-        let next = format!("free space, {shrink} or expand the volume; `ottla cluster dirs --broker {id}`");
-        problem(format!("log directory {path} of broker {id} is full"), "it accepts no records", next)
-    });
-    full.chain(report.offline_directories.iter().map(move |(path, cause)| {
-        let next =
-            format!("repair or replace the disk and restart the broker; `ottla cluster dirs --broker {id}`");
-        problem(format!("log directory {path} of broker {id} is offline"), cause, next)
-    }))
 }
 
 fn partitions(status: &ClusterStatus) -> impl Iterator<Item = Problem> {

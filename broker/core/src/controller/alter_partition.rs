@@ -64,6 +64,19 @@ impl Controller {
         self.finish(draft, Reply::AlterPartition(Ok(results)))
     }
 
+    /// The metadata does not tell a failed directory from one that was replaced, but its broker's heartbeats do.
+    fn check_disks(&self, partition: &PartitionImage, change: &IsrChange) -> Result<(), ErrorCode> {
+        let has_failed = |member: BrokerId| {
+            let directory = partition.directory(member);
+            let session = self.sessions.get(member);
+            !directory.is_zero()
+                && session.is_some_and(|session| session.offline_directories.contains(&directory))
+        };
+        let mut joining =
+            change.isr.iter().map(|(member, _)| *member).filter(|id| !partition.isr.contains(id));
+        if joining.any(has_failed) { Err(ErrorCode::IneligibleReplica) } else { Ok(()) }
+    }
+
     fn alter_isr(
         &self,
         draft: &mut Draft,
@@ -74,7 +87,8 @@ impl Controller {
         let topic = draft.image.topic(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
         let key = TopicIdPartition { topic_id, partition: change.partition };
         let partition = topic.partition(change.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        if let Err(code) = check(&draft.image, partition, broker, change) {
+        let checked = check(&draft.image, partition, broker, change);
+        if let Err(code) = checked.and_then(|()| self.check_disks(partition, change)) {
             if code == ErrorCode::IneligibleReplica {
                 // The leader treats this error as final, so a delayed copy of the request must not succeed
                 // later.

@@ -16,6 +16,15 @@ pub struct AssignReplicas {
     /// The replicas that were reported lost, but whose logs have reappeared intact.
     #[serde(default)]
     pub found: BTreeSet<TopicIdPartition>,
+    /// Those of `found` that an administrator has moved out of a directory that the broker no longer has.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub moved_in: BTreeSet<TopicIdPartition>,
+    /// The lost replicas whose logs only could not be created. The last one of a partition keeps its place.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub uncreated: BTreeSet<TopicIdPartition>,
+    /// The followers that have no space for records that their leader has. Their directories are unchanged.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub stalled: BTreeSet<TopicIdPartition>,
 }
 
 /// The result for each replica, in request order.
@@ -30,8 +39,7 @@ impl Controller {
         let mut draft = self.draft();
         let assigned = request.replicas.iter();
         let results = assigned.map(|(key, directory)| {
-            let result =
-                self.assign_replica(&mut draft, &known, request.found.contains(key), *key, *directory);
+            let result = self.assign_replica(&mut draft, &known, request, *key, *directory);
             (*key, result)
         });
         let results = results.collect();
@@ -42,7 +50,7 @@ impl Controller {
         &self,
         draft: &mut Draft,
         broker: &BrokerImage,
-        is_found: bool,
+        request: &AssignReplicas,
         key: TopicIdPartition,
         directory: DirectoryId,
     ) -> Result<(), ErrorCode> {
@@ -51,25 +59,35 @@ impl Controller {
         if !partition.replicas.contains(&broker.id) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
+        if request.stalled.contains(&key) {
+            self.drop_stalled_follower(draft, broker.id, key);
+            return Ok(());
+        }
         if directory == LOST_DIRECTORY {
-            self.lose_replica(draft, broker.id, key);
+            self.lose_replica(draft, broker.id, key, request.uncreated.contains(&key));
             return Ok(());
         }
         if directory.is_zero() || !broker.is_online(directory) {
             return Err(ErrorCode::LogDirNotFound);
         }
         let place = partition.directory(broker.id);
-        let is_restored = is_found && place == LOST_DIRECTORY;
+        let is_restored = request.found.contains(&key) && place == LOST_DIRECTORY;
         let is_replaced = !is_restored && !broker.is_online(place);
-        if is_replaced && partition.leader.is_none() {
+        let is_moved_in = is_replaced && partition.leader.is_none() && request.moved_in.contains(&key);
+        if is_replaced && partition.leader.is_none() && !is_moved_in {
             // The offline directory may hold the last copy, so its assignment must be kept.
             return Err(ErrorCode::KafkaStorageError);
         }
         let policy = self.config.topic_policy(&draft.image, &topic.name);
         let mut update = sweep::update(&draft.image, partition, key, policy);
         update.assigned = vec![(broker.id, directory)];
-        // A leader without its disk results from a deliberate unclean election, and remains leader.
-        update.lost = (is_replaced && partition.leader != broker.id).then_some(broker.id);
+        if is_moved_in {
+            // The move may have been incomplete, so the log is compared with the others before it leads.
+            update.unclean_shutdown = Some(broker.id);
+        } else if is_replaced && partition.leader != broker.id {
+            // A leader without its disk results from a deliberate unclean election, and remains leader.
+            update.lost = Some(broker.id);
+        }
         let change = update.build();
         sweep::apply(draft, key, change);
         Ok(())
@@ -77,7 +95,7 @@ impl Controller {
 
     /// Handles a missing log. If another replica can lead, this one is rebuilt from it. Otherwise the
     /// partition stays offline, and the replica remains in the ELR in case its log is restored.
-    fn lose_replica(&self, draft: &mut Draft, broker: BrokerId, key: TopicIdPartition) {
+    fn lose_replica(&self, draft: &mut Draft, broker: BrokerId, key: TopicIdPartition, is_uncreated: bool) {
         let (Some(topic), Some(partition)) = (draft.image.topic(key.topic_id), draft.image.partition(key))
         else {
             return;
@@ -94,6 +112,10 @@ impl Controller {
             Some(leader) => BrokerId(leader).is_none(),
             None => partition.leader.is_none(),
         };
+        if is_leaderless && is_uncreated {
+            // Its broker tries again, which it could not do for a lost log without a leader.
+            return;
+        }
         let change = if is_leaderless { lose(None) } else { forgotten };
         sweep::apply(draft, key, change);
     }

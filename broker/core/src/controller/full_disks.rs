@@ -1,8 +1,8 @@
 //! Moves leadership away from full log directories, which serve reads but reject writes.
 //!
 //! Brokers report full directories in every heartbeat; the state is not persisted. A replica on a full disk
-//! stays in the ISR until it lags, and remains leader if no other ISR member has space. Preferred leader
-//! election later restores its leadership.
+//! stays in the ISR until it has missed a record, and remains leader if no other ISR member has space. Preferred
+//! leader election later restores its leadership.
 
 use super::sweep::{self, TopicPolicyCache};
 use super::{Controller, Draft};
@@ -29,6 +29,23 @@ impl Controller {
             let mut update = sweep::update(&draft.image, partition, key, policy);
             let full = partition.isr.iter().filter(|&&member| self.is_disk_full(member, partition));
             update.deprioritized = full.copied().collect();
+            let change = update.build();
+            sweep::apply(draft, key, change);
+        }
+    }
+
+    /// Removes a follower that has missed a record from the ISR, so that writes do not wait until it lags.
+    pub(super) fn drop_stalled_follower(&self, draft: &mut Draft, broker: BrokerId, key: TopicIdPartition) {
+        let (Some(topic), Some(partition)) = (draft.image.topic(key.topic_id), draft.image.partition(key))
+        else {
+            return;
+        };
+        let policy = self.config.topic_policy(&draft.image, &topic.name);
+        if partition.leader != broker && partition.isr.contains(&broker) {
+            let mut update = sweep::update(&draft.image, partition, key, policy);
+            update.isr.retain(|member| *member != broker);
+            // The follower has reached the high watermark, but it must also reach the start of the epoch to rejoin.
+            update.begins_epoch = true;
             let change = update.build();
             sweep::apply(draft, key, change);
         }

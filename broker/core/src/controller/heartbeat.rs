@@ -68,6 +68,7 @@ impl Controller {
             if session.software_version != request.software_version && !request.software_version.is_empty() {
                 session.software_version.clone_from(&request.software_version);
             }
+            session.offline_directories.clone_from(&request.offline_directories);
             session.full_directories.clone_from(&request.full_directories);
             session.static_min_insync_replicas = request.static_min_insync_replicas;
             session.leaderless_logs = request.leaderless_logs.iter().cloned().collect();

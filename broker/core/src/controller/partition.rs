@@ -56,6 +56,8 @@ pub(super) struct PartitionUpdate<'a> {
     pub longest_log: Option<BrokerId>,
     /// The leader may commit with the resulting ISR without another request to the controller.
     pub is_confirmed: bool,
+    /// Raises the leader epoch even if the leader stays.
+    pub begins_epoch: bool,
     leader: BrokerId,
     elr: Vec<BrokerId>,
     last_known_elr: Vec<BrokerId>,
@@ -87,6 +89,7 @@ impl<'a> PartitionUpdate<'a> {
             deprioritized: Vec::new(),
             longest_log: None,
             is_confirmed: false,
+            begins_epoch: false,
             leader: partition.leader,
             elr: partition.elr.clone(),
             last_known_elr: partition.last_known_elr.clone(),
@@ -265,7 +268,12 @@ impl<'a> PartitionUpdate<'a> {
             && self.lost.is_some_and(|broker| {
                 self.directory(broker) == LOST_DIRECTORY && old.directory(broker) != LOST_DIRECTORY
             });
-        let bumps_epoch = self.leader != old.leader || drops_replica || loses_log;
+        // The same holds for a log in a directory that has failed.
+        let has_failed = |broker: &BrokerId| self.image.is_active(*broker) && !self.is_acceptable(*broker);
+        let drops_failed_log = !self.leader.is_none()
+            && old.isr.iter().any(|broker| !self.isr.contains(broker) && has_failed(broker));
+        let bumps_epoch =
+            self.begins_epoch || self.leader != old.leader || drops_replica || loses_log || drops_failed_log;
         let directories = self.directories();
         PartitionChange {
             partition: self.index,

@@ -3,7 +3,7 @@
 use super::draft::Draft;
 use super::{Controller, ControllerResult, Reply};
 use crate::metadata::record::{EndPermit, GrantPermit, PermitEndCause};
-use crate::metadata::{Image, Permit, TopicImage};
+use crate::metadata::{Image, PartitionImage, Permit, TopicImage};
 use crate::permit::{self, AcquirePermit, ImageView, PermitPolicy, PermitReply, PermitView, Verdict};
 use ottla_types::{BrokerId, ErrorCode, broker_key};
 
@@ -182,7 +182,8 @@ impl Controller {
     fn with_view<T>(&self, image: &Image, action: impl FnOnce(&ImageView<'_>) -> T) -> T {
         let min_insync =
             |topic: &TopicImage| self.config.topic_policy(image, &topic.name).min_insync_replicas;
-        action(&ImageView::new(image, &min_insync))
+        let is_disk_full = |broker, partition: &PartitionImage| self.is_disk_full(broker, partition);
+        action(&ImageView::new(image, &min_insync).with_full_disks(&is_disk_full))
     }
 }
 

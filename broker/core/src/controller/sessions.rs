@@ -18,6 +18,8 @@ pub(super) struct Session {
     pub joining_since_ms: Option<u64>,
     pub metadata: MetadataProgress,
     pub shutdown: Shutdown,
+    /// The log directories that have failed since the broker started.
+    pub offline_directories: Vec<DirectoryId>,
     /// When the broker first requested a permit for its own shutdown.
     pub stopping_since_ms: Option<u64>,
     pub software_version: String,
@@ -58,6 +60,7 @@ impl Sessions {
             joining_since_ms: None,
             metadata: MetadataProgress::default(),
             shutdown: Shutdown::None,
+            offline_directories: Vec::new(),
             stopping_since_ms: None,
             software_version: String::new(),
             full_directories: Vec::new(),

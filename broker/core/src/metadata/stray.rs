@@ -4,7 +4,7 @@
 //! nothing, because the metadata may have been restored from an older copy. Kafka's counterpart is
 //! `LogManager.isStrayKraftReplica`.
 
-use super::Image;
+use super::{Image, PartitionImage};
 use ottla_types::{BrokerId, LeaderEpoch, TopicId, TopicPartition};
 
 /// How many ids of deleted topics an image retains (16 bytes each). Logs of older deletions count as stray.
@@ -19,6 +19,8 @@ pub struct LocalLog<'a> {
     pub topic_id: Option<TopicId>,
     /// The leader epoch of the last record; `None` if the log is empty or unreadable.
     pub latest_epoch: Option<LeaderEpoch>,
+    /// The log exists but failed to load, so nothing is known about its records.
+    pub is_unreadable: bool,
 }
 
 /// The action that a broker takes on a [`LocalLog`].
@@ -28,8 +30,17 @@ pub enum LogDisposition {
     Keep,
     /// The topic was deleted, or the replica was reassigned to other brokers.
     Delete,
-    /// The metadata does not account for the log: it is renamed and left to an administrator.
+    /// The metadata does not account for the log or for all of its records: it is renamed and left to an administrator.
     Stray,
+}
+
+impl PartitionImage {
+    /// True if an unclean election or a recovery may have continued without some records of a log whose last
+    /// one has the leader epoch `latest_epoch`. That log may then be their only copy.
+    #[must_use]
+    pub fn may_have_lost_records_of(&self, latest_epoch: Option<LeaderEpoch>) -> bool {
+        latest_epoch.is_some_and(|epoch| epoch < self.unclean_epoch)
+    }
 }
 
 impl Image {
@@ -46,6 +57,8 @@ impl Image {
             // Removing a replica raises the leader epoch above every epoch that the replica has seen.
             Some(partition)
                 if log.topic_id.is_some()
+                    && !log.is_unreadable
+                    && !partition.may_have_lost_records_of(log.latest_epoch)
                     && partition.leader_epoch > log.latest_epoch.unwrap_or(LeaderEpoch(0)) =>
             {
                 LogDisposition::Delete

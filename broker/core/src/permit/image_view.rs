@@ -2,19 +2,34 @@
 
 use super::{BrokerView, ClusterView, PartitionView, PermitView};
 use crate::controller::membership;
-use crate::metadata::{Image, NodeId, TopicImage};
+use crate::metadata::{Image, NodeId, PartitionImage, TopicImage};
 use ottla_types::{BrokerId, TopicId};
 
 /// An image together with the topics' `min.insync.replicas`, which depend on the broker's own defaults too.
 pub struct ImageView<'a> {
     image: &'a Image,
     min_insync_replicas: &'a dyn Fn(&TopicImage) -> usize,
+    is_disk_full: &'a dyn Fn(BrokerId, &PartitionImage) -> bool,
 }
 
 impl<'a> ImageView<'a> {
     #[must_use]
     pub fn new(image: &'a Image, min_insync_replicas: &'a dyn Fn(&TopicImage) -> usize) -> Self {
-        Self { image, min_insync_replicas }
+        Self { image, min_insync_replicas, is_disk_full: &|_, _| false }
+    }
+
+    #[must_use]
+    pub fn with_full_disks(self, is_disk_full: &'a dyn Fn(BrokerId, &PartitionImage) -> bool) -> Self {
+        Self { is_disk_full, ..self }
+    }
+
+    /// The ISR without the other brokers that could not store the next record. If the partition cannot be written
+    /// anyway, they count, so that full disks do not prevent the restart that enlarges them.
+    fn reliable_isr(&self, broker: BrokerId, partition: &PartitionImage, min_isr: usize) -> Vec<BrokerId> {
+        let has_space = |member: &BrokerId| !(self.is_disk_full)(*member, partition);
+        let is_writable = partition.isr.iter().filter(|member| has_space(member)).count() >= min_isr;
+        let counts = |member: &BrokerId| !is_writable || *member == broker || has_space(member);
+        partition.isr.iter().copied().filter(counts).collect()
     }
 }
 
@@ -36,11 +51,12 @@ impl ClusterView for ImageView<'_> {
             }
             let Some((_, image, min_insync_replicas)) = topic else { continue };
             let Some(partition) = image.partition(id.partition) else { continue };
+            let isr = self.reliable_isr(broker, partition, min_insync_replicas);
             let view = PartitionView {
                 partition: id,
                 replicas: &partition.replicas,
                 adding: &partition.adding,
-                isr: &partition.isr,
+                isr: &isr,
                 min_insync_replicas,
             };
             if !each(view) {

@@ -46,6 +46,12 @@ pub struct BrokerReport {
     pub is_cleanup_paused: bool,
     /// The paths of some of its stray logs; empty if it has none.
     pub stray_logs: String,
+    /// Why its stray logs are unknown.
+    pub listing_error: Option<String>,
+    /// The names of some logs that compaction has given up on; empty if it has none.
+    pub uncleanable_logs: String,
+    /// Those of `full_directories` that lack inodes rather than bytes.
+    pub directories_without_inodes: Vec<String>,
 }
 
 /// A transaction that has been open in a partition for longer than any coordinator would allow.

@@ -236,6 +236,7 @@ impl Job {
     }
 
     fn mark_uncleanable(&self) {
+        self.candidate.partition.is_uncleanable.store(true, Ordering::Relaxed);
         self.cleaner
             .state
             .lock()

@@ -199,6 +199,7 @@ impl ReplicaFetcher {
     fn append(&self, target: &EffectTarget, fetch_offset: Option<Offset>, response: &FetchedPartition) {
         let now = self.context.clock.now();
         let mut replaced = None;
+        let mut is_disk_full = false;
         let appended = self.with_log(target, |log, _| {
             let before = log.log_end_offset();
             if fetch_offset != Some(before) {
@@ -211,11 +212,17 @@ impl ReplicaFetcher {
                     self.warn_of_invalid_records(target, before, &error);
                     None
                 }
-                appended => warn_on_error(target, appended),
+                appended => {
+                    is_disk_full = matches!(appended, Err(AppendError::DiskFull { .. }));
+                    warn_on_error(target, appended)
+                }
             };
             // A partial append counts as progress; the remaining batches are fetched again.
             (appended.is_some() || log.log_end_offset() > before).then(|| follower_log(log))
         });
+        if is_disk_full {
+            target.replica.report_stall();
+        }
         if replaced.is_some() {
             return self.complete(target, replaced, Fetcher::handle_log_reset);
         }

@@ -109,7 +109,7 @@ impl Partition {
         drop(state);
         tracing::info!(%name, "a replica moved to another directory");
         fail_point!("move-without-report", return Ok(true));
-        self.outbox.report_location(self.id, ReplicaLocation { directory, recovered: false });
+        self.outbox.report_location(self.id, ReplicaLocation::Placed(directory));
         Ok(true)
     }
 }

@@ -14,7 +14,7 @@ use super::waiters::{DataWaiters, OffsetWaiters};
 use crate::disk::{DirActivities, DirActivity};
 use arc_swap::ArcSwap;
 use ottla_core::controller::LeaderAndIsr;
-use ottla_core::metadata::LOST_DIRECTORY;
+use ottla_core::metadata::{LOST_DIRECTORY, PartitionImage};
 use ottla_core::replication::{Ack, AckState, AlterPartition, Effect, Leader};
 use ottla_protocol::fetch_response::Replicated;
 use ottla_storage::{Log, LogHandle, OpenTransaction};
@@ -46,6 +46,10 @@ pub struct ReplicaState {
     pub replicated: Replicated,
     /// The last leader epoch that is known to have begun with an unclean election.
     pub unclean_epoch: Option<LeaderEpoch>,
+    /// The last such epoch after which this log was in sync or empty, and so had no records of its own.
+    pub agreed_epoch: LeaderEpoch,
+    /// The directory of this replica while the metadata lists it in the ISR.
+    pub in_sync_at: Option<DirectoryId>,
     /// Present while only a mirror may write to the partition.
     pub mirrored: Option<ottla_core::metadata::Mirrored>,
     /// The records below this offset were written at a mirror's source, whose coordinators end their transactions.
@@ -81,15 +85,31 @@ pub struct IsrProposal {
 
 /// The directory of a replica's log, as reported to the controller (KIP-858).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReplicaLocation {
-    /// [`LOST_DIRECTORY`] if the log is missing or corrupt.
-    pub directory: DirectoryId,
-    /// Whether an existing log was found intact, even if it had been reported lost.
-    pub recovered: bool,
+pub enum ReplicaLocation {
+    /// The log was created in this directory, or the broker has moved it there.
+    Placed(DirectoryId),
+    /// An existing log was found intact, even if it had been reported lost.
+    Found(DirectoryId),
+    /// As `Found`, in a directory where the log had not been before this start.
+    MovedIn(DirectoryId),
+    /// The log is missing or corrupt.
+    Lost,
+    /// The log cannot be created at present.
+    Uncreated,
+    /// The log of a follower is intact, but its directory has no space for the records that it has fetched.
+    Stalled(DirectoryId),
 }
 
 impl ReplicaLocation {
-    pub const LOST: Self = Self { directory: LOST_DIRECTORY, recovered: false };
+    pub fn directory(self) -> DirectoryId {
+        match self {
+            Self::Placed(directory)
+            | Self::Found(directory)
+            | Self::MovedIn(directory)
+            | Self::Stalled(directory) => directory,
+            Self::Lost | Self::Uncreated => LOST_DIRECTORY,
+        }
+    }
 }
 
 /// Channels from the partitions to the broker's background tasks.
@@ -129,6 +149,8 @@ pub struct Partition {
     pub dir: ArcSwap<DirActivity>,
     /// Set under the lock by every change, and cleared by a tick that finds nothing pending.
     pub(super) needs_tick: AtomicBool,
+    /// Compaction has given up on the log until the broker restarts.
+    pub is_uncleanable: AtomicBool,
     pub(super) outbox: Outbox,
 }
 
@@ -149,6 +171,8 @@ impl Partition {
             role,
             replicated: Replicated { partition_epoch: -1, offset: 0 },
             unclean_epoch: None,
+            in_sync_at: None,
+            agreed_epoch: LeaderEpoch(0),
             mirrored: None,
             copied_end_offset: 0,
             confirmed_offset: None,
@@ -163,7 +187,15 @@ impl Partition {
             producer_entries: 0,
             late_transaction: None,
         };
-        Arc::new(Self { id, topic, state: Mutex::new(state), dir, needs_tick: AtomicBool::new(true), outbox })
+        Arc::new(Self {
+            id,
+            topic,
+            state: Mutex::new(state),
+            dir,
+            needs_tick: AtomicBool::new(true),
+            is_uncleanable: AtomicBool::new(false),
+            outbox,
+        })
     }
 
     pub fn replace_log(
@@ -263,6 +295,15 @@ impl Partition {
 }
 
 impl ReplicaState {
+    /// True if the log may have records that an unclean election or a recovery has left out of `partition`.
+    pub(super) fn may_be_sole_copy(&self, partition: &PartitionImage) -> bool {
+        let has_own_records = match self.log() {
+            Ok(log) => partition.may_have_lost_records_of(log.latest_epoch()),
+            Err(_) => true,
+        };
+        self.agreed_epoch < partition.unclean_epoch && has_own_records
+    }
+
     /// Locks the log, or fails with `KAFKA_STORAGE_ERROR` if the replica is offline.
     pub fn log(&self) -> Result<MutexGuard<'_, Log>, ErrorCode> {
         lock_log(&self.log)

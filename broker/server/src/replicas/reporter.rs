@@ -4,6 +4,7 @@ use super::{IsrProposal, ReplicaLocation};
 use crate::metadata::Metadata;
 use crate::process::clock::Clock;
 use ottla_core::controller::{AlteredPartitions, AssignReplicas, IsrChange, Reply, Request};
+use ottla_core::diagnostics::Examples;
 use ottla_types::{ErrorCode, TopicId, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,19 +72,23 @@ impl ReplicaReporter {
             while (self.broker_epoch)().is_none() {
                 tokio::time::sleep(RETRY_BACKOFF / 10).await;
             }
+            let replicas_with = |is_wanted: fn(&ReplicaLocation) -> bool| {
+                batch.iter().filter(|(_, location)| is_wanted(location)).map(|(id, _)| *id).collect()
+            };
             loop {
                 let request = Request::AssignReplicas(AssignReplicas {
                     broker: self.metadata.broker_id(),
                     epoch: (self.broker_epoch)(),
-                    replicas: batch.iter().map(|(id, location)| (*id, location.directory)).collect(),
-                    found: batch
-                        .iter()
-                        .filter(|(_, location)| location.recovered)
-                        .map(|(id, _)| *id)
-                        .collect(),
+                    replicas: batch.iter().map(|(id, location)| (*id, location.directory())).collect(),
+                    found: replicas_with(|it| {
+                        matches!(it, ReplicaLocation::Found(_) | ReplicaLocation::MovedIn(_))
+                    }),
+                    moved_in: replicas_with(|it| matches!(it, ReplicaLocation::MovedIn(_))),
+                    uncreated: replicas_with(|it| *it == ReplicaLocation::Uncreated),
+                    stalled: replicas_with(|it| matches!(it, ReplicaLocation::Stalled(_))),
                 });
                 match self.metadata.submit(request).await {
-                    Ok(Reply::AssignReplicas(Ok(_))) => break,
+                    Ok(Reply::AssignReplicas(Ok(results))) => break self.warn_of_refusals(&results),
                     Ok(Reply::AssignReplicas(Err(error))) => {
                         tracing::warn!(%error, "the controller rejected the replica directory assignments; retrying");
                     }
@@ -92,6 +97,22 @@ impl ReplicaReporter {
                 tokio::time::sleep(RETRY_BACKOFF).await;
             }
             unconfirmed.send_modify(|unconfirmed| *unconfirmed -= count);
+        }
+    }
+
+    /// The other errors concern replicas that were deleted or reassigned meanwhile.
+    fn warn_of_refusals(&self, results: &[(TopicIdPartition, Result<(), ErrorCode>)]) {
+        let image = self.metadata.image();
+        let refused = results.iter().filter(|(_, result)| *result == Err(ErrorCode::KafkaStorageError));
+        let name =
+            |id: &TopicIdPartition| Some(format!("{}-{}", image.topic(id.topic_id)?.name, id.partition));
+        let partitions: Examples = refused.filter_map(|(id, _)| name(id)).collect();
+        if partitions != Examples::default() {
+            tracing::error!(
+                %partitions,
+                "intact logs are not served, because a log directory that is missing or offline may hold newer ones. \
+                 Put that directory back, or accept these logs with `ottla cluster elect-leaders --unclean`"
+            );
         }
     }
 }

@@ -83,13 +83,20 @@ impl Partition {
         suspect.and_then(|offsets| Some((state.log.clone().ok()?, offsets)))
     }
 
+    /// Asks the controller to remove this follower from the ISR, so that writes need not wait for it to lag.
+    pub fn report_stall(&self) {
+        if let Some(directory) = self.lock().in_sync_at {
+            self.outbox.report_location(self.id, ReplicaLocation::Stalled(directory));
+        }
+    }
+
     /// Takes only this replica offline and reports the loss, so that the controller elects another leader.
     fn mark_offline(&self, state: &mut ReplicaState, reason: String) {
         tracing::error!(replica = %self, reason, "a replica's log is damaged, the replica is offline");
         state.log = Err(reason);
         probe!(ReplicaLog { id: self.id, log: None });
         state.fail_waiters(self.id, ErrorCode::KafkaStorageError);
-        self.outbox.report_location(self.id, ReplicaLocation::LOST);
+        self.outbox.report_location(self.id, ReplicaLocation::Lost);
     }
 }
 

@@ -105,6 +105,9 @@ fn lose(controller: &mut Controller, id: i32, key: TopicIdPartition) {
         epoch,
         replicas: vec![(key, LOST_DIRECTORY)],
         found: BTreeSet::new(),
+        moved_in: [].into(),
+        uncreated: [].into(),
+        stalled: [].into(),
     };
     let outcome = controller.handle(10, Request::AssignReplicas(request));
     assert_eq!(outcome.reply, Reply::AssignReplicas(Ok(vec![(key, Ok(()))])));
@@ -122,7 +125,15 @@ fn place_found(
 ) -> Result<(), ErrorCode> {
     let epoch = controller.image().broker(BrokerId(id)).unwrap().epoch;
     let found = found.iter().copied().collect();
-    let request = AssignReplicas { broker: BrokerId(id), epoch, replicas: vec![(key, directory(id))], found };
+    let request = AssignReplicas {
+        broker: BrokerId(id),
+        epoch,
+        replicas: vec![(key, directory(id))],
+        found,
+        moved_in: [].into(),
+        uncreated: [].into(),
+        stalled: [].into(),
+    };
     let outcome = controller.handle(10, Request::AssignReplicas(request));
     let Reply::AssignReplicas(Ok(results)) = outcome.reply else { panic!() };
     results[0].1
@@ -165,6 +176,26 @@ fn the_last_in_sync_replica_leads_again_when_its_log_is_found() {
     lose(&mut controller, 1, key);
     assert_eq!(place_found(&mut controller, 1, key, &[key]), Ok(()));
     assert_eq!(state(&controller, key), (1, vec![1], vec![]));
+}
+
+#[test]
+fn a_replica_that_cannot_be_created_keeps_its_place_only_as_the_last_one() {
+    let mut controller = cluster(2);
+    let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
+    for id in [1, 2] {
+        let request = AssignReplicas {
+            broker: BrokerId(id),
+            epoch: controller.image().broker(BrokerId(id)).unwrap().epoch,
+            replicas: vec![(key, LOST_DIRECTORY)],
+            found: [].into(),
+            moved_in: [].into(),
+            uncreated: [key].into(),
+            stalled: [].into(),
+        };
+        controller.handle(10, Request::AssignReplicas(request));
+        assert_eq!(state(&controller, key), (2, vec![2], vec![]));
+    }
+    assert_eq!(partition(&controller, key).directory(BrokerId(2)), directory(2));
 }
 
 #[test]

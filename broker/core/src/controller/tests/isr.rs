@@ -123,12 +123,31 @@ fn a_replica_on_a_replaced_disk_is_not_eligible_any_more() {
     let failed = BrokerHeartbeat { offline_directories: vec![directory(2)], ..heartbeat(&controller, 2) };
     controller.handle(0, Request::BrokerHeartbeat(failed));
     assert_eq!(state(&controller, key), (1, vec![1, 3], vec![2]));
+    // The leader must forget that the replica was at the end of the log, and cannot add it again.
+    let before = partition(&controller, key).clone();
+    assert_eq!(before.leader_epoch, LeaderEpoch(1));
+    let change = IsrChange {
+        partition: 0,
+        leader_epoch: before.leader_epoch,
+        partition_epoch: before.partition_epoch,
+        isr: ids(&[1, 2, 3]).into_iter().map(|id| (id, BrokerEpoch::NONE)).collect(),
+        recovering: false,
+    };
+    let leader_epoch = controller.image().broker(BrokerId(1)).unwrap().epoch;
+    let topics = vec![(key.topic_id, vec![change])];
+    let outcome =
+        controller.handle(0, Request::AlterPartition { broker: BrokerId(1), epoch: leader_epoch, topics });
+    let refused = vec![(key.topic_id, vec![(0, Err(ErrorCode::IneligibleReplica))])];
+    assert_eq!(outcome.reply, Reply::AlterPartition(Ok(refused)));
     // The broker recreates the replica on its other disk.
     let assign = AssignReplicas {
         broker: BrokerId(2),
         epoch,
         replicas: vec![(key, directory(50))],
         found: Default::default(),
+        moved_in: [].into(),
+        uncreated: [].into(),
+        stalled: [].into(),
     };
     let outcome = controller.handle(0, Request::AssignReplicas(assign));
     assert_eq!(outcome.reply, Reply::AssignReplicas(Ok(vec![(key, Ok(()))])));

@@ -49,7 +49,15 @@ fn a_follower_that_loses_its_log_raises_the_leader_epoch_once() {
     let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
     let (broker, epoch) = (BrokerId(2), heartbeat(&controller, 2).broker_epoch);
     for directory in [crate::metadata::LOST_DIRECTORY, crate::metadata::LOST_DIRECTORY, directory(2)] {
-        let request = AssignReplicas { broker, epoch, replicas: vec![(key, directory)], found: [].into() };
+        let request = AssignReplicas {
+            broker,
+            epoch,
+            replicas: vec![(key, directory)],
+            found: [].into(),
+            moved_in: [].into(),
+            uncreated: [].into(),
+            stalled: [].into(),
+        };
         controller.handle(0, Request::AssignReplicas(request));
         assert_eq!(state(&controller, key), (1, vec![1], vec![]));
         assert_eq!(partition(&controller, key).leader_epoch.0, 1);

@@ -148,6 +148,11 @@ impl Diagnostics {
                 .filter(|dir| dir.full)
                 .map(|dir| dir.path.display().to_string())
                 .collect(),
+            directories_without_inodes: dirs
+                .iter()
+                .filter(|dir| dir.lacks_inodes)
+                .map(|dir| dir.path.display().to_string())
+                .collect(),
             directory_replicas: dirs
                 .iter()
                 .filter(|dir| dir.takes_partitions && dir.offline.is_none())

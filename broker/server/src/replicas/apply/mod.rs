@@ -181,18 +181,20 @@ impl ReplicaApplier {
     fn delete_topic(&mut self, topic: &TopicImage) {
         for index in 0..topic.partitions.len() {
             let partition = i32::try_from(index).unwrap_or(i32::MAX);
-            self.remove(TopicIdPartition { topic_id: topic.id, partition });
+            self.remove(TopicIdPartition { topic_id: topic.id, partition }, None);
         }
         self.metrics.remove_topic(&topic.name);
     }
 
-    fn remove(&mut self, id: TopicIdPartition) {
+    /// `remaining` is the partition if only this replica was removed, and `None` if its topic was deleted.
+    fn remove(&mut self, id: TopicIdPartition, remaining: Option<&PartitionImage>) {
         self.retries.remove(&id);
         self.fetchers.unfollow(&id);
         let Some(replica) = self.replicas.remove(id) else { return };
         probe!(ReplicaLog { id, log: None });
-        {
+        let may_be_sole_copy = {
             let mut state = replica.lock();
+            let may_be_sole_copy = remaining.is_some_and(|partition| state.may_be_sole_copy(partition));
             state.role = Role::Follower {
                 leader: BrokerId::NONE,
                 leader_epoch: state.leader_epoch(),
@@ -200,8 +202,14 @@ impl ReplicaApplier {
             };
             state.log = Err("the replica was removed".to_owned());
             state.fail_waiters(id, ErrorCode::UnknownTopicOrPartition);
+            may_be_sole_copy
+        };
+        let name = TopicPartition::new(&*replica.topic, id.partition);
+        if !may_be_sole_copy {
+            self.delete_log(&name, id.topic_id);
+        } else if let Err(error) = self.dirs.forget_replica(&name, id.topic_id) {
+            tracing::error!(%error, %name, "cannot rename a stray log");
         }
-        self.delete_log(&TopicPartition::new(&*replica.topic, id.partition), id.topic_id);
     }
 
     fn delete_log(&self, name: &TopicPartition, topic_id: TopicId) {
@@ -218,7 +226,7 @@ impl ReplicaApplier {
     fn apply_partition(&mut self, image: &Image, id: TopicIdPartition) {
         let (Some(topic), Some(partition)) = (image.topic(id.topic_id), image.partition(id)) else { return };
         if !partition.replicas.contains(&self.me) {
-            self.remove(id);
+            self.remove(id, Some(partition));
             return;
         }
         let hosted = self.host_topic(image, topic);
@@ -263,6 +271,11 @@ impl ReplicaApplier {
         let Some(mut guard) = self.lock_or_postpone(replica) else { return };
         probe!(ReplicaLog { id: replica.id, log: guard.log.as_ref().ok() });
         guard.unclean_epoch = Some(partition.unclean_epoch).filter(|epoch| epoch.0 > 0);
+        guard.in_sync_at = partition.isr.contains(&self.me).then(|| partition.directory(self.me));
+        let is_empty = || guard.log().is_ok_and(|log| log.log_end_offset() == log.log_start_offset());
+        if guard.agreed_epoch < partition.unclean_epoch && (guard.in_sync_at.is_some() || is_empty()) {
+            guard.agreed_epoch = partition.unclean_epoch;
+        }
         if !self.apply_mirror(image, replica, &mut guard) {
             return;
         }
@@ -301,7 +314,10 @@ impl ReplicaApplier {
         state.replicated = Replicated { partition_epoch: partition.partition_epoch.0, offset: 0 };
         state.fail_waiters(replica.id, ErrorCode::NotLeaderOrFollower);
         let log = match state.log() {
-            Ok(log) if !leader.is_none() && leader != self.me => follower_log(&log),
+            // A fetch at the end of a log on a failed disk would bring this replica back into the ISR.
+            Ok(log) if !leader.is_none() && leader != self.me && log.offline_reason().is_none() => {
+                follower_log(&log)
+            }
             _ => return self.fetchers.unfollow(&replica.id),
         };
         let settings = topic.settings.load();

@@ -81,9 +81,15 @@ impl ReplicaApplier {
                 _ = self.retries.insert(id)
             }
             Err(CreateError::Lost { .. } | CreateError::Offline { .. }) if known != LOST_DIRECTORY => {
-                self.outbox.report_location(id, ReplicaLocation::LOST)
+                self.outbox.report_location(id, ReplicaLocation::Lost);
+                return log.map_err(|error| error.to_string());
             }
             _ => {}
+        }
+        // The controller has already removed a replica whose directory is offline or lost.
+        let is_online = known.is_zero() || self.dirs.directory_ids().contains(&known);
+        if log.is_err() && is_online && partition.isr.len() > 1 && partition.isr.contains(&self.me) {
+            self.outbox.report_location(id, ReplicaLocation::Uncreated);
         }
         log.map_err(|error| error.to_string())
     }
@@ -156,7 +162,15 @@ impl ReplicaApplier {
         if let Some(directory) = self.dirs.directory_of(name)
             && directory != known
         {
-            self.outbox.report_location(id, ReplicaLocation { directory, recovered: was_here });
+            // A directory that has only failed may return with a newer log.
+            let location = if self.dirs.is_moved_in(name) && self.is_lost(known) {
+                ReplicaLocation::MovedIn(directory)
+            } else if was_here {
+                ReplicaLocation::Found(directory)
+            } else {
+                ReplicaLocation::Placed(directory)
+            };
+            self.outbox.report_location(id, location);
         }
         Ok(log)
     }

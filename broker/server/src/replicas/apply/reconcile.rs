@@ -17,7 +17,8 @@ impl ReplicaApplier {
         let mut deleted = 0;
         for (partition, topic_id) in self.dirs.inventory() {
             let latest_epoch = self.dirs.get(&partition).and_then(|log| log.lock().latest_epoch());
-            let log = LocalLog { partition: &partition, topic_id, latest_epoch };
+            let is_unreadable = self.dirs.failure(&partition).is_some();
+            let log = LocalLog { partition: &partition, topic_id, latest_epoch, is_unreadable };
             let topic_id = topic_id.unwrap_or(TopicId::ZERO);
             match image.disposition_of(self.me, log) {
                 LogDisposition::Keep => continue,
@@ -26,7 +27,7 @@ impl ReplicaApplier {
                     self.delete_log(&partition, topic_id);
                 }
                 LogDisposition::Stray => {
-                    tracing::warn!(%partition, %topic_id, "found a log that is unknown to the cluster metadata");
+                    tracing::warn!(%partition, %topic_id, "found a log that is unknown to the cluster metadata, or may have records that no replica has");
                     if let Err(error) = self.dirs.forget_replica(&partition, topic_id) {
                         tracing::error!(%partition, %error, "cannot rename a stray log");
                     }

@@ -128,7 +128,15 @@ fn partitions() -> Requests {
     };
     let topics = vec![(TOPIC_ID, vec![change])];
     let replicas = vec![(PARTITION, DIRECTORY)];
-    let assign = AssignReplicas { broker: BROKER, epoch: EPOCH, replicas, found: [PARTITION].into() };
+    let assign = AssignReplicas {
+        broker: BROKER,
+        epoch: EPOCH,
+        replicas,
+        found: [PARTITION].into(),
+        moved_in: [].into(),
+        uncreated: [].into(),
+        stalled: [].into(),
+    };
     let named = |index| TopicPartition::new("t", index);
     let elect = |kind, partitions| Request::ElectLeaders { kind, partitions };
     let moves = vec![(named(0), Some(vec![OTHER_BROKER, BROKER])), (named(1), None)];

@@ -15,6 +15,7 @@ mod tolerance;
 use crate::api::Context;
 use crate::network::Response;
 use crate::process::blocking;
+use crate::replicas::Partition;
 use crate::replicas::topic_settings::is_cleanup_paused;
 use bytes::Bytes;
 use ottla_core::controller::{self, MAX_PERMIT_MS, PermitReply, Reply, Request};
@@ -28,6 +29,8 @@ use ottla_types::acl::{Operation, Resource};
 use ottla_types::mirror::MirrorRequest;
 use ottla_types::move_plan::NewMovePlan;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, TopicIdPartition};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The controller timeout during a full cluster shutdown. It is short because the quorum may already be lost.
@@ -128,8 +131,24 @@ async fn describe_broker(context: &Context) -> BrokerReport {
     }
     report.is_cleanup_paused = is_cleanup_paused(&context.image(), &broker.config);
     let strays = blocking::run_if(true, || broker.dirs.stray_logs());
-    let visible = strays.iter().filter(|(partition, _)| context.may_describe_topic(&partition.topic));
-    report.stray_logs = visible.map(|(_, path)| path.display().to_string()).collect::<Examples>().to_string();
+    match strays {
+        Ok(strays) => {
+            let visible = strays.iter().filter(|(partition, _)| context.may_describe_topic(&partition.topic));
+            report.stray_logs =
+                visible.map(|(_, path)| path.display().to_string()).collect::<Examples>().to_string();
+        }
+        Err(error) => report.listing_error = Some(error.to_string()),
+    }
+    let mut uncleanable = broker.replicas.partitions();
+    uncleanable.retain(|replica| replica.is_uncleanable.load(Ordering::Relaxed));
+    let name = |replica: &Arc<Partition>| {
+        if context.may_describe_topic(&replica.topic) {
+            replica.to_string()
+        } else {
+            "a hidden partition".to_owned()
+        }
+    };
+    report.uncleanable_logs = uncleanable.iter().map(name).collect::<Examples>().to_string();
     report
 }
 

@@ -1,0 +1,40 @@
+//! The problems of a broker's log directories and logs.
+
+use super::{Problem, problem};
+use ottla_client::BrokerReport;
+
+pub(super) fn problems(id: i32, report: &BrokerReport) -> impl Iterator<Item = Problem> {
+    let full = report.full_directories.iter().map(move |path| full_directory(id, path, report));
+    let offline = report.offline_directories.iter().map(move |(path, cause)| {
+        let next =
+            format!("repair or replace the disk and restart the broker; `ottla cluster dirs --broker {id}`");
+        problem(format!("log directory {path} of broker {id} is offline"), cause, next)
+    });
+    let unlisted = report.listing_error.iter().map(move |error| {
+        problem(
+            format!("the stray logs of broker {id} are unknown"),
+            error,
+            "check the disk and its permissions",
+        )
+    });
+    let uncleanable = (!report.uncleanable_logs.is_empty()).then(|| {
+        problem(
+            format!("broker {id} cannot compact some logs, which grow without limit"),
+            &report.uncleanable_logs,
+            format!("look for `the log cannot be cleaned` in the log of broker {id}, remove the cause, and restart it"),
+        )
+    });
+    full.chain(offline).chain(unlisted).chain(uncleanable)
+}
+
+fn full_directory(id: i32, path: &String, report: &BrokerReport) -> Problem {
+    let summary = format!("log directory {path} of broker {id} is full");
+    let shrink = if report.is_cleanup_paused { "resume retention" } else { "lower retention" };
+    if report.directories_without_inodes.contains(path) {
+        let next =
+            format!("remove other files, {shrink}, or raise segment.bytes and segment.ms; `df -i {path}`");
+        return problem(summary, "it has no free inodes, and accepts no records", next);
+    }
+    let next = format!("free space, {shrink} or expand the volume; `ottla cluster dirs --broker {id}`");
+    problem(summary, "it accepts no records", next)
+}
