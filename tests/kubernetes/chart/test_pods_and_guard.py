@@ -48,8 +48,8 @@ def test_the_operator_leaves_a_failed_node_early_and_its_replicas_prefer_differe
     objects = render(operator={"replicas": 2})
     (deployment,) = (item for item in objects.values() if item["kind"] == "Deployment")
     pod = deployment["spec"]["template"]["spec"]
-    seconds = {item["key"].removeprefix("node.kubernetes.io/"): item["tolerationSeconds"] for item in pod["tolerations"]}
-    assert seconds == {"unreachable": 10, "not-ready": 10}
+    seconds = {item["key"]: item["tolerationSeconds"] for item in pod["tolerations"]}
+    assert seconds == {"node.kubernetes.io/unreachable": 10, "node.kubernetes.io/not-ready": 10}
     (spread,) = pod["topologySpreadConstraints"]
     assert (spread["topologyKey"], spread["whenUnsatisfiable"]) == ("topology.kubernetes.io/zone", "ScheduleAnyway")
     assert spread["labelSelector"] == deployment["spec"]["selector"]
