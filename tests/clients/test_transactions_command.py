@@ -181,7 +181,7 @@ def test_markers_and_aborted_records_do_not_make_a_group_late(ottla, wire, finis
     eventually(lambda: None not in seconds_behind(), 30)
     behind, done = seconds_behind()
     assert behind > 3600 and done == 0
-    problems = json.loads(ottla("cluster", "health", "--output", "json", fails=True).splitlines()[0])["problems"]
+    problems = json.loads(ottla("cluster", "health", "--max-lag", 600, "-o", "json", fails=True).splitlines()[0])["problems"]
     assert [problem["summary"] for problem in problems] == [f'group "{name}-behind" is lagging']
 
 

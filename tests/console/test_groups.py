@@ -126,3 +126,14 @@ def test_records_that_were_deleted_unread_are_named(page, node, group):
     node.ottla("topic", "trim", group, "--before", "7")
     page.goto(f"/groups/show?id={group}")
     shows(page, "The lag includes 3 records deleted before the group got there")
+
+
+def test_a_group_with_a_partition_without_a_commit_is_not_caught_up(page, data, name):
+    data.create(name, partitions=2)
+    data.commit(name, name, [data.write(name, [b"read"])])
+    page.goto(f"/groups/show?id={name}")
+    shows(page, "Caught up")
+    data.write(name, [b"waiting"], partition=1)
+    page.reload()
+    shows(page, "The lag leaves out 1 partition with records but no committed offset")
+    assert "Caught up" not in page.inner_text("main")

@@ -3,7 +3,9 @@
 pub mod access;
 pub mod escape;
 pub mod health;
+pub mod lag;
 pub mod mirror;
+pub mod replication;
 pub mod reset;
 pub mod text;
 pub mod time;

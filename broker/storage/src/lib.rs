@@ -35,9 +35,9 @@ pub use disk::{DirEntry, Disk, DiskFile, DiskLock, FsDisk, read_full_at, write_a
 pub use epoch_cache::LeaderEpochCache;
 pub use error::{AppendError, DiskError, LogError, OpenError, ReadError};
 pub use log::{
-    AbortedTransaction, AppendInfo, AppendOrigin, FlushPlan, Log, LogSlice, Recovery, RecoveryReport,
-    SetAsidePlan, Suspicion, TimestampOffset, Verified, VerifyPlan, sync_log_start, sync_through,
-    sync_together, verify_range,
+    AbortedTransaction, AppendInfo, AppendOrigin, FirstUnread, FlushPlan, Log, LogSlice, Recovery,
+    RecoveryReport, SetAsidePlan, Suspicion, TimestampOffset, Verified, VerifyPlan, sync_log_start,
+    sync_through, sync_together, verify_range,
 };
 pub use log_dir::LogDir;
 pub use metadata_log::{Entry as MetadataEntry, MetadataLog, MetadataLogError, RecoveredMetadata};

@@ -6,6 +6,7 @@ use crate::config::Properties;
 use crate::listeners::{InterBroker, RouteState};
 use crate::objects::{ClaimMetadata, ClaimTemplate, RecoveryTask};
 use k8s_openapi::jiff::Timestamp;
+use ottla_core::diagnostics::Replication;
 use ottla_types::move_plan::MovePlanStatus;
 use ottla_types::tolerance::{Tolerance, TopicRules};
 use std::collections::BTreeMap;
@@ -259,6 +260,8 @@ pub struct PartitionView {
     pub leader: i32,
     /// The target replicas, preferred leader first. This excludes `removing`.
     pub replicas: Vec<i32>,
+    /// Those of `replicas` that an ongoing reassignment adds.
+    pub adding: Vec<i32>,
     /// The replicas that an ongoing reassignment removes.
     pub removing: Vec<i32>,
     pub isr: Vec<i32>,
@@ -282,6 +285,19 @@ impl Observed<'_> {
 }
 
 impl PartitionView {
+    /// Whether a replica is out of sync, as the brokers define it.
+    #[must_use]
+    pub fn is_under_replicated(&self) -> bool {
+        let replicas = [&self.replicas[..], &self.removing].concat();
+        Replication {
+            has_leader: self.leader >= 0,
+            replicas: &replicas,
+            adding: &self.adding,
+            isr: &self.isr,
+        }
+        .is_under_replicated()
+    }
+
     /// True if the broker hosts a replica, including one that is being added or removed.
     #[must_use]
     pub fn is_on(&self, broker: i32) -> bool {

@@ -1,5 +1,6 @@
 //! Finds the cluster's problems, each with a suggested next step.
 
+mod groups;
 mod placement;
 mod storage;
 
@@ -10,7 +11,6 @@ use ottla_client::{
     Admin, BrokerReport, BrokerStatus, ClientError, ClusterStatus, LateTransaction, MetadataState,
     ProducerState, SLOW_FOLLOWER_MS,
 };
-use ottla_core::diagnostics::{Examples, quote};
 use ottla_types::settings::CLEANUP_PAUSED;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -18,7 +18,6 @@ use tokio::task::JoinSet;
 
 pub use ottla_core::tolerance::effects;
 
-pub const DEFAULT_MAX_LAG_SECONDS: u32 = 600;
 /// A broker has this long to apply the latest metadata and to open what it leads.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
 const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
@@ -42,6 +41,8 @@ pub struct Findings {
     pub notices: Vec<Problem>,
     /// Losses that the cluster is not built or configured to survive. They call for no action.
     pub limits: Vec<Problem>,
+    /// The ids of the groups that a problem or notice reports as lagging.
+    pub lagging_groups: Vec<String>,
     /// `None` if the tolerance is unknown.
     pub tolerance: Option<Tolerance>,
 }
@@ -53,7 +54,7 @@ impl From<Problem> for Findings {
 }
 
 /// A cluster that cannot be checked has that as its problem.
-pub async fn findings(admin: Result<Admin, ClientError>, max_lag_seconds: u32) -> Findings {
+pub async fn findings(admin: Result<Admin, ClientError>, max_lag_seconds: Option<u32>) -> Findings {
     let checked = async { check(admin?, max_lag_seconds).await }.await;
     checked.unwrap_or_else(|error| failed_check(&error).into())
 }
@@ -67,7 +68,7 @@ fn failed_check(error: &ClientError) -> Problem {
     problem("the cluster does not respond", error.to_string(), next)
 }
 
-pub async fn check(admin: Admin, max_lag_seconds: u32) -> Result<Findings, ClientError> {
+pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Findings, ClientError> {
     if let MetadataState::NoQuorum(reason) | MetadataState::Unconfirmed(reason) =
         admin.check_metadata().await?
     {
@@ -104,7 +105,6 @@ pub async fn check(admin: Admin, max_lag_seconds: u32) -> Result<Findings, Clien
     problems.extend(partitions(&status));
     problems.extend(reports.iter().flat_map(|(id, report)| unserved(*id, report, &status)));
     problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));
-    problems.extend(reports.values().flat_map(|report| groups(report, max_lag_seconds)));
     problems.extend(reports.values().flat_map(|report| &report.late_transactions).map(late_transaction));
     // An older broker does not know the request.
     problems.extend(admin.mirrors().await.iter().flatten().filter_map(stuck_mirror));
@@ -116,6 +116,7 @@ pub async fn check(admin: Admin, max_lag_seconds: u32) -> Result<Findings, Clien
     }
     let notices = unchecked.into_iter().chain(notices(&reports)).collect();
     let mut findings = Findings { problems, notices, ..Findings::default() };
+    findings.add_groups(&reports, max_lag_seconds);
     findings.add_tolerance(admin.tolerance().await);
     findings.notices.extend(placement::assignments(&admin, &status).await.unwrap_or_else(|error| {
         vec![problem("the assignments cannot be checked", error.to_string(), "`ottla cluster rebalance`")]
@@ -277,29 +278,6 @@ fn slow_follower(broker: &BrokerStatus, reports: &BTreeMap<i32, BrokerReport>) -
             "check the disk, CPU and network of broker {id}; before restarting it, `ottla cluster can-restart {id}`"
         ),
     ))
-}
-
-fn groups(report: &BrokerReport, max_lag_seconds: u32) -> impl Iterator<Item = Problem> {
-    let stuck = report.awaited_members.chunk_by(|a, b| a.group == b.group).map(|members| {
-        let (group, seconds) = (&members[0].group, members[0].waited_ms / 1000);
-        let names: Examples = members.iter().map(|member| member.description.clone()).collect();
-        problem(
-            format!("group {} is stuck in a rebalance", quote(group)),
-            format!("it has waited {seconds} s for member {names}"),
-            format!(
-                "check that this client is polling; `ottla group describe {} --members`",
-                shell_word(group, "GROUP")
-            ),
-        )
-    });
-    stuck.chain(report.groups.iter().filter_map(move |group| {
-        let seconds = Some(group.lag_ms? / 1000).filter(|seconds| *seconds > max_lag_seconds.into())?;
-        Some(problem(
-            format!("group {} is lagging", quote(&group.group)),
-            format!("{} records and {seconds} s behind, with {}", group.lag?, count(group.members, "member")),
-            format!("`ottla group describe {}`", shell_word(&group.group, "GROUP")),
-        ))
-    }))
 }
 
 fn late_transaction(late: &LateTransaction) -> Problem {

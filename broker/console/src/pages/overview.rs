@@ -5,10 +5,12 @@ use crate::error::Result;
 use crate::gaps::Absence;
 use crate::view::format::{capitalized, number};
 use crate::view::layout::Page;
-use crate::view::{Tone, figures, form, format, graph, notice, prose, section, table, topic_link};
+use crate::view::{
+    Tone, figures, form, format, graph, group_link, notice, prose, section, table, topic_link,
+};
 use crate::visit::Visit;
 use maud::{Markup, html};
-use ottla_admin::health::{self, DEFAULT_MAX_LAG_SECONDS, Findings};
+use ottla_admin::health::{self, Findings};
 use ottla_admin::text;
 use ottla_client::activity::{GroupActivity, Query};
 use std::cmp::Reverse;
@@ -68,9 +70,8 @@ pub async fn page(visit: &Visit) -> Result<Page> {
 }
 
 async fn check(visit: &Visit) -> Markup {
-    let checked =
-        async { Result::Ok(health::check(visit.patient_admin().await?, DEFAULT_MAX_LAG_SECONDS).await?) };
-    let Findings { problems, notices, limits, .. } = match checked.await {
+    let checked = async { Result::Ok(health::check(visit.patient_admin().await?, None).await?) };
+    let Findings { problems, notices, limits, lagging_groups, .. } = match checked.await {
         Ok(findings) => findings,
         Err(error) if error.is_denial() => {
             return verdict(
@@ -102,6 +103,15 @@ async fn check(visit: &Visit) -> Markup {
             div.finding {
                 p { b { (capitalized(&problem.summary)) } ": " (prose(&problem.detail)) }
                 p.muted { "Next: " (prose(&problem.next)) }
+            }
+        }
+        @if !lagging_groups.is_empty() {
+            p.finding {
+                "Lagging groups:"
+                @for group in lagging_groups.iter().take(TOP_ROWS) { " " (group_link(group)) }
+                @if lagging_groups.len() > TOP_ROWS {
+                    " and " a href="/groups" { (lagging_groups.len() - TOP_ROWS) " more" }
+                }
             }
         }
         @if problems.len() + notices.len() + limits.len() >= MAX_FINDINGS {

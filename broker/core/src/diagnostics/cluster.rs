@@ -1,40 +1,9 @@
 //! Cluster events, derived from the difference between two committed metadata images.
 
-use super::{Examples, Message};
-use crate::metadata::{
-    BrokerImage, Image, ImageDelta, MIN_INSYNC_REPLICAS, PartitionImage, StaticSettings, TopicImage,
-};
-use ottla_types::{BrokerId, topic_key};
+use super::{Examples, Message, PartitionHealth};
+use crate::metadata::{BrokerImage, Image, ImageDelta, PartitionImage, StaticSettings};
+use ottla_types::BrokerId;
 use std::collections::BTreeMap;
-
-/// The state of a partition, from best to worst.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum PartitionHealth {
-    /// Every replica is in sync, except those that a reassignment is adding.
-    InSync,
-    /// A replica is out of sync, but writes succeed.
-    UnderReplicated,
-    /// The leader refuses `acks=all`.
-    UnderMinIsr,
-    /// The partition has no leader.
-    Offline,
-}
-
-impl PartitionHealth {
-    /// Classifies a partition of `topic`. `file` supplies `min.insync.replicas` if the metadata has none.
-    #[must_use]
-    pub fn of(partition: &PartitionImage, topic: &TopicImage, image: &Image, file: &StaticSettings) -> Self {
-        if partition.leader.is_none() {
-            return Self::Offline;
-        }
-        if partition.replicas.iter().all(|id| partition.isr.contains(id) || partition.adding.contains(id)) {
-            return Self::InSync;
-        }
-        let minimum: usize =
-            image.topic_config(&topic.name, topic_key!(MIN_INSYNC_REPLICAS), BrokerId::NONE, file);
-        if partition.isr.len() < minimum { Self::UnderMinIsr } else { Self::UnderReplicated }
-    }
-}
 
 /// Totals of the events that were recorded, one for each partition.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -1,17 +1,21 @@
-//! Log messages, event counters and follower lag for diagnosing incidents.
+//! Log messages, event counters, lag and the health of partitions, for diagnosing incidents.
 //!
 //! No decision of a broker depends on this module. Messages name a few examples and count the rest, so that
 //! their number does not grow with the number of partitions or group members.
 
 mod changes;
 mod cluster;
+mod consumer_lag;
 mod follower_lag;
 mod groups;
+mod partition_health;
 
 pub use changes::Changes;
-pub use cluster::{ClusterEvents, EventCounts, PartitionHealth};
+pub use cluster::{ClusterEvents, EventCounts};
+pub use consumer_lag::{PartitionLag, Remainder, TotalLag, Unread, committed_position};
 pub use follower_lag::{FollowerLags, Lag};
 pub use groups::{GroupEvent, GroupEventKind, GroupEvents, MemberName};
+pub use partition_health::{PartitionHealth, Replication};
 
 use std::fmt;
 

@@ -31,6 +31,10 @@ pub enum Query {
         group: String,
         period: Period,
     },
+    /// Reports what a client cannot derive from the offsets of a consumer group.
+    Progress {
+        group: String,
+    },
     Managed {
         kind: ManagedKind,
         names: Vec<String>,
@@ -81,6 +85,7 @@ pub struct Activity {
     pub produce_p50_us: Series,
     pub produce_p99_us: Series,
     pub lag: Series,
+    pub progress: GroupProgress,
     pub managed: ManagedResources,
     /// The time since the managed names were declared; `None` if the broker has no declaration.
     pub managed_age_ms: Option<u64>,
@@ -108,8 +113,20 @@ pub struct GroupActivity {
     pub kind: String,
     pub state: String,
     pub members: usize,
-    /// The unread or unfinished records of each topic; `None` if a leader has not responded.
+    /// The unread or unfinished records of each topic that it reads; `None` if unknown.
     pub lags: Vec<(String, Option<u64>)>,
+}
+
+/// The facts about a consumer group's lag that its coordinator knows, besides the committed offsets.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GroupProgress {
+    /// Topic, partition and high watermark, where the group has no record left to process.
+    pub finished: Vec<(String, i32, i64)>,
+    /// The partitions of its subscription in which it has no offset.
+    pub uncommitted: Vec<(String, i32)>,
+    /// The topics in which it has offsets, although its members subscribe only to others.
+    pub left_topics: Vec<String>,
 }
 
 /// Merges `other` into `series`. A value that only one of them has is kept.

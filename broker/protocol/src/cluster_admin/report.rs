@@ -31,6 +31,10 @@ pub struct BrokerReport {
     pub followers: Vec<FollowerReport>,
     /// The groups that it coordinates, at most `ottla.metrics.groups.max`.
     pub groups: Vec<GroupReport>,
+    /// The number of its groups whose lag is not measured because of the limits on metrics.
+    pub groups_left_out: usize,
+    /// Those of `groups` that read a partition in which their lag is unknown.
+    pub groups_with_unknown_lag: Vec<String>,
     /// The members that rebalances of its groups have been waiting for unusually long.
     pub awaited_members: Vec<AwaitedMember>,
     /// The late transactions of the partitions that it leads, up to a limit.
@@ -79,7 +83,7 @@ pub struct FollowerReport {
 pub struct GroupReport {
     pub group: String,
     pub members: usize,
-    /// Unread records in all partitions that it commits to; `None` if that is unknown for one of them.
+    /// Unread records in the topics that it reads; `None` if unknown.
     pub lag: Option<i64>,
     /// The age of the oldest unread record, in milliseconds.
     pub lag_ms: Option<i64>,

@@ -1,9 +1,10 @@
 //! Reads the present sizes of the topics that this broker leads, and the lag of the groups that it coordinates.
 
 use super::Monitor;
-use crate::groups::lag::committed_offsets;
+use crate::groups::positions::positions;
 use crate::replicas::{Partition, Topic};
-use ottla_protocol::cluster_admin::activity::{GroupActivity, TopicActivity};
+use ottla_core::diagnostics::{PartitionLag, TotalLag};
+use ottla_protocol::cluster_admin::activity::{GroupActivity, GroupProgress, TopicActivity};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -41,42 +42,74 @@ impl Monitor {
     }
 
     pub async fn groups(&self) -> Vec<GroupActivity> {
-        let (image, mut groups, mut offsets) = (self.lag.metadata.image(), BTreeMap::new(), Vec::new());
-        for shard in self.groups.shards() {
+        let image = self.lag.metadata.image();
+        let mut groups = BTreeMap::new();
+        let (mut readers, mut read) = (Vec::new(), Vec::new());
+        for shard in self.groups.leased_shards() {
             let inspected = shard.inspect(|machine| {
                 for group in machine.observe() {
-                    let (id, kind, state) = (
-                        group.group_id.to_string(),
-                        group.group_type.name().to_owned(),
-                        group.state.to_owned(),
-                    );
-                    groups.insert(
-                        group.group_id.clone(),
-                        GroupActivity { id, kind, state, members: group.members, lags: Vec::new() },
-                    );
-                    offsets.extend(
-                        committed_offsets(&image, &group)
-                            .map(|(_, at, offset)| (group.group_id.clone(), at, offset)),
-                    );
+                    let activity = GroupActivity {
+                        id: group.group_id.to_string(),
+                        kind: group.group_type.name().to_owned(),
+                        state: group.state.to_owned(),
+                        members: group.members,
+                        lags: Vec::new(),
+                    };
+                    groups.insert(group.group_id.clone(), activity);
+                    read.extend(positions(&image, &group).into_iter().filter(|position| !position.is_left));
+                    readers.resize(read.len(), group.group_id.clone());
                 }
             });
             // A shard that was just unloaded is reported by its new coordinator.
             _ = inspected.await;
         }
-        let ends = self.lag.high_watermarks(offsets.iter().map(|(_, at, _)| *at).collect()).await;
-        let of_logs = offsets.into_iter().map(|(group, at, offset)| {
-            (group, at, ends.get(&at).map(|end| end.saturating_sub(offset.max(0))))
-        });
-        let of_queues = self.queues.lags().into_iter().map(|(key, lag)| (key.group, key.id, Some(lag)));
-        for (group, at, lag) in of_logs.chain(of_queues) {
-            let Some((group, topic)) = groups.get_mut(&group).zip(image.topic(at.topic_id)) else { continue };
-            let lag = lag.map(|lag| lag.max(0).unsigned_abs());
-            match group.lags.last_mut().filter(|(name, _)| **name == *topic.name) {
-                Some((_, sum)) => *sum = sum.zip(lag).map(|(sum, lag)| sum.saturating_add(lag)),
-                None => group.lags.push((topic.name.to_string(), lag)),
+        let mut lags = BTreeMap::<_, Vec<PartitionLag>>::new();
+        for ((group, position), (lag, _)) in readers.iter().zip(&read).zip(self.lag.measure(&read).await) {
+            lags.entry((group, &position.topic)).or_default().push(lag);
+        }
+        let of_logs = lags
+            .into_iter()
+            .map(|((group, topic), lags)| (group.clone(), topic.clone(), TotalLag::of(lags).records));
+        let mut of_queues = BTreeMap::<_, i64>::new();
+        for (key, lag) in self.queues.lags() {
+            let Some(topic) = image.topic(key.id.topic_id) else { continue };
+            let sum = of_queues.entry((key.group, topic.name.clone())).or_default();
+            *sum = sum.saturating_add(lag.max(0));
+        }
+        let of_queues = of_queues.into_iter().map(|((group, topic), lag)| (group, topic, Some(lag)));
+        for (group, topic, lag) in of_logs.chain(of_queues) {
+            if let Some(group) = groups.get_mut(&group) {
+                group.lags.push((topic.to_string(), lag.map(i64::unsigned_abs)));
             }
         }
         groups.into_values().collect()
+    }
+
+    /// The progress of one group in the visible topics. It is empty unless this broker coordinates the group.
+    pub async fn group_progress(&self, group_id: &str, is_visible: impl Fn(&str) -> bool) -> GroupProgress {
+        let image = self.lag.metadata.image();
+        let mut progress = GroupProgress::default();
+        let Ok(shard) = self.groups.shard_of(&image, group_id) else { return progress };
+        let inspected = shard.inspect(|machine| {
+            machine
+                .observe()
+                .find(|group| **group.group_id == *group_id)
+                .map(|group| positions(&image, &group))
+        });
+        let Ok(Some(mut positions)) = inspected.await else { return progress };
+        positions.retain(|position| is_visible(&position.topic));
+        for (position, (lag, high_watermark)) in positions.iter().zip(self.lag.measure(&positions).await) {
+            let topic = position.topic.to_string();
+            if let Some(high_watermark) = high_watermark.filter(|_| lag.records() == Some(0)) {
+                progress.finished.push((topic.clone(), position.at.partition, high_watermark));
+            }
+            if position.committed.is_none() {
+                progress.uncommitted.push((topic, position.at.partition));
+            } else if position.is_left && progress.left_topics.last() != Some(&topic) {
+                progress.left_topics.push(topic);
+            }
+        }
+        progress
     }
 }
 

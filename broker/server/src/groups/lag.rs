@@ -1,59 +1,30 @@
-//! Measures consumer lag in records and in time.
+//! Gathers the facts from which [`PartitionLag`] derives consumer lag.
 //!
 //! The coordinator knows the committed offsets, but only a partition's leader knows its high watermark and
 //! timestamps. So the coordinator reads its local replicas and queries the other leaders, [`MAX_PROBES`]
-//! partitions per request. The age of a lag is that of the batch with the first unread record.
-//! Transaction markers and aborted records count as lag, as in Kafka's tools, but have no age.
+//! partitions per request.
 
+use super::positions::Position;
 use crate::metadata::Metadata;
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
 use crate::rpc::Peers;
 use crate::rpc::progress::{MAX_PROBES, Probe, Progress};
-use ottla_core::group::coordinator::GroupSummary;
+use ottla_core::diagnostics::{PartitionLag, Remainder};
 use ottla_core::metadata::Image;
 use ottla_runtime::pooled;
-use ottla_types::{BrokerId, Offset, TimestampMs, TopicIdPartition};
+use ottla_storage::FirstUnread;
+use ottla_types::{BrokerId, Offset, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The lag of a group on one partition, or its total over several.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Lag {
-    /// Unread records, including those that retention has already deleted.
-    pub records: i64,
-    /// The age of the first unread record, or 0 without lag.
-    pub age_ms: i64,
-}
-
-fn lag(committed: Offset, progress: &Progress, now: TimestampMs) -> Lag {
-    let records = progress.high_watermark.saturating_sub(committed.max(0)).max(0);
-    let since = progress.time_ms.filter(|_| records > 0);
-    Lag { records, age_ms: since.map_or(0, |since| now.saturating_sub(since).max(0)) }
-}
-
-/// The offsets of a group in the topics that still exist, with the names of those topics.
-pub fn committed_offsets<'a>(
-    image: &'a Image,
-    group: &GroupSummary<'a>,
-) -> impl Iterator<Item = (&'a Arc<str>, TopicIdPartition, Offset)> + use<'a> {
-    let known = group
-        .offsets
-        .into_iter()
-        .flatten()
-        .filter_map(|(topic, partitions)| Some((topic, image.topic_id(topic)?, partitions)));
-    known.flat_map(|(topic, topic_id, partitions)| {
-        let current = partitions
-            .iter()
-            .filter(move |(_, known)| known.value.topic_id.is_zero() || known.value.topic_id == topic_id);
-        current.map(move |(&partition, committed)| {
-            (topic, TopicIdPartition { topic_id, partition }, committed.value.offset)
-        })
-    })
-}
+/// Bounds the search for a record behind markers and aborted batches, to about 65,000 batches. The replica is
+/// unlocked between the steps.
+const MAX_SEARCH_STEPS: usize = 96;
+/// The offset of a probe for a group without a position.
+pub(super) const NO_OFFSET: Offset = -1;
 
 /// Measures lag against the local replicas and the other leaders.
 #[derive(Debug, Clone)]
@@ -65,13 +36,31 @@ pub struct LagMeter {
 }
 
 impl LagMeter {
-    /// Measures the lag behind each committed offset. Partitions whose leader does not respond are omitted.
-    pub async fn measure(
+    /// The lag at each position with the high watermark that it refers to, in the same order.
+    pub async fn measure(&self, positions: &[Position]) -> Vec<(PartitionLag, Option<Offset>)> {
+        let probe = |position: &Position| (position.at, position.committed.unwrap_or(NO_OFFSET));
+        let remainders = self.remainders(positions.iter().map(probe).collect()).await;
+        let now = self.clock.wall_ms();
+        let measured = positions.iter().map(|position| {
+            let remainder = remainders.get(&probe(position)).copied();
+            (
+                PartitionLag::of(position.committed, remainder, now),
+                remainder.map(|found| found.high_watermark),
+            )
+        });
+        measured.collect()
+    }
+
+    /// The remainder behind each offset. Partitions whose leader does not respond are omitted.
+    pub(super) async fn remainders(
         &self,
-        offsets: Vec<(TopicIdPartition, Offset)>,
-    ) -> BTreeMap<(TopicIdPartition, Offset), Lag> {
-        let (found, now) = (self.probe(offsets).await, self.clock.wall_ms());
-        found.map(|(at, offset, progress)| ((at, offset), lag(offset, &progress, now))).collect()
+        offsets: BTreeSet<(TopicIdPartition, Offset)>,
+    ) -> BTreeMap<(TopicIdPartition, Offset), Remainder> {
+        let found = self.probe(Vec::from_iter(offsets)).await;
+        let remainders = found.map(|(at, offset, Progress { high_watermark, time_ms, is_finished })| {
+            ((at, offset), Remainder { high_watermark, is_finished, time_ms })
+        });
+        remainders.collect()
     }
 
     /// Partitions whose leader does not respond are omitted.
@@ -124,7 +113,7 @@ fn leader_of(image: &Image, at: TopicIdPartition) -> Option<BrokerId> {
     image.partition(at).map(|partition| partition.leader).filter(|leader| !leader.is_none())
 }
 
-/// Probes the local replicas, which reads one batch header from disk for each partition with lag.
+/// Probes the local replicas, which reads batch headers from disk for each partition with lag.
 pub async fn probe_local(replicas: &Arc<Replicas>, probes: Vec<Probe>) -> Vec<(Probe, Option<Progress>)> {
     if probes.is_empty() {
         return Vec::new();
@@ -140,28 +129,29 @@ pub async fn probe_local(replicas: &Arc<Replicas>, probes: Vec<Probe>) -> Vec<(P
 
 fn progress(replicas: &Replicas, probe: &Probe) -> Option<Progress> {
     let replica = replicas.topic_by_id(probe.topic_id)?.partition(probe.partition)?;
-    let state = replica.lock_unless_hung()?;
-    let high_watermark = state.leader().ok()?.latest_offset().ok()?;
-    let mut time_ms = None;
-    if probe.offset < high_watermark {
+    let high_watermark = replica.lock_unless_hung()?.leader().ok()?.latest_offset().ok()?;
+    let mut progress =
+        Progress { high_watermark, time_ms: None, is_finished: probe.offset >= high_watermark };
+    if progress.is_finished {
+        return Some(progress);
+    }
+    let mut offset = probe.offset;
+    for _ in 0..MAX_SEARCH_STEPS {
+        let state = replica.lock_unless_hung()?;
+        let mut log = state.log().ok()?;
         // The storage layer reports read errors itself.
-        time_ms = state.log().ok()?.batch_time_at(probe.offset).ok()?;
+        match log.first_unread(offset..high_watermark).ok()? {
+            FirstUnread::StoppedAt(next_offset) => offset = next_offset,
+            FirstUnread::Found(time_ms) => {
+                progress.time_ms = Some(time_ms);
+                break;
+            }
+            FirstUnread::Nothing => {
+                // Records that were deleted before the group got there remain lag.
+                progress.is_finished = probe.offset == NO_OFFSET || probe.offset >= log.log_start_offset();
+                break;
+            }
+        }
     }
-    Some(Progress { high_watermark, time_ms })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn lag_has_an_age_only_while_records_are_unread() {
-        let progress = Progress { high_watermark: 10, time_ms: Some(1_000) };
-        assert_eq!(lag(10, &progress, 5_000), Lag { records: 0, age_ms: 0 });
-        assert_eq!(lag(12, &progress, 5_000), Lag { records: 0, age_ms: 0 });
-        assert_eq!(lag(7, &progress, 5_000), Lag { records: 3, age_ms: 4_000 });
-        // A producer's clock may be ahead, and a record may lack a timestamp.
-        assert_eq!(lag(7, &progress, 500), Lag { records: 3, age_ms: 0 });
-        assert_eq!(lag(7, &Progress { time_ms: None, ..progress }, 500), Lag { records: 3, age_ms: 0 });
-    }
+    Some(progress)
 }

@@ -1,20 +1,17 @@
 //! Metrics of the groups that this broker coordinates: state, members and lag.
 //!
-//! Only the last snapshot is kept between scrapes. At most `ottla.metrics.groups.max` groups, with
-//! `ottla.metrics.group.partitions.max` partitions in total, get their own series; the rest are only counted.
+//! Only the last snapshot is kept between scrapes.
 
-use super::lag::{Lag, LagMeter, committed_offsets};
+use super::lag::LagMeter;
+use super::snapshot::{PartitionSample, Snapshot};
 use crate::config::BrokerConfig;
 use crate::groups::GroupCoordinator;
 use crate::metadata::Metadata;
 use crate::metrics::{Exposition, Metrics};
 use arc_swap::ArcSwap;
+use ottla_core::diagnostics::TotalLag;
 use ottla_core::group::Counters;
-use ottla_core::group::coordinator::{GroupSummary, GroupType, Stats};
-use ottla_core::metadata::Image;
-use ottla_protocol::cluster_admin::GroupReport;
-use ottla_types::{Offset, TopicIdPartition};
-use std::collections::BTreeMap;
+use ottla_protocol::cluster_admin::{BrokerReport, GroupReport};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -22,64 +19,6 @@ use tokio::time::Instant;
 
 /// A snapshot is reused for this long, so that several scrapers cost no more than one.
 const MAX_AGE: Duration = Duration::from_secs(1);
-
-/// The state of all local groups at one scrape.
-#[derive(Debug, Default)]
-struct Snapshot {
-    totals: Stats,
-    groups: Vec<GroupSample>,
-    /// Groups whose series, or whose lag series, were omitted because of the limits.
-    omitted: usize,
-}
-
-#[derive(Debug)]
-struct GroupSample {
-    id: Arc<str>,
-    group_type: GroupType,
-    state: &'static str,
-    members: usize,
-    /// `None` if the partition limit was reached.
-    partitions: Option<Vec<PartitionSample>>,
-}
-
-#[derive(Debug)]
-struct PartitionSample {
-    topic: Arc<str>,
-    at: TopicIdPartition,
-    committed: Offset,
-    /// `None` if the partition's leader has not answered since this broker became the coordinator.
-    lag: Option<Lag>,
-    /// The leader did not answer this time, and `lag` is derived from its last answer.
-    is_stale: bool,
-}
-
-impl GroupSample {
-    fn lag(&self) -> Option<Lag> {
-        total(self.partitions.as_ref()?)
-    }
-}
-
-/// The sum of the records and the greatest age; `None` if one is unknown, because a partial sum would look like progress.
-fn total(partitions: &[PartitionSample]) -> Option<Lag> {
-    partitions.iter().try_fold(Lag { records: 0, age_ms: 0 }, |sum, sample| {
-        Some(Lag {
-            records: sum.records.saturating_add(sample.lag?.records),
-            age_ms: sum.age_ms.max(sample.lag?.age_ms),
-        })
-    })
-}
-
-impl PartitionSample {
-    /// A lower bound for the lag `elapsed` later, when the group has reached `committed`.
-    fn carried_forward(&self, committed: Offset, elapsed: Duration) -> Option<Lag> {
-        let last = self.lag?;
-        let records = last.records.saturating_add(self.committed).saturating_sub(committed).max(0);
-        Some(Lag {
-            records,
-            age_ms: if records > 0 { last.age_ms.saturating_add(elapsed.as_millis() as i64) } else { 0 },
-        })
-    }
-}
 
 type CounterRow = (&'static str, &'static str, fn(&Counters) -> u64);
 
@@ -104,13 +43,13 @@ type PartitionRow = (&'static str, &'static str, fn(&PartitionSample) -> Option<
 
 const PARTITION_ROWS: [PartitionRow; 3] = [
     ("ottla_group_partition_committed_offset", "The group's committed offset.", |sample| {
-        Some(sample.committed as f64)
+        Some(sample.position.committed? as f64)
     }),
     ("ottla_group_partition_lag", "Records the group has not read.", |sample| {
-        Some(sample.lag?.records as f64)
+        Some(sample.lag.records()? as f64)
     }),
     ("ottla_group_partition_lag_seconds", "Age of the first record the group has not read.", |sample| {
-        Some(seconds(sample.lag?.age_ms))
+        sample.lag.age_ms().filter(|_| !sample.position.is_left).map(seconds)
     }),
 ];
 
@@ -147,14 +86,23 @@ impl GroupMetrics {
         metrics.add_source(move |out| this.expose(out));
     }
 
-    /// Reports the same groups and values as the metrics, for `ottla cluster health`.
-    pub async fn report(&self) -> Vec<GroupReport> {
+    /// Adds the same groups and values as the metrics have, for `ottla cluster health`.
+    pub async fn add_to(&self, report: &mut BrokerReport) {
         self.refresh().await;
-        let describe = |group: &GroupSample| {
-            let (lag, lag_ms) = group.lag().map(|lag| (lag.records, lag.age_ms)).unzip();
-            GroupReport { group: group.id.to_string(), members: group.members, lag, lag_ms }
-        };
-        self.last.load().groups.iter().map(describe).collect()
+        let snapshot = self.last.load();
+        report.groups_left_out = snapshot.omitted;
+        for (id, group) in &snapshot.groups {
+            let TotalLag { records, age_ms, unknown_partitions } = group.lag();
+            report.groups.push(GroupReport {
+                group: id.to_string(),
+                members: group.members,
+                lag: records,
+                lag_ms: age_ms,
+            });
+            if unknown_partitions > 0 {
+                report.groups_with_unknown_lag.push(id.to_string());
+            }
+        }
     }
 
     /// Takes a new snapshot unless the last one is still fresh.
@@ -163,55 +111,11 @@ impl GroupMetrics {
         if taken_at.is_some_and(|taken_at| taken_at.elapsed() < MAX_AGE) {
             return;
         }
-        let mut snapshot = self.collect().await;
-        let all = snapshot.groups.iter().flat_map(|group| group.partitions.iter().flatten());
-        let lags = self.lag.measure(all.map(|sample| (sample.at, sample.committed)).collect()).await;
-        let (previous, elapsed) =
-            (self.last.load_full(), taken_at.map(|taken_at| taken_at.elapsed()).unwrap_or_default());
-        let previous: BTreeMap<_, _> = previous
-            .groups
-            .iter()
-            .flat_map(|group| {
-                group.partitions.iter().flatten().map(move |sample| ((&*group.id, sample.at), sample))
-            })
-            .collect();
-        for group in &mut snapshot.groups {
-            for sample in group.partitions.iter_mut().flatten() {
-                let measured = lags.get(&(sample.at, sample.committed)).copied();
-                sample.is_stale = measured.is_none();
-                sample.lag = measured.or_else(|| {
-                    previous.get(&(&*group.id, sample.at))?.carried_forward(sample.committed, elapsed)
-                });
-            }
-        }
+        let mut snapshot = Snapshot::collect(&self.groups, &self.metadata.image(), &self.config).await;
+        let elapsed_ms = taken_at.map_or(0, |taken_at| taken_at.elapsed().as_millis() as i64);
+        snapshot.measure(&self.lag, &self.last.load_full(), elapsed_ms).await;
         self.last.store(Arc::new(snapshot));
         *taken_at = Some(Instant::now());
-    }
-
-    async fn collect(&self) -> Snapshot {
-        let groups_max = self.config.metrics_groups_max;
-        let mut remaining = self.config.metrics_group_partitions_max;
-        let image = self.metadata.image();
-        let mut snapshot = Snapshot::default();
-        snapshot.totals.counters = *self.groups.retired.lock();
-        for shard in self.groups.shards() {
-            // A shard that was just unloaded is reported by its new coordinator.
-            let _ = shard
-                .inspect(|machine| {
-                    snapshot.totals.add(&machine.stats());
-                    for group in machine.observe() {
-                        if snapshot.groups.len() < groups_max {
-                            let group = sample_group(&image, &group, &mut remaining);
-                            snapshot.omitted += usize::from(group.partitions.is_none());
-                            snapshot.groups.push(group);
-                        } else {
-                            snapshot.omitted += 1;
-                        }
-                    }
-                })
-                .await;
-        }
-        snapshot
     }
 
     fn expose(&self, out: &mut Exposition) {
@@ -222,28 +126,6 @@ impl GroupMetrics {
         if self.config.partition_metrics {
             write_partitions(&snapshot, out);
         }
-    }
-}
-
-fn sample_group(image: &Image, group: &GroupSummary<'_>, remaining: &mut usize) -> GroupSample {
-    let count: usize = group.offsets.into_iter().flatten().map(|(_, partitions)| partitions.len()).sum();
-    let partitions = (count <= *remaining).then(|| {
-        *remaining -= count;
-        let each = committed_offsets(image, group).map(|(topic, at, committed)| PartitionSample {
-            topic: topic.clone(),
-            at,
-            committed,
-            lag: None,
-            is_stale: true,
-        });
-        each.collect()
-    });
-    GroupSample {
-        id: group.group_id.clone(),
-        group_type: group.group_type,
-        state: group.state,
-        members: group.members,
-        partitions,
     }
 }
 
@@ -277,57 +159,67 @@ fn write_totals(snapshot: &Snapshot, out: &mut Exposition) {
 
 fn write_groups(snapshot: &Snapshot, out: &mut Exposition) {
     out.family("ottla_group_state", "gauge", "Always 1; the labels carry the group's type and state.");
-    for group in &snapshot.groups {
-        let labels = [("group", &*group.id), ("type", group.group_type.name()), ("state", group.state)];
+    for (id, group) in &snapshot.groups {
+        let labels = [("group", &**id), ("type", group.group_type.name()), ("state", group.state)];
         out.sample("ottla_group_state", &labels, 1);
     }
     out.family("ottla_group_members", "gauge", "Members of the group.");
-    for group in &snapshot.groups {
-        out.sample("ottla_group_members", &[("group", &group.id)], group.members);
+    for (id, group) in &snapshot.groups {
+        out.sample("ottla_group_members", &[("group", id)], group.members);
     }
     let name = "ottla_group_lag_unknown_partitions";
-    out.family(name, "gauge", "Partitions of the group whose leader did not report its high watermark.");
-    for group in &snapshot.groups {
-        if let Some(partitions) = &group.partitions {
-            out.sample(
-                name,
-                &[("group", &group.id)],
-                partitions.iter().filter(|sample| sample.is_stale).count(),
-            );
-        }
+    out.family(
+        name,
+        "gauge",
+        "Partitions in which the group's lag is unknown, for lack of a commit or a leader.",
+    );
+    for (id, group) in snapshot.groups.iter().filter(|(_, group)| group.partitions.is_some()) {
+        out.sample(name, &[("group", id)], group.lag().unknown_partitions);
     }
 }
 
 fn write_lags(snapshot: &Snapshot, out: &mut Exposition) {
     let (mut by_group, mut by_topic) = (Vec::new(), Vec::new());
-    for group in &snapshot.groups {
-        by_group.extend(group.lag().map(|lag| (vec![("group", &*group.id)], lag)));
-        for topic in group.partitions.iter().flat_map(|all| all.chunk_by(|a, b| a.topic == b.topic)) {
-            by_topic.extend(
-                total(topic).map(|lag| (vec![("group", &*group.id), ("topic", &*topic[0].topic)], lag)),
-            );
+    for (id, group) in &snapshot.groups {
+        by_group.push((vec![("group", &**id)], group.lag()));
+        for samples in
+            group.partitions.iter().flat_map(|all| all.chunk_by(|a, b| a.position.topic == b.position.topic))
+        {
+            let position = &samples[0].position;
+            let mut lag = TotalLag::of(samples.iter().map(|sample| sample.lag));
+            // Nobody waits for the records of a topic that the group has left.
+            lag.age_ms = lag.age_ms.filter(|_| !position.is_left);
+            by_topic.push((vec![("group", &**id), ("topic", &*position.topic)], lag));
         }
     }
-    for (records, age, rows) in [
+    for (records_name, age_name, rows) in [
         ("ottla_group_lag", "ottla_group_lag_seconds", by_group),
         ("ottla_group_topic_lag", "ottla_group_topic_lag_seconds", by_topic),
     ] {
-        out.family(records, "gauge", "Records the group has not read, in the partitions it commits to.");
-        rows.iter().for_each(|(labels, lag)| out.sample(records, labels, lag.records));
-        out.family(age, "gauge", "Age of the oldest record the group has not read.");
-        rows.iter().for_each(|(labels, lag)| out.sample(age, labels, seconds(lag.age_ms)));
+        out.family(records_name, "gauge", "Records the group has not read.");
+        for (labels, lag) in &rows {
+            if let Some(records) = lag.records {
+                out.sample(records_name, labels, records);
+            }
+        }
+        out.family(age_name, "gauge", "Age of the oldest record the group has not read.");
+        for (labels, lag) in &rows {
+            if let Some(age_ms) = lag.age_ms {
+                out.sample(age_name, labels, seconds(age_ms));
+            }
+        }
     }
 }
 
 fn write_partitions(snapshot: &Snapshot, out: &mut Exposition) {
     for (name, help, read) in PARTITION_ROWS {
         out.family(name, "gauge", help);
-        for group in &snapshot.groups {
+        for (id, group) in &snapshot.groups {
             for sample in group.partitions.iter().flatten() {
                 if let Some(value) = read(sample) {
-                    let partition = sample.at.partition.to_string();
+                    let partition = sample.position.at.partition.to_string();
                     let labels =
-                        [("group", &*group.id), ("topic", &*sample.topic), ("partition", &*partition)];
+                        [("group", &**id), ("topic", &*sample.position.topic), ("partition", &*partition)];
                     out.sample(name, &labels, value);
                 }
             }

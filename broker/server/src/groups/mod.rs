@@ -7,8 +7,10 @@
 mod batch;
 pub mod lag;
 mod metrics;
+pub mod positions;
 mod settings;
 mod shard;
+mod snapshot;
 
 pub use metrics::GroupMetrics;
 pub use settings::coordinator_config;
@@ -122,6 +124,16 @@ impl GroupCoordinator {
 
     pub fn shards(&self) -> Vec<Arc<Shard>> {
         self.shards.all()
+    }
+
+    /// False if another broker may have taken over the groups.
+    fn has_lease(&self) -> bool {
+        self.shards.lease.check(&self.context.metadata.image()).is_ok()
+    }
+
+    /// The shards whose groups this broker may report, which are none without the lease.
+    pub fn leased_shards(&self) -> Vec<Arc<Shard>> {
+        if self.has_lease() { self.shards() } else { Vec::new() }
     }
 
     /// Loads and unloads shards as the metadata changes, until the task is aborted.

@@ -1,6 +1,7 @@
 //! Partition metrics, sampled from the local replicas on each scrape.
 
 use super::exposition::Exposition;
+use ottla_core::diagnostics::PartitionHealth;
 use ottla_storage::OpenTransaction;
 use ottla_types::TopicPartition;
 
@@ -29,6 +30,7 @@ pub struct LeaderSample {
     pub replicas: u32,
     pub in_sync_replicas: u32,
     pub min_insync_replicas: u32,
+    pub health: PartitionHealth,
     pub late_transaction: Option<OpenTransaction>,
 }
 
@@ -36,6 +38,11 @@ pub struct LeaderSample {
 pub trait PartitionSource: Send + Sync {
     /// Calls `visitor` for every replica, in any order. Invoked once per scrape.
     fn visit(&self, visitor: &mut dyn FnMut(&PartitionSample<'_>));
+
+    /// False while the broker is cut off from the controller, so that its ISRs may be out of date.
+    fn knows_isrs(&self) -> bool {
+        true
+    }
 }
 
 type Row = (&'static str, &'static str, fn(&OwnedSample) -> i64);
@@ -67,12 +74,12 @@ const LEADER_ROWS: [LeaderRow; 4] = [
     (
         "ottla_partition_under_replicated",
         "1 if a replica of a partition led here is not in sync.",
-        |leader| u32::from(leader.in_sync_replicas < leader.replicas),
+        |leader| u32::from(leader.health != PartitionHealth::InSync),
     ),
     (
         "ottla_partition_under_min_isr",
         "1 if a partition led here has too few in-sync replicas to write.",
-        |leader| u32::from(leader.in_sync_replicas < leader.min_insync_replicas),
+        |leader| u32::from(leader.health == PartitionHealth::UnderMinIsr),
     ),
 ];
 
@@ -104,31 +111,41 @@ impl Totals {
     fn add(&mut self, sample: &PartitionSample<'_>) {
         self.replicas += 1;
         if let Some(leader) = &sample.leader {
-            let (isr, min) = (leader.in_sync_replicas, leader.min_insync_replicas);
             self.leaders += 1;
-            self.under_replicated += u64::from(isr < leader.replicas);
-            self.at_min_isr += u64::from(isr == min);
-            self.under_min_isr += u64::from(isr < min);
+            self.under_replicated += u64::from(leader.health != PartitionHealth::InSync);
+            self.at_min_isr += u64::from(leader.in_sync_replicas == leader.min_insync_replicas);
+            self.under_min_isr += u64::from(leader.health == PartitionHealth::UnderMinIsr);
             self.late_transaction += u64::from(leader.late_transaction.is_some());
         }
     }
 
-    fn write(&self, out: &mut Exposition) {
+    fn write(&self, knows_isrs: bool, out: &mut Exposition) {
+        let of_isrs = |count| knows_isrs.then_some(count);
         for (name, help, value) in [
-            ("ottla_replica", "Replicas on this broker.", self.replicas),
-            ("ottla_leader", "Partitions led here.", self.leaders),
+            ("ottla_replica", "Replicas on this broker.", Some(self.replicas)),
+            ("ottla_leader", "Partitions led here.", Some(self.leaders)),
             (
                 "ottla_under_replicated",
                 "Partitions led here with replicas out of sync.",
-                self.under_replicated,
+                of_isrs(self.under_replicated),
             ),
-            ("ottla_at_min_isr", "Partitions led here whose ISR is at the minimum.", self.at_min_isr),
-            ("ottla_under_min_isr", "Partitions led here that reject acks=all.", self.under_min_isr),
-            ("ottla_late_transaction", "Partitions led here with a late transaction.", self.late_transaction),
+            (
+                "ottla_at_min_isr",
+                "Partitions led here whose ISR is at the minimum.",
+                of_isrs(self.at_min_isr),
+            ),
+            ("ottla_under_min_isr", "Partitions led here that reject acks=all.", of_isrs(self.under_min_isr)),
+            (
+                "ottla_late_transaction",
+                "Partitions led here with a late transaction.",
+                Some(self.late_transaction),
+            ),
         ] {
             let name = format!("{name}_partitions");
             out.family(&name, "gauge", help);
-            out.sample(&name, &[], value);
+            if let Some(value) = value {
+                out.sample(&name, &[], value);
+            }
         }
     }
 }
@@ -164,7 +181,7 @@ pub(super) fn write(source: &dyn PartitionSource, per_partition: bool, out: &mut
             leader: sample.leader,
         });
     });
-    totals.write(out);
+    totals.write(source.knows_isrs(), out);
     write_late_transactions(&late, out);
     if per_partition {
         write_per_partition(&topics, &samples, out);

@@ -81,8 +81,13 @@ impl PartitionSource for TwoPartitions {
         let producer = ottla_types::ProducerIdAndEpoch::new(7, 0);
         let late_transaction =
             Some(ottla_storage::OpenTransaction { producer, first_offset: 5, idle_ms: 1_300_000 });
-        let leader =
-            LeaderSample { replicas: 3, in_sync_replicas: 1, min_insync_replicas: 2, late_transaction };
+        let leader = LeaderSample {
+            replicas: 3,
+            in_sync_replicas: 1,
+            min_insync_replicas: 2,
+            health: ottla_core::diagnostics::PartitionHealth::UnderMinIsr,
+            late_transaction,
+        };
         let mut sample = PartitionSample {
             topic: "t",
             partition: 0,

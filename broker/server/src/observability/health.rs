@@ -10,7 +10,7 @@ use crate::observability::diagnostics::Diagnostics;
 use crate::observability::http::Health;
 use crate::replicas::Replicas;
 use crate::replicas::Role;
-use ottla_core::diagnostics::PartitionHealth;
+use ottla_core::diagnostics::{PartitionHealth, Replication};
 use ottla_core::tolerance::{self, Layout};
 use ottla_storage::LogDirs;
 use ottla_types::TopicIdPartition;
@@ -72,7 +72,9 @@ impl Health for BrokerHealth {
 
 impl PartitionSource for BrokerHealth {
     fn visit(&self, show: &mut dyn FnMut(&PartitionSample<'_>)) {
+        let image = self.metadata.image();
         for replica in self.replicas.partitions() {
+            let adding = image.partition(replica.id).map_or(&[][..], |partition| &partition.adding);
             let Some(state) = replica.lock_unless_hung() else { continue };
             let leader = match &state.role {
                 // Another broker has probably taken over, and the partition must not be counted twice.
@@ -85,6 +87,13 @@ impl PartitionSource for BrokerHealth {
                     replicas: u32::try_from(leader.replicas().len()).unwrap_or(0),
                     in_sync_replicas: u32::try_from(leader.isr().len()).unwrap_or(0),
                     min_insync_replicas: u32::try_from(leader.required_in_sync()).unwrap_or(0),
+                    health: Replication {
+                        has_leader: true,
+                        replicas: leader.replicas(),
+                        adding,
+                        isr: leader.isr(),
+                    }
+                    .health(leader.required_in_sync()),
                     late_transaction: state.late_transaction,
                 }),
                 Role::Follower { .. } => None,
@@ -103,6 +112,10 @@ impl PartitionSource for BrokerHealth {
                 leader,
             });
         }
+    }
+
+    fn knows_isrs(&self) -> bool {
+        !self.registration.isolation.is_isolated()
     }
 }
 

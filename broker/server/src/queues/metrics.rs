@@ -49,7 +49,7 @@ impl Queues {
         loop {
             tokio::time::sleep(SAMPLE_INTERVAL).await;
             let mut keys = BTreeSet::new();
-            for shard in self.broker.groups.shards() {
+            for shard in self.broker.groups.leased_shards() {
                 let inspected = shard.inspect(|machine| {
                     for (group, found) in machine.share_groups() {
                         keys.extend(
@@ -152,8 +152,19 @@ impl Queues {
                 totals.entry((&key.group, &topic.name)).or_default().add(counts);
             }
         }
-        let (name, shown) =
-            ("ottla_share_group_records", totals.iter().take(self.broker.config.metrics_groups_max));
+        // The limit drops the queues without a backlog first.
+        let mut shown = Vec::from_iter(&totals);
+        shown.sort_by_key(|(_, counts)| counts.lag() == 0);
+        shown.truncate(self.broker.config.metrics_groups_max);
+        let name = "ottla_share_groups_left_out";
+        out.family(
+            name,
+            "gauge",
+            "Pairs of share group and topic whose series are omitted because of the limit.",
+        );
+        out.sample(name, &[], totals.len() - shown.len());
+        let shown = shown.into_iter();
+        let name = "ottla_share_group_records";
         out.family(name, "gauge", "Unfinished records of a share group, by state.");
         // An old sample, or a sum of some partitions, would pass for the present backlog.
         let unmeasured = self.metrics.unmeasured.lock();

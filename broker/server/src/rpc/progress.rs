@@ -16,7 +16,7 @@ pub const MAX_PROBES: usize = 2_000;
 pub struct Probe {
     pub topic_id: TopicId,
     pub partition: i32,
-    /// The committed offset, which is the first unread one.
+    /// The committed offset, which is the first unread one, or -1 for the log start offset.
     pub offset: Offset,
 }
 
@@ -24,8 +24,11 @@ pub struct Probe {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
     pub high_watermark: Offset,
-    /// The first timestamp of the batch at the probe's offset, if there is such a batch.
+    /// The first timestamp of the first batch to process from the probe's offset on, if it was found.
     pub time_ms: Option<TimestampMs>,
+    /// Only markers and aborted records follow the probe's offset. Older versions never say so.
+    #[serde(default)]
+    pub is_finished: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -36,6 +36,7 @@ mod timestamps;
 mod transactions;
 mod truncate;
 mod txn_index_recovery;
+mod unread;
 mod verify;
 
 pub use aborted::AbortedTransaction;
@@ -51,6 +52,7 @@ pub(crate) use producers::marker_of;
 pub use read::LogSlice;
 pub use set_aside::SetAsidePlan;
 pub use timestamps::TimestampOffset;
+pub use unread::FirstUnread;
 pub use verify::{Suspicion, Verified, VerifyPlan, verify_range};
 
 use crate::config::LogConfig;

@@ -3,13 +3,14 @@
 use super::Log;
 use crate::error::ReadError;
 use crate::segment::BatchPosition;
-use ottla_records::{BatchHeader, RecordBatch, TimestampType};
+use ottla_records::RecordBatch;
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
+use std::ops::Range;
 
 /// Batches that decompress to more than this are not searched; the lookup returns their first offset.
 const MAX_DECOMPRESSED_BYTES: usize = 16 << 20;
-/// Bounds the reads for which [`Log::batch_time_at`] holds the log.
-const MAX_SKIPPED_BATCHES: usize = 32;
+/// Bounds the memory of a scan through a segment.
+const HEADERS_PER_READ: usize = 4_096;
 
 /// The record that a timestamp lookup found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,60 +63,63 @@ impl Log {
         Ok(None)
     }
 
-    /// The first timestamp (or the append time) of the first batch that ends at or after `offset`. Skips a limited
-    /// number of markers and aborted batches, which consumers never process. Only batch headers
-    /// are read.
-    pub fn batch_time_at(&mut self, offset: Offset) -> Result<Option<TimestampMs>, ReadError> {
-        self.check_readable()?;
-        let mut found = self.header_at(offset.max(self.offsets.start()))?;
-        for _ in 0..MAX_SKIPPED_BATCHES {
-            match found {
-                Some(header) if header.is_control() || self.is_aborted(&header)? => {
-                    found = self.header_at(header.next_offset())?;
-                }
-                _ => break,
-            }
-        }
-        Ok(found.map(|header| {
-            let is_base =
-                header.timestamp_type() == TimestampType::CreateTime && header.delete_horizon_ms().is_none();
-            if is_base { header.base_timestamp } else { header.max_timestamp }
-        }))
-    }
-
-    /// The header of the first batch that ends at or after `offset`.
-    fn header_at(&mut self, offset: Offset) -> Result<Option<BatchHeader>, ReadError> {
-        let interval_bytes = self.config.index_interval_bytes;
-        for index in self.segments.indexes_from(offset) {
-            let (dir, segment) = self.segment(index);
-            let found = segment.find(dir, offset, interval_bytes);
-            if let Some(BatchPosition { header, .. }) = self.report_read_error(found)? {
-                return Ok(Some(header));
-            }
-        }
-        Ok(None)
-    }
-
-    fn is_aborted(&mut self, header: &BatchHeader) -> Result<bool, ReadError> {
-        if !header.is_transactional() {
-            return Ok(false);
-        }
-        let aborted = self.aborted_transactions(header.base_offset, header.next_offset())?;
-        Ok(aborted.iter().any(|transaction| transaction.producer_id.0 == header.producer_id))
-    }
-
     /// The first record with the largest timestamp, for `ListOffsets` with `MAX_TIMESTAMP` (KIP-734).
     pub fn max_timestamp_offset(&mut self) -> Result<Option<TimestampOffset>, ReadError> {
         self.check_readable()?;
+        let segments = self.segments.indexes_from(self.offsets.start());
+        let largest = self.max_timestamp_of(segments.clone())?;
+        if largest < 0 {
+            return Ok(None);
+        }
+        if let Some(found) = self.offset_for_timestamp(largest)? {
+            return Ok(Some(found));
+        }
+        // The first segment has its maximum below the log start offset.
+        let remaining = self.max_timestamp_from_log_start(segments.start);
+        let remaining = self.report_read_error(remaining)?;
+        let largest = remaining.max(self.max_timestamp_of(segments.start + 1..segments.end)?);
+        if largest < 0 { Ok(None) } else { self.offset_for_timestamp(largest) }
+    }
+
+    fn max_timestamp_of(&mut self, segments: Range<usize>) -> Result<TimestampMs, ReadError> {
         let interval_bytes = self.config.index_interval_bytes;
         let mut largest = -1;
-        for index in self.segments.indexes_from(self.offsets.start()) {
+        for index in segments {
             let (dir, segment) = self.segment(index);
             let max = segment.max_timestamp(dir, interval_bytes);
             largest = largest.max(self.report_read_error(max)?.0);
         }
-        if largest < 0 { Ok(None) } else { self.offset_for_timestamp(largest) }
+        Ok(largest)
     }
+
+    /// Scans the segment that contains the log start offset, which may lie inside a batch.
+    fn max_timestamp_from_log_start(&mut self, index: usize) -> Result<TimestampMs, ReadError> {
+        let start = self.offsets.start();
+        let interval_bytes = self.config.index_interval_bytes;
+        let (dir, segment) = self.segment(index);
+        let Some(first) = segment.find(dir, start, interval_bytes)? else { return Ok(-1) };
+        let batch = segment.read_batch(dir, first.position, &first.header)?;
+        let mut largest = max_record_timestamp(batch, start).unwrap_or(first.header.max_timestamp);
+        let mut next_offset = first.header.next_offset();
+        loop {
+            let headers = self.headers_in_segment(index, next_offset, HEADERS_PER_READ)?;
+            let Some(last) = headers.last() else { return Ok(largest) };
+            next_offset = last.next_offset();
+            largest = headers.iter().map(|header| header.max_timestamp).fold(largest, TimestampMs::max);
+        }
+    }
+}
+
+/// The largest timestamp from the offset `from` on; `None` if the batch cannot be decoded.
+fn max_record_timestamp(batch: Option<RecordBatch>, from: Offset) -> Option<TimestampMs> {
+    let mut largest = -1;
+    for record in batch?.records(MAX_DECOMPRESSED_BYTES).ok()? {
+        let record = record.ok()?;
+        if record.offset >= from {
+            largest = largest.max(record.timestamp);
+        }
+    }
+    Some(largest)
 }
 
 fn first_record(

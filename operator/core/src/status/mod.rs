@@ -249,9 +249,7 @@ fn partitions(view: &BrokersView) -> PartitionCounts {
     };
     PartitionCounts {
         total: count(view.partitions.len()),
-        under_replicated: number(&|partition| {
-            !partition.is_moving && partition.isr.len() < partition.replicas.len()
-        }),
+        under_replicated: number(&|partition| partition.is_under_replicated()),
         under_min_isr: view.under_min_isr,
         offline: number(&|partition| partition.leader < 0),
         single_replica: number(&|partition| partition.replicas.len() == 1),

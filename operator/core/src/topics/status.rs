@@ -132,9 +132,7 @@ fn summary(partitions: &[&PartitionView]) -> TopicPartitions {
     TopicPartitions {
         count: count(&|_| true),
         replication_factor: i32::try_from(fewest).unwrap_or(i32::MAX),
-        under_replicated: count(&|partition| {
-            !partition.is_moving && partition.isr.len() < partition.replicas.len()
-        }),
+        under_replicated: count(&|partition| partition.is_under_replicated()),
         offline: count(&|partition| partition.leader < 0),
         moving: count(&|partition| partition.is_moving),
     }

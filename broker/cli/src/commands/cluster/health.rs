@@ -5,7 +5,7 @@ use crate::output::{self, count, note};
 use crate::time;
 use anyhow::ensure;
 use clap::Args;
-use ottla_admin::health::{DEFAULT_MAX_LAG_SECONDS, Findings, Problem, findings};
+use ottla_admin::health::{Findings, Problem, findings};
 use ottla_client::{Admin, ClientError, DelayListener};
 use serde_json::json;
 use std::time::Duration;
@@ -19,9 +19,9 @@ pub(crate) struct HealthArgs {
     /// Keep checking, and print the result whenever a problem appears or disappears.
     #[arg(short, long)]
     watch: bool,
-    /// Report a group whose oldest unread record is older than this.
-    #[arg(long, default_value_t = DEFAULT_MAX_LAG_SECONDS, value_name = "SECONDS")]
-    max_lag: u32,
+    /// Fail for any group whose oldest unread record is older than this [default: 600, for groups with members].
+    #[arg(long, value_name = "SECONDS")]
+    max_lag: Option<u32>,
     #[command(flatten)]
     output: OutputArgs,
     #[command(flatten)]

@@ -15,6 +15,7 @@ use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
 use crate::time;
 use clap::{Args, Subcommand};
+use ottla_admin::replication::AddingReplicas;
 use ottla_client::{Admin, ClusterDescription, MetadataState, TopicDescription};
 use serde_json::json;
 
@@ -176,7 +177,7 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<()> {
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-struct PartitionHealth {
+struct PartitionTotals {
     topics: usize,
     partitions: usize,
     replicas: usize,
@@ -184,13 +185,13 @@ struct PartitionHealth {
     without_leader: usize,
 }
 
-impl PartitionHealth {
-    fn of(topics: &[TopicDescription]) -> Self {
+impl PartitionTotals {
+    fn of(topics: &[TopicDescription], adding: &AddingReplicas) -> Self {
         let mut health = Self { topics: topics.len(), ..Self::default() };
+        health.under_replicated = topics.iter().map(|topic| adding.count_under_replicated(topic)).sum();
         for partition in topics.iter().flat_map(|topic| &topic.partitions) {
             health.partitions += 1;
             health.replicas += partition.replicas.len();
-            health.under_replicated += usize::from(partition.isr.len() < partition.replicas.len());
             health.without_leader += usize::from(partition.leader < 0);
         }
         health
@@ -200,7 +201,7 @@ impl PartitionHealth {
 async fn info(admin: &Admin, output: &OutputArgs) -> anyhow::Result<()> {
     let mut cluster = admin.describe_cluster().await?;
     let topics = admin.list_topics().await?;
-    let health = PartitionHealth::of(&topics);
+    let health = PartitionTotals::of(&topics, &AddingReplicas::read(admin, &topics).await);
     let leads = |id: i32| {
         topics.iter().flat_map(|topic| &topic.partitions).filter(|partition| partition.leader == id).count()
     };
@@ -257,7 +258,7 @@ async fn info(admin: &Admin, output: &OutputArgs) -> anyhow::Result<()> {
     Ok(table.print()?)
 }
 
-fn as_json(cluster: &ClusterDescription, health: &PartitionHealth) -> serde_json::Value {
+fn as_json(cluster: &ClusterDescription, health: &PartitionTotals) -> serde_json::Value {
     let brokers: Vec<_> = cluster
         .brokers
         .iter()

@@ -1,14 +1,12 @@
 //! `ottla group describe` shows a group's offsets, lag and members.
 
 use crate::args::{ConnectArgs, OutputArgs};
-use crate::output::{self, Table};
+use crate::output::{self, Table, note};
 use clap::Args;
-use ottla_client::{
-    Admin, AwaitedMember, ClientError, CommittedOffset, GroupDescription, Isolation, OffsetSpec,
-};
-use ottla_types::TopicPartition;
+use ottla_admin::lag::{self, PartitionLag, PartitionProgress, TotalLag};
+use ottla_client::{AwaitedMember, GroupDescription};
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 #[derive(Debug, Args)]
 pub(crate) struct DescribeArgs {
@@ -23,19 +21,6 @@ pub(crate) struct DescribeArgs {
     connect: ConnectArgs,
 }
 
-struct Row {
-    at: TopicPartition,
-    committed: Option<i64>,
-    end: Option<i64>,
-    member: Option<String>,
-}
-
-impl Row {
-    fn lag(&self) -> Option<i64> {
-        Some((self.end? - self.committed?).max(0))
-    }
-}
-
 pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin().await?;
     let group = admin.describe_group(&args.group).await?;
@@ -46,29 +31,59 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
     if group.kind == "share" {
         return super::share::describe(&admin, &group, &args.output).await;
     }
-    let committed = admin.group_offsets(&args.group).await?;
-    let rows = rows(&admin, &group, &committed).await?;
-    let lag: i64 = rows.iter().filter_map(Row::lag).sum();
+    let rows = lag::partitions(&admin, &group, |_| true).await?;
+    let total = lag::total(&rows);
+    for row in &rows {
+        if let Err(error) = row.end {
+            note!("warning: the end offset of {} is unknown: {error}", row.at);
+        }
+    }
     if args.output.is_json() {
         let partitions = rows.iter().map(|row| {
             json!({"topic": row.at.topic, "partition": row.at.partition, "committed_offset": row.committed,
-                "end_offset": row.end, "lag": row.lag(), "member": row.member})
+                "end_offset": row.end.ok(), "lag": row.lag.records(), "member": row.member})
         });
         let partitions: Vec<_> = partitions.collect();
         return Ok(output::json(&json!({"group": group.id, "type": group.kind, "state": group.state,
             "assignor": group.assignor, "coordinator": group.coordinator, "members": group.members.len(),
-            "lag": lag, "partitions": partitions}))?);
+            "lag": total.records, "unknown_partitions": total.unknown_partitions, "partitions": partitions}))?);
     }
     heading(&group)?;
-    output::line(&format!("Lag          {lag}"))?;
+    output::line(&format!("Lag          {}", describe_total(total)))?;
     output::line("")?;
     let mut table = Table::new(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"]);
-    for row in rows {
-        let [committed, end, lag] = [row.committed, row.end, row.lag()].map(output::or_dash);
-        let member = output::or_dash(row.member);
-        table.row(vec![row.at.topic, row.at.partition.to_string(), committed, end, lag, member]);
+    for row in &rows {
+        let [committed, end, lag] = [row.committed, row.end.ok(), row.lag.records()].map(output::or_dash);
+        let member = output::or_dash(row.member.as_ref());
+        table.row(vec![row.at.topic.clone(), row.at.partition.to_string(), committed, end, lag, member]);
     }
-    Ok(table.print()?)
+    table.print()?;
+    explain_total(&rows);
+    Ok(())
+}
+
+fn describe_total(total: TotalLag) -> String {
+    match total.records {
+        None if total.unknown_partitions > 0 => "unknown".to_owned(),
+        Some(records) if total.unknown_partitions > 0 => format!("at least {records}"),
+        records => output::or_dash(records),
+    }
+}
+
+/// Names what the total lag lacks.
+fn explain_total(rows: &[PartitionProgress]) {
+    let uncommitted = rows.iter().filter(|row| row.lag == PartitionLag::Uncommitted).count();
+    if uncommitted > 0 {
+        note!(
+            "note: the lag is unknown in {} with records but no committed offset",
+            output::count(uncommitted, "partition")
+        );
+    }
+    let left: BTreeSet<&str> =
+        rows.iter().filter(|row| row.is_left).map(|row| row.at.topic.as_str()).collect();
+    for topic in left {
+        note!("note: topic {topic:?} is not counted, because no member subscribes to it");
+    }
 }
 
 pub(super) fn heading(group: &GroupDescription) -> std::io::Result<()> {
@@ -77,47 +92,6 @@ pub(super) fn heading(group: &GroupDescription) -> std::io::Result<()> {
     output::line(&format!("Coordinator  broker {}", group.coordinator))?;
     let assignor = if group.assignor.is_empty() { "-" } else { &group.assignor };
     output::line(&format!("Members      {}, assignor {assignor}", group.members.len()))
-}
-
-/// Builds a row for each partition that is assigned or has a committed offset.
-async fn rows(
-    admin: &Admin,
-    group: &GroupDescription,
-    committed: &BTreeMap<TopicPartition, CommittedOffset>,
-) -> Result<Vec<Row>, ClientError> {
-    let mut readers: BTreeMap<&TopicPartition, &str> = BTreeMap::new();
-    for member in &group.members {
-        readers.extend(member.assignment.iter().map(|at| (at, member.client_id.as_str())));
-    }
-    let all: BTreeSet<&TopicPartition> = committed.keys().chain(readers.keys().copied()).collect();
-    let ends = end_offsets(admin, &Vec::from_iter(all.iter().copied().cloned())).await?;
-    let mut rows = Vec::new();
-    for at in all {
-        let end = ends.get(at).copied();
-        let committed = committed.get(at).map(|committed| committed.offset);
-        let member = readers.get(at).map(|client_id| (*client_id).to_owned());
-        rows.push(Row { at: at.clone(), committed, end, member });
-    }
-    Ok(rows)
-}
-
-/// Leaves out the partitions that no longer exist.
-async fn end_offsets(
-    admin: &Admin,
-    partitions: &[TopicPartition],
-) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
-    let (spec, isolation) = (OffsetSpec::Latest, Isolation::ReadUncommitted);
-    let mut ends = BTreeMap::new();
-    let mut failed = Vec::new();
-    for (at, result) in admin.offsets_of(partitions, spec, isolation).await {
-        match result {
-            Ok(end) => _ = ends.insert(at, end),
-            Err(ottla_types::ErrorCode::UnknownTopicOrPartition) => {}
-            Err(_) => failed.push(at),
-        }
-    }
-    ends.extend(admin.offsets(&failed, spec, isolation).await?);
-    Ok(ends)
 }
 
 fn members(group: &GroupDescription, awaited: &[AwaitedMember], args: &OutputArgs) -> anyhow::Result<()> {

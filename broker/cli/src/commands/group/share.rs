@@ -33,8 +33,10 @@ pub(super) async fn describe(
     args: &OutputArgs,
 ) -> anyhow::Result<()> {
     let offsets = admin.share_group_offsets(&group.id).await?;
+    let is_complete = offsets.values().all(Result::is_ok);
     let totals: Figures = std::array::from_fn(|column| {
-        offsets.values().flatten().filter_map(|offset| figures(offset)[column]).reduce(i64::saturating_add)
+        let known = offsets.values().flatten().filter_map(|offset| figures(offset)[column]);
+        known.reduce(i64::saturating_add).filter(|sum| is_complete || *sum > 0)
     });
     let mut table = Table::new(&[
         "TOPIC",

@@ -4,6 +4,7 @@ use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
 use anyhow::bail;
 use clap::Args;
+use ottla_admin::replication::{AddingReplicas, PartitionHealth, Replication};
 use ottla_client::{
     Admin, ApiError, ClientError, ConfigEntry, ConfigResource, Isolation, PartitionDescription,
     TopicDescription,
@@ -41,14 +42,16 @@ pub(crate) struct DescribeArgs {
 pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin().await?;
     let (mut topics, failed) = describe_topics(&admin, &args.names).await?;
-    retain_partitions(&mut topics, |_, partition| {
-        (!args.under_replicated || partition.isr.len() < partition.replicas.len())
+    let adding = AddingReplicas::read(&admin, &topics).await;
+    retain_partitions(&mut topics, |topic, partition| {
+        (!args.under_replicated || adding.replication(topic, partition).is_under_replicated())
             && (!args.unavailable || partition.leader < 0)
     });
     let configs = describe_configs(&admin, &topics).await?;
     retain_partitions(&mut topics, |topic, partition| {
         !args.under_min_isr
-            || partition.leader >= 0 && partition.isr.len() < required(partition, &configs[topic])
+            || adding.replication(topic, partition).health(min_insync_replicas(&configs[topic]))
+                == PartitionHealth::UnderMinIsr
     });
     let with_offsets: Vec<_> = topics.iter().filter(|_| args.offsets).flat_map(partitions_of).collect();
     let logs = admin.log_ranges(&with_offsets, Isolation::ReadUncommitted).await?;
@@ -58,9 +61,9 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
         let offsets: Option<Vec<_>> =
             args.offsets.then(|| partitions_of(&topic).map(|at| (logs[&at].start, logs[&at].end)).collect());
         if args.output.is_json() {
-            all.push(as_json(&topic, configs, offsets.as_deref()));
+            all.push(as_json(&topic, configs, &adding, offsets.as_deref()));
         } else {
-            print(&topic, configs, offsets.as_deref())?;
+            print(&topic, configs, &adding, offsets.as_deref())?;
         }
     }
     if args.output.is_json() {
@@ -130,6 +133,7 @@ async fn describe_configs(
 fn print(
     topic: &TopicDescription,
     configs: &[ConfigEntry],
+    adding: &AddingReplicas,
     offsets: Option<&[(i64, i64)]>,
 ) -> std::io::Result<()> {
     let internal = if topic.is_internal { ", internal" } else { "" };
@@ -150,7 +154,7 @@ fn print(
             partition.leader_epoch.to_string(),
             output::ids(&partition.replicas),
             output::ids(&partition.isr),
-            state(partition, configs),
+            state(adding.replication(&topic.name, partition), configs),
         ];
         if let Some((first, end)) = offsets.and_then(|offsets| offsets.get(row)) {
             cells.extend([first.to_string(), end.to_string()]);
@@ -161,26 +165,29 @@ fn print(
     output::line("")
 }
 
-/// The effective `min.insync.replicas`, which is never above the replication factor.
-fn required(partition: &PartitionDescription, configs: &[ConfigEntry]) -> usize {
+fn min_insync_replicas(configs: &[ConfigEntry]) -> usize {
     let setting = configs.iter().find(|config| config.key == "min.insync.replicas");
-    setting.and_then(|config| config.value.as_ref()?.parse().ok()).unwrap_or(1).min(partition.replicas.len())
+    setting.and_then(|config| config.value.as_ref()?.parse().ok()).unwrap_or(1)
 }
 
-fn state(partition: &PartitionDescription, configs: &[ConfigEntry]) -> String {
-    let (in_sync, required) = (partition.isr.len(), required(partition, configs));
-    if partition.leader < 0 {
-        "offline".to_owned()
-    } else if in_sync < required {
-        format!("refuses acks=all ({in_sync} of {required} in sync)")
-    } else if partition.isr.len() < partition.replicas.len() {
-        "under-replicated".to_owned()
-    } else {
-        "ok".to_owned()
+fn state(replication: Replication<'_, i32>, configs: &[ConfigEntry]) -> String {
+    let required = replication.required_in_sync(min_insync_replicas(configs));
+    match replication.health(required) {
+        PartitionHealth::Offline => "offline".to_owned(),
+        PartitionHealth::UnderMinIsr => {
+            format!("refuses acks=all ({} of {required} in sync)", replication.isr.len())
+        }
+        PartitionHealth::UnderReplicated => "under-replicated".to_owned(),
+        PartitionHealth::InSync => "ok".to_owned(),
     }
 }
 
-fn as_json(topic: &TopicDescription, configs: &[ConfigEntry], offsets: Option<&[(i64, i64)]>) -> Value {
+fn as_json(
+    topic: &TopicDescription,
+    configs: &[ConfigEntry],
+    adding: &AddingReplicas,
+    offsets: Option<&[(i64, i64)]>,
+) -> Value {
     let set: serde_json::Map<String, Value> = configs
         .iter()
         .filter(|config| config.is_set())
@@ -193,7 +200,7 @@ fn as_json(topic: &TopicDescription, configs: &[ConfigEntry], offsets: Option<&[
         .map(|(row, partition)| {
             let mut value = json!({"partition": partition.index, "leader": partition.leader,
                 "leader_epoch": partition.leader_epoch, "replicas": partition.replicas, "isr": partition.isr,
-                "offline_replicas": partition.offline, "state": state(partition, configs)});
+                "offline_replicas": partition.offline, "state": state(adding.replication(&topic.name, partition), configs)});
             if let Some((first, end)) = offsets.and_then(|offsets| offsets.get(row)) {
                 value["first_offset"] = (*first).into();
                 value["end_offset"] = (*end).into();

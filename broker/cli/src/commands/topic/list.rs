@@ -3,6 +3,7 @@
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table, note};
 use clap::Args;
+use ottla_admin::replication::AddingReplicas;
 use ottla_client::TopicDescription;
 use serde_json::json;
 
@@ -30,11 +31,12 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
             && args.filter.as_ref().is_none_or(|text| topic.name.contains(text.as_str()))
     };
     let topics: Vec<_> = admin.list_topics().await?.into_iter().filter(wanted).collect();
+    let adding = AddingReplicas::read(&admin, &topics).await;
     if args.output.is_json() {
         let list = topics.iter().map(|topic| {
             json!({"topic": topic.name, "id": topic.id.to_string(), "partitions": topic.partitions.len(),
                 "replication_factor": replicas(topic), "internal": topic.is_internal,
-                "under_replicated": under_replicated(topic), "offline": offline(topic)})
+                "under_replicated": adding.count_under_replicated(topic), "offline": offline(topic)})
         });
         return Ok(output::json(&list.collect())?);
     }
@@ -51,7 +53,7 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
             topic.name.clone(),
             topic.partitions.len().to_string(),
             replicas(topic).to_string(),
-            under_replicated(topic).to_string(),
+            adding.count_under_replicated(topic).to_string(),
             offline(topic).to_string(),
         ]);
     }
@@ -60,10 +62,6 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
 
 fn replicas(topic: &TopicDescription) -> usize {
     topic.partitions.iter().map(|partition| partition.replicas.len()).max().unwrap_or(0)
-}
-
-fn under_replicated(topic: &TopicDescription) -> usize {
-    topic.partitions.iter().filter(|partition| partition.isr.len() < partition.replicas.len()).count()
 }
 
 fn offline(topic: &TopicDescription) -> usize {

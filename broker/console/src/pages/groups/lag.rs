@@ -7,12 +7,13 @@ use crate::view::list::{Column, List};
 use crate::view::{Tone, empty, figures, format, graph, name, notice, number_cell, section, topic_link};
 use crate::visit::Visit;
 use maud::{Markup, html};
+use ottla_admin::lag::{self, PartitionLag};
 use ottla_admin::time;
 use ottla_client::activity::{Period, Query, Series};
 use ottla_client::{GroupDescription, Isolation, OffsetSpec, RecordCounts};
 use ottla_types::TopicPartition;
 use std::cmp::Ordering::{Greater, Less};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The trend is taken from the last two minutes.
 const TREND_POINTS: usize = 24;
@@ -56,43 +57,76 @@ pub async fn visible_topics(visit: &Visit, group: &GroupDescription) -> Result<B
     Ok(described.into_iter().filter_map(|(name, found)| found.is_ok().then_some(name)).collect())
 }
 
-async fn rows_of_log(visit: &Visit, group: &GroupDescription) -> Result<Vec<Row>> {
-    let (admin, visible) = (visit.admin(), visible_topics(visit, group).await?);
-    let committed = admin.group_offsets(&group.id).await?;
-    let assigned =
-        group.members.iter().flat_map(|member| member.assignment.iter().map(|at| (at, &member.client_id)));
-    let readers: BTreeMap<_, _> = assigned.filter(|(at, _)| visible.contains(&at.topic)).collect();
-    let all =
-        Vec::from_iter(committed.keys().chain(readers.keys().copied()).cloned().collect::<BTreeSet<_>>());
-    admin
-        .client()
-        .refresh(Some(&Vec::from_iter(all.iter().map(|at| at.topic.clone()).collect::<BTreeSet<_>>())))
-        .await?;
-    let rows = admin.offsets_of(&all, OffsetSpec::Latest, Isolation::ReadUncommitted).await.into_iter().map(
-        |(at, end)| {
-            let (offset, end) = (committed.get(&at).map(|it| it.offset), end.ok());
-            let lag = end.zip(offset).map(|(end, offset)| end.saturating_sub(offset).max(0).unsigned_abs());
-            Row { member: readers.get(&at).map(ToString::to_string), at, offset, end, lag, counts: None }
-        },
-    );
-    Ok(rows.collect())
+/// A group's partitions, and what they add up to.
+struct Progress {
+    rows: Vec<Row>,
+    lag: Option<u64>,
+    /// The partitions that hold records but no committed offset.
+    uncommitted: usize,
+    /// The topics that the running group no longer subscribes to.
+    left_topics: BTreeSet<String>,
 }
 
-async fn rows_of_queue(visit: &Visit, group: &str) -> Result<Vec<Row>> {
+async fn progress_of_log(visit: &Visit, group: &GroupDescription) -> Result<Progress> {
+    let visible = visible_topics(visit, group).await?;
+    let partitions = lag::partitions(visit.admin(), group, |topic| visible.contains(topic)).await?;
+    let lag = lag::total(&partitions).records.map(i64::unsigned_abs);
+    let mut uncommitted = partitions.iter().filter(|row| row.lag == PartitionLag::Uncommitted).count();
+    let left_topics = partitions.iter().filter(|row| row.is_left).map(|row| row.at.topic.clone()).collect();
+    let rows = partitions.into_iter().map(|row| Row {
+        offset: row.committed,
+        end: row.end.ok(),
+        lag: row.lag.records().map(i64::unsigned_abs),
+        at: row.at,
+        member: row.member,
+        counts: None,
+    });
+    let rows: Vec<Row> = rows.collect();
+    if group.members.is_empty() {
+        uncommitted += unlisted_partitions_with_records(visit, &rows).await?;
+    }
+    Ok(Progress { rows, lag, uncommitted, left_topics })
+}
+
+/// Counts the other partitions of the topics in `rows`, unless they are known to be empty. A group without
+/// members has no subscription that tells whether it will read them.
+async fn unlisted_partitions_with_records(visit: &Visit, rows: &[Row]) -> Result<usize> {
+    let admin = visit.admin();
+    let listed: BTreeSet<&TopicPartition> = rows.iter().map(|row| &row.at).collect();
+    let topics: BTreeSet<String> = rows.iter().map(|row| row.at.topic.clone()).collect();
+    let mut others = Vec::new();
+    for (name, described) in admin.describe_topics(&Vec::from_iter(topics)).await? {
+        let partitions = described.iter().flat_map(|topic| &topic.partitions);
+        others.extend(partitions.map(|partition| TopicPartition::new(&name, partition.index)));
+    }
+    others.retain(|at| !listed.contains(at));
+    let find = |spec| admin.offsets_of(&others, spec, Isolation::ReadUncommitted);
+    let (starts, ends) = tokio::join!(find(OffsetSpec::Earliest), find(OffsetSpec::Latest));
+    Ok(ends.iter().filter(|(at, end)| end.is_err() || starts.get(*at) != Some(*end)).count())
+}
+
+async fn progress_of_queue(visit: &Visit, group: &str) -> Result<Progress> {
     let rows = visit.admin().share_group_offsets(group).await?.into_iter().map(|(at, found)| {
         let (offset, lag, counts) = found
             .map(|it| (it.start_offset, Some(it.lag.unwrap_or(0).unsigned_abs()), it.counts))
             .unwrap_or_default();
         Row { at, offset, end: None, lag, member: None, counts }
     });
-    Ok(rows.collect())
+    let rows: Vec<Row> = rows.collect();
+    let lag = rows.iter().map(|row| row.lag).reduce(|sum, lag| Some(sum?.saturating_add(lag?))).flatten();
+    Ok(Progress { rows, lag, uncommitted: 0, left_topics: BTreeSet::new() })
 }
 
 pub async fn page(visit: &Visit) -> Result<Page> {
     let (group, period) = (super::describe(visit).await?, graph::period(visit));
     let is_queue = super::is_queue(&group);
-    let rows =
-        if is_queue { rows_of_queue(visit, &group.id).await? } else { rows_of_log(visit, &group).await? };
+    let progress = if is_queue {
+        progress_of_queue(visit, &group.id).await?
+    } else {
+        progress_of_log(visit, &group).await?
+    };
+    let warnings = warnings(visit, &progress, is_queue).await;
+    let Progress { rows, lag, uncommitted, .. } = progress;
     let history = async |period| {
         visit
             .admin()
@@ -101,12 +135,11 @@ pub async fn page(visit: &Visit) -> Result<Page> {
             .unwrap_or_default()
             .lag
     };
-    let counted = rows.iter().filter(|row| is_queue || row.offset.is_some());
-    let lag = counted.map(|row| row.lag).reduce(|sum, lag| Some(sum?.saturating_add(lag?))).flatten();
     let recent = history(Period::TenMinutes).await;
+    let complete_lag = lag.filter(|lag| *lag > 0 || uncommitted == 0);
     let mut totals = vec![
         ("Lag", or_dash(lag.map(format::number))),
-        ("Time to catch up", or_dash(lag.map(|lag| outlook(lag, &recent, group.members.len())))),
+        ("Time to catch up", or_dash(complete_lag.map(|lag| outlook(lag, &recent, group.members.len())))),
     ];
     if is_queue {
         let mut sum = RecordCounts::default();
@@ -119,7 +152,6 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     }
     let none =
         empty("No offsets yet", "Partitions appear when the group is assigned one, or commits an offset.");
-    let warnings = warnings(visit, &rows, is_queue).await;
     let list = List::new(visit, if is_queue { OF_QUEUE } else { OF_LOG }, rows);
     let body = html! {
         div.stack { (warnings) }
@@ -134,7 +166,9 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     Ok(super::frame(visit, &group, body).live())
 }
 
-async fn warnings(visit: &Visit, rows: &[Row], is_queue: bool) -> Markup {
+async fn warnings(visit: &Visit, progress: &Progress, is_queue: bool) -> Markup {
+    let rows =
+        Vec::from_iter(progress.rows.iter().filter(|row| !progress.left_topics.contains(&row.at.topic)));
     let reachable: Vec<_> = rows.iter().filter(|row| row.end.is_some()).map(|row| row.at.clone()).collect();
     let starts = visit.admin().offsets_of(&reachable, OffsetSpec::Earliest, Isolation::ReadUncommitted).await;
     let deleted =
@@ -150,6 +184,18 @@ async fn warnings(visit: &Visit, rows: &[Row], is_queue: bool) -> Markup {
                     format::count(deleted, "record"),
                 ),
             ))
+        }
+        @if progress.uncommitted > 0 {
+            (notice(
+                Tone::Warning,
+                &format!(
+                    "The lag leaves out {} with records but no committed offset.",
+                    format::count(progress.uncommitted, "partition"),
+                ),
+            ))
+        }
+        @for topic in &progress.left_topics {
+            (notice(Tone::Neutral, &format!("The lag leaves out `{topic}`, to which no member subscribes.")))
         }
         @if unknown > 0 {
             (notice(

@@ -8,9 +8,11 @@ use crate::view::list::{Column, List};
 use crate::view::{empty, form, managed_badge, number_cell, topic_link};
 use crate::visit::Visit;
 use maud::{Markup, html};
+use ottla_admin::replication::AddingReplicas;
 use ottla_admin::text;
 use ottla_client::TopicDescription;
 use ottla_client::activity::{ManagedKind, TopicActivity};
+use std::collections::BTreeSet;
 
 pub struct Row {
     pub topic: TopicDescription,
@@ -70,7 +72,15 @@ pub async fn page(visit: &Visit) -> Result<Page> {
             row.lag = row.lag.max(*lag);
         }
     }
+    let lags = groups.iter().flat_map(|group| &group.lags);
+    let with_unknown_lag: BTreeSet<&String> =
+        lags.filter(|(_, lag)| lag.is_none()).map(|(topic, _)| topic).collect();
+    for row in rows.iter_mut().filter(|row| with_unknown_lag.contains(&row.topic.name)) {
+        row.lag = row.lag.filter(|lag| *lag > 0);
+    }
     let list = List::new(visit, &COLUMNS, rows);
+    let shown = Vec::from_iter(list.rows.iter().map(|row| row.topic.clone()));
+    let adding = AddingReplicas::read(visit.admin(), &shown).await;
     let managed = visit
         .managed(ManagedKind::Topic, list.rows.iter().map(|row| row.topic.name.clone()).collect())
         .await?;
@@ -80,7 +90,7 @@ pub async fn page(visit: &Visit) -> Result<Page> {
             td {
                 (topic_link(&row.topic.name))
                 (managed_badge(managed.get(&row.topic.name)))
-                (super::trouble(&row.topic.partitions))
+                (super::trouble(&row.topic, &adding))
             }
             (number_cell(Some(row.topic.partitions.len())))
             (number_cell(Some(super::replicas(&row.topic))))

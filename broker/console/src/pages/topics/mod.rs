@@ -14,9 +14,10 @@ use crate::view::list::List;
 use crate::view::{Tone, badge, empty, form, format, graph, notice, section, tabs};
 use crate::visit::{Visit, describe_topic};
 use maud::{Markup, html};
+use ottla_admin::replication::AddingReplicas;
 use ottla_admin::text;
+use ottla_client::TopicDescription;
 use ottla_client::activity::{ManagedKind, Query, TopicActivity};
-use ottla_client::{PartitionDescription, TopicDescription};
 use std::collections::BTreeMap;
 
 const STARTS: [(&str, &str); 5] =
@@ -25,6 +26,7 @@ const STARTS: [(&str, &str); 5] =
 struct Topic {
     description: TopicDescription,
     activity: TopicActivity,
+    adding: AddingReplicas,
     /// The advice for a topic that the operator manages.
     managed: Option<String>,
 }
@@ -60,10 +62,10 @@ fn is_measured(visit: &Visit, topic: &TopicDescription) -> bool {
     topic.partitions.iter().all(|it| it.leader >= 0 && !visit.missing.contains(it.leader))
 }
 
-fn trouble(partitions: &[PartitionDescription]) -> Markup {
+fn trouble(topic: &TopicDescription, adding: &AddingReplicas) -> Markup {
     html! {
-        @if partitions.iter().any(|it| it.leader < 0) { " " (badge(Tone::Bad, "Offline")) }
-        @else if partitions.iter().any(|it| it.isr.len() < it.replicas.len()) {
+        @if topic.partitions.iter().any(|it| it.leader < 0) { " " (badge(Tone::Bad, "Offline")) }
+        @else if adding.count_under_replicated(topic) > 0 {
             " " (badge(Tone::Warning, "Not in sync"))
         }
     }
@@ -71,8 +73,10 @@ fn trouble(partitions: &[PartitionDescription]) -> Markup {
 
 impl Topic {
     async fn read(visit: &Visit, topic: &str) -> Result<Self> {
+        let description = describe_topic(visit.admin(), topic).await?;
         Ok(Self {
-            description: describe_topic(visit.admin(), topic).await?,
+            adding: AddingReplicas::read(visit.admin(), std::slice::from_ref(&description)).await,
+            description,
             activity: activity(visit, Some(topic)).await?.remove(topic).unwrap_or_default(),
             managed: visit.managed_advice(ManagedKind::Topic, topic).await?,
         })
@@ -101,7 +105,7 @@ impl Topic {
                     @else { "Size unknown" }
                 }
                 span { "In " (bytes_in) } span { "Out " (bytes_out) }
-                (trouble(partitions))
+                (trouble(&self.description, &self.adding))
             }
             @if let Some(advice) = &self.managed { (notice(Tone::Neutral, advice)) }
             (tabs("Topic", &pages.map(|(title, page)| (title, path(page), path(page) == visit.path))))

@@ -118,6 +118,10 @@ impl Group {
         self.protocol_type() == Some(consumer_protocol::PROTOCOL_TYPE)
     }
 
+    pub(in crate::group) const fn subscribed_topics(&self) -> Option<&BTreeSet<Arc<str>>> {
+        self.subscribed_topics.as_ref()
+    }
+
     /// A group of consumers with unknown subscriptions counts as subscribed to every topic.
     #[must_use]
     pub fn is_subscribed_to(&self, topic: &str) -> bool {

@@ -156,7 +156,7 @@ impl Group {
     }
 
     /// The union of all members' subscriptions.
-    pub(super) fn subscribed_topics(&self) -> BTreeSet<&Arc<str>> {
+    pub(in crate::group) fn subscribed_topics(&self) -> BTreeSet<&Arc<str>> {
         self.subscribed.names().chain(self.matched_topics()).collect()
     }
 

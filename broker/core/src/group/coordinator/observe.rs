@@ -4,7 +4,7 @@ use super::{Group, GroupType, Shard};
 use crate::diagnostics::MemberName;
 use crate::group::context::Counters;
 use crate::group::offsets::Topics;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Counts over all groups of a shard.
@@ -38,6 +38,21 @@ pub struct GroupSummary<'a> {
     pub state: &'static str,
     pub members: usize,
     pub offsets: Option<&'a Topics>,
+    group: &'a Group,
+}
+
+impl<'a> GroupSummary<'a> {
+    /// The topics that a running consumer group reads; `None` without members, or while they are unknown.
+    #[must_use]
+    pub fn subscription(&self) -> Option<BTreeSet<&'a Arc<str>>> {
+        let topics = match self.group {
+            Group::Classic(group) => group.subscribed_topics()?.iter().collect(),
+            Group::Consumer(group) => group.subscribed_topics(),
+            Group::Share(_) => return None,
+        };
+        // The first members of a classic group have no subscription until their rebalance ends.
+        Some(topics).filter(|topics| self.members > 0 && !topics.is_empty())
+    }
 }
 
 impl Shard {
@@ -72,6 +87,7 @@ impl Shard {
             state: group.state_name(),
             members: group.member_count(),
             offsets: self.offsets.group(group_id),
+            group,
         })
     }
 }

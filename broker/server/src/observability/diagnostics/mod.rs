@@ -13,9 +13,7 @@ use crate::network::RepeatLimit;
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
 use ottla_core::diagnostics::{ClusterEvents, FollowerLags, Lag, Message};
-use ottla_protocol::cluster_admin::{
-    BrokerReport, FollowerReport, GroupReport, LateTransaction, SLOW_FOLLOWER_MS,
-};
+use ottla_protocol::cluster_admin::{BrokerReport, FollowerReport, LateTransaction, SLOW_FOLLOWER_MS};
 use ottla_storage::LogDirs;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -139,7 +137,7 @@ impl Diagnostics {
     }
 
     /// Collects the response to `DescribeBroker`.
-    pub fn report(&self, groups: Vec<GroupReport>, dirs: &LogDirs) -> BrokerReport {
+    pub fn report(&self, dirs: &LogDirs) -> BrokerReport {
         let dirs = crate::process::blocking::run_if(true, || dirs.describe());
         let followers = self.followers.lock().current().into_iter();
         BrokerReport {
@@ -167,7 +165,6 @@ impl Diagnostics {
             followers: followers
                 .map(|(id, lag)| FollowerReport { broker: id.0, in_sync_lag_ms: lag.in_sync_ms })
                 .collect(),
-            groups,
             awaited_members: self.awaited.lock().overdue(self.clock.now_ms()),
             late_transactions: self.late_transactions(),
             ..BrokerReport::default()

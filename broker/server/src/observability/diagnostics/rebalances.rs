@@ -51,7 +51,7 @@ pub(super) async fn watch(groups: &GroupCoordinator, clock: Clock, awaited: &Mut
     loop {
         tokio::time::sleep(INTERVAL).await;
         let mut members = Vec::new();
-        for shard in groups.shards() {
+        for shard in groups.leased_shards() {
             // A shard that was just unloaded has no members.
             let _ = shard
                 .inspect(|machine| {

@@ -150,6 +150,7 @@ fn partitions(topics: &[TopicDescription], moving: &[Reassignment]) -> Vec<Parti
             partition: at.index,
             leader: at.leader,
             replicas: at.replicas.iter().copied().filter(|id| !removing.contains(id)).collect(),
+            adding: one.map(|one| one.adding.clone()).unwrap_or_default(),
             removing,
             isr: at.isr.clone(),
             is_moving: one.is_some(),

@@ -34,4 +34,7 @@ fn target_replicas_exclude_removing_replicas() {
     let metadata = partitions(&[topic], &[moving]);
     assert_eq!((metadata[0].replicas.clone(), metadata[0].is_moving), (vec![2, 3], true));
     assert!(metadata[0].is_on(1));
+    let with_isr = |isr: &[i32]| PartitionView { isr: isr.to_vec(), ..metadata[0].clone() };
+    assert!(!with_isr(&[1, 2]).is_under_replicated());
+    assert!(with_isr(&[1, 3]).is_under_replicated());
 }

@@ -473,6 +473,7 @@ impl Model {
             found |= is_single || partition.removing == [choice.broker] && partition.replicas.len() == 1;
             if is_single && !partition.is_moving && choice.single_replica == SingleReplica::MoveAway {
                 partition.removing = std::mem::replace(&mut partition.replicas, vec![target]);
+                partition.adding = vec![target];
                 partition.is_moving = true;
             }
         }
@@ -615,6 +616,7 @@ impl Model {
             }
             if partition.is_moving && partition.replicas.iter().all(|id| partition.isr.contains(id)) {
                 partition.isr.retain(|id| partition.replicas.contains(id));
+                partition.adding.clear();
                 partition.removing.clear();
                 partition.is_moving = false;
             }

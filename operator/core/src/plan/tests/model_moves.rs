@@ -29,6 +29,7 @@ pub(super) fn start(partitions: &mut [PartitionView], to: &Move) -> Vec<i32> {
     let partition = find(partitions, &to.topic);
     assert!(!partition.is_moving, "{} is already moving", to.topic);
     partition.removing = partition.replicas.iter().copied().filter(|id| !to.replicas.contains(id)).collect();
+    partition.adding = to.replicas.iter().copied().filter(|id| !partition.replicas.contains(id)).collect();
     partition.is_moving = true;
     std::mem::replace(&mut partition.replicas, to.replicas.clone())
 }
@@ -70,6 +71,7 @@ impl Executor {
                 for (topic, replicas) in std::mem::take(moving) {
                     let partition = find(partitions, &topic);
                     partition.isr.retain(|id| replicas.contains(id));
+                    partition.adding.clear();
                     (partition.replicas, partition.removing, partition.is_moving) = (replicas, vec![], false);
                 }
             }

@@ -132,6 +132,7 @@ fn a_new_replication_factor_starts_and_tracks_a_reassignment() {
     assert!(moves.len() == 2 && moves.iter().all(|to| to.replicas.len() == 3 && to.replicas[0] == 0));
     for partition in &mut brokers.view.partitions {
         partition.replicas = vec![0, 1, 2];
+        partition.adding = vec![1, 2];
         partition.is_moving = true;
     }
     let (actions, state, status) = brokers.plan_one(&more);

@@ -9,7 +9,10 @@ pub(super) async fn describe(context: &Context, query: Query) -> Activity {
     let sees_topic = |name: &str| context.may_describe_topic(name);
     let sees_group = |id: &str| context.may(Operation::Describe, Resource::group(id));
     let may_on_cluster = |operation| context.may(operation, Resource::CLUSTER);
-    monitor.record_query();
+    // The CLI asks for the progress of a group too, and needs no history.
+    if !matches!(query, Query::Progress { .. }) {
+        monitor.record_query();
+    }
     match query {
         Query::Topics { name } => {
             let read =
@@ -27,7 +30,10 @@ pub(super) async fn describe(context: &Context, query: Query) -> Activity {
         }
         Query::Traffic { topic, period } => monitor.topic_traffic(topic.as_deref(), period, sees_topic),
         Query::Lag { group, period } if sees_group(&group) => monitor.group_lag(&group, period, sees_topic),
-        Query::Lag { .. } => Activity::default(),
+        Query::Progress { group } if sees_group(&group) => {
+            Activity { progress: monitor.group_progress(&group, sees_topic).await, ..Activity::default() }
+        }
+        Query::Lag { .. } | Query::Progress { .. } => Activity::default(),
         Query::Managed { kind, mut names } => {
             // Whoever may change a setting or a quota must learn that the operator would revert it.
             names.retain(|name| match kind {

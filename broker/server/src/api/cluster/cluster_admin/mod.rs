@@ -116,9 +116,11 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
 
 async fn describe_broker(context: &Context) -> BrokerReport {
     let broker = &context.broker;
-    let mut report = broker.diagnostics.report(broker.group_metrics.report().await, &broker.dirs);
+    let mut report = broker.diagnostics.report(&broker.dirs);
+    broker.group_metrics.add_to(&mut report).await;
     let is_visible = |group: &str| context.may(Operation::Describe, Resource::group(group));
     report.groups.retain(|group| is_visible(&group.group));
+    report.groups_with_unknown_lag.retain(|group| is_visible(group));
     report.awaited_members.retain(|member| is_visible(&member.group));
     report.late_transactions.retain(|late| context.may_describe_topic(&late.topic));
     availability::add(&mut report, broker, |topic| context.may_describe_topic(topic));

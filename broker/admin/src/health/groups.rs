@@ -1,0 +1,97 @@
+//! Finds the groups that are stuck, behind or not watched.
+
+use super::{Findings, Problem, problem};
+use crate::text::{count, shell_word};
+use ottla_client::{AwaitedMember, BrokerReport, GroupReport};
+use ottla_core::diagnostics::{Examples, quote};
+use std::collections::BTreeMap;
+
+const DEFAULT_MAX_LAG_SECONDS: u32 = 600;
+
+impl Findings {
+    /// A stopped consumer is only a notice, unless the caller has set `max_lag_seconds`.
+    pub(super) fn add_groups(&mut self, reports: &BTreeMap<i32, BrokerReport>, max_lag_seconds: Option<u32>) {
+        for report in reports.values() {
+            self.problems
+                .extend(report.awaited_members.chunk_by(|a, b| a.group == b.group).map(stuck_rebalance));
+        }
+        let limit_seconds = i64::from(max_lag_seconds.unwrap_or(DEFAULT_MAX_LAG_SECONDS));
+        let groups = reports.values().flat_map(|report| &report.groups);
+        let mut stopped = Vec::new();
+        for group in groups.filter(|group| seconds_behind(group) > limit_seconds) {
+            self.lagging_groups.push(group.group.clone());
+            if group.members > 0 || max_lag_seconds.is_some() {
+                self.problems.push(lagging(group));
+            } else {
+                stopped.push(group);
+            }
+        }
+        self.notices.extend(stopped_consumers(&stopped));
+        self.notices.extend(reports.iter().filter_map(|(id, report)| left_out(*id, report)));
+        if max_lag_seconds.is_some() {
+            self.notices.extend(unknown_lag(reports));
+        }
+    }
+}
+
+/// A lower bound, which is 0 if the age is unknown.
+fn seconds_behind(group: &GroupReport) -> i64 {
+    group.lag_ms.map_or(0, |lag_ms| lag_ms / 1000)
+}
+
+fn stuck_rebalance(members: &[AwaitedMember]) -> Problem {
+    let group = &members[0].group;
+    let names: Examples = members.iter().map(|member| member.description.clone()).collect();
+    problem(
+        format!("group {} is stuck in a rebalance", quote(group)),
+        format!("it has waited {} s for member {names}", members[0].waited_ms / 1000),
+        format!(
+            "check that this client is polling; `ottla group describe {} --members`",
+            shell_word(group, "GROUP")
+        ),
+    )
+}
+
+fn lagging(group: &GroupReport) -> Problem {
+    let records = group.lag.map_or_else(String::new, |records| format!("{records} records and "));
+    problem(
+        format!("group {} is lagging", quote(&group.group)),
+        format!("{records}{} s behind, with {}", seconds_behind(group), count(group.members, "member")),
+        format!("`ottla group describe {}`", shell_word(&group.group, "GROUP")),
+    )
+}
+
+fn stopped_consumers(groups: &[&GroupReport]) -> Option<Problem> {
+    let furthest = groups.iter().max_by_key(|group| group.lag_ms)?;
+    let names: Examples = groups.iter().map(|group| quote(&group.group)).collect();
+    let verb = if groups.len() == 1 { "is" } else { "are" };
+    Some(problem(
+        format!("{} without members {verb} lagging", count(groups.len(), "group")),
+        format!("{names}, by up to {} s", seconds_behind(furthest)),
+        format!(
+            "start the consumers, or remove an abandoned group with `ottla group delete`; `ottla group describe {}`",
+            shell_word(&furthest.group, "GROUP")
+        ),
+    ))
+}
+
+fn left_out(broker: i32, report: &BrokerReport) -> Option<Problem> {
+    (report.groups_left_out > 0).then(|| {
+        problem(
+            format!("broker {broker} does not measure the lag of all groups"),
+            format!("its limits leave out {}", count(report.groups_left_out, "group")),
+            "delete abandoned groups, or raise ottla.metrics.groups.max and ottla.metrics.group.partitions.max",
+        )
+    })
+}
+
+fn unknown_lag(reports: &BTreeMap<i32, BrokerReport>) -> Option<Problem> {
+    let groups = || reports.values().flat_map(|report| &report.groups_with_unknown_lag);
+    let first = groups().next()?;
+    let names: Examples = groups().map(|group| quote(group)).collect();
+    Some(problem(
+        format!("the lag of {} is unknown", count(groups().count(), "group")),
+        format!("a partition has no committed offset or no leader for {names}"),
+        format!("`ottla group describe {}`", shell_word(first, "GROUP")),
+    ))
+}

@@ -1,0 +1,79 @@
+//! Reads the lag of one consumer group, as [`PartitionLag`] defines it.
+
+use ottla_client::activity::{GroupProgress, Query};
+use ottla_client::{Admin, ClientError, GroupDescription, Isolation, OffsetSpec};
+use ottla_core::diagnostics::Remainder;
+use ottla_types::{ErrorCode, TopicPartition};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub use ottla_core::diagnostics::{PartitionLag, TotalLag};
+
+/// A partition that a group reads, or in which it has an offset.
+#[derive(Debug)]
+pub struct PartitionProgress {
+    pub at: TopicPartition,
+    pub committed: Option<i64>,
+    /// The high watermark, or why it is unknown.
+    pub end: Result<i64, ErrorCode>,
+    pub lag: PartitionLag,
+    /// The client id of the member to which it is assigned.
+    pub member: Option<String>,
+    /// The group is running, and no longer subscribes to the topic.
+    pub is_left: bool,
+}
+
+/// The lag in the topics that exist and that the group has not left.
+pub fn total<'a>(partitions: impl IntoIterator<Item = &'a PartitionProgress>) -> TotalLag {
+    let is_read =
+        |row: &&PartitionProgress| !row.is_left && row.end != Err(ErrorCode::UnknownTopicOrPartition);
+    TotalLag::of(partitions.into_iter().filter(is_read).map(|row| row.lag))
+}
+
+/// Lists the group's partitions. Assignments count only in the topics that are `visible`.
+pub async fn partitions(
+    admin: &Admin,
+    group: &GroupDescription,
+    visible: impl Fn(&str) -> bool,
+) -> Result<Vec<PartitionProgress>, ClientError> {
+    let committed = admin.group_offsets(&group.id).await?;
+    let progress = progress(admin, group).await;
+    let mut readers = BTreeMap::new();
+    for member in &group.members {
+        let assigned = member.assignment.iter().filter(|at| visible(&at.topic));
+        readers.extend(assigned.map(|at| (at, &member.client_id)));
+    }
+    let mut all: BTreeSet<TopicPartition> =
+        committed.keys().chain(readers.keys().copied()).cloned().collect();
+    all.extend(progress.uncommitted.iter().map(|(topic, partition)| TopicPartition::new(topic, *partition)));
+    let topics: BTreeSet<String> = all.iter().map(|at| at.topic.clone()).collect();
+    admin.client().refresh(Some(&Vec::from_iter(topics))).await?;
+    let ends = admin.offsets_of(&Vec::from_iter(all), OffsetSpec::Latest, Isolation::ReadUncommitted).await;
+    let finished: BTreeMap<TopicPartition, i64> = progress
+        .finished
+        .iter()
+        .map(|(topic, partition, end)| (TopicPartition::new(topic, *partition), *end))
+        .collect();
+    let rows = ends.into_iter().map(|(at, end)| {
+        let committed = committed.get(&at).map(|committed| committed.offset);
+        let remainder = end.ok().map(|high_watermark| {
+            let is_finished = finished.get(&at).is_some_and(|searched_to| *searched_to >= high_watermark);
+            Remainder { high_watermark, is_finished, time_ms: None }
+        });
+        PartitionProgress {
+            lag: PartitionLag::of(committed, remainder, crate::time::now_ms()),
+            member: readers.get(&at).map(ToString::to_string),
+            is_left: progress.left_topics.contains(&at.topic),
+            at,
+            committed,
+            end,
+        }
+    });
+    Ok(rows.collect())
+}
+
+/// Kafka and older versions do not know the query. Without an answer, the lag is the plain subtraction in all
+/// topics, which is never too low.
+async fn progress(admin: &Admin, group: &GroupDescription) -> GroupProgress {
+    let answer = admin.activity(group.coordinator, Query::Progress { group: group.id.clone() }).await;
+    answer.map(|activity| activity.progress).unwrap_or_default()
+}

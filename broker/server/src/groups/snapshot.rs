@@ -1,0 +1,183 @@
+//! Samples the groups that this broker coordinates, within the limits on series.
+//!
+//! At most `ottla.metrics.groups.max` groups, with `ottla.metrics.group.partitions.max` partitions in total, are
+//! sampled, in the order of their [`Importance`]. The rest are only counted.
+
+use super::GroupCoordinator;
+use super::lag::{LagMeter, NO_OFFSET};
+use super::positions::{Position, positions};
+use crate::config::BrokerConfig;
+use ottla_core::diagnostics::{PartitionLag, Remainder, TotalLag};
+use ottla_core::group::coordinator::{GroupSummary, GroupType, Stats};
+use ottla_core::metadata::Image;
+use ottla_types::{Offset, TimestampMs};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The state of all local groups at one scrape.
+#[derive(Debug, Default)]
+pub(super) struct Snapshot {
+    pub totals: Stats,
+    pub groups: BTreeMap<Arc<str>, GroupSample>,
+    /// Groups whose series, or whose lag series, were omitted because of the limits.
+    pub omitted: usize,
+}
+
+#[derive(Debug)]
+pub(super) struct GroupSample {
+    pub group_type: GroupType,
+    pub state: &'static str,
+    pub members: usize,
+    /// Sorted by topic and partition; `None` if the partition limit was reached.
+    pub partitions: Option<Vec<PartitionSample>>,
+}
+
+#[derive(Debug)]
+pub(super) struct PartitionSample {
+    pub position: Position,
+    pub lag: PartitionLag,
+    /// The high watermark at the first sample that found records but no commit.
+    uncommitted_since: Option<Offset>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Importance {
+    Running,
+    Stopped,
+    /// A group of Kafka's console consumer, which has a new id for each run and raises no alert.
+    Temporary,
+}
+
+impl Importance {
+    const DESCENDING: [Self; 3] = [Self::Running, Self::Stopped, Self::Temporary];
+
+    fn of(group: &GroupSummary<'_>) -> Self {
+        if group.group_id.starts_with("console-consumer-") {
+            Self::Temporary
+        } else if group.members > 0 {
+            Self::Running
+        } else {
+            Self::Stopped
+        }
+    }
+}
+
+impl GroupSample {
+    /// The lag in the topics that the group has not left.
+    pub fn lag(&self) -> TotalLag {
+        let read = self.partitions.iter().flatten().filter(|sample| !sample.position.is_left);
+        TotalLag::of(read.map(|sample| sample.lag))
+    }
+
+    fn partition(&self, position: &Position) -> Option<&PartitionSample> {
+        let partitions = self.partitions.as_ref()?;
+        let wanted = (&position.topic, position.at);
+        let found =
+            partitions.binary_search_by(|other| (&other.position.topic, other.position.at).cmp(&wanted));
+        partitions.get(found.ok()?)
+    }
+
+    /// A consumer that stores its positions elsewhere never commits, and is not behind for that reason.
+    fn has_commits(&self) -> bool {
+        self.partitions.iter().flatten().any(|sample| sample.position.committed.is_some())
+    }
+}
+
+impl PartitionSample {
+    /// The offset from which the lag is measured.
+    fn offset(&self) -> Offset {
+        self.position.committed.or(self.uncommitted_since).unwrap_or(NO_OFFSET)
+    }
+
+    fn record(&mut self, remainder: Remainder, now: TimestampMs) {
+        self.lag = match self.uncommitted_since {
+            Some(offset) => PartitionLag::since(offset, Some(remainder), now),
+            None => PartitionLag::of(self.position.committed, Some(remainder), now),
+        };
+        if self.lag == PartitionLag::Uncommitted {
+            self.uncommitted_since = Some(remainder.high_watermark);
+        }
+    }
+}
+
+impl Snapshot {
+    /// Lists the groups and their positions. Their lag is unknown until [`Self::measure`].
+    pub async fn collect(coordinator: &GroupCoordinator, image: &Image, config: &BrokerConfig) -> Self {
+        let mut snapshot = Self::default();
+        snapshot.totals.counters = *coordinator.retired.lock();
+        let has_lease = coordinator.has_lease();
+        // A shard that cannot be inspected was just unloaded, and is reported by its new coordinator.
+        for shard in coordinator.shards() {
+            match shard.inspect(ottla_core::group::Shard::stats).await {
+                Ok(stats) if has_lease => snapshot.totals.add(&stats),
+                Ok(stats) => snapshot.totals.counters.add(&stats.counters),
+                Err(_) => {}
+            }
+        }
+        let mut remaining = config.metrics_group_partitions_max;
+        for importance in Importance::DESCENDING {
+            for shard in coordinator.leased_shards() {
+                let sampled = shard.inspect(|machine| {
+                    for group in machine.observe().filter(|group| Importance::of(group) == importance) {
+                        snapshot.add(image, &group, config.metrics_groups_max, &mut remaining);
+                    }
+                });
+                _ = sampled.await;
+            }
+        }
+        snapshot
+    }
+
+    fn add(&mut self, image: &Image, group: &GroupSummary<'_>, groups_max: usize, remaining: &mut usize) {
+        // The last member may have left since the running groups were sampled.
+        if self.groups.contains_key(group.group_id) {
+            return;
+        }
+        if self.groups.len() >= groups_max {
+            self.omitted += 1;
+            return;
+        }
+        let positions = positions(image, group);
+        let mut partitions = None;
+        if positions.len() <= *remaining {
+            *remaining -= positions.len();
+            let sample = |position| PartitionSample {
+                position,
+                lag: PartitionLag::Unanswered,
+                uncommitted_since: None,
+            };
+            partitions = Some(positions.into_iter().map(sample).collect());
+        } else {
+            self.omitted += 1;
+        }
+        let GroupSummary { group_type, state, members, .. } = *group;
+        self.groups.insert(group.group_id.clone(), GroupSample { group_type, state, members, partitions });
+    }
+
+    /// Asks the leaders. A partition without an answer keeps a lower bound from `previous`, taken `elapsed_ms` ago.
+    pub async fn measure(&mut self, meter: &LagMeter, previous: &Self, elapsed_ms: i64) {
+        for (id, group) in &mut self.groups {
+            let Some(earlier) = previous.groups.get(id) else { continue };
+            let has_commits = group.has_commits();
+            for sample in group.partitions.iter_mut().flatten() {
+                let Some(last) = earlier.partition(&sample.position) else { continue };
+                if has_commits && sample.position.committed.is_none() {
+                    sample.uncommitted_since = last.uncommitted_since;
+                }
+                let advanced = sample.offset().saturating_sub(last.offset());
+                if sample.offset() != NO_OFFSET && last.offset() != NO_OFFSET {
+                    sample.lag = last.lag.carried_forward(advanced, elapsed_ms);
+                }
+            }
+        }
+        let samples = self.groups.values().flat_map(|group| group.partitions.iter().flatten());
+        let probes = samples.map(|sample| (sample.position.at, sample.offset())).collect();
+        let remainders = meter.remainders(probes).await;
+        let now = meter.clock.wall_ms();
+        for sample in self.groups.values_mut().flat_map(|group| group.partitions.iter_mut().flatten()) {
+            if let Some(remainder) = remainders.get(&(sample.position.at, sample.offset())) {
+                sample.record(*remainder, now);
+            }
+        }
+    }
+}
