@@ -63,14 +63,19 @@ def controller_stat(title, description, metric, *colors):
     return stat(title, description, f"sum({metric}{{{OF}}} and ottla_active_controller == 1)", *colors)
 
 
+def isr_stat(title: str, description: str, metric: str, *colors: tuple[str, ...]) -> dict:
+    """A sum over the leaders. It has no value without a controller, because no ISR can change then."""
+    return stat(title, description, f"{gauge(metric)} and on () {gauge('ottla_active_controller')} > 0", *colors)
+
+
 CLUSTER = [
     ("Health", [
         stat("Active controllers", "Anything but 1 means that no leader can be elected.", gauge("ottla_active_controller"), ("red", "green", "red")),
         controller_stat("Active brokers", "Brokers that are registered and unfenced.", "ottla_active_brokers", ("red", "text")),
         controller_stat("Fenced brokers", "Brokers that are down or cut off from the controller.", "ottla_fenced_brokers"),
         controller_stat("Offline partitions", "Partitions without a leader can be neither written nor read.", "ottla_offline_partitions"),
-        stat("Under min ISR", "Partitions that refuse acks=all.", gauge("ottla_under_min_isr_partitions")),
-        stat("Under-replicated", "Partitions with a replica out of sync.", gauge("ottla_under_replicated_partitions"), ("green", "orange")),
+        isr_stat("Under min ISR", "Partitions whose leader refuses acks=all.", "ottla_under_min_isr_partitions"),
+        isr_stat("Under-replicated", "Partitions with a leader and a replica out of sync.", "ottla_under_replicated_partitions", ("green", "orange")),
     ]),
     ("Where to look", [
         graph("Fenced brokers by id", "none", "A broker is at 1 while it is fenced.", {"broker {{id}}": gauge("ottla_broker_fenced", "id", how="max")}),
@@ -105,7 +110,8 @@ CLUSTER = [
         graph("Leader elections", "short", "An unclean election may have lost acknowledged records.",
               {"all": events("ottla_leader_elections_total"), "unclean": events("ottla_unclean_leader_elections_total")}),
         graph("Leaders", "none", "Leaders should be spread evenly; `ottla cluster elect-leaders` restores the preferred ones.",
-              {BROKER: gauge("ottla_leader_partitions", "broker"), "not preferred": gauge("ottla_not_preferred_leader_partitions")}),
+              {BROKER: gauge("ottla_leader_partitions", "broker"),
+               "not preferred": f"sum(ottla_not_preferred_leader_partitions{{{OF}}} and ottla_active_controller == 1)"}),
         graph("Replicas", "none", "Replicas on each broker; `ottla cluster rebalance` evens them out.", {BROKER: gauge("ottla_replica_partitions", "broker")}),
         graph("Replication traffic", "Bps", "Bytes that each broker fetches as a follower.", {BROKER: rate("ottla_topic_replication_bytes_in_total")}),
     ]),
@@ -130,7 +136,7 @@ CLUSTER = [
 TOPIC = ', topic=~"$topic"'
 TOPICS = [
     ("Health and size", [
-        graph("Unhealthy partitions", "none", "This panel is empty while every replica is in sync.",
+        graph("Unhealthy partitions", "none", "This panel is empty while every replica is in sync, and without a controller.",
               {"{{topic}} {{state}}": top(gauge("ottla_topic_unhealthy_partitions", "topic, state", TOPIC))}),
         graph("Failed produce requests", "ops", "The leader's log names the client and the reason.",
               {"{{topic}}": top(rate("ottla_topic_failed_produce_requests_total", "topic", TOPIC))}),
@@ -154,6 +160,8 @@ GROUPS = [
               {"{{group}}: {{topic}}": top(gauge("ottla_group_topic_lag", "group, topic", GROUP, "max"))}),
         graph("Lag by partition", "short", "One line far above the others points to a stuck member or a hot key.",
               {"{{group}}: {{topic}}-{{partition}}": top(gauge("ottla_group_partition_lag", "group, topic, partition", GROUP, "max"))}),
+        graph("Partitions with unknown lag", "none", "They have records but no commit, or their leader does not answer.",
+              {"{{group}}": top(gauge("ottla_group_lag_unknown_partitions", "group", GROUP, "max"))}),
     ]),
     ("Membership", [
         graph("Members", "none", "A group at zero has no running consumer.", {"{{group}}": top(gauge("ottla_group_members", "group", GROUP, "max"))}),

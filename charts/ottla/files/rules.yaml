@@ -34,7 +34,7 @@ groups:
             {{ $value }} partitions of cluster {{ $labels.cluster }} refuse acks=all
             {{- range printf "topk(3, ottla_topic_unhealthy_partitions{namespace=%q, cluster=%q, state=%q})"
             $labels.namespace $labels.cluster "under_min_isr" | query }}; topic {{ .Labels.topic }}{{ end }}
-          description: The ISR is smaller than min.insync.replicas. Consumers can still read.
+          description: The ISR is smaller than min.insync.replicas. Consumers can read only the records that are already committed.
       - alert: OttlaPartitionsUnderReplicated
         # During a long rolling restart some broker is always out of sync, but not the same one.
         expr: >-
@@ -84,7 +84,18 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaconsumerlag
-          summary: 'Group {{ $labels.group }} of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind'
+          summary: >-
+            Group {{ $labels.group }} of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind
+            {{- range printf "topk(3, max by (topic) (ottla_group_topic_lag_seconds{namespace=%q, cluster=%q, group=%q}) > 600)"
+            $labels.namespace $labels.cluster $labels.group | query }}; topic {{ .Labels.topic }}{{ end }}
+      - alert: OttlaGroupsLeftOut
+        expr: ottla_groups_left_out > 0 or ottla_share_groups_left_out > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlagroupsleftout
+          summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} does not report the lag of all its groups'
+          description: A limit on series is reached, so the omitted groups raise no alert if they fall behind.
       - alert: OttlaRebalanceStuck
         expr: max by (namespace, cluster, group) (ottla_group_state{state=~"PreparingRebalance|CompletingRebalance|Reconciling"})
         for: 10m
@@ -227,7 +238,9 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlanocontroller
           summary: 'Cluster {{ $labels.cluster }} has {{ $value }} active controllers'
-          description: Leader elections and metadata changes need a controller. Existing leaders keep serving clients.
+          description: >-
+            Without a controller, no leader is elected, groups and transactions stop, and partitions with more than
+            one in-sync replica refuse writes.
       - alert: OttlaZoneLossNotTolerated
         # The other causes pass with a restart, or follow from the size of the cluster or from a user's settings.
         expr: max by (namespace, cluster, cause) (ottla_failure_domain_at_risk{kind="zone", cause=~"voters|displaced|assignment"}) > 0
@@ -283,6 +296,14 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlacleanuppaused
           summary: 'Retention and compaction of cluster {{ $labels.cluster }} are paused'
+      - alert: OttlaCompactionFailed
+        expr: ottla_cleaner_uncleanable_partitions > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlacompactionfailed
+          summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has given up compacting {{ $value }} partitions'
+          description: These logs keep growing, and keep the values that were replaced or deleted.
       - alert: OttlaDiskFull
         expr: ottla_data_dir_full > 0
         labels: {severity: critical}

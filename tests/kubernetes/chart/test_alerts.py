@@ -117,6 +117,7 @@ HEALTHY = {
     series("ottla_records_set_aside_total", broker=1): 0,
     series("ottla_cleanup_paused", broker=1): 0,
     OFFLINE: 0,
+    **{series(f"ottla_{name}", broker=1): 0 for name in ("groups_left_out", "share_groups_left_out", "cleaner_uncleanable_partitions")},
     series("ottla_data_dir_full", broker=1, dir="/d"): 0,
     series("ottla_request_memory_available_bytes", broker=1): lambda minute: minute % 3,
     series("process_open_fds", broker=1): 100,
@@ -162,6 +163,14 @@ INCIDENTS = [
        "Broker 1 of cluster prod has set committed records aside") for minutes, value in ((1, 4), (91, lambda minute: minute > 90))),
     ("CleanupPaused", 15, {series("ottla_cleanup_paused", broker=1): 1}, {}, "Retention and compaction of cluster prod are paused"),
     ("ConsumerLag", 5, {series("ottla_group_lag_seconds", group="billing"): 900}, {"group": "billing"}, "Group billing of cluster prod is 15m 0s behind"),
+    ("ConsumerLag", 5, {series("ottla_group_lag_seconds", group="billing"): 900,
+                        series("ottla_group_topic_lag_seconds", group="billing", topic="orders"): 900,
+                        series("ottla_group_topic_lag_seconds", group="billing", topic="refunds"): 2},
+     {"group": "billing"}, "Group billing of cluster prod is 15m 0s behind; topic orders"),
+    *(("GroupsLeftOut", 5, {series(name, broker=1): 3}, {"broker": "1"}, "Broker 1 of cluster prod does not report the lag of all its groups")
+      for name in ("ottla_groups_left_out", "ottla_share_groups_left_out")),
+    ("CompactionFailed", 5, {series("ottla_cleaner_uncleanable_partitions", broker=1): 2}, {"broker": "1"},
+     "Broker 1 of cluster prod has given up compacting 2 partitions"),
     ("RebalanceStuck", 10, {series("ottla_group_state", group="billing", state="PreparingRebalance"): 1}, {"group": "billing"},
      "Group billing of cluster prod does not finish rebalancing"),
     *(("QueueStalled", 16, {BACKLOG: value}, QUEUE, "Share group workers of cluster prod does not reduce its backlog in jobs")
