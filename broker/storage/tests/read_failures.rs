@@ -13,7 +13,7 @@ const NOW: i64 = 1_000;
 const EPOCH: LeaderEpoch = LeaderEpoch(3);
 const RECORDS: i32 = 30;
 const PRODUCER: i64 = 7;
-/// Its only batch is in the first segment.
+/// A producer whose only batch is in the first segment.
 const FORMER_PRODUCER: i64 = 8;
 const TOPICS: [(&str, u128); 2] = [("kept", 1), ("lost", 2)];
 const METADATA_ENTRIES: u64 = 5;

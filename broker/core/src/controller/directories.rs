@@ -113,7 +113,7 @@ impl Controller {
             None => partition.leader.is_none(),
         };
         if is_leaderless && is_uncreated {
-            // Its broker tries again, which it could not do for a lost log without a leader.
+            // The broker tries again, which it could not do for a lost log without a leader.
             return;
         }
         let change = if is_leaderless { lose(None) } else { forgotten };
