@@ -2,9 +2,11 @@
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table, note};
+use anyhow::Context;
 use clap::Args;
 use ottla_admin::lag::{self, PartitionLag, PartitionProgress, TotalLag};
-use ottla_client::{AwaitedMember, GroupDescription};
+use ottla_client::{AwaitedMember, GroupDescription, Isolation, OffsetSpec};
+use ottla_types::ErrorCode;
 use serde_json::json;
 use std::collections::BTreeSet;
 
@@ -31,14 +33,23 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
     if group.kind == "share" {
         return super::share::describe(&admin, &group, &args.output).await;
     }
-    let rows = lag::partitions(&admin, &group, |_| true).await?;
-    let total = lag::total(&rows);
-    for row in &rows {
-        if let Err(error) = row.end {
-            note!("warning: the end offset of {} is unknown: {error}", row.at);
-        }
+    let mut rows = lag::partitions(&admin, &group, |_| true).await?;
+    let has_failed =
+        |row: &&PartitionProgress| row.end.is_err_and(|code| code != ErrorCode::UnknownTopicOrPartition);
+    let failed: Vec<_> = rows.iter().filter(has_failed).map(|row| row.at.clone()).collect();
+    // This lookup waits for new leaders. If one stays away, the other partitions are still shown.
+    let awaited = admin.offsets(&failed, OffsetSpec::Latest, Isolation::ReadUncommitted).await;
+    if !failed.is_empty() {
+        rows = lag::partitions(&admin, &group, |_| true).await?;
     }
-    if args.output.is_json() {
+    print(&group, &rows, &args.output)?;
+    awaited.context("the lag of some partitions is unknown")?;
+    Ok(())
+}
+
+fn print(group: &GroupDescription, rows: &[PartitionProgress], format: &OutputArgs) -> anyhow::Result<()> {
+    let total = lag::total(rows);
+    if format.is_json() {
         let partitions = rows.iter().map(|row| {
             json!({"topic": row.at.topic, "partition": row.at.partition, "committed_offset": row.committed,
                 "end_offset": row.end.ok(), "lag": row.lag.records(), "member": row.member})
@@ -48,17 +59,17 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
             "assignor": group.assignor, "coordinator": group.coordinator, "members": group.members.len(),
             "lag": total.records, "unknown_partitions": total.unknown_partitions, "partitions": partitions}))?);
     }
-    heading(&group)?;
+    heading(group)?;
     output::line(&format!("Lag          {}", describe_total(total)))?;
     output::line("")?;
     let mut table = Table::new(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"]);
-    for row in &rows {
+    for row in rows {
         let [committed, end, lag] = [row.committed, row.end.ok(), row.lag.records()].map(output::or_dash);
         let member = output::or_dash(row.member.as_ref());
         table.row(vec![row.at.topic.clone(), row.at.partition.to_string(), committed, end, lag, member]);
     }
     table.print()?;
-    explain_total(&rows);
+    explain_total(rows);
     Ok(())
 }
 
