@@ -11,6 +11,7 @@ use ottla_client::{
     Admin, BrokerReport, BrokerStatus, ClientError, ClusterStatus, LateTransaction, MetadataState,
     ProducerState, SLOW_FOLLOWER_MS,
 };
+use ottla_types::ErrorCode;
 use ottla_types::settings::CLEANUP_PAUSED;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -60,7 +61,7 @@ pub async fn findings(admin: Result<Admin, ClientError>, max_lag_seconds: Option
 }
 
 fn failed_check(error: &ClientError) -> Problem {
-    if error.code() == Some(ottla_types::ErrorCode::ClusterAuthorizationFailed) {
+    if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) {
         let next = "repeat the check as a user with the permission Describe on the cluster";
         return problem("the cluster cannot be checked", error.to_string(), next);
     }
@@ -106,8 +107,15 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
     problems.extend(reports.iter().flat_map(|(id, report)| unserved(*id, report, &status)));
     problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));
     problems.extend(reports.values().flat_map(|report| &report.late_transactions).map(late_transaction));
-    // An older broker does not know the request.
-    problems.extend(admin.mirrors().await.iter().flatten().filter_map(stuck_mirror));
+    match admin.mirrors().await {
+        Ok(mirrors) => problems.extend(mirrors.iter().filter_map(stuck_mirror)),
+        // An older broker does not know the request.
+        Err(error)
+            if matches!(error.code(), Some(ErrorCode::InvalidRequest | ErrorCode::UnsupportedVersion)) => {}
+        Err(error) => {
+            unchecked.push(problem("the mirrors cannot be checked", error.to_string(), "`ottla mirror list`"))
+        }
+    }
     // The comparison needs every coordinator, so it would only wait for what is already reported.
     if status.partitions.offline == 0
         && reports.len() == status.brokers.iter().filter(|it| !it.fenced).count()
