@@ -125,7 +125,7 @@ fn a_replica_on_a_replaced_disk_is_not_eligible_any_more() {
     assert_eq!(state(&controller, key), (1, vec![1, 3], vec![2]));
     // The leader must forget that the replica was at the end of the log, and cannot add it again.
     let before = partition(&controller, key).clone();
-    assert_eq!(before.leader_epoch, LeaderEpoch(1));
+    assert_eq!(before.leader_epoch, ottla_types::LeaderEpoch(1));
     let change = IsrChange {
         partition: 0,
         leader_epoch: before.leader_epoch,
