@@ -48,8 +48,8 @@ pub struct ReplicaState {
     pub unclean_epoch: Option<LeaderEpoch>,
     /// The last such epoch after which this log was in sync or empty, and so had no records of its own.
     pub agreed_epoch: LeaderEpoch,
-    /// The directory of this replica while the metadata lists it in the ISR.
-    pub in_sync_at: Option<DirectoryId>,
+    /// The metadata lists this replica in the ISR.
+    pub is_in_sync: bool,
     /// Present while only a mirror may write to the partition.
     pub mirrored: Option<ottla_core::metadata::Mirrored>,
     /// The records below this offset were written at a mirror's source, whose coordinators end their transactions.
@@ -97,16 +97,15 @@ pub enum ReplicaLocation {
     /// The log cannot be created at present.
     Uncreated,
     /// The log of a follower is intact, but its directory has no space for the records that it has fetched.
-    Stalled(DirectoryId),
+    Stalled,
 }
 
 impl ReplicaLocation {
     pub fn directory(self) -> DirectoryId {
         match self {
-            Self::Placed(directory)
-            | Self::Found(directory)
-            | Self::MovedIn(directory)
-            | Self::Stalled(directory) => directory,
+            Self::Placed(directory) | Self::Found(directory) | Self::MovedIn(directory) => directory,
+            // An older controller refuses this id, and so changes nothing.
+            Self::Stalled => DirectoryId::ZERO,
             Self::Lost | Self::Uncreated => LOST_DIRECTORY,
         }
     }
@@ -171,7 +170,7 @@ impl Partition {
             role,
             replicated: Replicated { partition_epoch: -1, offset: 0 },
             unclean_epoch: None,
-            in_sync_at: None,
+            is_in_sync: false,
             agreed_epoch: LeaderEpoch(0),
             mirrored: None,
             copied_end_offset: 0,

@@ -68,6 +68,9 @@ impl ReplicaReporter {
     ) {
         let mut received = Vec::new();
         while let count @ 1.. = locations.recv_many(&mut received, MAX_PARTITIONS).await {
+            // The last report of a replica counts. A stall must not replace a change of its directory, and is
+            // reported again at the next fetch.
+            received.sort_by_key(|(_, location)| *location != ReplicaLocation::Stalled);
             let batch: BTreeMap<_, _> = received.drain(..).collect();
             while (self.broker_epoch)().is_none() {
                 tokio::time::sleep(RETRY_BACKOFF / 10).await;
@@ -85,7 +88,7 @@ impl ReplicaReporter {
                     }),
                     moved_in: replicas_with(|it| matches!(it, ReplicaLocation::MovedIn(_))),
                     uncreated: replicas_with(|it| *it == ReplicaLocation::Uncreated),
-                    stalled: replicas_with(|it| matches!(it, ReplicaLocation::Stalled(_))),
+                    stalled: replicas_with(|it| *it == ReplicaLocation::Stalled),
                 });
                 match self.metadata.submit(request).await {
                     Ok(Reply::AssignReplicas(Ok(results))) => break self.warn_of_refusals(&results),

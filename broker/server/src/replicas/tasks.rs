@@ -85,8 +85,8 @@ impl Partition {
 
     /// Asks the controller to remove this follower from the ISR, so that writes need not wait for it to lag.
     pub fn report_stall(&self) {
-        if let Some(directory) = self.lock().in_sync_at {
-            self.outbox.report_location(self.id, ReplicaLocation::Stalled(directory));
+        if self.lock().is_in_sync {
+            self.outbox.report_location(self.id, ReplicaLocation::Stalled);
         }
     }
 

@@ -271,9 +271,9 @@ impl ReplicaApplier {
         let Some(mut guard) = self.lock_or_postpone(replica) else { return };
         probe!(ReplicaLog { id: replica.id, log: guard.log.as_ref().ok() });
         guard.unclean_epoch = Some(partition.unclean_epoch).filter(|epoch| epoch.0 > 0);
-        guard.in_sync_at = partition.isr.contains(&self.me).then(|| partition.directory(self.me));
+        guard.is_in_sync = partition.isr.contains(&self.me);
         let is_empty = || guard.log().is_ok_and(|log| log.log_end_offset() == log.log_start_offset());
-        if guard.agreed_epoch < partition.unclean_epoch && (guard.in_sync_at.is_some() || is_empty()) {
+        if guard.agreed_epoch < partition.unclean_epoch && (guard.is_in_sync || is_empty()) {
             guard.agreed_epoch = partition.unclean_epoch;
         }
         if !self.apply_mirror(image, replica, &mut guard) {

@@ -27,7 +27,10 @@ impl ReplicaApplier {
                     self.delete_log(&partition, topic_id);
                 }
                 LogDisposition::Stray => {
-                    tracing::warn!(%partition, %topic_id, "found a log that is unknown to the cluster metadata, or may have records that no replica has");
+                    tracing::warn!(
+                        %partition, %topic_id,
+                        "found a log that is unknown to the cluster metadata, or may have records that no replica has"
+                    );
                     if let Err(error) = self.dirs.forget_replica(&partition, topic_id) {
                         tracing::error!(%partition, %error, "cannot rename a stray log");
                     }
