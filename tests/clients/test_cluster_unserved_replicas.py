@@ -190,6 +190,14 @@ def test_root_recovers_as_the_owner_of_the_files(with_stray_log, tmp_path):
     recovery.expect(broker.restart(), "t", ["only copy"])
 
 
+def test_a_directory_that_only_root_may_read_is_left_alone(with_stray_log):
+    broker, _ = with_stray_log
+    foreign = broker.data_dirs[0] / "backup-2026"
+    foreign.mkdir(mode=0o700)
+    assert "ignoring a directory" in broker.restart().output(200)
+    assert (problems(broker), foreign.exists()) == ([], True)
+
+
 @pytest.mark.parametrize("fault", ["Permission denied", "is damaged"])
 def test_a_note_of_a_recovery_that_cannot_be_read_stops_the_start(with_stray_log, fault):
     broker, stray = with_stray_log

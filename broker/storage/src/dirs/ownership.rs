@@ -14,15 +14,22 @@ use std::path::{Path, PathBuf};
 const MAX_PLAUSIBLE_PARTITION: i32 = 199_999;
 
 impl LogDirs {
-    /// Must be called after the replica journal has been read. A directory that cannot be examined counts as a
-    /// log, so that its replica stays offline instead of starting empty.
+    /// Must be called after the replica journal has been read.
     pub(super) fn is_own_log(&self, dir: &Dir, path: &Path, partition: &TopicPartition) -> bool {
         if self.journal.lock().has_named(partition) || dir.log_dir.recovery_point(partition).is_some() {
             return true;
         }
-        let Ok(topic_id) = Log::read_topic_id(&*self.disk, path) else { return is_plausible(partition) };
+        // The directory of another user is left alone, and no log can be created in its place. After any other
+        // error it counts as a log, so that its replica stays offline instead of starting empty.
+        self.has_content_of_own_log(path, partition).unwrap_or_else(|error| {
+            is_plausible(partition) && error.source.kind() != io::ErrorKind::PermissionDenied
+        })
+    }
+
+    fn has_content_of_own_log(&self, path: &Path, partition: &TopicPartition) -> Result<bool, DiskError> {
+        let topic_id = Log::read_topic_id(&*self.disk, path)?;
         let is_copy = topic_id.is_some_and(|id| self.journal.lock().note_copy(id, &partition.topic));
-        !is_copy && looks_like_log(&*self.disk, path, partition).unwrap_or(true)
+        Ok(!is_copy && looks_like_log(&*self.disk, path, partition)?)
     }
 }
 
