@@ -388,19 +388,15 @@ def test_feature_levels_gate_the_registration_of_older_and_newer_brokers(cluster
     assert sorted(status(cluster)["brokers"]) == [1, 2, 3, 8]
 
 
-def test_inter_broker_apis_are_served_only_on_the_inter_broker_listener(start_broker):
-    item = start_broker(
-        {**secure_suite.listener_settings("PLAINTEXT", "INNER"), "inter.broker.listener.name": "INNER"},
-        launch_only=True,
-    )
-    item.kill()
+def test_inter_broker_apis_are_served_only_on_the_inter_broker_listener():
+    item = flavour()({**secure_suite.listener_settings("PLAINTEXT", "INNER"), "inter.broker.listener.name": "INNER"})
     inner = f"INNER://127.0.0.1:{item.ports[2]}"
     item.settings["listeners"] = f"PLAINTEXT://{item.bootstrap},{inner}"
     item.settings["advertised.listeners"] = item.settings["listeners"]
-    item.restart()
-    with pytest.raises(ConnectionError):
-        ask_as_broker(item.bootstrap, "QuorumStatus", "any")
-    assert "said" in ask_as_broker(f"127.0.0.1:{item.ports[2]}", "QuorumStatus", "any")
+    with item:
+        with pytest.raises(ConnectionError):
+            ask_as_broker(item.bootstrap, "QuorumStatus", "any")
+        assert "said" in ask_as_broker(f"127.0.0.1:{item.ports[2]}", "QuorumStatus", "any")
 
 
 class Pods:
