@@ -8,10 +8,10 @@ use crate::rpc::Peers;
 use crate::rpc::handshake;
 use crate::rpc::wire::Handshake;
 use ottla_protocol::cluster_admin::MetadataState;
+use ottla_runtime::TcpStream;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
