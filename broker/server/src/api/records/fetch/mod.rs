@@ -300,6 +300,10 @@ fn current_leader(
     if !is_about_leadership || context.version < LEADER_HINTS_FROM {
         return None;
     }
+    // The hint would name this broker again, and librdkafka would follow it instead of asking for metadata.
+    if context.broker.registration.isolation.is_isolated() {
+        return None;
+    }
     let topic_id = match &key.topic {
         TopicRef::Id(id) => *id,
         TopicRef::Name(name) => image.topic_id(name)?,

@@ -216,7 +216,10 @@ fn add_leader_hints(context: &Context, response: &mut ProduceResponse) {
     let mut leaders = Vec::new();
     for topic in &mut response.responses {
         for entry in &mut topic.partition_responses {
-            if entry.error_code != ErrorCode::NotLeaderOrFollower.code() {
+            // An isolated broker would name itself again.
+            if entry.error_code != ErrorCode::NotLeaderOrFollower.code()
+                || context.broker.registration.isolation.is_isolated()
+            {
                 continue;
             }
             let id = match image.topic_id(&topic.name) {
