@@ -18,6 +18,8 @@ use std::collections::BTreeMap;
 const PRODUCERS_KEPT: usize = 1_000;
 /// The default `delivery.timeout.ms`, after which a client no longer retries the batch.
 const KEPT_MS: i64 = 120_000;
+/// A rejection lasts this long after it was first found expired, because the clock may only have been stepped.
+const GRACE_MS: i64 = 5_000;
 /// The time for which the new leader of an empty log waits for first batches. Clients retry within a second.
 const FIRST_BATCH_WAIT_MS: i64 = 5_000;
 
@@ -28,6 +30,7 @@ struct Rejection {
     sequence: i32,
     code: ErrorCode,
     at: TimestampMs,
+    found_expired_at: Option<TimestampMs>,
 }
 
 #[derive(Debug, Default)]
@@ -54,8 +57,13 @@ impl RejectedBatches {
     /// Records that `batch` was rejected with the retriable error `code`.
     pub(crate) fn record(&mut self, batch: &BatchSummary, code: ErrorCode, now: TimestampMs) {
         let id = batch.producer_id;
-        let rejected =
-            Rejection { epoch: batch.producer_epoch, sequence: batch.base_sequence, code, at: now };
+        let rejected = Rejection {
+            epoch: batch.producer_epoch,
+            sequence: batch.base_sequence,
+            code,
+            at: now,
+            found_expired_at: None,
+        };
         match self.producers.get_mut(&id) {
             Some(known) if known.epoch > rejected.epoch => {}
             Some(known) if known.epoch == rejected.epoch && precedes(known.sequence, rejected.sequence) => {
@@ -78,8 +86,14 @@ impl RejectedBatches {
     }
 
     /// The error of the rejected batch that precedes `batch`, if any.
-    pub(crate) fn predecessor_error(&self, batch: &BatchSummary, now: TimestampMs) -> Option<ErrorCode> {
-        let rejected = self.producers.get(&batch.producer_id).filter(|rejected| is_fresh(rejected, now))?;
+    pub(crate) fn predecessor_error(&mut self, batch: &BatchSummary, now: TimestampMs) -> Option<ErrorCode> {
+        let rejected = self.producers.get_mut(&batch.producer_id)?;
+        if !is_fresh(rejected, now) {
+            let found_expired_at = *rejected.found_expired_at.get_or_insert(now);
+            if now.saturating_sub(found_expired_at).abs() >= GRACE_MS {
+                return None;
+            }
+        }
         let is_before =
             rejected.epoch == batch.producer_epoch && precedes(rejected.sequence, batch.base_sequence);
         is_before.then_some(rejected.code)
@@ -135,7 +149,7 @@ mod tests {
 
     #[test]
     fn only_later_batches_inherit_the_error() {
-        let rejected = rejected(4);
+        let mut rejected = rejected(4);
         assert_eq!(rejected.predecessor_error(&batch(0, 6, 2, 0), 1_001), Some(CODE));
         assert_eq!(rejected.predecessor_error(&batch(0, 4, 2, 0), 1_001), None);
         assert_eq!(rejected.predecessor_error(&batch(0, 2, 2, 0), 1_001), None);
@@ -189,14 +203,16 @@ mod tests {
 
     #[test]
     fn sequences_wrap() {
-        let rejected = rejected(i32::MAX - 1);
+        let mut rejected = rejected(i32::MAX - 1);
         assert_eq!(rejected.predecessor_error(&batch(0, 0, 2, 0), 1_001), Some(CODE));
     }
 
     #[test]
     fn rejections_expire_and_are_bounded_in_number() {
         let mut rejected = rejected(4);
-        assert_eq!(rejected.predecessor_error(&batch(0, 6, 2, 0), 1_000 + KEPT_MS), None);
+        // The first batch after the expiry may belong to the same burst, if the clock was stepped.
+        assert_eq!(rejected.predecessor_error(&batch(0, 6, 2, 0), 1_000 + KEPT_MS), Some(CODE));
+        assert_eq!(rejected.predecessor_error(&batch(0, 6, 2, 0), 1_000 + KEPT_MS + GRACE_MS), None);
         for id in 0..2_000 {
             let producer_id = ProducerId(100 + id);
             rejected.record(&BatchSummary { producer_id, ..batch(0, 4, 2, 0) }, CODE, 2_000 + id);
