@@ -2,9 +2,9 @@
 
 use super::exposition::Exposition;
 use ottla_core::diagnostics::{EventCounts, Lag, PartitionHealth};
-use ottla_types::BrokerId;
 use ottla_types::tolerance::Tolerance;
-use std::collections::BTreeMap;
+use ottla_types::{BrokerId, Offset};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -18,6 +18,12 @@ pub struct ClusterSample {
     pub events: EventCounts,
     /// The followers of the partitions that this broker leads.
     pub followers: BTreeMap<BrokerId, Lag>,
+    /// The brokers that have a replica outside its ISR, in any partition of the cluster.
+    pub out_of_sync: BTreeSet<BrokerId>,
+    /// For each broker to which this leader copies new replicas, the sum of their log end offsets.
+    pub copied_offsets: BTreeMap<BrokerId, Offset>,
+    /// The controller answers this broker's heartbeats, and has not fenced it.
+    pub has_controller_session: bool,
 }
 
 /// Counts over the whole cluster.
@@ -27,6 +33,8 @@ pub struct ControllerSample {
     pub active_brokers: usize,
     /// Whether each registered broker is fenced.
     pub is_fenced: BTreeMap<BrokerId, bool>,
+    /// The brokers that hold a restart permit.
+    pub restarting: BTreeSet<BrokerId>,
     /// The number of partitions that are not in sync, by state and topic.
     pub unhealthy: BTreeMap<(PartitionHealth, Arc<str>), usize>,
     /// Partitions that are not led by their preferred replica.
@@ -56,10 +64,17 @@ pub struct DirSample {
 pub(crate) fn write(sample: &ClusterSample, out: &mut Exposition) {
     out.family("ottla_active_controller", "gauge", "1 on the broker that is the active controller.");
     out.sample("ottla_active_controller", &[], u8::from(sample.controller.is_some()));
+    out.family(
+        "ottla_controller_session",
+        "gauge",
+        "1 while this broker is unfenced and reaches the controller.",
+    );
+    out.sample("ottla_controller_session", &[], u8::from(sample.has_controller_session));
     write_controller(sample.controller.as_ref().unwrap_or(&ControllerSample::default()), out);
     write_tolerance(sample.controller.as_ref().map(|controller| &controller.tolerance), out);
     write_events(sample.events, out);
-    write_followers(&sample.followers, out);
+    write_followers(sample, out);
+    write_moves(&sample.copied_offsets, out);
     write_dirs(&sample.dirs, out);
 }
 
@@ -84,6 +99,11 @@ fn write_controller(controller: &ControllerSample, out: &mut Exposition) {
     out.family("ottla_broker_fenced", "gauge", "1 if the broker with this id is fenced.");
     for (id, is_fenced) in &controller.is_fenced {
         out.sample("ottla_broker_fenced", &[("id", &id.to_string())], u8::from(*is_fenced));
+    }
+    out.family("ottla_broker_restarting", "gauge", "1 if the broker with this id holds a restart permit.");
+    for id in controller.is_fenced.keys() {
+        let is_restarting = controller.restarting.contains(id);
+        out.sample("ottla_broker_restarting", &[("id", &id.to_string())], u8::from(is_restarting));
     }
     out.family("ottla_topic_unhealthy_partitions", "gauge", "Partitions of the topic, by their worst state.");
     for ((health, topic), count) in &controller.unhealthy {
@@ -132,11 +152,15 @@ fn write_events(events: EventCounts, out: &mut Exposition) {
     }
 }
 
-fn write_followers(followers: &BTreeMap<BrokerId, Lag>, out: &mut Exposition) {
+/// A leader measures no lag for a follower that has not fetched from it, such as a dead one. So the lag of a follower
+/// that is out of sync is a positive lower bound, or absent.
+fn write_followers(sample: &ClusterSample, out: &mut Exposition) {
     let mut write = |name: &str, help: &str, value: fn(&Lag) -> f64| {
         out.family(name, "gauge", help);
-        for (id, lag) in followers {
-            out.sample(name, &[("follower", &id.to_string())], value(lag));
+        for (id, lag) in &sample.followers {
+            if value(lag) > 0.0 || !sample.out_of_sync.contains(id) {
+                out.sample(name, &[("follower", &id.to_string())], value(lag));
+            }
         }
     };
     write(
@@ -147,6 +171,18 @@ fn write_followers(followers: &BTreeMap<BrokerId, Lag>, out: &mut Exposition) {
     write("ottla_follower_lag_records", "Maximum offset lag of the follower behind this leader.", |lag| {
         lag.records as f64
     });
+}
+
+fn write_moves(copied_offsets: &BTreeMap<BrokerId, Offset>, out: &mut Exposition) {
+    let name = "ottla_move_copied_offsets";
+    out.family(
+        name,
+        "gauge",
+        "Sum of the end offsets of the new replicas that the follower copies from this leader.",
+    );
+    for (id, offsets) in copied_offsets {
+        out.sample(name, &[("follower", &id.to_string())], offsets);
+    }
 }
 
 fn write_dirs(dirs: &[DirSample], out: &mut Exposition) {
@@ -184,6 +220,24 @@ mod tests {
         assert!(counted.contains("\nottla_active_controller 1\n"));
         assert!(counted.contains("\nottla_offline_partitions 2\n"));
         assert!(text(&ClusterSample::default()).contains("\nottla_active_brokers 0\n"));
+    }
+
+    #[test]
+    fn a_follower_that_is_out_of_sync_has_no_lag_of_zero() {
+        let behind = Lag { records: 7, ..Lag::default() };
+        let text = text(&ClusterSample {
+            followers: [(BrokerId(1), Lag::default()), (BrokerId(2), Lag::default()), (BrokerId(3), behind)]
+                .into(),
+            out_of_sync: [BrokerId(2), BrokerId(3)].into(),
+            ..Default::default()
+        });
+        let lags: Vec<&str> = text.lines().filter(|line| line.starts_with("ottla_follower_lag")).collect();
+        let expected = [
+            "ottla_follower_lag_seconds{follower=\"1\"} 0",
+            "ottla_follower_lag_records{follower=\"1\"} 0",
+            "ottla_follower_lag_records{follower=\"3\"} 7",
+        ];
+        assert_eq!(lags, expected);
     }
 
     #[test]

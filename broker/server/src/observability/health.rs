@@ -11,10 +11,11 @@ use crate::observability::http::Health;
 use crate::replicas::Replicas;
 use crate::replicas::Role;
 use ottla_core::diagnostics::{PartitionHealth, Replication};
+use ottla_core::metadata::Image;
 use ottla_core::tolerance::{self, Layout};
 use ottla_storage::LogDirs;
-use ottla_types::TopicIdPartition;
-use std::collections::BTreeMap;
+use ottla_types::{BrokerId, Offset, TopicIdPartition};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A read-only view of the components whose state is exported.
@@ -131,8 +132,37 @@ impl BrokerHealth {
         });
         let controller = self.metadata.controller().is_local.then(|| self.controller_sample());
         let events = self.diagnostics.cluster.lock().counts();
-        let followers = self.diagnostics.followers.lock().current();
-        ClusterSample { controller, dirs: dirs.collect(), events, followers }
+        let mut sample =
+            ClusterSample { controller, dirs: dirs.collect(), events, ..ClusterSample::default() };
+        // A leader that is cut off would blame its healthy followers, which have turned to its successor.
+        if self.knows_isrs() {
+            let image = self.metadata.image();
+            sample.followers = self.diagnostics.followers.lock().current();
+            sample.out_of_sync = brokers_out_of_sync(&image);
+            sample.copied_offsets = self.copied_offsets(&image);
+            sample.has_controller_session = self.registration.is_active_in(&image);
+        }
+        sample
+    }
+
+    /// Sums, for each follower, the end offsets of the replicas that a move is adding and that are not in sync yet.
+    fn copied_offsets(&self, image: &Image) -> BTreeMap<BrokerId, Offset> {
+        let mut sums = BTreeMap::<BrokerId, Offset>::new();
+        for id in image.partitions_of(self.config.node_id) {
+            let Some(partition) = image.partition(id).filter(|partition| !partition.adding.is_empty()) else {
+                continue;
+            };
+            let Some(replica) = self.replicas.get(id) else { continue };
+            let Some(state) = replica.lock_unless_hung() else { continue };
+            let Role::Leader(leader) = &state.role else { continue };
+            for follower in leader.followers() {
+                if partition.adding.contains(&follower.broker) && !partition.isr.contains(&follower.broker) {
+                    let sum = sums.entry(follower.broker).or_default();
+                    *sum = sum.saturating_add(follower.log_end_offset.unwrap_or(0));
+                }
+            }
+        }
+        sums
     }
 
     fn controller_sample(&self) -> ControllerSample {
@@ -156,6 +186,7 @@ impl BrokerHealth {
             not_preferred_leaders: partitions().filter(|partition| !partition.has_preferred_leader()).count(),
             active_brokers: image.data_brokers().filter(|broker| broker.is_active()).count(),
             is_fenced: image.brokers().values().map(|other| (other.id, other.fenced)).collect(),
+            restarting: image.permits().keys().copied().collect(),
             voters: image.membership().voters.len(),
             topics: image.topics().len(),
             tolerance: tolerance::assess(&layout),
@@ -163,4 +194,12 @@ impl BrokerHealth {
             offline_partitions: partitions().filter(|partition| partition.leader.is_none()).count(),
         }
     }
+}
+
+fn brokers_out_of_sync(image: &Image) -> BTreeSet<BrokerId> {
+    let mut brokers = BTreeSet::new();
+    for partition in image.topics().values().flat_map(|topic| topic.partitions.iter()) {
+        brokers.extend(partition.replicas.iter().filter(|id| !partition.isr.contains(id)));
+    }
+    brokers
 }
