@@ -176,6 +176,7 @@ fn record_metrics(
     let drain = waits(OperationKind::ScaleDown);
     let bytes = drain.and_then(|step| step.remaining_bytes).unwrap_or(0);
     metrics.drain(cluster, drain.map_or(0, |step| step.remaining), bytes);
+    metrics.operation(cluster, step);
     metrics.cluster_ready(key, conditions::is_true(&status.conditions, "Ready"));
     metrics.cluster_problems(cluster, status, observed.cluster.spec.hibernate);
     let is_unsafe = status.partitions.is_some_and(|counts| counts.under_min_isr + counts.offline > 0);

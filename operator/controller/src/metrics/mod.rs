@@ -4,9 +4,9 @@ mod readiness;
 
 use crate::context::ReconcileError;
 use ottla_observability::ProcessCollector;
-use ottla_operator_core::cluster::ClusterStatus;
+use ottla_operator_core::cluster::{ClusterStatus, StepStatus};
 use ottla_operator_core::conditions;
-use ottla_operator_core::plan::WaitReason;
+use ottla_operator_core::plan::{OperationKind, WaitReason};
 use prometheus::{
     Encoder, GaugeVec, HistogramOpts, HistogramVec, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
     TextEncoder,
@@ -34,6 +34,7 @@ pub struct Metrics {
     roll_remaining: IntGaugeVec,
     drain_partitions: IntGaugeVec,
     drain_bytes: IntGaugeVec,
+    operation_remaining: IntGaugeVec,
     cluster_problem: IntGaugeVec,
     since_unsafe: GaugeVec,
     ready: Mutex<Counts>,
@@ -49,6 +50,9 @@ struct Counts {
 const CLUSTER_LABELS: [&str; 2] = ["namespace", "cluster"];
 /// The values of the label `problem`.
 const PROBLEMS: [&str; 4] = ["down", "not_ready", "stalled", "claim_deleted"];
+/// The values of the label `operation`: those that add or remove brokers, or move replicas.
+const OPERATIONS: [OperationKind; 4] =
+    [OperationKind::ScaleUp, OperationKind::Spread, OperationKind::ScaleDown, OperationKind::Rebalance];
 
 impl Metrics {
     /// Creates and registers all metrics.
@@ -110,6 +114,11 @@ impl Metrics {
                 "Bytes remaining on draining brokers.",
                 &CLUSTER_LABELS,
             )?,
+            operation_remaining: gauge(
+                "ottla_operator_operation_remaining",
+                "Brokers or partitions that this operation has left.",
+                &["namespace", "cluster", "operation"],
+            )?,
             since_unsafe: GaugeVec::new(
                 Opts::new(
                     "ottla_operator_seconds_since_isr_unsafe",
@@ -144,6 +153,7 @@ impl Metrics {
             &self.cluster_problem,
             &self.drain_partitions,
             &self.drain_bytes,
+            &self.operation_remaining,
         ] {
             registry.register(Box::new(gauge.clone()))?;
         }
@@ -193,6 +203,14 @@ impl Metrics {
     pub fn drain(&self, cluster: (&str, &str), partitions: i32, bytes: i64) {
         self.drain_partitions.with_label_values(&[cluster.0, cluster.1]).set(partitions.into());
         self.drain_bytes.with_label_values(&[cluster.0, cluster.1]).set(bytes);
+    }
+
+    /// Records the work that scaling or a rebalancing has left. An unfinished operation counts as at least 1.
+    pub fn operation(&self, cluster: (&str, &str), step: Option<&StepStatus>) {
+        for kind in OPERATIONS.map(OperationKind::as_str) {
+            let remaining = step.filter(|step| step.kind == kind).map_or(0, |step| step.remaining.max(1));
+            self.operation_remaining.with_label_values(&[cluster.0, cluster.1, kind]).set(remaining.into());
+        }
     }
 
     /// Records the time since a partition was last offline or below `min.insync.replicas`.
@@ -248,6 +266,9 @@ impl Metrics {
         for problem in PROBLEMS {
             let _ = self.cluster_problem.remove_label_values(&[namespace, name, problem]);
         }
+        for kind in OPERATIONS {
+            let _ = self.operation_remaining.remove_label_values(&[namespace, name, kind.as_str()]);
+        }
         let labels = [namespace, name];
         let _ = self.since_unsafe.remove_label_values(&labels);
         let _ = self.restarts.remove_label_values(&labels);
@@ -283,6 +304,20 @@ mod tests {
             )
         );
         assert!(!text.contains("Quorum"));
+        metrics.forget("a/b");
+        assert!(!metrics.text().contains(r#"cluster="b""#));
+    }
+
+    #[test]
+    fn an_operation_has_work_left_until_it_ends() {
+        let metrics = Metrics::new().unwrap();
+        let series = r#"ottla_operator_operation_remaining{cluster="b",namespace="a",operation="ScaleDown"}"#;
+        for (kind, remaining, expected) in [("ScaleDown", 7, 7), ("ScaleDown", 0, 1), ("Roll", 3, 0)] {
+            let step = serde_json::json!({"kind": kind, "remaining": remaining, "total": 7});
+            let step: StepStatus = serde_json::from_value(step).unwrap();
+            metrics.operation(("a", "b"), Some(&step));
+            assert!(metrics.text().contains(&format!("{series} {expected}\n")), "{kind} {remaining}");
+        }
         metrics.forget("a/b");
         assert!(!metrics.text().contains(r#"cluster="b""#));
     }

@@ -202,7 +202,9 @@ fn record_metrics(context: &Context, key: &str, resources: &[&Topic], plans: &[T
     let ready = plans.iter().filter(|plan| is_ready(plan)).count();
     // A standby mirrors its topics for ever, which must not raise an alert.
     let mirrored = plans.iter().filter(|plan| topics::is_mirrored(&plan.status)).count();
-    context.metrics.topics.set(key, ready, plans.len() - ready - mirrored);
+    // A move can take hours, and one that is stuck has an alert of its own.
+    let moving = plans.iter().filter(|plan| topics::is_moving(&plan.status)).count();
+    context.metrics.topics.set(key, ready, plans.len() - ready - mirrored - moving);
     let now = Timestamp::now();
     let elapsed = context.with_cache(key, |cache| {
         let mut elapsed: Vec<Duration> = Vec::new();

@@ -13,7 +13,7 @@ mod tests;
 
 pub use admission::check_name;
 pub use placement::declared_racks;
-pub use status::{Reason, failed, is_mirrored, is_up_to_date};
+pub use status::{Reason, failed, is_mirrored, is_moving, is_up_to_date};
 
 use crate::config::Properties;
 use crate::dependent::{self, Dependent};

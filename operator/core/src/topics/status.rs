@@ -115,6 +115,12 @@ pub fn is_mirrored(status: &TopicStatus) -> bool {
     conditions::find(&status.conditions, "Ready").is_some_and(|it| it.reason == Reason::Mirrored.as_str())
 }
 
+/// True if the Topic waits only for reassignments, as it does during a drain or a rebalancing.
+#[must_use]
+pub fn is_moving(status: &TopicStatus) -> bool {
+    conditions::find(&status.conditions, "Ready").is_some_and(|it| it.reason == Reason::Moving.as_str())
+}
+
 /// True if the Topic was ready at its current generation when it was last reconciled.
 #[must_use]
 pub fn is_up_to_date(topic: &Topic) -> bool {

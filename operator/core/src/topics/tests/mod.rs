@@ -136,6 +136,7 @@ fn a_new_replication_factor_starts_and_tracks_a_reassignment() {
         partition.is_moving = true;
     }
     let (actions, state, status) = brokers.plan_one(&more);
+    assert!(is_moving(&status) && !is_moving(&failed(&more, "timeout")));
     assert_eq!((actions.len(), state.as_str(), status.partitions.unwrap().moving), (0, "Moving", 2));
     let (actions, state, _) = brokers.plan_one(&topic("orders", json!({"replicationFactor": 4})));
     assert_eq!((actions.len(), state.as_str()), (0, "Moving"));
