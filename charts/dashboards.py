@@ -25,9 +25,27 @@ def rate(metric, by="broker", labels=""):
     return f"sum by ({by}) (rate({metric}{{{OF}{labels}}}[$__rate_interval]))"
 
 
+def zero_only_if(condition: str, expression: str, on: str = "") -> str:
+    """Drops the zeros of a partial sum. Its positive values stay, as they are lower bounds."""
+    return f"{expression} > 0 or {expression} and on ({on}) {condition}"
+
+
+HAS_CONTROLLER = f"{gauge('ottla_active_controller')} > 0"
+ALL_BROKERS_ANSWER = f"min(up{{{OF}}}) == 1"
+LEADERS, PARTITIONS = gauge("ottla_leader_partitions"), gauge("ottla_partitions")
+# Without a controller the number of partitions is 0, and these conditions do not hold.
+ALL_LEADERS_ANSWER = f"{LEADERS} + {gauge('ottla_offline_partitions')} >= ({PARTITIONS} and on () {HAS_CONTROLLER})"
+ALL_PARTITIONS_REPORT = f"{LEADERS} >= ({PARTITIONS} and on () {HAS_CONTROLLER})"
+
+
+def total_rate(metric: str, by: str, labels: str = "") -> str:
+    """The increase per second of a counter over all brokers."""
+    return zero_only_if(ALL_BROKERS_ANSWER, rate(metric, by, labels))
+
+
 def events(metric):
     """The number of rare events in the cluster, which a rate per second would make look negligible."""
-    return f"sum(increase({metric}{{{OF}}}[$__rate_interval]))"
+    return zero_only_if(ALL_BROKERS_ANSWER, f"sum(increase({metric}{{{OF}}}[$__rate_interval]))")
 
 
 def latency(share, api, by="stage", stage='="total"'):
@@ -55,6 +73,9 @@ def stat(title, description, expression, colors=("green", "red")):
     panel["targets"][0]["instant"] = True
     steps = [{"color": color, "value": value} for color, value in zip(colors, (None, 1, 2))]
     panel["fieldConfig"]["defaults"]["thresholds"] = {"mode": "absolute", "steps": steps}
+    # Grafana would show a missing value in the color of 0.
+    unknown = {"match": "null", "result": {"text": "Unknown", "color": "text"}}
+    panel["fieldConfig"]["defaults"]["mappings"] = [{"type": "special", "options": unknown}]
     return {**panel, "type": "stat", "options": {"reduceOptions": {"calcs": ["last"]}, "graphMode": "none"}}
 
 
@@ -65,12 +86,13 @@ def controller_stat(title, description, metric, *colors):
 
 def isr_stat(title: str, description: str, metric: str, *colors: tuple[str, ...]) -> dict:
     """A sum over the leaders. It has no value without a controller, because no ISR can change then."""
-    return stat(title, description, f"{gauge(metric)} and on () {gauge('ottla_active_controller')} > 0", *colors)
+    return stat(title, description, f"({zero_only_if(ALL_LEADERS_ANSWER, gauge(metric))}) and on () {HAS_CONTROLLER}", *colors)
 
 
 CLUSTER = [
     ("Health", [
-        stat("Active controllers", "Anything but 1 means that no leader can be elected.", gauge("ottla_active_controller"), ("red", "green", "red")),
+        stat("Active controllers", "Anything but 1 means that no leader can be elected. It is unknown while Prometheus misses only the controller.",
+             f"{HAS_CONTROLLER} or {gauge('ottla_active_controller')} unless on () ottla_controller_session{{{OF}}} > 0", ("red", "green", "red")),
         controller_stat("Active brokers", "Brokers that are registered and unfenced.", "ottla_active_brokers", ("red", "text")),
         controller_stat("Fenced brokers", "Brokers that are down or cut off from the controller.", "ottla_fenced_brokers"),
         controller_stat("Offline partitions", "Partitions without a leader can be neither written nor read.", "ottla_offline_partitions"),
@@ -98,9 +120,9 @@ CLUSTER = [
               {BROKER: latency(0.99, "Produce", "broker", '="local"')}),
         graph("Fetch latency by stage, p99", "s", "Time in remote is normal: an idle fetch waits up to fetch.max.wait.ms.",
               {"{{stage}}": latency(0.99, "Fetch", stage='!="total"')}),
-        graph("Requests", "ops", "The ten most frequent APIs.", {"{{api}}": top(rate("ottla_requests_total", "api"))}),
+        graph("Requests", "ops", "The ten most frequent APIs.", {"{{api}}": top(total_rate("ottla_requests_total", "api"))}),
         graph("Errors", "ops", "NOT_LEADER_OR_FOLLOWER is routine during restarts; for refusals, the broker's log names the client.",
-              {"{{api}} {{error}}": top(rate("ottla_request_errors_total", "api, error"))}),
+              {"{{api}} {{error}}": top(total_rate("ottla_request_errors_total", "api, error"))}),
     ]),
     ("Replication", [
         graph("Follower lag in records", "short", "The most records that a follower lacks in one partition.",
@@ -128,7 +150,7 @@ CLUSTER = [
         graph("Memory left for requests", "bytes", "At zero, the broker slows its clients down.", {BROKER: gauge("ottla_request_memory_available_bytes", "broker")}),
         graph("Connections", "none", "Open connections of clients and other brokers.", {BROKER: gauge("ottla_connections", "broker")}),
         graph("Closed connections", "ops", "The reason bad_length usually means TLS or HTTP on the Kafka port.",
-              {"{{reason}}": rate("ottla_connections_closed_total", "reason")}),
+              {"{{reason}}": total_rate("ottla_connections_closed_total", "reason")}),
         graph("Open files", "none", "File descriptors for connections and segments.", {BROKER: gauge("process_open_fds", "broker")}),
     ]),
 ]
@@ -139,12 +161,12 @@ TOPICS = [
         graph("Unhealthy partitions", "none", "This panel is empty while every replica is in sync, and without a controller.",
               {"{{topic}} {{state}}": top(gauge("ottla_topic_unhealthy_partitions", "topic, state", TOPIC))}),
         graph("Failed produce requests", "ops", "The leader's log names the client and the reason.",
-              {"{{topic}}": top(rate("ottla_topic_failed_produce_requests_total", "topic", TOPIC))}),
+              {"{{topic}}": top(total_rate("ottla_topic_failed_produce_requests_total", "topic", TOPIC))}),
         graph("Size on disk", "bytes", "The ten largest topics, counting one replica of each partition.",
-              {"{{topic}}": top(f"sum by (topic) ({gauge('ottla_partition_size_bytes', 'topic, partition', TOPIC, 'max')})")}),
+              {"{{topic}}": top(zero_only_if(ALL_BROKERS_ANSWER, f"sum by (topic) ({gauge('ottla_partition_size_bytes', 'topic, partition', TOPIC, 'max')})"))}),
     ]),
     ("Traffic", [
-        graph(title, unit, f"The ten topics with the most {what}.", {"{{topic}}": top(rate(f"ottla_topic_{metric}_total", "topic", TOPIC))})
+        graph(title, unit, f"The ten topics with the most {what}.", {"{{topic}}": top(total_rate(f"ottla_topic_{metric}_total", "topic", TOPIC))})
         for title, unit, what, metric in (("Records in", "ops", "records from producers", "messages_in"),
                                           ("Bytes in", "Bps", "bytes from producers", "bytes_in"),
                                           ("Bytes out", "Bps", "bytes to consumers", "bytes_out"))
@@ -183,7 +205,7 @@ QUEUES = [
               ("Delayed", "delayed", "Records that wait for a retry or for their time of delivery."),
               ("Archiving", "archiving", "Records whose dead letters are not written yet."))),
         graph("Given up", "ops", "Records that were rejected, reached the delivery limit or expired.",
-              {QUEUE: top(rate("ottla_share_group_dead_records_total", "group, topic", GROUP))}),
+              {QUEUE: top(zero_only_if(ALL_PARTITIONS_REPORT, rate("ottla_share_group_dead_records_total", "group, topic", GROUP)))}),
         graph("Members", "none", "A share group at zero has no running consumer.",
               {"{{group}}": top(gauge("ottla_group_members", "group", GROUP, "max")
                                 + " and " + gauge("ottla_group_state", "group", ', type="share"'))}),
@@ -191,7 +213,7 @@ QUEUES = [
     ("Deliveries of all groups", [
         graph("Deliveries", "ops", "Each retry counts again.", {BROKER: rate("ottla_share_deliveries_total")}),
         graph("Outcomes", "ops", "Locks expire when consumers need longer than share.record.lock.duration.ms.",
-              {"{{outcome}}": rate("ottla_share_outcomes_total", "outcome")}),
+              {"{{outcome}}": total_rate("ottla_share_outcomes_total", "outcome")}),
         graph("Dead letters", "short", "A failed write is repeated until it succeeds.",
               {"written": events("ottla_share_dead_letters_total"),
                "failed writes": events("ottla_share_dead_letter_failures_total")}),
@@ -208,30 +230,39 @@ QUEUES = [
 
 MIRROR = ', mirror=~"$mirror"'
 MIRROR_TOPIC = "{{mirror}}: {{topic}}"
+
+
+def of_mirror_leaders(metric: str, by: str, labels: str = "", how: str = "sum") -> str:
+    """A value that each leader reports for its own mirror partitions."""
+    return zero_only_if(ALL_PARTITIONS_REPORT, gauge(metric, by, MIRROR + labels, how))
+
+
+SOURCE_IS_UP = f"{gauge('ottla_mirror_source_up', 'mirror', MIRROR, 'min')} == 1"
 MIRRORS = [
     ("Health", [
         stat("Sources reachable", "This is 0 if any selected mirror cannot read its source.",
              gauge("ottla_mirror_source_up", "", MIRROR, "min"), ("red", "green")),
         stat("Failed partitions", "`ottla mirror describe` prints the causes and remedies.",
-             gauge("ottla_mirror_partitions", "", f'{MIRROR}, state="FAILED"')),
+             of_mirror_leaders("ottla_mirror_partitions", "", ', state="FAILED"')),
         stat("Warnings", "Topics, settings, offsets and ACLs that cannot be copied.",
              gauge("ottla_mirror_warnings", "", MIRROR), ("green", "orange")),
     ]),
     ("Copy", [
         graph("Lag in time", "s", "A failover would lose the records of this period.",
-              {MIRROR_TOPIC: top(gauge("ottla_mirror_lag_seconds", "mirror, topic", MIRROR, "max"))}),
+              {MIRROR_TOPIC: top(of_mirror_leaders("ottla_mirror_lag_seconds", "mirror, topic", how="max"))}),
         graph("Lag in records", "short", "The offsets that only the source has.",
-              {MIRROR_TOPIC: top(gauge("ottla_mirror_lag_records", "mirror, topic", MIRROR))}),
+              {MIRROR_TOPIC: top(zero_only_if(f"({SOURCE_IS_UP} and on () {ALL_PARTITIONS_REPORT})",
+                                              gauge("ottla_mirror_lag_records", "mirror, topic", MIRROR), "mirror"))}),
         graph("Throughput", "Bps", "mirror.replication.throttled.rate limits each broker.",
               {BROKER: rate("ottla_mirror_bytes_total", "broker", MIRROR)}),
         graph("Age of committed offsets", "s", "After a failover, consumers would repeat the records of this period.",
-              {"{{mirror}}": gauge("ottla_mirror_offsets_age_seconds", "mirror", MIRROR, "max")}),
+              {"{{mirror}}": of_mirror_leaders("ottla_mirror_offsets_age_seconds", "mirror", how="max")}),
         graph("Skipped offsets", "ops", "The source deleted these records before they were copied.",
-              {"{{mirror}}": rate("ottla_mirror_skipped_offsets_total", "mirror", MIRROR)}),
+              {"{{mirror}}": total_rate("ottla_mirror_skipped_offsets_total", "mirror", MIRROR)}),
     ]),
     ("Promotion", [
         graph("Partitions by state", "none", "Only STOPPED partitions are writable.",
-              {"{{state}}": gauge("ottla_mirror_partitions", "state", MIRROR)}),
+              {"{{state}}": of_mirror_leaders("ottla_mirror_partitions", "state")}),
         graph("Late records", "short", "Offsets that were written to the source after a promotion, or lost in a failover.",
               {MIRROR_TOPIC: top(gauge("ottla_mirror_late_records", "mirror, topic", MIRROR, "max"))}),
     ]),
@@ -241,7 +272,8 @@ NS = 'namespace="$namespace"'
 OPERATOR = [
     ("Health", [
         stat("Active operators", "Without one, brokers keep running but no change is applied.", f"sum(ottla_operator_leader{{{NS}}})", ("red", "green")),
-        *(stat(f"{kind} not ready", "`kubectl get ottla -o wide` shows the reasons.", f'sum(ottla_operator_{kind.lower()}{{{NS}, state="not_ready"}})')
+        *(stat(f"{kind} not ready", "`kubectl get ottla -o wide` shows the reasons. Only the active operator counts them.",
+               f'sum(ottla_operator_{kind.lower()}{{{NS}, state="not_ready"}} and ignoring (state) ottla_operator_leader == 1)')
           for kind in ("Clusters", "Topics")),
     ]),
     ("Reconciliation", [

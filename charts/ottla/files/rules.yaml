@@ -36,11 +36,14 @@ groups:
             $labels.namespace $labels.cluster "under_min_isr" | query }}; topic {{ .Labels.topic }}{{ end }}
           description: The ISR is smaller than min.insync.replicas. Consumers can read only the records that are already committed.
       - alert: OttlaPartitionsUnderReplicated
-        # During a long rolling restart some broker is always out of sync, but not the same one.
+        # During a long rolling restart some broker is always out of sync, but not the same one. The last term finds
+        # a planned restart that began recently without the operator, as in a node drain.
         expr: >-
           sum by (namespace, cluster) (ottla_under_replicated_partitions) > 0
           unless on (namespace, cluster)
           max by (namespace, cluster) (increase(ottla_operator_restarts_total[5m])) > 0
+          unless on (namespace, cluster) (max by (namespace, cluster, id) (ottla_broker_restarting) > 0
+          unless max by (namespace, cluster, id) (ottla_broker_restarting offset 5m) > 0)
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -69,6 +72,14 @@ groups:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlafollowerslow
           summary: 'Broker {{ $labels.follower }} of cluster {{ $labels.cluster }} lags {{ $value | humanizeDuration }} behind its leaders'
           description: While the broker is in the ISR, producers with acks=all wait for it.
+      - alert: OttlaMoveStalled
+        expr: sum by (namespace, cluster, follower) (changes(ottla_move_copied_offsets[5m]) and ottla_move_copied_offsets) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamovestalled
+          summary: 'Broker {{ $labels.follower }} of cluster {{ $labels.cluster }} does not copy the replicas that are moving to it'
+          description: A drain, a rebalancing or another reassignment is blocked or paused.
       - alert: OttlaUncleanLeaderElection
         # The second term finds an election before the first scrape of a new pod, as after a power outage.
         expr: >-
@@ -138,10 +149,11 @@ groups:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottladeadlettersfail
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} cannot write dead letters'
       - alert: OttlaQueueStateFails
-        # Each restart moves share coordinators, which fails some calls.
+        # Restarts and reassignments move share coordinators, which fails some calls.
         expr: >-
           increase(ottla_share_state_failures_total[2m]) > 0
           unless on (namespace, cluster) increase(ottla_operator_restarts_total[5m]) > 0
+          unless on (namespace, cluster) increase(ottla_leader_elections_total[5m]) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -232,7 +244,11 @@ groups:
             of cluster {{ $labels.cluster }} at offset {{ $labels.start_offset }}
           description: Consumers with isolation.level=read_committed cannot pass it, and neither can compaction.
       - alert: OttlaNoController
-        expr: sum by (namespace, cluster) (ottla_active_controller) != 1
+        # A broker's session proves that there is a controller, even if Prometheus cannot reach it.
+        expr: >-
+          sum by (namespace, cluster) (ottla_active_controller) > 1
+          or sum by (namespace, cluster) (ottla_active_controller) == 0
+          unless on (namespace, cluster) ottla_controller_session > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -337,10 +353,14 @@ groups:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaproduceslow
           summary: 'One in a hundred produce requests to cluster {{ $labels.cluster }} takes over {{ $value | humanizeDuration }}'
       - alert: OttlaProduceFails
-        # The excluded errors only send a producer to another leader.
+        # The excluded errors only send a producer to another leader, or make it wait for its previous transaction.
+        # Transactional producers also get NOT_ENOUGH_REPLICAS while their coordinator moves.
         expr: >-
           sum by (namespace, cluster, error) (rate(ottla_request_errors_total{api="Produce",
-          error!~"NOT_LEADER_OR_FOLLOWER|FENCED_LEADER_EPOCH|UNKNOWN_TOPIC_OR_PARTITION|UNKNOWN_TOPIC_ID|OUT_OF_ORDER_SEQUENCE_NUMBER"}[5m])) > 0
+          error!~"NOT_LEADER_OR_FOLLOWER|FENCED_LEADER_EPOCH|UNKNOWN_TOPIC_OR_PARTITION|UNKNOWN_TOPIC_ID|OUT_OF_ORDER_SEQUENCE_NUMBER|CONCURRENT_TRANSACTIONS"}[5m])) > 0
+          unless on (namespace, cluster, error) (
+            rate(ottla_request_errors_total{api="Produce", error=~"NOT_ENOUGH_REPLICAS.*"}[5m])
+            and on (namespace, cluster) increase(ottla_leader_elections_total[5m]) > 0)
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -407,12 +427,20 @@ groups:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaoperatorerrors
           summary: 'The operator fails to reconcile {{ $labels.kind }} resources ({{ $labels.reason }})'
       - alert: OttlaClusterNotReady
-        expr: max by (namespace, cluster) (ottla_operator_cluster_problem{problem="not_ready"}) > 0
+        # A missing broker makes a Cluster unready too. That has its own warnings while every partition is writable.
+        expr: >-
+          max by (namespace, cluster) (ottla_operator_cluster_problem{problem="not_ready"}) > 0
+          unless on (namespace, cluster) (
+            (ottla_broker_fenced > 0 or ottla_under_replicated_partitions > 0)
+            and on (namespace, cluster) sum by (namespace, cluster) (ottla_active_controller) == 1
+            and on (namespace, cluster) sum by (namespace, cluster) (ottla_offline_partitions) == 0
+            and on (namespace, cluster) sum by (namespace, cluster) (ottla_under_min_isr_partitions) == 0)
         for: 10m
         labels: {severity: critical}
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaclusternotready
           summary: 'Cluster {{ $labels.cluster }} is not Ready'
+          description: Clients may be unable to connect, write or read. The condition Ready has the reason.
       - alert: OttlaClusterStalled
         expr: max by (namespace, cluster) (ottla_operator_cluster_problem{problem="stalled"}) > 0
         for: 10m
@@ -465,3 +493,14 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlarollwaits
           summary: 'The rolling restart of cluster {{ $labels.cluster }} is blocked: {{ $labels.reason }}'
+      - alert: OttlaOperationWaits
+        # A large partition can take hours to move, so copying counts as progress.
+        expr: >-
+          max by (namespace, cluster, operation)
+          (ottla_operator_operation_remaining > 0 and changes(ottla_operator_operation_remaining[5m]) == 0)
+          unless on (namespace, cluster) changes(ottla_move_copied_offsets[5m]) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaoperationwaits
+          summary: 'The operation {{ $labels.operation }} of cluster {{ $labels.cluster }} makes no progress'

@@ -95,6 +95,9 @@ HEALTHY = {
     series("ottla_under_replicated_partitions"): lambda minute: 6 * (minute in ROLL),
     series("ottla_unclean_leader_elections_total", broker=1): 0,
     series("ottla_request_errors_total", api="Produce", error="NOT_LEADER_OR_FOLLOWER"): restarts,
+    series("ottla_request_errors_total", api="Produce", error="NOT_ENOUGH_REPLICAS"): restarts,
+    series("ottla_request_errors_total", api="Produce", error="CONCURRENT_TRANSACTIONS"): lambda minute: minute,
+    series("ottla_leader_elections_total", broker=1): restarts,
     series("ottla_request_errors_total", api="Produce", error="MESSAGE_TOO_LARGE"): lambda minute: minute > 500,
     produce_bucket("1"): lambda minute: 1000 * minute,
     produce_bucket("5"): lambda minute: 1001 * minute,
@@ -144,6 +147,13 @@ def counter(minute):
     return minute
 
 
+def operation(name):
+    """The work that an operation of the operator has left."""
+    return series("ottla_operator_operation_remaining", operation=name)
+
+
+COPIED = series("ottla_move_copied_offsets", broker=1, follower=4)
+NOT_READY = series("ottla_operator_cluster_problem", problem="not_ready")
 TRANSACTION = {"topic": "invoices", "partition": "3", "producer_id": "7", "start_offset": "120"}
 DISK = {"broker": "1", "dir": "/d"}
 # The alert, the minutes after which it fires, the series that differ from a healthy day, its further labels, and its summary.
@@ -157,6 +167,8 @@ INCIDENTS = [
     ("BrokersFenced", 6, {series("ottla_broker_fenced", id=3): 1, series("ottla_follower_lag_seconds", follower=3): 60}, {"id": "3"},
      "Broker 3 of cluster prod is fenced"),
     ("FollowerSlow", 5, {series("ottla_follower_lag_seconds", follower=2): 1.8}, {"follower": "2"}, "Broker 2 of cluster prod lags 1.8s behind its leaders"),
+    ("MoveStalled", 35, {COPIED: lambda minute: min(minute, 20)}, {"follower": "4"},
+     "Broker 4 of cluster prod does not copy the replicas that are moving to it"),
     *(("UncleanLeaderElection", minutes, {series("ottla_unclean_leader_elections_total", broker=1): value}, {},
        "Cluster prod has elected a leader that may lack acknowledged records") for minutes, value in ((1, 1), (31, lambda minute: minute > 30))),
     *(("RecordsSetAside", minutes, {series("ottla_records_set_aside_total", broker=1): value}, {"broker": "1"},
@@ -209,6 +221,8 @@ INCIDENTS = [
     ("ProduceFails", 7, {series("ottla_request_errors_total", api="Produce", error="MESSAGE_TOO_LARGE"): counter,
                          series("ottla_topic_failed_produce_requests_total", topic="orders"): counter},
      {"error": "MESSAGE_TOO_LARGE"}, "Producers of cluster prod are refused with MESSAGE_TOO_LARGE; topic orders"),
+    ("ProduceFails", 7, {series("ottla_request_errors_total", api="Produce", error="NOT_ENOUGH_REPLICAS"): counter},
+     {"error": "NOT_ENOUGH_REPLICAS"}, "Producers of cluster prod are refused with NOT_ENOUGH_REPLICAS"),
     ("RequestMemoryExhausted", 5, {series("ottla_request_memory_available_bytes", broker=1): 0}, {"broker": "1"},
      "Broker 1 of cluster prod has no memory left for requests"),
     ("FileDescriptorsLow", 5, {series("process_open_fds", broker=1): 900}, {"broker": "1"}, "Broker 1 of cluster prod uses 90% of its file descriptors"),
@@ -228,6 +242,8 @@ INCIDENTS = [
     ("GroupNotReady", 15, {series("ottla_operator_groups_not_ready"): 5}, {}, "5 Groups of cluster prod are not Ready"),
     ("MirrorNotReady", 15, {series("ottla_operator_mirrors_not_ready"): 2}, {}, "2 Mirrors of cluster prod are not Ready"),
     ("RollWaits", 30, {series("ottla_operator_roll_waiting", reason="Quorum"): 1}, {"reason": "Quorum"}, "The rolling restart of cluster prod is blocked: Quorum"),
+    ("OperationWaits", 45, {operation("ScaleDown"): lambda minute: max(2, 12 - minute)}, {"operation": "ScaleDown"},
+     "The operation ScaleDown of cluster prod makes no progress"),
 ]
 
 
@@ -258,6 +274,50 @@ def test_an_incident_raises_its_alert_and_no_other(tmp_path, incident):
     expected = {"exp_labels": labels, "exp_annotations": {**rule["annotations"], "summary": summary}}
     check = {"alertname": rule["alert"], "eval_time": f"{minutes}m", "exp_alerts": [expected]}
     evaluate(tmp_path, {**HEALTHY, **changed}, minutes, fired=[rule["alert"]], alert_rule_test=[check])
+
+
+def node_drains(is_restarting):
+    """Twenty restarts without the operator, during which some replica is always out of sync."""
+    permits = {series("ottla_broker_restarting", id=broker): lambda minute, broker=broker: is_restarting(broker, minute) for broker in range(BROKERS)}
+    return {**HEALTHY, **permits, series("ottla_operator_restarts_total"): 0, series("ottla_operator_roll_waiting", reason="BrokerNotBack"): 0}
+
+
+def test_a_rolling_restart_without_the_operator_raises_no_alert(tmp_path):
+    evaluate(tmp_path, node_drains(lambda broker, minute: minute in ROLL[2 * broker:2 * broker + 2]), ROLL.start + 16, fired=[])
+
+
+def test_a_broker_that_keeps_its_permit_does_not_silence_the_alerts(tmp_path):
+    inputs = node_drains(lambda broker, minute: broker == 0 and minute in ROLL)
+    evaluate(tmp_path, inputs, ROLL.start + 16, fired=["OttlaPartitionsUnderReplicated"])
+
+
+def test_an_outage_during_a_rolling_restart_raises_its_alert(tmp_path):
+    outage = {series("ottla_under_min_isr_partitions"): lambda minute: minute > 62}
+    evaluate(tmp_path, {**HEALTHY, **outage}, 65, fired=["OttlaPartitionsUnderMinIsr"])
+
+
+@pytest.mark.parametrize("progress", [
+    {operation("Rebalance"): lambda minute: 60 - minute // 20},
+    {operation("Spread"): 1, COPIED: counter, series("ottla_move_copied_offsets", broker=2, follower=4): 0},
+], ids=["partitions finish", "one large partition is copied while another waits"])
+def test_an_operation_that_makes_progress_raises_no_alert(tmp_path, progress):
+    evaluate(tmp_path, {**HEALTHY, **progress}, 45, fired=[])
+
+
+@pytest.mark.parametrize("changed,fired", [
+    ({}, []),
+    (partitions("under_min_isr"), ["OttlaClusterNotReady", "OttlaPartitionsUnderMinIsr"]),
+    (partitions("offline"), ["OttlaClusterNotReady", "OttlaPartitionsOffline"]),
+    ({series("ottla_active_controller", broker=0): 0}, ["OttlaClusterNotReady", "OttlaNoController"]),
+])
+def test_a_missing_broker_is_critical_only_if_clients_suffer(tmp_path, changed, fired):
+    missing = {NOT_READY: 1, series("ottla_broker_fenced", id=3): 1}
+    evaluate(tmp_path, {**HEALTHY, **missing, **changed}, 12, fired=["OttlaBrokersFenced", *fired])
+
+
+def test_a_controller_that_only_prometheus_cannot_reach_is_not_missing(tmp_path):
+    hidden = {series("up", broker=0): 0, series("ottla_active_controller", broker=0): None, series("ottla_controller_session", broker=1): 1}
+    evaluate(tmp_path, {**HEALTHY, **hidden}, 5, fired=["OttlaBrokerUnreachable"])
 
 
 def test_every_alert_has_an_incident_and_links_to_its_runbook():

@@ -30,6 +30,8 @@ RARE = re.compile(r"ottla_operator_roll_waiting|ottla_request_errors|failed_prod
 SECURE_ONLY = re.compile(r"ottla_tls_|ottla_operator_users_")
 # A series that appears only after a transaction has hung for minutes. A unit test of the broker checks it.
 LATE_ONLY = re.compile(r"ottla_late_transaction_idle_seconds")
+# A series that exists only while replicas move. The chaos tests check it.
+MOVE_ONLY = re.compile(r"ottla_move_copied_offsets")
 # Series that need a second cluster. The test of Mirrors checks them.
 MIRROR_ONLY = re.compile(r"ottla_mirror_|ottla_operator_mirrors_")
 # Alerts that this trouble begins to raise.
@@ -159,7 +161,7 @@ def test_alerts_are_evaluated_and_every_dashboard_query_returns_data(prometheus,
 
     def complete():
         # An alert whose series is missing could never fire.
-        assert empty(prometheus, cluster, lambda query: not any(it.search(query) for it in (RARE, SECURE_ONLY, LATE_ONLY, MIRROR_ONLY))) == []
+        assert empty(prometheus, cluster, lambda query: not any(it.search(query) for it in (RARE, SECURE_ONLY, LATE_ONLY, MOVE_ONLY, MIRROR_ONLY))) == []
         return True
 
     # A scrape times out after a second, and the series of its target are then stale until the next one.
