@@ -15,7 +15,8 @@ from checker.history import load_events
 from checker.polls import unseen
 from harness.waiting import eventually
 from load.clients import Load
-from nemesis import KINDS, plan
+from monitoring import Monitoring
+from nemesis import KINDS, drills, plan
 from nemesis import changes as _changes
 from nemesis import machine as _machine
 from nemesis import network as _network
@@ -35,6 +36,7 @@ assert _changes and _machine and _network and _racks and set(KINDS) == set(FAULT
 ALL_KINDS = [*KINDS, *CLIENT_KINDS, *PROXY_KINDS]
 # Transactions meet their own faults on a healthy cluster for this many seconds before the brokers' faults begin.
 HEAD_START = 10
+CHART = Path(__file__).resolve().parents[2] / "charts" / "ottla"
 
 
 def arguments():
@@ -48,12 +50,22 @@ def arguments():
     parser.add_argument("--acks", choices=("all", "1"), default="all", help="1: one producer asks the leader only, so that lost writes are found")
     parser.add_argument("--late-tv1", action="store_true", help="deliver late requests into TV1 transactions too, so that anomalies are found")
     parser.add_argument("--tls", action="store_true", help="mutual TLS between brokers and for all clients")
+    parser.add_argument("--alerts", action="store_true", help="a Prometheus watches, and its alerts and dashboards are checked")
+    parser.add_argument("--drills", default="", help=f"with --alerts, in place of random faults: all, or some of {', '.join(drills.DRILLS)}")
+    parser.add_argument("--chart", type=Path, default=CHART, help="with --alerts, the absolute path of another chart's rules and dashboards")
     parser.add_argument("--out", type=Path, required=True, help="folder for report, journals and logs")
     options = parser.parse_args()
     options.kinds = [kind for kind in options.faults.split(",") if kind]
     unknown = set(options.kinds) - set(ALL_KINDS)
     if unknown:
         parser.error(f"no such fault: {', '.join(sorted(unknown))}")
+    options.drill_names = list(drills.DRILLS) if options.drills == "all" else [name for name in options.drills.split(",") if name]
+    if unknown := set(options.drill_names) - set(drills.DRILLS):
+        parser.error(f"no such drill: {', '.join(sorted(unknown))}")
+    if (options.drills or options.chart != CHART) and not options.alerts:
+        parser.error("--drills and --chart need --alerts")
+    if options.drills and (options.kinds or options.every_fault or options.brokers != 3 or options.acks != "all" or options.late_tv1 or options.length != 1):
+        parser.error("--drills runs on three brokers, without --faults, --every-fault, --length, --acks and --late-tv1")
     if options.seed is None:
         options.seed = random.randrange(1 << 31)
     return options
@@ -65,13 +77,16 @@ class Run:
     def __init__(self, options):
         self.options, self.begin, self.seconds = options, time.time(), 0.0
         self.notes, self.steps, self.findings, self.not_possible = [], [], [], {}
-        self.history = self.world = self.transactions = self.queues = None
+        self.history = self.world = self.transactions = self.queues = self.monitoring = None
         chosen = f" --faults {options.faults}" if options.faults else ""
         chosen += " --every-fault" if options.every_fault else ""
         chosen += f" --length {options.length:g}" if options.length != 1 else ""
         chosen += " --acks 1" if options.acks == "1" else ""
         chosen += " --late-tv1" if options.late_tv1 else ""
         chosen += " --tls" if options.tls else ""
+        chosen += " --alerts" if options.alerts else ""
+        chosen += f" --drills {options.drills}" if options.drills else ""
+        chosen += f" --chart {options.chart}" if options.chart != CHART else ""
         self.command = f"tests/chaos/run --seconds {options.seconds:g} --seed {options.seed} --brokers {options.brokers}{chosen}"
 
     def note(self, text):
@@ -84,7 +99,7 @@ class Run:
         options = self.options
         if options.tls:
             tls.enable(options.out, [*HOSTS, STRANGER])
-        self.world = World(options.out, options.brokers, options.seed, self.note)
+        self.world = World(options.out, options.brokers, options.seed, self.note, drills.SETTINGS if options.drills else None)
         try:
             self.world.start()
             self.note("brokers are up")
@@ -92,28 +107,61 @@ class Run:
                 self.queues = Queues(self.world, BACK_TIMEOUT)
             else:
                 self.note("no queue load: the cluster lacks share.version 2")
-            load = Load(self.world.cluster.bootstrap, self.world.topic, self.world.partitions, options.out, options.acks)
-            self.transactions = Transactions(self.world, options, BACK_TIMEOUT)
-            if late := load.not_up(BACK_TIMEOUT):
-                raise AssertionError(f"nothing of {late} was acknowledged")
-            self.transactions.await_commits()
-            if self.queues:
-                self.queues.await_accepts()
-            self.note("clients are up")
-            with self.transactions.faults():
-                time.sleep(HEAD_START)
-                self._faults()
-            self._recover(load)
-            self.findings += self.transactions.finish()
-            if self.queues:
-                self.findings += self.queues.finish()
-            self.findings += load.stop()
-            self._read()
+            if options.drills:
+                self._run_drills()
+            else:
+                self._run_faults()
+            if self.monitoring:
+                self.findings += self.monitoring.finish()
         finally:
             self.seconds = time.time() - self.begin
+            if self.monitoring:
+                self.monitoring.close()
             self.world.close()
             self.findings += self.world.ended_by_themselves
-        self._check()
+        if not options.drills:
+            self._check()
+
+    def _run_faults(self):
+        options = self.options
+        load = Load(self.world.cluster.bootstrap, self.world.topic, self.world.partitions, options.out, options.acks)
+        self.transactions = Transactions(self.world, options, BACK_TIMEOUT)
+        if late := load.not_up(BACK_TIMEOUT):
+            raise AssertionError(f"nothing of {late} was acknowledged")
+        self._await_clients()
+        with self.transactions.faults():
+            time.sleep(HEAD_START)
+            self._faults()
+        self._recover(load)
+        self._finish_clients()
+        self.findings += load.stop()
+        self._read()
+
+    def _run_drills(self):
+        """The plain load does not run, because it saturates a small machine, which raises alerts about slowness."""
+        self.transactions = Transactions(self.world, self.options, BACK_TIMEOUT)
+        self._await_clients()
+        runner = drills.Drills(self.world, self.monitoring.firing, self.options.seed)
+        for name in self.options.drill_names:
+            runner.run(name)
+        self.findings += runner.findings
+        if self.queues:
+            self.findings += self.queues.drain(healed=time.time())
+        self._finish_clients()
+
+    def _await_clients(self):
+        """Waits until transactions and queues work, and only then starts Prometheus."""
+        self.transactions.await_commits()
+        if self.queues:
+            self.queues.await_accepts()
+        self.note("clients are up")
+        if self.options.alerts:
+            self.monitoring = Monitoring(self.world, self.options.chart, has_client_faults=not self.options.drills)
+
+    def _finish_clients(self):
+        self.findings += self.transactions.finish()
+        if self.queues:
+            self.findings += self.queues.finish()
 
     def _faults(self):
         world, end = self.world, time.monotonic() + self.options.seconds

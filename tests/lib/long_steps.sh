@@ -25,7 +25,9 @@ step_fuzz() {
   done
 }
 
-step_chaos-all() { run_chaos --every-fault --seconds 60 --seed "$OTTLA_TEST_SEED" --out "$LOGS/chaos-all"; }
+step_chaos-all() { run_chaos --every-fault --seconds 60 --seed "$OTTLA_TEST_SEED" --alerts --out "$LOGS/chaos-all"; }
+
+step_alerts() { run_chaos --alerts --drills all --seed "$OTTLA_TEST_SEED" --out "$LOGS/alerts"; }
 
 step_chaos-tls() { run_chaos --every-fault --seconds 60 --seed $((OTTLA_TEST_SEED + 1)) --tls --out "$LOGS/chaos-tls"; }
 

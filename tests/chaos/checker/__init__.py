@@ -1,5 +1,7 @@
 """Finds violations of Kafka's guarantees in a history. The checker performs no I/O."""
 
+from .alerts import ANOMALIES as ALERT_ANOMALIES
+from .dashboards import ANOMALIES as DASHBOARD_ANOMALIES
 from .groups import ANOMALIES as _GROUPS
 from .history import Finding, History
 from .polls import ANOMALIES as _POLLS
@@ -11,7 +13,10 @@ from .transactions import ANOMALIES as TRANSACTION_ANOMALIES
 
 ANOMALIES = {**_SENDS, **_POLLS, **_GROUPS}
 
-__all__ = ["ANOMALIES", "QUEUE_ANOMALIES", "TRANSACTION_ANOMALIES", "Finding", "History", "QueueHistory", "TransactionHistory", "check"]
+__all__ = [
+    "ALERT_ANOMALIES", "ANOMALIES", "DASHBOARD_ANOMALIES", "QUEUE_ANOMALIES", "TRANSACTION_ANOMALIES",
+    "Finding", "History", "QueueHistory", "TransactionHistory", "check",
+]
 
 
 def check(history, anomalies=ANOMALIES):

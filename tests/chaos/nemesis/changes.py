@@ -27,6 +27,31 @@ def _outcome(answer):
     return "no answer" if answer is None else f"error {answer['ErrorCode']}"
 
 
+def add_spare_brokers(world):
+    """Starts the spare brokers as members. Returns what the cluster still lacks after a while, or an empty string."""
+    cluster = world.cluster
+    for number in world.spare:
+        cluster.brokers[number].launch()
+        cluster.members.add(number)
+    missing = cluster.wait_whole(120)
+    world.on_resize(cluster.members)
+    return missing
+
+
+def remove_spare_brokers(world):
+    """Removes the spare brokers for good, once they are drained."""
+    cluster = world.cluster
+    world.on_resize(cluster.members - set(world.spare))
+    for number in world.spare:
+        cluster.members.discard(number)
+        world.stop(number)
+        world.unregister(number)
+        cluster.brokers[number].disk.wipe()
+    missing = cluster.wait_whole(180)
+    if missing:
+        raise AssertionError(f"the cluster did not recover after scaling down: {missing}")
+
+
 @fault("scale")
 class Scale(Fault):
     """Two more brokers join, get their share, give it back and leave."""
@@ -34,11 +59,8 @@ class Scale(Fault):
     wants_whole = True
 
     def begin(self):
-        cluster, new = self.world.cluster, list(self.world.spare)
-        for number in new:
-            cluster.brokers[number].launch()
-            cluster.members.add(number)
-        missing = cluster.wait_whole(120)
+        cluster = self.world.cluster
+        missing = add_spare_brokers(self.world)
         if not missing:
             self.world.ottla("cluster", "rebalance", "--execute")
         self.grown = f"{len(cluster.members)} brokers{', ' + missing if missing else ''}"
@@ -50,14 +72,7 @@ class Scale(Fault):
         if missing:
             raise AssertionError(f"the cluster did not recover after scaling up: {missing}")
         self.world.ottla("cluster", "drain", *map(str, self.world.spare), "--execute")
-        for number in self.world.spare:
-            self.world.stop(number)
-            cluster.members.discard(number)
-            self.world.unregister(number)
-            cluster.brokers[number].disk.wipe()
-        missing = cluster.wait_whole(180)
-        if missing:
-            raise AssertionError(f"the cluster did not recover after scaling down: {missing}")
+        remove_spare_brokers(self.world)
 
 
 @fault("stranger")

@@ -2,6 +2,8 @@
 
 import signal
 
+from checker.alert_history import Operation
+
 FAULTS = {}
 
 
@@ -140,8 +142,9 @@ class Rolling(Fault):
     def begin(self):
         times = []
         for number in sorted(self.world.cluster.members):
-            times.append(f"{self.world.stop(number):.1f} s")
-            self.world.cluster.brokers[number].launch()
+            with self.world.operating(Operation("a rolling restart", restarting=number)):
+                times.append(f"{self.world.stop(number):.1f} s")
+                self.world.cluster.brokers[number].launch()
             if missing := self.world.cluster.wait_whole(120):
                 raise AssertionError(f"the cluster did not recover from the restart of {number}: {missing}")
         return f"SIGTERM to each in turn, exited after {', '.join(times)}"

@@ -9,7 +9,7 @@ from harness.cluster import SHARED
 from . import tls
 from .network import Network, address
 
-PORT = 9092
+PORT, HTTP_PORT = 9092, 9644
 RACKS = "abc"
 SETTINGS = {
     **SHARED,
@@ -38,9 +38,10 @@ class Broker(Ottla):
         self.bootstrap = f"{address(host)}:{PORT}"
         self.tls = tls.context()
         self.is_stopped = False
+        self.starts = 0
 
     def properties(self):
-        http = {"ottla.http.listener": f"{address(self.host)}:9644"}
+        http = {"ottla.http.listener": f"{address(self.host)}:{HTTP_PORT}"}
         return {**super().properties(), "broker.rack": self.rack, **http, **tls.broker_settings(self.bootstrap)}
 
     def command(self):
@@ -55,6 +56,7 @@ class Broker(Ottla):
             log.write(f"---- launched at {time.time():.3f}\n")
         super().launch()
         self.disk.group.take(self.pid)
+        self.starts += 1
         self.is_stopped = False
         return self
 

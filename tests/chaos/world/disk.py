@@ -29,6 +29,11 @@ class Disk:
         """The data directory of the broker."""
         return self.place / "data"
 
+    @property
+    def is_filled(self):
+        """True between `fill` and `make_room`."""
+        return self.ballast.exists()
+
     def fill(self):
         """Uses up all free space; may be called repeatedly."""
         with contextlib.suppress(OSError), open(self.ballast, "ab") as file:
@@ -50,7 +55,7 @@ class Throttle:
 
     def __init__(self, device, host):
         self.device = f"{os.major(device)}:{os.minor(device)}"
-        self.folder = None
+        self.folder, self.is_limited = None, False
         name = f"ottla-chaos-{os.environ.get('CHAOS_OWNER', os.getpid())}-{host}"
         if (_V1 / "blkio.throttle.write_bps_device").exists():
             self.folder = _V1 / name
@@ -74,6 +79,7 @@ class Throttle:
 
     def limit(self, bytes_per_second, writes_per_second):
         """Limits writes; 0 takes the limits away."""
+        self.is_limited = bool(bytes_per_second or writes_per_second)
         if (self.folder / "io.max").exists():
             words = [str(item or "max") for item in (bytes_per_second, writes_per_second)]
             (self.folder / "io.max").write_text(f"{self.device} wbps={words[0]} wiops={words[1]}")

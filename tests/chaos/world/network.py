@@ -12,6 +12,8 @@ from .switch import PREFIX, entered
 
 CLIENTS = 100
 PROXIED = 101
+# These hosts run Prometheus, and the probe that its alerts are compared with.
+MONITOR, PROBE = 102, 103
 _PLACE = Path("/run/netns")
 
 
@@ -48,12 +50,17 @@ class Network:
         return ["nsenter", f"--net={_PLACE}/host{host}"]
 
     @staticmethod
+    def entered(host):
+        """Moves the calling thread to a host for the duration of a block."""
+        return entered(f"{_PLACE}/host{host}")
+
+    @staticmethod
     def intercept(addresses):
         """Creates the host `PROXIED`, on which the given addresses are local, and maps a listener to each of them.
 
         Clients on that host reach the listeners by the brokers' advertised addresses, so a proxy rewrites no response."""
         subprocess.run(["ip", "netns", "add", f"host{PROXIED}"], check=True)
-        with entered(f"{_PLACE}/host{PROXIED}"):
+        with Network.entered(PROXIED):
             subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
             subprocess.run(["ip", "route", "add", "local", f"{PREFIX}0/24", "dev", "lo"], check=True)
             return {socket.create_server(item): item for item in addresses}

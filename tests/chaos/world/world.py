@@ -1,5 +1,6 @@
 """Combines brokers, network, disks and clocks, and offers the operations that faults use."""
 
+import contextlib
 import os
 import subprocess
 import time
@@ -9,7 +10,7 @@ from harness.exits import UnexpectedExit, check_command
 
 from . import clock, disk, tls
 from .cluster import SETTINGS, Broker, Cluster
-from .network import Network
+from .network import MONITOR, PROBE, Network
 
 HOSTS = range(1, 9)
 SPARE_HOSTS = 2
@@ -20,14 +21,14 @@ STOP_TIMEOUT = 150.0
 class World:
     """Hosts with disks and clocks: `size` members, two spare ones for scaling, and one stranger."""
 
-    def __init__(self, folder, size, seed, note):
+    def __init__(self, folder, size, seed, note, more_settings=None):
         self.folder, self.note = Path(folder), note
         self.topic, self.partitions = "chaos", 6
         hosts = HOSTS[: size + SPARE_HOSTS]
-        self.network = Network([*hosts, STRANGER], seed)
+        self.network = Network([*hosts, STRANGER, MONITOR, PROBE], seed)
         self.library = clock.build(self.folder)
         addresses = ",".join(f"{Network.address(host)}:9092" for host in range(1, size + 1))
-        settings = {**SETTINGS, "controller.quorum.bootstrap.servers": addresses}
+        settings = {**SETTINGS, **(more_settings or {}), "controller.quorum.bootstrap.servers": addresses}
         brokers = {host: self._broker(host, settings) for host in hosts}
         self.spare = list(hosts[size:])
         self.cluster = Cluster(brokers, range(1, size + 1))
@@ -35,6 +36,11 @@ class World:
         self.ended_by_themselves = []
         # The begin, the end and the error of each period in which a clock was wrong, in seconds.
         self.clock_steps = []
+        self.topic_settings = {}
+        # The planned change that is under way, as a `checker.alert_history.Operation`.
+        self.operation = None
+        # This is called with the members once brokers have joined, and before brokers leave for good.
+        self.on_resize = lambda members: None
 
     def _broker(self, host, settings):
         folder = self.folder / f"broker{host}"
@@ -51,15 +57,29 @@ class World:
             raise AssertionError(f"the cluster did not come up: {missing}")
         self.create_topic(self.topic, self.partitions)
 
-    def create_topic(self, name, partitions, settings=None):
-        """Creates a topic with three replicas and waits until they are in sync."""
+    def create_topic(self, name, partitions, settings=None, replication_factor=3):
+        """Creates a topic and waits until its replicas are in sync."""
+        self.topic_settings[name] = settings or {}
         configs = [{"Name": key, "Value": value} for key, value in (settings or {}).items()]
-        topic = {"Name": name, "NumPartitions": partitions, "ReplicationFactor": 3, "Configs": configs, "Assignments": []}
+        topic = {"Name": name, "NumPartitions": partitions, "ReplicationFactor": replication_factor, "Configs": configs, "Assignments": []}
         answer = self.cluster.ask("CreateTopics", {"Topics": [topic], "timeoutMs": 15_000}, timeout=30)
         assert answer and answer["Topics"][0]["ErrorCode"] == 0, answer
         missing = self.cluster.wait_whole(60)
         if missing:
             raise AssertionError(f"the topic did not come up: {missing}")
+
+    def min_insync_replicas(self, topic):
+        """The value of min.insync.replicas that applies to a topic."""
+        return int({**SETTINGS, **self.topic_settings.get(topic, {})}["min.insync.replicas"])
+
+    @contextlib.contextmanager
+    def operating(self, operation):
+        """Declares that the block carries out a planned change."""
+        outer, self.operation = self.operation, operation
+        try:
+            yield
+        finally:
+            self.operation = outer
 
     def stranger(self):
         """A broker that has founded a cluster of its own, stopped."""
