@@ -223,6 +223,12 @@ def test_a_zero_may_return_just_before_the_sample_that_ends_the_outage():
     assert not check(DashboardHistory([query], history(CALM, (30, NO_QUORUM, []), CALM)), DASHBOARD_ANOMALIES)
 
 
+def test_a_zero_may_be_measured_between_two_outages():
+    query = Query("panel", "ottla_follower_lag_records", [Series({"follower": "3"}, [(0, 1), (61, 0)])])
+    cluster = history(CALM, (30, DEAD, []), (30, NO_QUORUM, []))
+    assert not check(DashboardHistory([query], cluster), DASHBOARD_ANOMALIES)
+
+
 def test_a_zero_may_remain_until_an_outage_is_detected():
     assert not panel_findings(NO_QUORUM, "ottla_under_min_isr_partitions", {}, 0, seconds=10)
 

@@ -103,8 +103,10 @@ def invented_zero(history: DashboardHistory) -> Iterator[str]:
         zeros = ((series.labels, t) for series in query.series for t, value in series.points if value == 0)
         for labels, t in zeros:
             moments = history.cluster.between(t - SETTLED, t + PROBE_DELAY)
-            is_covered = bool(moments) and history.cluster.moments[0].t <= t - SETTLED
-            if is_covered and all(_is_unknown(query.metric, labels, moment) for moment in moments):
+            is_covered = history.cluster.moments[0].t <= t - SETTLED
+            # Between two outages the value may have been known, even if no sample fell into the gap.
+            is_steady = len({(moment.controller, *sorted(moment.unscraped)) for moment in moments}) == 1
+            if is_covered and is_steady and all(_is_unknown(query.metric, labels, moment) for moment in moments):
                 yield f"{query.panel} shows 0 for {labels or query.metric}, {history.cluster.when(t)}"
                 break
 
