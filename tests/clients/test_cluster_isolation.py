@@ -14,10 +14,11 @@ from test_groups_wire import code, commit, heartbeat, is_ready, join, stable
 
 from harness import batches
 from harness.cluster import Cluster
+from harness.queues import Member, only_partition
 from harness.relays import RelayedCluster
 from harness.transactions import COMMIT, GROUP_KEY, STATE_TOPIC, TRANSACTION_KEY, TV1, Client
 from harness.waiting import eventually
-from harness.wire import error_name, produce
+from harness.wire import Closed, error_name, fetch, produce
 
 pytestmark = [
     pytest.mark.ottla_only("Kafka's coordinators have no lease"),
@@ -194,6 +195,29 @@ def test_clients_that_know_only_an_isolated_leader_find_its_successor(cluster):
         assert eventually(lambda: consumer.poll(0.1), 60).value() == b"after"
     status, text = ottla(victim, "cluster", "health")
     assert status == 1 and "the bootstrap broker is cut off from the active controller" in text, text
+
+
+def test_an_isolated_broker_gives_no_leader_hint_and_turns_a_share_consumer_away(cluster):
+    first, second, number = roles(cluster)
+    victim = cluster.brokers[number]
+    create(cluster, [number, first, second], topic="led")
+    create(cluster, [first, second], topic="elsewhere")
+    members = {topic: Member(cluster.bootstrap, "queue", topic, victim.wire()) for topic in ("led", "elsewhere")}
+
+    def hints(topic):
+        with victim.wire() as wire:
+            answers = [produce(wire, topic, batches.batch([b"value"]), version=12), fetch(wire, topic, 0)]
+        member = members[topic]
+        answers.append(only_partition(member.wire.receive(member.begin_fetch())))
+        assert [error_name(answer["ErrorCode"]) for answer in answers] == ["NOT_LEADER_OR_FOLLOWER"] * 3
+        return [answer["CurrentLeader"].get("LeaderId", -1) for answer in answers]
+
+    assert hints("elsewhere") == [first] * 3
+    isolate(cluster, number)
+    assert hints("elsewhere") == [-1] * 3
+    assert hints("led") == [-1] * 3
+    with pytest.raises(Closed):
+        members["led"].wire.call("Metadata", Topics=[{"Name": "led"}])
 
 
 def test_a_consumer_leaves_the_follower_in_its_rack_when_that_leaves_the_isr():

@@ -18,6 +18,7 @@ mod duplicates;
 mod errors;
 pub mod groups;
 pub mod inter_broker;
+mod leader_hint;
 pub mod partitions;
 mod quotas;
 pub mod records;

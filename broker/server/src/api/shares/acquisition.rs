@@ -14,7 +14,7 @@ use ottla_types::acl::Operation;
 use ottla_types::{ErrorCode, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Relaxed, Release};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -110,7 +110,10 @@ impl<'a> Acquisition<'a> {
         let (context, key) = (self.session.context, self.session.share_key(id));
         context.authorize_topic_id(image, Operation::Read, id.topic_id)?;
         // A successor may already have delivered the records that this broker considers available.
-        context.broker.registration.lease.check(image).map_err(|_| ErrorCode::NotLeaderOrFollower)?;
+        if context.broker.registration.lease.check(image).is_err() {
+            context.connection.was_turned_away.store(true, Release);
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
         let queues = &context.broker.queues;
         match queues.find(&key) {
             None => queues.open(&key, context.replica_by_id(image, id.topic_id, id.partition)?),

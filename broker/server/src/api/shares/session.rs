@@ -1,6 +1,7 @@
 //! The steps that ShareFetch and ShareAcknowledge have in common: the session and the acknowledgements.
 
 use crate::api::Context;
+use crate::api::leader_hint::LeaderHint;
 use crate::queues::LedPartition;
 use crate::queues::sessions::{CLOSE_EPOCH, Changes, OPEN_EPOCH, SessionKey, Turn};
 use ottla_core::controller::ApiError;
@@ -8,7 +9,7 @@ use ottla_core::metadata::Image;
 use ottla_core::share::{Acknowledgement, ShareKey, group_value};
 use ottla_protocol::StrBytes;
 use ottla_types::acl::Operation;
-use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicIdPartition};
+use ottla_types::{ErrorCode, TopicIdPartition};
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
@@ -149,31 +150,36 @@ impl<'a> Session<'a> {
     }
 }
 
-/// The leader hint that accompanies a leadership error (KIP-951).
-pub(super) fn leader_hint(context: &Context, id: TopicIdPartition, codes: &[i16]) -> (BrokerId, LeaderEpoch) {
-    let current =
-        || context.image().partition(id).map(|partition| (partition.leader, partition.leader_epoch));
-    let hint = codes.contains(&ErrorCode::NotLeaderOrFollower.code()).then(current).flatten();
-    hint.filter(|(leader, _)| *leader != context.broker.id()).unwrap_or((BrokerId::NONE, LeaderEpoch::NONE))
+/// The hint for a partition with these error codes.
+pub(super) fn leader_hint(
+    context: &Context,
+    image: &Image,
+    id: TopicIdPartition,
+    codes: &[i16],
+) -> LeaderHint {
+    let hint = codes.iter().find_map(|code| LeaderHint::of(context, image, id, ErrorCode::from_code(*code)));
+    hint.unwrap_or(LeaderHint::NONE)
 }
 
 /// Builds either response from its partitions in their order, with the leader hints for the named error fields.
 macro_rules! response {
     ($session:expr, $partitions:expr, $response:ident, $topic:ident, [$($code:ident),*]) => {{
         let (context, mut leaders) = ($session.context, Vec::new());
+        let image = context.image();
         let mut response = $response { acquisition_lock_timeout_ms: $session.lock_duration_ms(), ..Default::default() };
         for (id, mut entry) in $partitions {
-            let (leader, epoch) = super::session::leader_hint(context, id, &[$(entry.$code),*]);
-            (entry.current_leader.leader_id, entry.current_leader.leader_epoch) = (leader.0, epoch.0);
+            let hint = super::session::leader_hint(context, &image, id, &[$(entry.$code),*]);
+            entry.current_leader.leader_id = hint.leader.0;
+            entry.current_leader.leader_epoch = hint.leader_epoch.0;
             entry.partition_index = id.partition;
-            leaders.extend((!leader.is_none()).then_some(leader));
+            leaders.extend((!hint.leader.is_none()).then_some(hint.leader));
             let topic_id = id.topic_id.0;
             match response.responses.last_mut() {
                 Some(last) if last.topic_id == topic_id => last.partitions.push(entry),
                 _ => response.responses.push($topic { topic_id, partitions: vec![entry], ..Default::default() }),
             }
         }
-        for it in crate::api::records::fetch::endpoints(context, &context.image(), leaders) {
+        for it in crate::api::leader_hint::endpoints(context, &image, leaders) {
             let (node_id, host, port, rack) = (it.node_id, it.host, it.port, it.rack);
             response.node_endpoints.push(NodeEndpoint { node_id, host, port, rack, ..Default::default() });
         }

@@ -4,6 +4,7 @@ mod consumer;
 mod follower;
 
 use crate::api::Context;
+use crate::api::leader_hint::{LeaderHint, endpoints};
 use crate::network::{Part, Response};
 use crate::replicas::fetch::FetchLimits;
 use crate::replicas::read::{ReadRequest, ReadResult, Reader};
@@ -17,8 +18,7 @@ use ottla_core::metadata::Image;
 use ottla_protocol::StrBytes;
 use ottla_protocol::fetch_response;
 use ottla_protocol::fetch_response::{
-    AbortedTransaction, EpochEnd, FetchResponse, LeaderAndEpoch, NodeEndpoint, PartitionData, Records,
-    TopicData, encode,
+    AbortedTransaction, EpochEnd, FetchResponse, LeaderAndEpoch, PartitionData, Records, TopicData, encode,
 };
 use ottla_types::limits::TOPIC_NAME_CHARS;
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
@@ -296,40 +296,16 @@ fn current_leader(
     key: &PartitionKey,
     error: ErrorCode,
 ) -> Option<LeaderAndEpoch> {
-    let is_about_leadership = matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch);
-    if !is_about_leadership || context.version < LEADER_HINTS_FROM {
-        return None;
-    }
-    // The hint would name this broker again, and librdkafka would follow it instead of asking for metadata.
-    if context.broker.registration.isolation.is_isolated() {
+    if !LeaderHint::accompanies(error) || context.version < LEADER_HINTS_FROM {
         return None;
     }
     let topic_id = match &key.topic {
         TopicRef::Id(id) => *id,
         TopicRef::Name(name) => image.topic_id(name)?,
     };
-    let partition = image.partition(TopicIdPartition { topic_id, partition: key.partition })?;
-    Some(LeaderAndEpoch { leader_id: partition.leader.0, leader_epoch: partition.leader_epoch.0 })
-}
-
-pub(in crate::api) fn endpoints(
-    context: &Context,
-    image: &Image,
-    mut leaders: Vec<BrokerId>,
-) -> Vec<NodeEndpoint> {
-    leaders.sort_unstable();
-    leaders.dedup();
-    let endpoint = |id: BrokerId| {
-        let broker = image.broker(id)?;
-        let endpoint = broker.endpoint(&context.listener)?;
-        Some(NodeEndpoint {
-            node_id: id.0,
-            host: StrBytes::from_string(endpoint.host.clone()),
-            port: i32::try_from(endpoint.port).ok()?,
-            rack: broker.rack.clone().map(StrBytes::from_string),
-        })
-    };
-    leaders.into_iter().filter_map(endpoint).collect()
+    let hint =
+        LeaderHint::of(context, image, TopicIdPartition { topic_id, partition: key.partition }, error)?;
+    Some(LeaderAndEpoch { leader_id: hint.leader.0, leader_epoch: hint.leader_epoch.0 })
 }
 
 /// Encodes the response and fills its record holes with `slices`, in order.

@@ -6,6 +6,7 @@
 use self::append::Appends;
 use crate::api::Context;
 use crate::api::admission::ELEMENT_BYTES;
+use crate::api::leader_hint::{LeaderHint, endpoints};
 use crate::disk::DirActivity;
 use crate::network::{Response, STUCK_WRITE};
 use crate::replicas::ProduceFailed;
@@ -216,39 +217,26 @@ fn add_leader_hints(context: &Context, response: &mut ProduceResponse) {
     let mut leaders = Vec::new();
     for topic in &mut response.responses {
         for entry in &mut topic.partition_responses {
-            // An isolated broker would name itself again.
-            if entry.error_code != ErrorCode::NotLeaderOrFollower.code()
-                || context.broker.registration.isolation.is_isolated()
-            {
+            let error = ErrorCode::from_code(entry.error_code);
+            if !LeaderHint::accompanies(error) {
                 continue;
             }
-            let id = match image.topic_id(&topic.name) {
-                Some(id) => id,
-                None => TopicId(topic.topic_id),
-            };
-            let Some(partition) = image.partition(TopicIdPartition { topic_id: id, partition: entry.index })
-            else {
-                continue;
-            };
+            let topic_id = image.topic_id(&topic.name).unwrap_or(TopicId(topic.topic_id));
+            let id = TopicIdPartition { topic_id, partition: entry.index };
+            let Some(hint) = LeaderHint::of(context, &image, id, error) else { continue };
             entry.current_leader = LeaderIdAndEpoch::default()
-                .with_leader_id(WireBrokerId(partition.leader.0))
-                .with_leader_epoch(partition.leader_epoch.0);
-            leaders.push(partition.leader);
+                .with_leader_id(WireBrokerId(hint.leader.0))
+                .with_leader_epoch(hint.leader_epoch.0);
+            leaders.push(hint.leader);
         }
     }
-    leaders.sort_unstable();
-    leaders.dedup();
-    for leader in leaders {
-        if let Some(broker) = image.broker(leader)
-            && let Some(endpoint) = broker.endpoint(&context.listener)
-        {
-            response.node_endpoints.push(
-                NodeEndpoint::default()
-                    .with_node_id(WireBrokerId(leader.0))
-                    .with_host(StrBytes::from_string(endpoint.host.clone()))
-                    .with_port(i32::try_from(endpoint.port).unwrap_or_default())
-                    .with_rack(broker.rack.clone().map(StrBytes::from_string)),
-            );
-        }
+    for endpoint in endpoints(context, &image, leaders) {
+        response.node_endpoints.push(
+            NodeEndpoint::default()
+                .with_node_id(WireBrokerId(endpoint.node_id))
+                .with_host(endpoint.host)
+                .with_port(endpoint.port)
+                .with_rack(endpoint.rack),
+        );
     }
 }
