@@ -11,6 +11,7 @@ mod memory;
 mod record;
 mod request;
 mod shard;
+pub mod stalls;
 mod state;
 mod store;
 #[cfg(test)]

@@ -22,7 +22,7 @@ use crate::queues::Queues;
 use crate::quotas::ClientUsage;
 use crate::replicas::Replicas;
 use crate::replicas::move_dirs::DirMover;
-use crate::transactions::{MarkerWriter, TransactionCoordinator};
+use crate::transactions::{MarkerWriter, StallWatch, TransactionCoordinator};
 use ottla_core::fetch_session;
 use ottla_storage::LogDirs;
 use ottla_types::BrokerId;
@@ -46,6 +46,7 @@ pub struct Services {
     pub group_metrics: Arc<GroupMetrics>,
     pub markers: Arc<MarkerWriter>,
     pub transactions: Arc<TransactionCoordinator>,
+    pub stall_watch: Arc<StallWatch>,
     pub mirrors: Arc<Mirrors>,
     pub queues: Arc<Queues>,
     pub activity: Arc<Monitor>,

@@ -28,7 +28,7 @@ use crate::replicas::reporter::ReplicaReporter;
 use crate::replicas::scrub::Scrubber;
 use crate::replicas::topic_settings::is_cleanup_paused;
 use crate::rpc::Peers;
-use crate::transactions::{Dependencies, MarkerWriter, TransactionCoordinator};
+use crate::transactions::{Dependencies, MarkerWriter, StallWatch, TransactionCoordinator};
 use ottla_core::diagnostics::ClusterEvents;
 use ottla_core::fetch_session::{self, Cache};
 use ottla_runtime::pooled;
@@ -131,6 +131,7 @@ impl Base {
             group_metrics,
             markers,
             transactions,
+            stall_watch: StallWatch::new(clock, metadata.clone(), connections.clone()),
             levels,
             authenticator,
             connections,
@@ -254,6 +255,7 @@ impl Base {
         tasks.spawn(pooled(services.groups.clone().follow_metadata()));
         tasks.spawn(pooled(services.groups.clone().run_timers()));
         tasks.spawn(pooled(services.transactions.clone().run()));
+        tasks.spawn(pooled(services.stall_watch.clone().run()));
         tasks.spawn(pooled(services.queues.clone().run()));
         tasks.spawn(pooled(services.queues.clone().monitor()));
         tasks.spawn(pooled(services.mirrors.clone().run()));

@@ -51,11 +51,13 @@ pub enum CloseReason {
     Shutdown,
     /// An administrator has ended the connections of the principal.
     Administrator,
+    /// A transactional producer may be waiting for a former group coordinator, until it reconnects.
+    StalledTransaction,
 }
 
 impl CloseReason {
     /// Every reason, in the order of their discriminants.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Peer,
         Self::Idle,
         Self::SlowSender,
@@ -69,6 +71,7 @@ impl CloseReason {
         Self::TlsHandshake,
         Self::Shutdown,
         Self::Administrator,
+        Self::StalledTransaction,
     ];
 
     /// The label used in metrics and logs.
@@ -87,6 +90,7 @@ impl CloseReason {
             Self::TlsHandshake => "tls_handshake",
             Self::Shutdown => "shutdown",
             Self::Administrator => "administrator",
+            Self::StalledTransaction => "stalled_transaction",
         }
     }
 }

@@ -84,16 +84,16 @@ struct Entries {
 }
 
 /// A handle with which handlers can close other connections of their server.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Connections(pub(super) Weak<Registry>);
 
 impl Connections {
     /// Closes the selected connections without answering their pending requests, and returns their number.
-    pub fn close(&self, is_selected: impl Fn(&ConnectionInfo) -> bool) -> usize {
+    pub fn close(&self, reason: CloseReason, is_selected: impl Fn(&ConnectionInfo) -> bool) -> usize {
         let Some(registry) = self.0.upgrade() else { return 0 };
         let mut entries: Vec<_> = registry.entries.lock().by_id.values().cloned().collect();
         entries.retain(|entry| entry.info.lock().upgrade().is_some_and(|info| is_selected(&info)));
-        entries.iter().for_each(|entry| entry.send(Signal::Close(CloseReason::Administrator)));
+        entries.iter().for_each(|entry| entry.send(Signal::Close(reason)));
         entries.len()
     }
 }

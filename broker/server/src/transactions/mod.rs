@@ -11,10 +11,12 @@ mod metrics;
 mod peer_client;
 pub mod receipts;
 mod shard;
+mod stalls;
 mod verification;
 
 pub use marker_writer::MarkerWriter;
 pub use shard::Shard;
+pub use stalls::StallWatch;
 pub use verification::ASKS_AGAIN_TAG;
 
 use crate::config::BrokerConfig;

@@ -13,7 +13,7 @@ pub async fn handle(context: &Context, request: &AddOffsetsToTxnRequest) -> AddO
     AddOffsetsToTxnResponse::default().with_error_code(error.code())
 }
 
-async fn add(context: &Context, request: &AddOffsetsToTxnRequest) -> Result<ProducerIdAndEpoch, ErrorCode> {
+async fn add(context: &Context, request: &AddOffsetsToTxnRequest) -> Result<(), ErrorCode> {
     context.authorize(acl::Operation::Write, Resource::transactional_id(&request.transactional_id))?;
     context.authorize(acl::Operation::Read, Resource::group(&request.group_id))?;
     // Producers look up the group's coordinator only afterwards, so its topic may not exist yet.
@@ -22,5 +22,7 @@ async fn add(context: &Context, request: &AddOffsetsToTxnRequest) -> Result<Prod
     let partitions = vec![TopicPartition::new(OFFSETS_TOPIC, partition)];
     let producer = ProducerIdAndEpoch::new(request.producer_id.0, request.producer_epoch);
     let operation = Operation::Add { partitions, version: TransactionVersion::V0 };
-    coordinator::execute(context, &request.transactional_id, producer, operation).await
+    coordinator::execute(context, &request.transactional_id, producer, operation).await?;
+    context.broker.stall_watch.begin_wait(&context.connection, producer.id, partition);
+    Ok(())
 }

@@ -11,6 +11,7 @@ use ottla_types::{ErrorCode, ProducerIdAndEpoch, TransactionVersion};
 const EPOCH_BUMP_FROM: i16 = 5;
 
 pub async fn handle(context: &Context, request: &EndTxnRequest) -> EndTxnResponse {
+    context.broker.stall_watch.end_wait(&context.connection);
     let response = EndTxnResponse::default();
     match end(context, request).await {
         Ok(next) if context.version >= EPOCH_BUMP_FROM => {

@@ -1,6 +1,7 @@
 //! Closes the connections of one principal.
 
 use crate::api::Context;
+use crate::network::CloseReason;
 use ottla_protocol::cluster_admin::{AdminResponse, Disconnected, MetadataState};
 use ottla_types::ErrorCode;
 use ottla_types::security::Principal;
@@ -15,9 +16,9 @@ pub(super) async fn close(context: &Context, principal: &str) -> AdminResponse {
     let (metadata, has_keys) =
         tokio::join!(broker.quorum_monitor.check(), broker.authenticator.refresh_trusted_keys());
     broker.console_sessions.end_all_of(&principal);
-    let connections = broker
-        .connections
-        .close(|other| other.id != context.connection.id && *other.principal() == principal);
+    let connections = broker.connections.close(CloseReason::Administrator, |other| {
+        other.id != context.connection.id && *other.principal() == principal
+    });
     context.audit_change("disconnect", &format!("{principal}: {connections} connections"));
     AdminResponse::Disconnected(Disconnected {
         connections,
