@@ -16,7 +16,7 @@ from harness import schema
 
 from . import (acl_scenarios, clusters, console_idle, console_lists, console_search, disk_scenarios, failover_scenarios,
                group_scenarios, mirror_copy, mirror_promote, mirror_steady, move_scenarios, queue_scenarios, report,
-               scenarios, steady_scenarios, tls_scenarios, transaction_scenarios, transaction_throughput)
+               restart_scenarios, scenarios, steady_scenarios, tls_scenarios, transaction_scenarios, transaction_throughput)
 
 SCENARIOS = {
     **scenarios.SCENARIOS,
@@ -31,7 +31,7 @@ PRODUCTION_SCENARIOS = {**steady_scenarios.SCENARIOS, **disk_scenarios.SCENARIOS
 ALL = {**SCENARIOS, **CLUSTER_SCENARIOS, **move_scenarios.SCENARIOS, **PRODUCTION_SCENARIOS, **queue_scenarios.SCENARIOS}
 ALL |= {"mirror-copy": mirror_copy.run, "mirror-steady": mirror_steady.run, "mirror-promote": mirror_promote.run}
 CONSOLE_SCENARIOS = {"console-lists": console_lists.run, "console-search": console_search.run, "console-idle": console_idle.run}
-ALL |= CONSOLE_SCENARIOS
+ALL |= CONSOLE_SCENARIOS | restart_scenarios.SCENARIOS
 FLOORS = {**scenarios.FLOORS, **steady_scenarios.FLOORS}
 OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE | steady_scenarios.OURS_ALONE | set(move_scenarios.SCENARIOS)
 OURS_ALONE |= queue_scenarios.OURS_ALONE
@@ -48,6 +48,7 @@ def arguments():
     parser.add_argument("--warmup-seconds", type=float, default=1.0, help="of each production load")
     parser.add_argument("--rate-scale", type=float, default=1.0, help="multiplies the rates of the production loads")
     parser.add_argument("--quota-cores", type=float, default=0.1, help="of each broker in the scenario throttled")
+    parser.add_argument("--down-seconds", type=float, default=5.0, help="between a broker's exit and its start in coordinator-moves")
     parser.add_argument("--scratch-volume", action="store_true", help="steady loads on a loop device, for a quick clean-up")
     parser.add_argument("--no-unavoidable", action="store_true", help="skip the lower bounds")
     parser.add_argument("--gigabytes", type=float, default=4.0, help="produced and consumed with 1,000 B")

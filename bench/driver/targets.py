@@ -250,6 +250,18 @@ def disk_targets(scenario: str) -> list[Target]:
     ]
 
 
+def coordinator_move_targets(library: str, kind: str) -> list[Target]:
+    scenario, key, client = "coordinator-moves", f"{library}_{kind}", f"{library}, {kind.replace('_', ' ')}"
+    return [
+        production_target(scenario, f"{key}_restart_s", f"{client}: pause at a restart", "s", to_kafka=1),
+        production_target(scenario, f"{key}_election_s", f"{client}: pause at an election", "s", to_kafka=1),
+        production_target(scenario, f"{key}_stalls", f"{client}: stalls", limit=0),
+        production_target(scenario, f"{key}_rebalances", f"{client}: rebalances", limit=0),
+        production_target(scenario, f"{key}_repeats", f"{client}: records read again", limit=0),
+        production_target(scenario, f"{key}_errors", f"{client}: failed commits"),
+    ]
+
+
 PRODUCTION = [
     *(target for name in ("stream", "services", "fan-out", "live") for target in steady_targets(name)),
     *sparse_targets("sparse", 1.25),
@@ -259,6 +271,12 @@ PRODUCTION = [
     production_target("kill-controller", "gap_s", "longest pause", "s", limit=0.3),
     production_target("throttled", "share", "share of the periods throttled"),
     *stability_targets("throttled"),
+    *(
+        target
+        for library in ("java", "librdkafka")
+        for kind in ("classic", "consumer", "frequent_transactions", "rare_transactions")
+        for target in coordinator_move_targets(library, kind)
+    ),
 ]
 
 

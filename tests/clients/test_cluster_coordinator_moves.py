@@ -31,7 +31,7 @@ def remove(cluster, number, stop_signal):
 
 
 @pytest.mark.parametrize("stop_signal", [signal.SIGTERM, signal.SIGKILL], ids=["stopped", "killed"])
-def test_librdkafka_sends_offsets_to_the_successor_of_a_coordinator_that_left_between_transactions(cluster, stop_signal):
+def test_librdkafka_finds_the_successor_of_a_coordinator_that_left_between_transactions(cluster, stop_signal):
     group, transactional_id = key_at(cluster, 1, GROUP_KEY), key_at(cluster, 2, TRANSACTION_KEY)
     bootstrap = cluster.brokers[2].bootstrap
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group})
