@@ -81,9 +81,9 @@ class Client:
                 self.note("committed")
             except KafkaException as error:
                 self.note("aborted", error.args[0].name())
-                if error.args[0].txn_requires_abort():
+                try:
                     retry(producer.abort_transaction)
-                else:
+                except KafkaException:
                     # A pause beyond the transaction's timeout fences the producer.
                     producer = self.new_producer()
                 rewind(consumer)
