@@ -15,9 +15,10 @@ import traceback
 from collections.abc import Callable
 from typing import TextIO
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Message, Producer
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Message, Producer, TopicPartition
 
 POLL_RECORDS = 500
+COORDINATOR_ERRORS = {"NOT_COORDINATOR", "COORDINATOR_NOT_AVAILABLE", "COORDINATOR_LOAD_IN_PROGRESS", "_TRANSPORT"}
 
 
 class Client:
@@ -99,8 +100,19 @@ def retry(call: Callable[..., object], *arguments: object) -> None:
                 raise
 
 
+def committed_positions(consumer: Consumer) -> list[TopicPartition]:
+    """Repeats the request for as long as the coordinator is moving."""
+    while True:
+        try:
+            return list(consumer.committed(consumer.assignment()))
+        except KafkaException as error:
+            if error.args[0].name() not in COORDINATOR_ERRORS:
+                raise
+        time.sleep(0.1)
+
+
 def rewind(consumer: Consumer) -> None:
-    for position in consumer.committed(consumer.assignment()):
+    for position in committed_positions(consumer):
         if position.offset < 0:
             position.offset = OFFSET_BEGINNING
         consumer.seek(position)
