@@ -9,7 +9,7 @@ use crate::rpc::handshake;
 use crate::rpc::wire::Handshake;
 use ottla_protocol::cluster_admin::MetadataState;
 use ottla_runtime::TcpStream;
-use std::io::ErrorKind;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -21,6 +21,14 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 const ELECTION_TIME: Duration = Duration::from_secs(3);
 /// A registered broker is normally unfenced within this time.
 const UNFENCING_TIME: Duration = Duration::from_secs(10);
+/// How glibc, musl and macOS say that a name has no address. Rust gives all failed lookups one error kind.
+const NO_SUCH_NAME: [&str; 5] = [
+    "Name or service not known",
+    "No address associated with hostname",
+    "Name does not resolve",
+    "Name has no usable address",
+    "nodename nor servname provided",
+];
 
 /// Probes the voters when the controller does not respond.
 #[derive(Debug)]
@@ -78,7 +86,7 @@ impl QuorumMonitor {
         let image = self.metadata.image();
         let voters = &image.membership().voters;
         let others = voters.iter().map(|voter| voter.broker()).filter(|id| *id != self.config.node_id);
-        let addresses = others.filter_map(|id| self.peers.addresses().address(id));
+        let addresses = others.map(|id| self.peers.addresses().address(id));
         let probes: JoinSet<bool> = addresses.map(may_be_running).collect();
         let running = probes.join_all().await.into_iter().filter(|may_run| *may_run).count();
         2 * running > voters.len()
@@ -127,10 +135,38 @@ impl QuorumMonitor {
     }
 }
 
-/// False if the port refuses connections or the name is gone. Silence looks the same as a broken network.
-async fn may_be_running(address: String) -> bool {
+/// Silence, or a failure of this host such as a lack of file descriptors, says nothing about the voter.
+async fn may_be_running(address: Option<String>) -> bool {
+    let Some(address) = address else { return true };
     match tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await {
-        Ok(Err(error)) => matches!(error.kind(), ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable),
+        Ok(Err(error)) => !proves_absence(&error),
         Ok(Ok(_)) | Err(_) => true,
+    }
+}
+
+/// True if the port refuses connections, or if a name server has answered that the name is gone.
+fn proves_absence(error: &io::Error) -> bool {
+    let text = error.to_string();
+    error.kind() == io::ErrorKind::ConnectionRefused || NO_SUCH_NAME.iter().any(|words| text.contains(words))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_answer_proves_that_a_voter_is_down() {
+        let lookup = |text: &str| io::Error::other(format!("failed to lookup address information: {text}"));
+        assert!(proves_absence(&io::ErrorKind::ConnectionRefused.into()));
+        assert!(proves_absence(&lookup("Name or service not known")));
+        assert!(!proves_absence(&lookup("Temporary failure in name resolution")));
+        assert!(!proves_absence(&io::Error::other("Too many open files")));
+        assert!(!proves_absence(&io::ErrorKind::AddrNotAvailable.into()));
+        assert!(!proves_absence(&io::ErrorKind::HostUnreachable.into()));
+    }
+
+    #[tokio::test]
+    async fn a_voter_without_an_address_may_be_running() {
+        assert!(may_be_running(None).await);
     }
 }
