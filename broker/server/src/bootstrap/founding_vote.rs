@@ -2,7 +2,7 @@
 //!
 //! Invariant: a vote is on disk before the candidate learns of it.
 
-use ottla_storage::{Disk, Durability, replace_file};
+use ottla_storage::{Disk, Durability, replace_file, stored};
 use ottla_types::{BrokerId, Uuid};
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -38,11 +38,8 @@ impl VoteFile {
     pub fn open(disk: Arc<dyn Disk>, dir: &Path) -> io::Result<Self> {
         disk.create_dir_all(dir)?;
         let path = dir.join(FILE);
-        let content = match disk.read_all(&path) {
-            Ok(bytes) => serde_json::from_slice(&bytes).map_err(io::Error::other)?,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Content::default(),
-            Err(error) => return Err(error),
-        };
+        let found = stored::read(&*disk, &path, |bytes| serde_json::from_slice::<Content>(bytes));
+        let content = found.map_err(io::Error::other)?.unwrap_or_default();
         Ok(Self { disk, path, content })
     }
 

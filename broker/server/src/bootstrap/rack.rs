@@ -5,7 +5,8 @@
 //! operator. The file takes precedence, because a volume can follow its pod to another zone.
 
 use crate::config::BrokerConfig;
-use ottla_storage::{Disk, Durability, replace_file};
+use ottla_storage::{Disk, Durability, replace_file, stored};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,22 +16,24 @@ const RACK_FILE_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const CACHE_FILE: &str = "rack";
 
-/// Sets the rack from `ottla.rack.file`, falling back to the cached one.
-pub async fn resolve(mut config: BrokerConfig, disk: &dyn Disk) -> BrokerConfig {
-    let Some(file) = config.rack_file.clone().filter(|_| config.rack.is_none()) else { return config };
+/// Sets the rack from `ottla.rack.file`, falling back to the cached one. Fails if either cannot be read.
+pub async fn resolve(mut config: BrokerConfig, disk: &dyn Disk) -> io::Result<BrokerConfig> {
+    let Some(file) = config.rack_file.clone().filter(|_| config.rack.is_none()) else { return Ok(config) };
     if let Ok(rack) = tokio::time::timeout(RACK_FILE_TIMEOUT, await_rack(&file)).await {
         tracing::info!(rack, "rack resolved");
         config.rack = Some(rack);
-        return config;
+        return Ok(config);
     }
-    config.rack = cache_path(&config).and_then(|path| first_line(disk.read_all(&path)));
+    // The wait tolerates errors, which may pass. One that lasts must not be taken for an empty file.
+    read_rack_file(&file)?;
+    config.rack = read_cache(&config, disk)?;
     match &config.rack {
         Some(rack) => {
             tracing::warn!(file = %file.display(), rack, "no rack in the rack file: starting with the previous one")
         }
         None => tracing::warn!(file = %file.display(), "no rack in the rack file: starting without one"),
     }
-    config
+    Ok(config)
 }
 
 /// Caches the rack for the next start. The log directories must exist.
@@ -55,17 +58,36 @@ pub fn cache_late(config: Arc<BrokerConfig>, disk: Arc<dyn Disk>) -> Option<impl
 
 async fn await_rack(file: &Path) -> String {
     loop {
-        // The rack file is configuration on a read-only mount, whereas `Disk` opens files for writing.
-        if let Some(rack) = first_line(std::fs::read(file)) {
+        if let Ok(Some(rack)) = read_rack_file(file) {
             return rack;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
+fn read_rack_file(file: &Path) -> io::Result<Option<String>> {
+    // The rack file is configuration on a read-only mount, whereas `Disk` opens files for writing.
+    match std::fs::read_to_string(file) {
+        Ok(text) => Ok(first_line(&text)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => {
+            Err(io::Error::other(format!("cannot read ottla.rack.file {}: {error}", file.display())))
+        }
+    }
+}
+
+fn read_cache(config: &BrokerConfig, disk: &dyn Disk) -> io::Result<Option<String>> {
+    let Some(path) = cache_path(config) else { return Ok(None) };
+    let cached = stored::read(disk, &path, |bytes| str::from_utf8(bytes).map(first_line));
+    cached.map(Option::flatten).map_err(|error| {
+        io::Error::other(format!("the rack file is empty, and the previous rack is unknown: {error}"))
+    })
+}
+
 fn store(config: &BrokerConfig, disk: &dyn Disk, rack: &str) {
     let Some(path) = cache_path(config).filter(|_| config.rack_file.is_some()) else { return };
-    if first_line(disk.read_all(&path)).as_deref() != Some(rack)
+    let is_cached = read_cache(config, disk).is_ok_and(|cached| cached.as_deref() == Some(rack));
+    if !is_cached
         && let Err(error) = replace_file(disk, &path, format!("{rack}\n").as_bytes(), Durability::Cached)
     {
         tracing::warn!(%error, "cannot cache the rack");
@@ -76,8 +98,7 @@ fn cache_path(config: &BrokerConfig) -> Option<PathBuf> {
     config.log_dirs.first().map(|dir| dir.join(CACHE_FILE))
 }
 
-fn first_line(content: std::io::Result<Vec<u8>>) -> Option<String> {
-    let text = String::from_utf8(content.ok()?).ok()?;
+fn first_line(text: &str) -> Option<String> {
     let first = text.lines().next().unwrap_or_default().trim();
     (!first.is_empty()).then(|| first.to_owned())
 }
@@ -106,6 +127,7 @@ mod tests {
         };
         let start = resolve(config(dir.path(), &[&setting]), &FsDisk);
         let (moved, ()) = tokio::join!(start, label_after(POLL_INTERVAL, "z2"));
+        let moved = moved.unwrap();
         assert_eq!(moved.rack.as_deref(), Some("z2"));
 
         std::fs::write(&file, "").unwrap();
@@ -120,20 +142,41 @@ mod tests {
         let file = dir.path().join("zone");
         let setting = format!("ottla.rack.file={}", file.display());
         std::fs::write(&file, "z1\n").unwrap();
-        let first = resolve(config(dir.path(), &[&setting]), &FsDisk).await;
+        let first = resolve(config(dir.path(), &[&setting]), &FsDisk).await.unwrap();
         assert_eq!(first.rack.as_deref(), Some("z1"));
         cache(&first, &FsDisk);
         std::fs::write(&file, "").unwrap();
-        assert_eq!(resolve(config(dir.path(), &[&setting]), &FsDisk).await.rack.as_deref(), Some("z1"));
+        assert_eq!(
+            resolve(config(dir.path(), &[&setting]), &FsDisk).await.unwrap().rack.as_deref(),
+            Some("z1")
+        );
         std::fs::write(&file, "z2").unwrap();
-        assert_eq!(resolve(config(dir.path(), &[&setting]), &FsDisk).await.rack.as_deref(), Some("z2"));
+        assert_eq!(
+            resolve(config(dir.path(), &[&setting]), &FsDisk).await.unwrap().rack.as_deref(),
+            Some("z2")
+        );
+    }
+
+    #[tokio::test]
+    async fn a_rack_that_cannot_be_read_is_not_taken_for_none() {
+        let start_with_directory_at = async |name: &str| {
+            let dir = tempfile::tempdir().unwrap();
+            let setting = format!("ottla.rack.file={}", dir.path().join("zone").display());
+            std::fs::create_dir(dir.path().join(name)).unwrap();
+            resolve(config(dir.path(), &[&setting]), &FsDisk).await.unwrap_err().to_string()
+        };
+        let (of_file, of_cache) =
+            tokio::join!(start_with_directory_at("zone"), start_with_directory_at(CACHE_FILE));
+        assert!(of_file.starts_with("cannot read ottla.rack.file"), "{of_file}");
+        assert!(of_cache.contains("the previous rack is unknown"), "{of_cache}");
     }
 
     #[tokio::test]
     async fn broker_rack_takes_precedence_over_the_rack_file() {
         let dir = tempfile::tempdir().unwrap();
-        let found =
-            resolve(config(dir.path(), &["broker.rack=a", "ottla.rack.file=/nowhere"]), &FsDisk).await;
+        let found = resolve(config(dir.path(), &["broker.rack=a", "ottla.rack.file=/nowhere"]), &FsDisk)
+            .await
+            .unwrap();
         assert_eq!(found.rack.as_deref(), Some("a"));
     }
 }
