@@ -64,7 +64,7 @@ impl Controller {
                 if !partition.is_reassigning() {
                     return Err(ErrorCode::NoReassignmentInProgress.into());
                 }
-                cancel(&mut update, partition, name, policy.unclean_election)?;
+                cancel(&mut update, partition, name, policy.min_insync_replicas, policy.unclean_election)?;
             }
             Some(target) => {
                 let plan = ReassignmentPlan::new(partition, target, policy.min_insync_replicas);
@@ -85,10 +85,12 @@ impl Controller {
     }
 }
 
+/// Removes the new replicas, unless the records or the writes of the partition already depend on one of them.
 pub(super) fn cancel(
     update: &mut super::partition::PartitionUpdate<'_>,
     partition: &PartitionImage,
     name: &TopicPartition,
+    min_insync_replicas: usize,
     unclean_election: bool,
 ) -> Result<(), ApiError> {
     let is_original = |broker: &BrokerId| !partition.adding.contains(broker);
@@ -107,6 +109,15 @@ pub(super) fn cancel(
             return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
         }
         update.election = Election::Unclean;
+        return Ok(());
+    }
+    let needed_in_sync = min_insync_replicas.min(partition.isr.len()).min(update.replicas.len());
+    if update.isr.len() < needed_in_sync {
+        let message = format!(
+            "Unable to revert partition assignment for {name} because min.insync.replicas needs a new replica. Start \
+             the brokers of the original replicas, or reassign the partition."
+        );
+        return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
     }
     Ok(())
 }

@@ -112,10 +112,8 @@ impl Controller {
         let (Some(name), Some(partition)) = (name_of(image, key), image.partition(key)) else { return };
         let policy = self.config.topic_policy(image, &name.topic);
         let mut update = sweep::update(image, partition, key, policy);
-        if !partition.is_reassigning() || reassign::cancel(&mut update, partition, &name, false).is_err() {
-            return;
-        }
-        if update.isr.len() >= policy.min_insync_replicas.min(partition.isr.len()).min(update.replicas.len())
+        if partition.is_reassigning()
+            && reassign::cancel(&mut update, partition, &name, policy.min_insync_replicas, false).is_ok()
         {
             update.replicas.sort_by_key(|replica| original.iter().position(|known| known == replica));
             let change = update.build();

@@ -100,6 +100,18 @@ fn a_replaced_reassignment_keeps_a_new_replica_that_the_minimum_isr_needs() {
 }
 
 #[test]
+fn cancelling_is_refused_while_the_minimum_isr_needs_a_new_replica() {
+    let mut controller = cluster(4);
+    let key = create(&mut controller, "t", &[&[1, 2]], &[("min.insync.replicas", "2")])[0];
+    reassign(&mut controller, Some(&[3, 4]), true);
+    isr::shrink(&mut controller, key, 1, &[1, 3]);
+    assert_eq!(reassign(&mut controller, None, true), ErrorCode::InvalidReplicaAssignment);
+    isr::shrink(&mut controller, key, 1, &[1, 2, 3]);
+    assert_eq!(reassign(&mut controller, None, true), ErrorCode::None);
+    assert_eq!(state(&controller, key), (1, vec![1, 2], vec![]));
+}
+
+#[test]
 fn invalid_targets_are_rejected() {
     let mut controller = cluster(2);
     create(&mut controller, "t", &[&[1, 2]], &[]);
