@@ -223,7 +223,11 @@ impl Leader {
             .log_end_offset
             .is_some_and(|end| end >= self.high_watermark && end >= self.epoch_start_offset);
         fail_point!("join-isr-too-early", let has_all = true);
+        // Below the minimum ISR the high watermark stands still, so a follower that stores nothing has reached it too.
+        // It would leave again at once, and each visit would admit writes that are never acknowledged.
+        let would_stay = !self.is_under_min_isr() || !self.is_out_of_sync(now_ms, follower.broker);
         has_all
+            && would_stay
             && follower.log_start_offset >= Some(self.log_start_offset)
             && !self.isr.contains(&follower.broker)
             && follower.is_eligible()

@@ -203,6 +203,18 @@ fn waiting_producers_fail_as_soon_as_the_isr_is_too_small() {
 }
 
 #[test]
+fn below_the_minimum_isr_a_follower_joins_only_once_it_has_caught_up() {
+    let mut leader = leader(&[1]);
+    leader.handle_append(1, 10);
+    for now_ms in [2, 3] {
+        leader.handle_follower_fetch(now_ms, fetch(2, 0)).unwrap();
+    }
+    assert_eq!(effects(&mut leader), []);
+    leader.handle_follower_fetch(4, fetch(2, 10)).unwrap();
+    assert!(matches!(effects(&mut leader)[..], [Effect::AlterPartition(_)]));
+}
+
+#[test]
 fn a_stalled_follower_leaves_the_isr_and_does_not_rejoin() {
     let mut leader = leader(&[1, 2, 3]);
     for broker in [2, 3] {
