@@ -2,8 +2,8 @@
 //! log must remain.
 
 use crate::common::values::check;
-use crate::common::workload::{Workload, run_with_crash};
-use crate::common::{Machine, for_each_crash_point, partition};
+use crate::common::workload::{Workload, run_with_crash, run_with_failed_read};
+use crate::common::{Machine, for_each_crash_point, partition, read_error};
 use ottla_storage::{CopyProgress, LogConfig};
 use std::path::Path;
 use std::sync::Arc;
@@ -85,6 +85,16 @@ fn a_power_loss_during_a_move_preserves_synced_records() {
     for seed in 0..4 {
         for_each_crash_point(0, 1, |at| run(seed, at, true));
     }
+}
+
+#[test]
+fn a_failed_read_during_a_move_leaves_one_complete_log() {
+    let reads = for_each_crash_point(0, 1, |at| {
+        let errno = read_error(at);
+        let machine = Machine::new(0, 16 << 20, config(), NOW, false).with_disks(&["/a", "/b"]);
+        run_with_failed_read(machine, at, errno, scenario)
+    });
+    assert!(reads > 40, "only {reads} reads");
 }
 
 #[test]

@@ -143,3 +143,8 @@ impl Machine {
 pub fn for_each_crash_point(from: u64, step: usize, mut stops: impl FnMut(u64) -> bool) -> u64 {
     (from..).step_by(step).find(|at| !stops(*at)).unwrap()
 }
+
+/// The error number with which read `at` fails. The broker treats each of the three in another way.
+pub fn read_error(at: u64) -> i32 {
+    [libc::EIO, libc::EACCES, libc::EMFILE][at as usize % 3]
+}

@@ -146,6 +146,29 @@ pub fn run_with_crash(
     stopped
 }
 
+/// Fails read `at` of the scenario with `errno`, and checks that the next start has every acknowledged record.
+/// Returns true if that read was reached.
+pub fn run_with_failed_read(
+    mut machine: Machine,
+    at: u64,
+    errno: i32,
+    scenario: impl FnOnce(&mut Workload) -> Option<()>,
+) -> bool {
+    let trace = format!("read {at}, errno {errno}");
+    let mut workload = Workload::new(&machine);
+    machine.disk.fail_read_at(at, errno);
+    let completed = scenario(&mut workload).is_some();
+    let has_failed = machine.disk.end_read_failure();
+    assert!(completed || has_failed, "{trace}: the workload failed on a sound disk");
+    let Workload { dirs, model, .. } = workload;
+    drop(dirs);
+    machine.crash();
+    let dirs = machine.start();
+    check(&dirs, &model, model.guaranteed(false), &trace);
+    machine.check_directories(&dirs, &trace);
+    has_failed
+}
+
 fn resume(mut workload: Workload, config: &Arc<LogConfig>, trace: &str) {
     (workload.value, workload.epoch) = (200, 99);
     workload.create(config).unwrap();

@@ -1,7 +1,7 @@
 //! Injects a crash at every disk operation while a log is written, compacted and truncated.
 
 use super::harness::*;
-use crate::common::{Machine, for_each_crash_point, partition};
+use crate::common::{Machine, for_each_crash_point, partition, read_error};
 use ottla_records::Compression;
 use ottla_storage::compaction::{CleanOptions, clean};
 use ottla_storage::{Disk, LogConfig, LogDirs, LogHandle};
@@ -283,6 +283,27 @@ fn a_process_crash_preserves_the_latest_record_of_each_key() {
 fn a_power_loss_preserves_the_latest_synced_record_of_each_key() {
     // Each crash point uses its own seed and so loses different sectors.
     for_each_crash_point(0, 1, |at| run_with_crash(at, at, true));
+}
+
+#[test]
+fn a_failed_read_preserves_the_latest_record_of_each_key() {
+    let reads = for_each_crash_point(0, 1, |at| {
+        let errno = read_error(at);
+        let trace = format!("read {at}, errno {errno}");
+        let mut machine = Machine::new(0, 24 << 20, small_config(), NOW, false);
+        let dirs = machine.start();
+        let mut run = Run { dirs, model: Model::default(), epoch: 0, random: WORKLOAD, merges: 0 };
+        machine.disk.fail_read_at(at, errno);
+        let completed = run.scenario().is_some();
+        let has_failed = machine.disk.end_read_failure();
+        assert!(completed || has_failed, "{trace}");
+        let Run { dirs, model, .. } = run;
+        drop(dirs);
+        machine.crash();
+        check_twice(&machine, &model, &trace);
+        has_failed
+    });
+    assert!(reads > 40, "only {reads} reads");
 }
 
 #[test]
