@@ -2,12 +2,14 @@
 
 import os
 import shutil
+import subprocess
 
 import pytest
 from test_groups_metrics import scrape
 
 from conftest import wait_for_leader
 from harness import batches
+from harness.brokers import Ottla, StartFailed, clean_environment
 from harness.disks import fill, simulate_reboot, small_disk
 from harness.transactions import code
 from harness.waiting import eventually
@@ -177,3 +179,41 @@ def test_a_partition_directory_may_be_a_symbolic_link(start_broker, tmp_path):
     with broker.wire() as wire:
         assert delete_topic(wire) == "NONE"
     eventually(lambda: os.listdir(target) == ["notes"])
+
+
+def test_the_mount_point_of_a_missing_disk_is_not_formatted(tmp_path):
+    point = tmp_path / "disk two"
+    point.mkdir()
+    with small_disk(96) as disk:
+        mount = ["mount", "--bind", disk, point]
+        subprocess.run(mount, check=True)
+        try:
+            with Ottla(data_dirs=[tmp_path / "first", point / "data"]) as broker:
+                with_records(broker, count=1, partitions=2).stop()
+                subprocess.run(["umount", point], check=True)
+                with pytest.raises(StartFailed, match=f"no disk is mounted at {point}"):
+                    broker.start()
+                assert not list(point.iterdir())
+                subprocess.run(mount, check=True)
+                with broker.start().wire() as wire:
+                    wait_for_leader(wire, "t")
+                broker.stop()
+
+                # A new disk in the same place is formatted.
+                shutil.rmtree(disk / "data")
+                broker.start()
+                assert (disk / "data" / "meta.properties").exists()
+        finally:
+            subprocess.run(["umount", "-l", point], check=False)
+
+
+def test_a_first_start_waits_for_a_disk_that_fstab_lists(tmp_path):
+    fstab, point = tmp_path / "fstab", tmp_path / "disk"
+    fstab.write_text(f"/dev/missing {point} ext4 nofail 0 2\n")
+    if subprocess.run(["unshare", "--mount", "mount", "--bind", fstab, "/etc/fstab"], check=False).returncode != 0:
+        pytest.skip("/etc/fstab cannot be replaced here")
+    script = 'mount --bind "$1" /etc/fstab && exec "$2" broker --set "log.dirs=$3/data"'
+    command = ["unshare", "--mount", "sh", "-c", script, "sh", fstab, Ottla.binary(), point]
+    done = subprocess.run(command, capture_output=True, text=True, env=clean_environment(), timeout=60, check=False)
+    assert done.returncode == 1 and f"no disk is mounted at {point}" in done.stderr, done
+    assert not point.exists()

@@ -29,9 +29,9 @@ pub use config::LogConfig;
 pub use dirs::{
     CopyProgress, CreateError, DirsError, DirsOptions, FailedLog, FutureLogDescription, HostedLog,
     LoadReport, LogDirDescription, LogDirs, LogHandle, MetaProperties, MoveError, PreviousRun,
-    find_metadata_dir, refuse_kafka_dirs,
+    find_metadata_dir, refuse_kafka_dirs, refuse_unmounted_dirs,
 };
-pub use disk::{DirEntry, Disk, DiskFile, DiskLock, FsDisk, read_full_at, write_all_at};
+pub use disk::{DirEntry, Disk, DiskFile, DiskLock, FsDisk, Mounts, read_full_at, write_all_at};
 pub use epoch_cache::LeaderEpochCache;
 pub use error::{AppendError, DiskError, LogError, OpenError, ReadError};
 pub use log::{

@@ -55,6 +55,8 @@ pub const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 pub const BOOT_ID: &str = ".ottla_boot";
 /// Contains `<boot id> <file identity>` of `meta.properties`, which differs in a copy of the log directory.
 pub const VOLUME_ID: &str = ".ottla_volume";
+/// The mount points of all log directories of a broker that has several.
+pub const MOUNTS: &str = ".ottla_mounts";
 /// Contains `<broker epoch> <boot id>` of the last process that registered.
 pub const REGISTRATION: &str = ".ottla_registration";
 /// Contains the broker epoch of a process that synced the log directory and then stopped.

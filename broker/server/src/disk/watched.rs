@@ -81,6 +81,10 @@ impl Disk for WatchedDisk {
         self.dirs.of(path).waiting(Metadata, || self.inner.try_exists(path))
     }
 
+    fn mounts_above(&self, path: &Path) -> io::Result<ottla_storage::Mounts> {
+        self.inner.mounts_above(path)
+    }
+
     fn free_inodes(&self, path: &Path) -> io::Result<Option<u64>> {
         self.dirs.of(path).waiting(Metadata, || self.inner.free_inodes(path))
     }

@@ -199,7 +199,7 @@ impl ReplicaFetcher {
     fn append(&self, target: &EffectTarget, fetch_offset: Option<Offset>, response: &FetchedPartition) {
         let now = self.context.clock.now();
         let mut replaced = None;
-        let mut is_disk_full = false;
+        let mut is_stalled = false;
         let appended = self.with_log(target, |log, _| {
             let before = log.log_end_offset();
             if fetch_offset != Some(before) {
@@ -213,14 +213,15 @@ impl ReplicaFetcher {
                     None
                 }
                 appended => {
-                    is_disk_full = matches!(appended, Err(AppendError::DiskFull { .. }));
+                    is_stalled = matches!(appended, Err(AppendError::DiskFull { .. }))
+                        || appended.is_err() && log.log_dir().is_starved();
                     warn_on_error(target, appended)
                 }
             };
             // A partial append counts as progress; the remaining batches are fetched again.
             (appended.is_some() || log.log_end_offset() > before).then(|| follower_log(log))
         });
-        if is_disk_full {
+        if is_stalled {
             target.replica.report_stall();
         }
         if replaced.is_some() {

@@ -315,6 +315,18 @@ impl Lifecycle {
         hung
     }
 
+    /// The directories for partitions that keep lacking file descriptors. They should not lead either.
+    fn starved_directories(&self) -> Vec<DirectoryId> {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        ottla_core::fail_point!("lead-without-descriptors", return Vec::new());
+        let mut starved = self.dirs.dirs_without_descriptors();
+        starved.retain(|id| self.dirs.partition_dirs().any(|(of_partitions, _)| of_partitions == *id));
+        if !starved.is_empty() && LIMIT.pass(()).is_some() {
+            tracing::warn!("still out of file descriptors: moving leaderships to other in-sync replicas");
+        }
+        starved
+    }
+
     /// True if no directory is left, or if a hung one keeps this broker from following the metadata.
     fn is_hung(&self, hung: &[DirectoryId]) -> bool {
         let session = self.config.broker_session_timeout;
@@ -341,7 +353,7 @@ impl Lifecycle {
             want_fence: is_hung,
             want_shutdown: self.is_leaving.load(Ordering::Acquire),
             offline_directories: self.dirs.offline_dirs().into_iter().map(|(id, ..)| id).collect(),
-            full_directories: [self.dirs.full_dirs(), hung].concat(),
+            full_directories: [self.dirs.full_dirs(), hung, self.starved_directories()].concat(),
             cordoned: None,
             static_min_insync_replicas: self.config.static_min_insync_replicas,
             leaderless_logs: ReplicaLogInfo::wanted_from(&image, self.config.node_id)

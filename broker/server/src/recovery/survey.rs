@@ -55,6 +55,7 @@ impl Survey {
             }
         }
         ottla_storage::refuse_kafka_dirs(disk, &dirs)?;
+        ottla_storage::refuse_unmounted_dirs(disk, &dirs)?;
         let _locks = dirs.iter().map(|dir| lock(disk, dir)).collect::<Result<_, _>>()?;
         let root = find_metadata_dir(disk, &dirs, config.metadata_log_dir.as_deref())
             .or_else(|| config.metadata_log_dir.clone())

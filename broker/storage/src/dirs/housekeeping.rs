@@ -28,6 +28,8 @@ pub struct LogDirDescription {
     pub full: bool,
     /// The directory is full because its volume can hold no more files.
     pub lacks_inodes: bool,
+    /// A file could not be opened in the last few seconds, because the process had no descriptor left.
+    pub lacks_descriptors: bool,
     /// Free space on the volume, or -1 if unknown.
     pub free_bytes: i64,
     /// The size of the volume, or -1 if unknown.
@@ -107,7 +109,7 @@ impl LogDirs {
         let logs: Vec<HostedLog> = self.hosted.read().values().cloned().collect();
         for (index, dir) in self.dirs.iter().enumerate().filter(|(_, dir)| !dir.log_dir.is_hung()) {
             let mut may_keep_open = dir.log_dir.max_kept_open.load(Relaxed);
-            let lacks_descriptors = dir.log_dir.take_lack_of_descriptors();
+            let lacks_descriptors = dir.log_dir.descriptor_shortage.end_pass();
             let mut unflushed_bytes = 0;
             for hosted in logs.iter().filter(|hosted| hosted.dir == index) {
                 let mut log = hosted.log.lock();
@@ -260,6 +262,7 @@ impl Dir {
             offline: self.log_dir.offline_reason().map(str::to_owned),
             full: self.log_dir.is_full(),
             lacks_inodes: self.log_dir.is_full() && !self.log_dir.is_hung() && self.log_dir.lacks_inodes(),
+            lacks_descriptors: self.log_dir.descriptor_shortage.is_recent(),
             free_bytes: bytes(space.map(|space| space.0)),
             total_bytes: bytes(space.map(|space| space.1)),
             logs: Vec::new(),

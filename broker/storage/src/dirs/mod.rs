@@ -20,6 +20,7 @@ mod ownership;
 mod previous_run;
 mod replica_journal;
 mod shutdown;
+mod unmounted;
 
 pub use future::{CopyProgress, FutureLogDescription, MoveError};
 pub use housekeeping::LogDirDescription;
@@ -32,6 +33,7 @@ pub use of_kafka::refuse_kafka_dirs;
 pub use open::{DirsError, DirsOptions};
 pub(crate) use open::{read_checkpoint, read_checkpoints};
 pub use previous_run::PreviousRun;
+pub use unmounted::refuse_unmounted_dirs;
 
 use crate::disk::{Disk, DiskLock};
 use crate::error::{DiskError, IoContext};
@@ -150,6 +152,12 @@ impl LogDirs {
     #[must_use]
     pub fn full_dirs(&self) -> Vec<DirectoryId> {
         self.dirs.iter().filter(|dir| dir.log_dir.is_full()).map(|dir| dir.id).collect()
+    }
+
+    /// The directories in which calls keep failing for lack of file descriptors.
+    #[must_use]
+    pub fn dirs_without_descriptors(&self) -> Vec<DirectoryId> {
+        self.dirs.iter().filter(|dir| dir.log_dir.is_starved()).map(|dir| dir.id).collect()
     }
 
     #[must_use]

@@ -48,6 +48,16 @@ pub enum DirsError {
         dir.display()
     )]
     OfKafka { dir: PathBuf },
+    #[error(
+        "{} is empty, because no disk is mounted at {}. Mount the disk, or take the directory out of log.dirs. To use \
+         it without that disk, remove the line of that mount point from {}",
+        dir.display(),
+        mount_point.display(),
+        listed_in.display()
+    )]
+    Unmounted { dir: PathBuf, mount_point: PathBuf, listed_in: PathBuf },
+    #[error(transparent)]
+    Mounts(DiskError),
     /// `meta.properties` is missing or malformed.
     #[error("{}: {reason}", path.display())]
     Meta { path: PathBuf, reason: String },

@@ -2,7 +2,7 @@
 //!
 //! Syncs use the standard library, which also flushes the drive's cache on macOS (`F_FULLFSYNC`).
 
-use super::{DirEntry, Disk, DiskFile, DiskLock, system};
+use super::{DirEntry, Disk, DiskFile, DiskLock, Mounts, mounts, system};
 use parking_lot::Mutex;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
@@ -128,6 +128,10 @@ impl Disk for FsDisk {
     fn free_inodes(&self, path: &Path) -> io::Result<Option<u64>> {
         let volume = rustix::fs::statvfs(path)?;
         Ok((volume.f_files > 0).then_some(volume.f_favail))
+    }
+
+    fn mounts_above(&self, path: &Path) -> io::Result<Mounts> {
+        mounts::above(path)
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>> {

@@ -9,12 +9,14 @@
 mod fs;
 #[cfg(target_os = "linux")]
 mod linux;
+mod mounts;
 #[cfg(any(test, not(target_os = "linux")))]
 mod portable;
 
 pub use fs::FsDisk;
 #[cfg(target_os = "linux")]
 use linux as system;
+pub use mounts::Mounts;
 #[cfg(not(target_os = "linux"))]
 use portable as system;
 
@@ -67,6 +69,10 @@ pub trait Disk: Send + Sync + Debug {
     /// The number of files that can still be created on that volume; `None` if it sets no limit.
     fn free_inodes(&self, _path: &Path) -> io::Result<Option<u64>> {
         Ok(None)
+    }
+    /// The mount points at or above `path`, which need not exist.
+    fn mounts_above(&self, _path: &Path) -> io::Result<Mounts> {
+        Ok(Mounts::default())
     }
     /// Locks a file exclusively, creating it if necessary. Fails with `WouldBlock` if it is already locked.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>>;

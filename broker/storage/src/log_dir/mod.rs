@@ -5,6 +5,7 @@ mod bulk_sync;
 mod flush_journal;
 mod offset_checkpoint;
 pub(crate) mod reserve;
+mod shortage;
 
 pub(crate) use bulk_sync::{PARALLEL_SYNCS, for_each_in_parallel, sync_volume_if_cheaper};
 pub(crate) use flush_journal::{Tail, replay as replay_journal};
@@ -16,6 +17,7 @@ use flush_journal::FlushJournal;
 use offset_checkpoint::OffsetCheckpoint;
 use ottla_types::{Offset, TopicPartition};
 use reserve::RESERVE_BYTES;
+use shortage::Shortage;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -45,8 +47,7 @@ pub struct LogDir {
     has_links: AtomicBool,
     damaged_logs: AtomicU64,
     unflushed_bytes: AtomicU64,
-    /// Set when a call fails for lack of file descriptors, and cleared by the next maintenance pass.
-    lacks_descriptors: AtomicBool,
+    pub(crate) descriptor_shortage: Shortage,
     recovery_points: OffsetCheckpoint,
     log_starts: OffsetCheckpoint,
     cleaned: OffsetCheckpoint,
@@ -100,7 +101,7 @@ impl LogDir {
             has_links: AtomicBool::new(false),
             damaged_logs: AtomicU64::new(0),
             unflushed_bytes: AtomicU64::new(0),
-            lacks_descriptors: AtomicBool::new(false),
+            descriptor_shortage: Shortage::default(),
             path,
         })
     }
@@ -128,6 +129,12 @@ impl LogDir {
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.full.load(Ordering::Relaxed)
+    }
+
+    /// True if calls keep failing for lack of file descriptors.
+    #[must_use]
+    pub fn is_starved(&self) -> bool {
+        self.descriptor_shortage.is_lasting()
     }
 
     pub(crate) fn admits(&self, claim: SpaceClaim) -> bool {
@@ -189,11 +196,6 @@ impl LogDir {
         self.unflushed_bytes.store(bytes, Ordering::Relaxed);
     }
 
-    /// True if file descriptors ran out since the last call.
-    pub(crate) fn take_lack_of_descriptors(&self) -> bool {
-        self.lacks_descriptors.swap(false, Ordering::Relaxed)
-    }
-
     pub(crate) fn note_link(&self) {
         self.has_links.store(true, Ordering::Relaxed);
     }
@@ -227,11 +229,11 @@ impl LogDir {
             && self.disk.try_exists(&identity).unwrap_or(false)
     }
 
-    /// Handles an I/O error. Lack of space marks the directory full, lack of file descriptors is only logged,
+    /// Handles an I/O error. Lack of space marks the directory full, lack of file descriptors is only reported,
     /// and any other error takes the directory offline.
     pub(crate) fn handle_error(&self, error: &DiskError) {
         if error.is_out_of_descriptors() {
-            if !self.lacks_descriptors.swap(true, Ordering::Relaxed) {
+            if self.descriptor_shortage.note() {
                 tracing::warn!(%error, "out of file descriptors; the operation will be retried (see ulimit -n)");
             }
             return;
