@@ -81,6 +81,28 @@ def test_a_single_survivor_serves_alone_and_the_others_join_empty_or_with_old_di
     assert len(list(two.data_dirs[0].glob(f"{METADATA}.*.old"))) == 1
 
 
+@pytest.mark.parametrize("emptied", [(1, 2), (1, 2, 3)])
+def test_empty_seeds_join_a_survivor_that_is_no_seed(emptied):
+    cluster = Cluster(5)
+    seeds = ",".join(f"{number}@{cluster.brokers[number].bootstrap}" for number in (1, 2, 3))
+    for broker in cluster.brokers.values():
+        del broker.settings["controller.quorum.bootstrap.servers"]
+        broker.settings |= {"controller.quorum.voters": seeds, "ottla.unclean.recovery.timeout.ms": 100}
+    with cluster:
+        survivor = cluster.brokers[4]
+        create(cluster, "t", [4, 1, 2])
+        write(survivor, "t", "a")
+        kill(*cluster.brokers.values())
+        for number in emptied:
+            shutil.rmtree(cluster.brokers[number].data_dirs[0])
+        recover(survivor, "--execute")
+        expect(survivor.start(), "t", ["a"])
+        start(*(cluster.brokers[number] for number in emptied))
+        expect(cluster.brokers[1], "t", ["a"])
+        start(*(broker for broker in cluster.brokers.values() if not broker.is_running))
+        eventually(lambda: cluster.is_whole("t") and cluster.sees(5) == set(cluster.brokers), 60)
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("are_empty", [False, True])
 def test_a_survivor_does_not_start_beside_a_majority_that_started_first(cluster, tmp_path, are_empty):

@@ -6,15 +6,16 @@
 //! empty broker has one durable vote, which it withdraws only after the candidate has reported the end of
 //! that candidacy.
 //!
+//! A cluster may live on in brokers that are no seeds, as after a recovery on one of them. Those send handshakes to
+//! the seeds, which then found no cluster, and join the sender if it is a controller.
+//!
 //! Invariant: at most one candidacy ever holds a majority of the votes.
 
 use super::founding_vote::{Vote, VoteFile};
 use crate::config::BrokerConfig;
 use crate::config::seeds::Seeds;
-use crate::metadata::Metadata;
 use crate::rpc::wire::{Handshake, HandshakeResponse};
 use crate::rpc::{Peers, handshake};
-use ottla_core::recovery::{Generation, PeerLog, Verdict, judge};
 use ottla_storage::{DirsError, Disk, MetaProperties};
 use ottla_types::{BrokerId, Uuid, base64_uuid, random_uuid};
 use parking_lot::Mutex;
@@ -27,16 +28,17 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(25);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(500);
 const MAX_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Shorter, because a restarting member must not be held up by peers that are down.
-const REJOIN_HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(300);
+pub(super) const REJOIN_HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// How long a majority waits for the other brokers before it founds a cluster. One of them may hold the data of
 /// an existing cluster.
 const FOUNDING_DELAY: Duration = Duration::from_secs(1);
-/// How long an empty node with a controller listener listens for the polls of an existing cluster's brokers.
-const POLL_DELAY: Duration = Duration::from_millis(600);
-/// The pause between the handshakes of [`probe_seeds`].
-const PROBE_INTERVAL: Duration = Duration::from_millis(200);
-const RIVAL_PROBE_INTERVAL: Duration = Duration::from_secs(2);
+/// How long an empty node listens for the polls and handshakes of an existing cluster's brokers.
+const LISTENING_TIME: Duration = Duration::from_millis(600);
+/// How long the handshake of such a broker keeps an empty node from founding a cluster.
+const CALLER_MEMORY: Duration = Duration::from_secs(10);
+/// The longest pause between two rounds of handshakes, which is shorter than [`LISTENING_TIME`].
+pub(super) const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// The interval between warnings while too few brokers are reachable.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -87,6 +89,15 @@ struct State {
     is_member: bool,
     /// A broker that already belongs to a cluster, and takes this node for one of its controllers.
     polled_by: Option<BrokerId>,
+    caller: Option<Caller>,
+}
+
+/// A broker that belongs to a cluster, and has sent a handshake to this empty node.
+#[derive(Debug)]
+struct Caller {
+    broker: BrokerId,
+    at: Instant,
+    controller_address: Option<String>,
 }
 
 impl FoundingState {
@@ -94,6 +105,9 @@ impl FoundingState {
     pub fn handle_handshake(&self, me: BrokerId, handshake: &Handshake) -> (bool, Option<Uuid>) {
         let mut state = self.state.lock();
         state.observe(handshake.from, handshake.cluster_id.is_some(), handshake.candidate);
+        if handshake.cluster_id.is_some() && !state.is_member {
+            state.remember_caller(handshake);
+        }
         let granted = handshake.wants_grant
             && handshake.from != me
             && handshake.candidate.is_some_and(|token| state.cast_vote(Vote { to: handshake.from, token }));
@@ -117,6 +131,24 @@ impl FoundingState {
 }
 
 impl State {
+    /// A controller is not replaced by a caller that cannot be joined.
+    fn remember_caller(&mut self, handshake: &Handshake) {
+        let controller_address = handshake.controller_address.clone();
+        let knows_controller = self.recent_caller().is_some_and(|caller| caller.controller_address.is_some());
+        if controller_address.is_some() || !knows_controller {
+            self.caller = Some(Caller { broker: handshake.from, at: Instant::now(), controller_address });
+        }
+    }
+
+    fn recent_caller(&self) -> Option<&Caller> {
+        self.caller.as_ref().filter(|caller| caller.at.elapsed() < CALLER_MEMORY)
+    }
+
+    /// A broker whose cluster this node must not compete with.
+    fn known_member(&self) -> Option<BrokerId> {
+        self.polled_by.or(self.recent_caller().map(|caller| caller.broker))
+    }
+
     /// Withdraws the vote if it was cast for a candidacy that `from` has abandoned.
     fn observe(&mut self, from: BrokerId, is_member: bool, candidate: Option<Uuid>) {
         let Some(vote_file) = &mut self.vote_file else { return };
@@ -183,7 +215,7 @@ pub async fn discover(
         peers,
         founding_state,
         configured_cluster_id,
-        poll_delay: config.controller_listener.as_ref().map_or(Duration::ZERO, |_| POLL_DELAY),
+        has_controller_listener: config.controller_listener.is_some(),
         started: Instant::now(),
         warn_at: Instant::now() + WARNING_INTERVAL / 3,
     };
@@ -221,7 +253,7 @@ struct Election<'a> {
     peers: &'a Peers,
     founding_state: &'a FoundingState,
     configured_cluster_id: Option<String>,
-    poll_delay: Duration,
+    has_controller_listener: bool,
     started: Instant,
     warn_at: Instant,
 }
@@ -230,18 +262,13 @@ impl Election<'_> {
     async fn run_round(&mut self) -> Result<Option<BootstrapMode>, DiscoveryError> {
         let candidate = self.founding_state.state.lock().candidate;
         let handshake =
-            Handshake { from: self.me, cluster_id: None, candidate, wants_grant: candidate.is_some() };
+            Handshake { candidate, wants_grant: candidate.is_some(), ..Handshake::new(self.me, None) };
         let addresses = self.seeds.addresses().await;
         let timeout = handshake_timeout(HANDSHAKE_TIMEOUT, self.started.elapsed());
         let (responses, failures) =
             handshake::attempt_all(&self.peers.control, &addresses, &handshake, timeout).await;
-        for (address, response) in &responses {
-            check_listener(self.peers, address, response)?;
-            record_addresses(self.peers, self.me, address, response);
-            if let Some(cluster_id) = &response.cluster_id {
-                tracing::info!(cluster_id, broker = %response.node, "found a cluster to join");
-                return Ok(Some(BootstrapMode::Join(cluster_id.clone())));
-            }
+        if let Some(mode) = self.join_any(&responses)? {
+            return Ok(Some(mode));
         }
         let mut reachable: BTreeSet<BrokerId> = responses.iter().map(|(_, response)| response.node).collect();
         let duplicates = responses.len().saturating_sub(reachable.len());
@@ -249,8 +276,14 @@ impl Election<'_> {
         // A broker that the configuration does not name can only join a cluster.
         reachable.retain(|id| *id != self.me || !self.seeds.only_joins);
         reachable.extend(self.seeds.counts_self(self.me).then_some(self.me));
-        let polled_by = self.founding_state.state.lock().polled_by;
-        if let Some(broker) = polled_by.filter(|_| Instant::now() >= self.warn_at) {
+        // A caller may be a stray broker of another cluster, so the seeds must have had their say first.
+        if reachable.len() * 2 > founders
+            && let Some(mode) = self.join_caller(timeout).await?
+        {
+            return Ok(Some(mode));
+        }
+        let member = self.founding_state.state.lock().known_member();
+        if let Some(broker) = member.filter(|_| Instant::now() >= self.warn_at) {
             self.warn_at = Instant::now() + WARNING_INTERVAL;
             tracing::error!(
                 "this controller is empty, and founds no cluster because broker {broker} already has one. Check \
@@ -270,6 +303,29 @@ impl Election<'_> {
         self.decide(&reachable, founders, candidate, &responses)
     }
 
+    fn join_any(
+        &self,
+        responses: &[(String, HandshakeResponse)],
+    ) -> Result<Option<BootstrapMode>, DiscoveryError> {
+        for (address, response) in responses {
+            check_listener(self.peers, address, response)?;
+            record_addresses(self.peers, self.me, address, response);
+            if let Some(cluster_id) = &response.cluster_id {
+                tracing::info!(cluster_id, broker = %response.node, "found a cluster to join");
+                return Ok(Some(BootstrapMode::Join(cluster_id.clone())));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn join_caller(&self, timeout: Duration) -> Result<Option<BootstrapMode>, DiscoveryError> {
+        let address =
+            self.founding_state.state.lock().recent_caller().and_then(|it| it.controller_address.clone());
+        let Some(address) = address else { return Ok(None) };
+        let request = Handshake::new(self.me, None);
+        self.join_any(&handshake::all(&self.peers.control, &[address], &request, timeout).await)
+    }
+
     fn decide(
         &mut self,
         reachable: &BTreeSet<BrokerId>,
@@ -282,7 +338,9 @@ impl Election<'_> {
             state.observe(response.node, false, response.candidate);
         }
         let is_early = reachable.len() < founders && self.started.elapsed() < FOUNDING_DELAY;
-        let may_exist = state.polled_by.is_some() || self.started.elapsed() < self.poll_delay;
+        // A broker that is its own only seed starts at once.
+        let listens = self.has_controller_listener || founders > 1;
+        let may_exist = state.known_member().is_some() || listens && self.started.elapsed() < LISTENING_TIME;
         if is_early || may_exist || reachable.len() * 2 <= founders || reachable.first() != Some(&self.me) {
             state.candidate = None;
             state.observe(self.me, false, None);
@@ -325,12 +383,12 @@ fn check_listener(peers: &Peers, address: &str, response: &HandshakeResponse) ->
 }
 
 /// The timeout grows with the wait, because a TLS handshake on a busy machine may never fit into the first one.
-fn handshake_timeout(first: Duration, waited: Duration) -> Duration {
+pub(super) fn handshake_timeout(first: Duration, waited: Duration) -> Duration {
     (waited / 4).clamp(first, MAX_HANDSHAKE_TIMEOUT)
 }
 
 /// Records the responder's address, and those of its peers that were unknown here.
-fn record_addresses(peers: &Peers, me: BrokerId, address: &str, response: &HandshakeResponse) {
+pub(super) fn record_addresses(peers: &Peers, me: BrokerId, address: &str, response: &HandshakeResponse) {
     if response.node == me {
         return;
     }
@@ -345,85 +403,6 @@ fn record_addresses(peers: &Peers, me: BrokerId, address: &str, response: &Hands
         }
     }
     peers.addresses().record(response.node, address);
-}
-
-/// Refreshes the peers' addresses from the seeds, and returns the metadata logs of the other processes there.
-pub async fn probe(seeds: &Seeds, peers: &Peers, waited: Duration) -> Vec<PeerLog> {
-    let request = Handshake::new(peers.broker_id(), peers.cluster_id());
-    let timeout = handshake_timeout(REJOIN_HANDSHAKE_TIMEOUT, waited);
-    let mut responses = handshake::all(&peers.control, &seeds.addresses().await, &request, timeout).await;
-    responses.retain(|(_, response)| response.cluster_id == request.cluster_id);
-    let has_quorum = responses.iter().any(|(_, response)| response.leader.is_some());
-    let (own_id, mut advertised, mut logs) = (peers.process().id, Vec::new(), Vec::new());
-    advertised.extend(leader_outside_seeds(request.from, &responses));
-    for (address, response) in responses {
-        record_addresses(peers, request.from, &address, &response);
-        if let Some(process) = response.process.filter(|process| process.id != own_id) {
-            advertised.extend(process.address.map(|address| (response.node, address)));
-            logs.extend(
-                process.log.map(|log| PeerLog { log, is_leader: response.leader == Some(response.node) }),
-            );
-        }
-    }
-    peers.confirm_addresses(&advertised, has_quorum);
-    logs
-}
-
-/// The address of a leader that is no seed, according to the seed with the newest metadata. If the leader has
-/// moved, this broker needs the address to receive the metadata that contains it.
-fn leader_outside_seeds(
-    me: BrokerId,
-    responses: &[(String, HandshakeResponse)],
-) -> Option<(BrokerId, String)> {
-    let mut others = responses.iter().map(|(_, response)| response).filter(|response| response.node != me);
-    let newest = others.clone().max_by_key(|response| Some(response.process.as_ref()?.log?.committed))?;
-    let leader = newest.leader.filter(|leader| *leader != me && others.all(|seed| seed.node != *leader))?;
-    Some((leader, newest.addresses.get(&leader)?.clone()))
-}
-
-/// Probes the seeds while the quorum leader is unknown or unreachable, or a broker is not at its registered
-/// address. After a restart of the whole cluster, every broker may have a new address. A broker whose log ends with
-/// the leader's unregistration needs the address to acknowledge that entry, or it never receives the next
-/// registration.
-///
-/// The controller also probes while brokers are missing, because one of them may lead a recovered cluster.
-pub async fn probe_seeds(seeds: Seeds, peers: Arc<Peers>, metadata: Arc<Metadata>) {
-    if seeds.is_empty() {
-        return;
-    }
-    let is_reachable = |leader: BrokerId| {
-        leader == peers.broker_id() || (peers.addresses().address(leader).is_some() && !peers.is_down(leader))
-    };
-    let [mut probed, mut led] = [Instant::now(); 2];
-    loop {
-        let has_leader = metadata.controller().node.is_some_and(|leader| is_reachable(leader.broker()));
-        if has_leader {
-            led = Instant::now();
-        }
-        let seeks_rival = probed.elapsed() >= RIVAL_PROBE_INTERVAL && controls_a_part(&seeds, &metadata);
-        if !has_leader || seeks_rival || peers.addresses().has_unregistered_moves() {
-            let mut logs = probe(&seeds, &peers, led.elapsed()).await;
-            probed = Instant::now();
-            // A recovered broker that does not lead yet exits when it finds this quorum.
-            logs.retain(|peer| peer.is_leader || metadata.controller().node.is_none());
-            if let Some(own) = peers.process().log
-                && let Some(Verdict::Superseded(generation)) = judge(own, own.committed, &logs)
-            {
-                metadata.follow_recovery(generation);
-            }
-        }
-        tokio::time::sleep(PROBE_INTERVAL).await;
-    }
-}
-
-/// True if this broker is the controller, and others are fenced or have not joined.
-fn controls_a_part(seeds: &Seeds, metadata: &Metadata) -> bool {
-    let (me, image) = (metadata.broker_id(), metadata.image());
-    let is_alone = image.brokers().len() == 1
-        && seeds.reach_beyond(me)
-        && Generation::of_offset(image.offset()) > Generation(0);
-    metadata.controller().node.is_some_and(|leader| leader.broker() == me)
-        && (is_alone || image.brokers().values().any(|broker| broker.fenced))
 }
 
 #[cfg(test)]
@@ -441,7 +420,7 @@ mod tests {
 
     fn handshake(from: i32, token: u128, wants_grant: bool) -> Handshake {
         let candidate = (token != 0).then_some(Uuid::from_u128(token));
-        Handshake { from: BrokerId(from), cluster_id: None, candidate, wants_grant }
+        Handshake { candidate, wants_grant, ..Handshake::new(BrokerId(from), None) }
     }
 
     #[test]
@@ -458,6 +437,23 @@ mod tests {
         // Broker 1 restarted with an empty disk, so it can no longer count the vote.
         assert!(!founding_state.handle_handshake(me, &handshake(1, 0, false)).0);
         assert!(founding_state.handle_handshake(me, &handshake(2, 6, true)).0);
+    }
+
+    #[test]
+    fn a_calling_controller_is_remembered_in_spite_of_other_members() {
+        let dir = tempfile::tempdir().unwrap();
+        let founding_state = empty(dir.path());
+        let member = |id| Handshake::new(BrokerId(id), Some("cluster"));
+        let controller = Handshake { controller_address: Some("four:9092".to_owned()), ..member(4) };
+        for (handshake, known) in [
+            (handshake(1, 0, false), None),
+            (member(5), Some(5)),
+            (controller, Some(4)),
+            (member(6), Some(4)),
+        ] {
+            founding_state.handle_handshake(BrokerId(9), &handshake);
+            assert_eq!(founding_state.state.lock().known_member(), known.map(BrokerId));
+        }
     }
 
     #[test]

@@ -5,4 +5,5 @@ pub mod error;
 pub mod founding_vote;
 pub mod quorum;
 pub mod rack;
+pub mod seed_probes;
 mod stored_log;

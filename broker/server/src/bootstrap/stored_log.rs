@@ -1,8 +1,9 @@
 //! Opens the metadata log, and checks it against the logs of the other brokers before Raft starts.
 
-use super::discovery::{self, BootstrapMode};
+use super::discovery::BootstrapMode;
 use super::error::StartError;
 use super::quorum::NodeDependencies;
+use super::seed_probes;
 use crate::config::NodeRole;
 use crate::metadata::notes::{self, Notes};
 use ottla_core::metadata::{Image, NodeId};
@@ -40,7 +41,7 @@ pub async fn open(
         .map_err(MetadataLogError::from)?;
     let deadline = Instant::now() + RECOVERY_WAIT;
     while let Some(peers) = parts.peers.as_ref().filter(|_| Instant::now() < deadline) {
-        let logs = discovery::probe(&parts.config.quorum, peers, Duration::ZERO).await;
+        let logs = seed_probes::probe(&parts.config.quorum, peers, Duration::ZERO, false).await.logs;
         if let Some(Verdict::Superseded(_)) =
             judge(LogSummary { node, committed, is_sole_voter: false }, committed, &logs)
         {
@@ -78,7 +79,7 @@ pub async fn confirm(
     }
     // Of two sole voters that start together, at least one must see the other.
     peers.describe_log(own);
-    let logs = discovery::probe(seeds, peers, Duration::ZERO).await;
+    let logs = seed_probes::probe(seeds, peers, Duration::ZERO, false).await.logs;
     logs.iter().for_each(|peer| quorum.expect_committed(peer.log.committed));
     match judge(own, stored.offset().max(own.committed), &logs) {
         None => Ok(None),

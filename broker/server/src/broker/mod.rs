@@ -19,6 +19,7 @@ use crate::authentication::{Authenticator, bootstrap_users};
 use crate::authorization::Authorization;
 use crate::bootstrap::discovery::{self, BootstrapMode, FoundingState};
 use crate::bootstrap::error::StartError;
+use crate::bootstrap::seed_probes;
 use crate::bootstrap::{quorum, rack};
 use crate::config::{BrokerConfig, NodeRole, Origin};
 use crate::console::Start;
@@ -104,12 +105,13 @@ impl Broker {
         config.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
         ottla_runtime::hand_off();
         ottla_storage::refuse_kafka_dirs(&*host.disk, &config.data_dirs())?;
+        ottla_storage::refuse_unmounted_dirs(&*host.disk, &config.data_dirs())?;
         let partition_dirs = config.log_dirs.clone();
         let config = with_metadata_dir_first(config, &*host.disk);
         let activities = DirActivities::new(&config.log_dirs);
         let host =
             Host { disk: Arc::new(WatchedDisk { inner: host.disk, dirs: activities.clone() }), ..host };
-        let config = rack::resolve(config, &*host.disk).await;
+        let config = rack::resolve(config, &*host.disk).await?;
         let clock = host.clock;
         let tls = Tls::load(&config, clock)?;
         let listeners = bind_all(&config)?;
@@ -175,7 +177,7 @@ impl Broker {
         authenticator.attach(metadata.clone());
         founding.finish();
         tasks.spawn(pooled(metadata.clone().report_peer_failures(peer_failures)));
-        tasks.spawn(pooled(discovery::probe_seeds(config.quorum.clone(), peers.clone(), metadata.clone())));
+        tasks.spawn(pooled(seed_probes::probe_seeds(config.quorum.clone(), peers.clone(), metadata.clone())));
         if config.role() == NodeRole::Broker {
             let (peers, metadata, registration) = (peers.clone(), metadata.clone(), registration.clone());
             let node = NodeId::new(config.node_id, identity.metadata_directory);
@@ -312,6 +314,7 @@ fn open_dirs(
     let options = DirsOptions { dirs, node_id: config.node_id, cluster_id, boot_id: host.boot_id.clone() };
     let dirs =
         LogDirs::open_with_metadata_dir(host.disk.clone(), &options, config.metadata_log_dir.as_deref())?;
+    dirs.record_mounts();
     dirs.enable_caches(config.memory.recent_batch_bytes(), config.max_idle_files);
     Ok(dirs)
 }

@@ -25,12 +25,21 @@ pub struct Handshake {
     pub candidate: Option<Uuid>,
     /// The sender requests the vote for that candidacy.
     pub wants_grant: bool,
+    /// The sender's address, if it is the active controller. An empty node whose seeds are empty too joins it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub controller_address: Option<String>,
 }
 
 impl Handshake {
     /// The handshake of a broker that is not a candidate.
     pub(crate) fn new(from: BrokerId, cluster_id: Option<&str>) -> Self {
-        Self { from, cluster_id: cluster_id.map(str::to_owned), candidate: None, wants_grant: false }
+        Self {
+            from,
+            cluster_id: cluster_id.map(str::to_owned),
+            candidate: None,
+            wants_grant: false,
+            controller_address: None,
+        }
     }
 }
 

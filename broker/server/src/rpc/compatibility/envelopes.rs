@@ -42,7 +42,7 @@ pub(super) fn samples() -> Vec<Sample> {
         sample("handshake.member", Handshake::new(BROKER, Some("cluster"))),
         sample(
             "handshake.candidate",
-            Handshake { from: BROKER, cluster_id: None, candidate, wants_grant: true },
+            Handshake { candidate, wants_grant: true, ..Handshake::new(BROKER, None) },
         ),
         sample("handshake_response.voter", voter),
         sample("handshake_response.member", member),
