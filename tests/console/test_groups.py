@@ -5,6 +5,7 @@ import time
 import pytest
 from playwright.sync_api import expect
 
+from harness import queues
 from support.actions import fill, follow, found, shows, submit, submit_in_vain
 
 
@@ -137,3 +138,12 @@ def test_a_group_with_a_partition_without_a_commit_is_not_caught_up(page, data, 
     page.reload()
     shows(page, "The lag leaves out 1 partition with records but no committed offset")
     assert "Caught up" not in page.inner_text("main")
+
+
+def test_a_queue_from_which_nobody_has_fetched_is_not_caught_up(page, data, topic):
+    data.write(topic, [b"waiting"])
+    queues.configure(data.wire, topic)
+    with queues.Member(data.addresses[0], topic, topic).client:
+        page.goto(f"/groups/show?id={topic}")
+        shows(page, "The lag leaves out 1 partition from which no worker has fetched yet")
+        assert "Caught up" not in page.inner_text("main")

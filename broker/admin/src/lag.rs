@@ -1,7 +1,7 @@
 //! Reads the lag of one consumer group, as [`PartitionLag`] defines it.
 
 use ottla_client::activity::{GroupProgress, Query};
-use ottla_client::{Admin, ClientError, GroupDescription, Isolation, OffsetSpec};
+use ottla_client::{Admin, ApiError, ClientError, GroupDescription, Isolation, OffsetSpec, ShareOffset};
 use ottla_core::diagnostics::Remainder;
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +27,14 @@ pub fn total<'a>(partitions: impl IntoIterator<Item = &'a PartitionProgress>) ->
     let is_read =
         |row: &&PartitionProgress| !row.is_left && row.end != Err(ErrorCode::UnknownTopicOrPartition);
     TotalLag::of(partitions.into_iter().filter(is_read).map(|row| row.lag))
+}
+
+/// The lag of a share group, from what [`Admin::share_group_offsets`] has found for its partitions.
+pub fn total_of_queue<'a>(offsets: impl IntoIterator<Item = &'a Result<ShareOffset, ApiError>>) -> TotalLag {
+    TotalLag::of(offsets.into_iter().map(|found| match found {
+        Ok(offset) => PartitionLag::of_queue(offset.lag),
+        Err(_) => PartitionLag::Unanswered,
+    }))
 }
 
 /// Lists the group's partitions. Assignments count only in the topics that are `visible`.

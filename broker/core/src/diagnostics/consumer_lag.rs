@@ -67,6 +67,16 @@ impl PartitionLag {
         }
     }
 
+    /// The lag in a partition of a share group whose leader has answered. The number of `unfinished` records is
+    /// absent until the first fetch has chosen a start offset.
+    #[must_use]
+    pub fn of_queue(unfinished: Option<i64>) -> Self {
+        match unfinished {
+            Some(records) => Self::Exact(Unread { records: records.max(0), age_ms: None }),
+            None => Self::Uncommitted,
+        }
+    }
+
     /// The lag in a partition without a commit, which ended at `offset` when the group was already reading it.
     /// Wherever the consumer has started, the later records are its to process.
     #[must_use]

@@ -70,13 +70,7 @@ impl Monitor {
         let of_logs = lags
             .into_iter()
             .map(|((group, topic), lags)| (group.clone(), topic.clone(), TotalLag::of(lags).records));
-        let mut of_queues = BTreeMap::<_, i64>::new();
-        for (key, lag) in self.queues.lags() {
-            let Some(topic) = image.topic(key.id.topic_id) else { continue };
-            let sum = of_queues.entry((key.group, topic.name.clone())).or_default();
-            *sum = sum.saturating_add(lag.max(0));
-        }
-        let of_queues = of_queues.into_iter().map(|((group, topic), lag)| (group, topic, Some(lag)));
+        let of_queues = self.queues.lags().into_iter().map(|((group, topic), lag)| (group, topic, lag));
         for (group, topic, lag) in of_logs.chain(of_queues) {
             if let Some(group) = groups.get_mut(&group) {
                 group.lags.push((topic.to_string(), lag.map(i64::unsigned_abs)));

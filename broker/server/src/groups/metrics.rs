@@ -11,6 +11,7 @@ use crate::metrics::{Exposition, Metrics};
 use arc_swap::ArcSwap;
 use ottla_core::diagnostics::TotalLag;
 use ottla_core::group::Counters;
+use ottla_core::group::coordinator::GroupType;
 use ottla_protocol::cluster_admin::{BrokerReport, GroupReport};
 use std::sync::Arc;
 use std::time::Duration;
@@ -173,7 +174,9 @@ fn write_groups(snapshot: &Snapshot, out: &mut Exposition) {
         "gauge",
         "Partitions in which the group's lag is unknown, for lack of a commit or a leader.",
     );
-    for (id, group) in snapshot.groups.iter().filter(|(_, group)| group.partitions.is_some()) {
+    // The lag of a share group is measured elsewhere.
+    let of_logs = snapshot.groups.iter().filter(|(_, group)| group.group_type != GroupType::Share);
+    for (id, group) in of_logs.filter(|(_, group)| group.partitions.is_some()) {
         out.sample(name, &[("group", id)], group.lag().unknown_partitions);
     }
 }

@@ -19,6 +19,25 @@ use tokio::time::{Instant, sleep};
 
 const MIN_BACKOFF: Duration = Duration::from_millis(20);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// Longer than a write that times out and the pause before the next.
+const REPORT_TIME: Duration = Duration::from_secs(8);
+
+/// A write that has failed in spite of several retries.
+#[derive(Debug)]
+pub(super) struct LastFailure {
+    group: String,
+    cause: String,
+    at: Instant,
+}
+
+impl Queues {
+    /// The share group and the cause, if dead letters have kept failing in the last few seconds.
+    pub fn dead_letter_failure(&self) -> Option<(String, String)> {
+        let last = self.metrics.last_letter_failure.lock();
+        let recent = last.as_ref().filter(|failure| failure.at.elapsed() < REPORT_TIME)?;
+        Some((recent.group.clone(), recent.cause.clone()))
+    }
+}
 
 #[derive(Debug, thiserror::Error)]
 enum Failure {
@@ -51,6 +70,11 @@ pub(super) async fn run(queues: &Queues, partition: &LedPartition) {
             continue;
         };
         queues.metrics.dead_letter_failures.fetch_add(1, Relaxed);
+        if backoff == MAX_BACKOFF {
+            let (group, cause) = (partition.key.group.to_string(), format!("{topic}: {error}"));
+            *queues.metrics.last_letter_failure.lock() =
+                Some(LastFailure { group, cause, at: Instant::now() });
+        }
         if let Some(suppressed) = (backoff == MAX_BACKOFF).then(|| LIMIT.pass(&partition.key.group)).flatten()
         {
             let group = quote(&partition.key.group);

@@ -1,8 +1,10 @@
 //! The metrics of share groups. A group's coordinator samples its records, so they are reported without consumers too.
 
 use super::Queues;
+use super::dead_letters::LastFailure;
 use crate::metrics::Exposition;
 use futures::future::join_all;
+use ottla_core::diagnostics::{PartitionLag, TotalLag};
 use ottla_core::group::share::each_partition;
 use ottla_core::share::{Counters, ShareKey};
 use ottla_types::share::RecordCounts;
@@ -22,9 +24,10 @@ pub(super) struct QueueMetrics {
     outcomes: [AtomicI64; OUTCOMES.len()],
     pub dead_letters: AtomicI64,
     pub dead_letter_failures: AtomicI64,
+    pub last_letter_failure: Mutex<Option<LastFailure>>,
     pub state_failures: AtomicI64,
-    /// A share-partition keeps its last counts while it cannot be described.
-    samples: Mutex<BTreeMap<ShareKey, RecordCounts>>,
+    /// A share-partition keeps its last counts while it cannot be described. It has none before its first fetch.
+    samples: Mutex<BTreeMap<ShareKey, Option<RecordCounts>>>,
     /// The share-partitions whose last measurement failed. Locked after `samples`.
     unmeasured: Mutex<BTreeSet<ShareKey>>,
 }
@@ -81,9 +84,7 @@ impl Queues {
                 self.metrics.unmeasured.lock().remove(key);
             }
             match found {
-                Ok(Some(progress)) => {
-                    _ = self.metrics.samples.lock().insert(key.clone(), progress.counts.unwrap_or_default())
-                }
+                Ok(Some(progress)) => _ = self.metrics.samples.lock().insert(key.clone(), progress.counts),
                 Ok(None) => lost.entry(&key.group).or_default().push(key.id),
                 Err(_) => {}
             }
@@ -91,9 +92,21 @@ impl Queues {
         lost.into_iter().for_each(|(group, ids)| self.initialize(group, ids));
     }
 
-    /// The unfinished records of each share-partition at its last sample.
-    pub fn lags(&self) -> Vec<(ShareKey, i64)> {
-        self.metrics.samples.lock().iter().map(|(key, counts)| (key.clone(), counts.lag())).collect()
+    /// The unfinished records of each group in each topic at the last sample, if they are known.
+    pub fn lags(&self) -> BTreeMap<(Arc<str>, Arc<str>), Option<i64>> {
+        let image = self.broker.metadata.image();
+        let samples = self.metrics.samples.lock();
+        let unmeasured = self.metrics.unmeasured.lock();
+        let measured = samples.iter().filter(|(key, _)| !unmeasured.contains(*key));
+        let known = measured.map(|(key, counts)| (key, PartitionLag::of_queue(counts.map(|it| it.lag()))));
+        let unknown = unmeasured.iter().map(|key| (key, PartitionLag::Unanswered));
+        let mut lags = BTreeMap::<_, Vec<PartitionLag>>::new();
+        for (key, lag) in known.chain(unknown) {
+            if let Some(topic) = image.topic(key.id.topic_id) {
+                lags.entry((key.group.clone(), topic.name.clone())).or_default().push(lag);
+            }
+        }
+        lags.into_iter().map(|(names, lags)| (names, TotalLag::of(lags).records)).collect()
     }
 
     pub fn write_metrics(&self, out: &mut Exposition) {
@@ -145,11 +158,12 @@ impl Queues {
     }
 
     fn write_group_metrics(&self, out: &mut Exposition) {
+        let lags = self.lags();
         let (image, samples) = (self.broker.metadata.image(), self.metrics.samples.lock());
         let mut totals = BTreeMap::<(&str, &str), RecordCounts>::new();
         for (key, counts) in samples.iter() {
             if let Some(topic) = image.topic(key.id.topic_id) {
-                totals.entry((&key.group, &topic.name)).or_default().add(counts);
+                totals.entry((&key.group, &topic.name)).or_default().add(&counts.unwrap_or_default());
             }
         }
         // The limit drops the queues without a backlog first.
@@ -167,12 +181,9 @@ impl Queues {
         let name = "ottla_share_group_records";
         out.family(name, "gauge", "Unfinished records of a share group, by state.");
         // An old sample, or a sum of some partitions, would pass for the present backlog.
-        let unmeasured = self.metrics.unmeasured.lock();
-        let unknown: BTreeSet<(&str, &str)> = unmeasured
-            .iter()
-            .filter_map(|key| Some((&*key.group, &*image.topic(key.id.topic_id)?.name)))
-            .collect();
-        for ((group, topic), it) in shown.clone().filter(|(names, _)| !unknown.contains(*names)) {
+        let is_known =
+            |group: &str, topic: &str| lags.get(&(group.into(), topic.into())).is_some_and(Option::is_some);
+        for ((group, topic), it) in shown.clone().filter(|((group, topic), _)| is_known(group, topic)) {
             let states = ["available", "in_flight", "delayed", "archiving"].into_iter();
             for (state, value) in states.zip([it.available, it.in_flight, it.delayed, it.archiving]) {
                 out.sample(name, &[("group", group), ("topic", topic), ("state", state)], value);

@@ -4,6 +4,7 @@ use super::DeleteOffsetsArgs;
 use crate::args::OutputArgs;
 use crate::output::{self, Table, note};
 use anyhow::ensure;
+use ottla_admin::lag;
 use ottla_client::{Admin, GroupDescription, Isolation, OffsetSpec, ShareOffset};
 use ottla_types::TopicPartition;
 use serde_json::{Value, json};
@@ -33,7 +34,7 @@ pub(super) async fn describe(
     args: &OutputArgs,
 ) -> anyhow::Result<()> {
     let offsets = admin.share_group_offsets(&group.id).await?;
-    let is_complete = offsets.values().all(Result::is_ok);
+    let is_complete = lag::total_of_queue(offsets.values()).unknown_partitions == 0;
     let totals: Figures = std::array::from_fn(|column| {
         let known = offsets.values().flatten().filter_map(|offset| figures(offset)[column]);
         known.reduce(i64::saturating_add).filter(|sum| is_complete || *sum > 0)
@@ -70,7 +71,8 @@ pub(super) async fn describe(
         return Ok(output::json(&with_figures(whole, totals))?);
     }
     super::describe::heading(group)?;
-    output::lines(&format!("Lag          {}\n", output::or_dash(totals[0])))?;
+    let bound = if is_complete || totals[0].is_none() { "" } else { "at least " };
+    output::lines(&format!("Lag          {bound}{}\n", output::or_dash(totals[0])))?;
     table.print()?;
     hint_about_skipped_records(admin, &group.id, &starts).await;
     Ok(())
@@ -125,7 +127,7 @@ pub(crate) async fn hint_before_joining(admin: &Admin, group: &str, topics: &[St
 /// The columns of `ottla group list`, each unknown if its request fails.
 pub(super) async fn members_and_lag(admin: &Admin, group: &str) -> (Option<i64>, Option<i64>) {
     let (described, offsets) = tokio::join!(admin.describe_group(group), admin.share_group_offsets(group));
-    let lag = offsets.ok().and_then(|all| all.into_values().map(|it| Some(it.ok()?.lag.unwrap_or(0))).sum());
+    let lag = offsets.ok().and_then(|all| lag::total_of_queue(all.values()).records);
     (described.ok().and_then(|group| group.members.len().try_into().ok()), lag)
 }
 

@@ -61,8 +61,10 @@ pub async fn visible_topics(visit: &Visit, group: &GroupDescription) -> Result<B
 struct Progress {
     rows: Vec<Row>,
     lag: Option<u64>,
-    /// The partitions that hold records but no committed offset.
+    /// The partitions that hold records but no committed offset, or from which a queue has not fetched.
     uncommitted: usize,
+    /// The partitions whose leader does not answer.
+    unanswered: usize,
     /// The topics that the running group no longer subscribes to.
     left_topics: BTreeSet<String>,
 }
@@ -72,6 +74,7 @@ async fn progress_of_log(visit: &Visit, group: &GroupDescription) -> Result<Prog
     let partitions = lag::partitions(visit.admin(), group, |topic| visible.contains(topic)).await?;
     let lag = lag::total(&partitions).records.map(i64::unsigned_abs);
     let mut uncommitted = partitions.iter().filter(|row| row.lag == PartitionLag::Uncommitted).count();
+    let unanswered = partitions.iter().filter(|row| !row.is_left && row.end.is_err()).count();
     let left_topics = partitions.iter().filter(|row| row.is_left).map(|row| row.at.topic.clone()).collect();
     let rows = partitions.into_iter().map(|row| Row {
         offset: row.committed,
@@ -85,7 +88,7 @@ async fn progress_of_log(visit: &Visit, group: &GroupDescription) -> Result<Prog
     if group.members.is_empty() {
         uncommitted += unlisted_partitions_with_records(visit, &rows).await?;
     }
-    Ok(Progress { rows, lag, uncommitted, left_topics })
+    Ok(Progress { rows, lag, uncommitted, unanswered, left_topics })
 }
 
 /// Counts the other partitions of the topics in `rows`, unless they are known to be empty. A group without
@@ -106,15 +109,22 @@ async fn unlisted_partitions_with_records(visit: &Visit, rows: &[Row]) -> Result
 }
 
 async fn progress_of_queue(visit: &Visit, group: &str) -> Result<Progress> {
-    let rows = visit.admin().share_group_offsets(group).await?.into_iter().map(|(at, found)| {
-        let (offset, lag, counts) = found
-            .map(|it| (it.start_offset, Some(it.lag.unwrap_or(0).unsigned_abs()), it.counts))
-            .unwrap_or_default();
-        Row { at, offset, end: None, lag, member: None, counts }
+    let offsets = visit.admin().share_group_offsets(group).await?;
+    let lag = lag::total_of_queue(offsets.values()).records.map(i64::unsigned_abs);
+    let uncommitted = offsets.values().flatten().filter(|offset| offset.lag.is_none()).count();
+    let unanswered = offsets.values().filter(|found| found.is_err()).count();
+    let rows = offsets.into_iter().map(|(at, found)| {
+        let found = found.ok();
+        Row {
+            at,
+            offset: found.as_ref().and_then(|it| it.start_offset),
+            end: None,
+            lag: found.as_ref().and_then(|it| it.lag).map(i64::unsigned_abs),
+            member: None,
+            counts: found.and_then(|it| it.counts),
+        }
     });
-    let rows: Vec<Row> = rows.collect();
-    let lag = rows.iter().map(|row| row.lag).reduce(|sum, lag| Some(sum?.saturating_add(lag?))).flatten();
-    Ok(Progress { rows, lag, uncommitted: 0, left_topics: BTreeSet::new() })
+    Ok(Progress { rows: rows.collect(), lag, uncommitted, unanswered, left_topics: BTreeSet::new() })
 }
 
 pub async fn page(visit: &Visit) -> Result<Page> {
@@ -144,10 +154,12 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     if is_queue {
         let mut sum = RecordCounts::default();
         rows.iter().filter_map(|row| row.counts.as_ref()).for_each(|counts| sum.add(counts));
+        let is_measured = progress.unanswered == 0;
+        let shown = |count| or_dash(is_measured.then(|| number(count)));
         totals.extend([
-            ("In flight", number(sum.in_flight)),
-            ("Delayed", number(sum.delayed)),
-            ("Given up", number(sum.dead)),
+            ("In flight", shown(sum.in_flight)),
+            ("Delayed", shown(sum.delayed)),
+            ("Given up", shown(sum.dead)),
         ]);
     }
     let none =
@@ -174,7 +186,11 @@ async fn warnings(visit: &Visit, progress: &Progress, is_queue: bool) -> Markup 
     let deleted =
         rows.iter().filter_map(|row| Some(starts.get(&row.at)?.ok()?.saturating_sub(row.offset?).max(0)));
     let deleted = deleted.fold(0, i64::saturating_add);
-    let unknown = rows.iter().filter(|row| row.lag.is_none() && (is_queue || row.end.is_none())).count();
+    let without_start = if is_queue {
+        "from which no worker has fetched yet"
+    } else {
+        "with records but no committed offset"
+    };
     html! {
         @if deleted > 0 {
             (notice(
@@ -189,7 +205,7 @@ async fn warnings(visit: &Visit, progress: &Progress, is_queue: bool) -> Markup 
             (notice(
                 Tone::Warning,
                 &format!(
-                    "The lag leaves out {} with records but no committed offset.",
+                    "The lag leaves out {} {without_start}.",
                     format::count(progress.uncommitted, "partition"),
                 ),
             ))
@@ -197,12 +213,12 @@ async fn warnings(visit: &Visit, progress: &Progress, is_queue: bool) -> Markup 
         @for topic in &progress.left_topics {
             (notice(Tone::Neutral, &format!("The lag leaves out `{topic}`, to which no member subscribes.")))
         }
-        @if unknown > 0 {
+        @if progress.unanswered > 0 {
             (notice(
                 Tone::Warning,
                 &format!(
                     "The lag is unknown, because no leader answers for {}.",
-                    format::count(unknown, "partition"),
+                    format::count(progress.unanswered, "partition"),
                 ),
             ))
         }
