@@ -12,7 +12,7 @@ from test_cluster_durability import create, kill, kill_all
 from harness import batches, recovery
 from harness.brokers import Ottla
 from harness.cluster import Cluster
-from harness.disks import fill, small_disk
+from harness.disks import fill, small_disk, without_descriptors
 from harness.waiting import eventually
 from harness.wire import create_topic, error_name, produce
 
@@ -93,6 +93,43 @@ def test_a_replica_that_cannot_be_created_leaves_the_isr_until_it_can(number):
         obstacle.unlink()
         eventually(lambda: state(cluster) == (1, [1, 2, 3]), 60)
         recovery.expect(cluster.brokers[3], "t", ["first"])
+
+
+def state_at(broker):
+    with broker.wire() as wire:
+        row = wire.call("Metadata", version=9, Topics=[{"Name": "t"}])["Topics"][0]["Partitions"][0]
+    return row["LeaderId"], sorted(row["IsrNodes"])
+
+
+def test_a_leader_without_file_descriptors_hands_over_and_is_named():
+    with Cluster(3, PATIENT) as cluster:
+        starved, other = cluster.brokers[1], cluster.brokers[2]
+        create(cluster, [1, 2, 3])
+        recovery.write(other, "t", "first")
+        # Every record is too old for the active segment, so the leader keeps trying to open another.
+        recovery.ottla("config", "set", "topic/t", "segment.ms=1", "-b", other.bootstrap)
+        with starved.wire() as wire, without_descriptors(starved):
+
+            def has_handed_over():
+                produce(wire, "t", batches.batch([b"x"]), acks=1)
+                return state_at(other)[0] != 1
+
+            eventually(has_handed_over, 60, 0.3)
+            recovery.write(other, "t", "second")
+        assert any("broker 1 is out of file descriptors" in problem for problem in problems(other))
+        eventually(lambda: state(cluster) == (1, [1, 2, 3]) and not problems(other), 60)
+
+
+def test_the_health_check_names_the_file_of_a_last_replica_that_is_damaged():
+    with Cluster(3, PATIENT) as cluster:
+        create(cluster, [1])
+        recovery.write(cluster.brokers[2], "t", "only")
+        cluster.brokers[1].stop()
+        (segment,) = cluster.brokers[1].segments("t")
+        segment.write_bytes(b"")
+        cluster.brokers[1].start()
+        summary = "the log of t-0 on broker 1 is offline: "
+        eventually(lambda: any(summary in problem for problem in problems(cluster.brokers[2])), 30)
 
 
 def test_a_follower_on_a_full_disk_delays_no_write_and_counts_for_no_permit():

@@ -11,6 +11,7 @@ import pytest
 from harness import brokers
 from harness.cli import Shell
 from harness.cluster import Cluster
+from harness.queues import Member
 from harness.waiting import eventually
 
 pytestmark = [pytest.mark.ottla_only("Ottla's own command"), pytest.mark.own_security("the commands use plaintext")]
@@ -155,6 +156,26 @@ def test_the_hint_about_skipped_records_names_a_command_that_delivers_them(queue
     queue(advice.decode())
     assert b"hint" not in queue("ottla group describe $G 2>&1")
     assert queue(f"{TAKE} -n 1 2>&1") == b"old\n1 record\n"
+
+
+def test_the_health_check_names_dead_letters_that_cannot_be_written(start_broker, tmp_path, name):
+    queue = Queue(tmp_path, start_broker(SETTINGS).bootstrap, name)
+    queue.enable_letters(copy="true")
+    queue(f"ottla topic delete dlq.$T --yes && ottla produce $T job && {TAKE} -n 1 --exec 'exit 65'")
+    eventually(lambda: b"cannot write the dead letters" in queue("ottla cluster health", status=1), 30)
+    queue("ottla topic create dlq.$T -c errors.deadletterqueue.group.enable=true")
+    eventually(lambda: queue("ottla cluster health"), 30)
+
+
+def test_the_lag_is_unknown_until_the_first_fetch(queue, server):
+    queue("ottla produce $T a b c")
+    name = queue.environment["T"]
+    member = Member(server.bootstrap, name, name)
+    with member.client:
+        (listed,) = json.loads(queue("ottla group list $G -o json"))
+        assert [listed["lag"], *queue.group("describe", "lag")] == [None, None]
+        eventually(lambda: member.fetch(1, 500))
+        assert queue.group("describe", "lag") == [3]
 
 
 def test_offsets_are_listed_exported_restored_and_deleted(queue):

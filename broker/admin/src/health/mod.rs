@@ -19,7 +19,9 @@ use tokio::task::JoinSet;
 
 pub use ottla_core::tolerance::effects;
 
-/// A broker has this long to apply the latest metadata and to open what it leads.
+/// A broker that takes longer to respond is reported as a problem.
+pub const TIMEOUT: Duration = Duration::from_secs(5);
+/// A broker has this long to apply the latest metadata, to open what it leads, and to reconnect to its peers.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
 const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -73,6 +75,7 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
     if let MetadataState::NoQuorum(reason) | MetadataState::Unconfirmed(reason) =
         admin.check_metadata().await?
     {
+        ottla_core::fail_point!("take-lost-quorum-for-healthy", return Ok(Findings::default()));
         return Ok(without_controller(&admin, reason).await.into());
     }
     let status = admin.cluster_status().await?;
@@ -95,14 +98,22 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
                 "its disks, followers and groups are not checked here",
                 "finish the upgrade; until then, `ottla cluster health` checks them",
             )),
-            Err(error) => problems.push(problem(
-                format!("broker {id} does not respond"),
-                error.to_string(),
-                "check its log; `ottla cluster info` shows the advertised addresses",
-            )),
+            Err(error) => {
+                ottla_core::fail_point!("take-silent-broker-for-healthy", continue);
+                problems.push(problem(
+                    format!("broker {id} does not respond"),
+                    error.to_string(),
+                    "check its log; `ottla cluster info` shows the advertised addresses",
+                ));
+            }
         }
     }
     problems.extend(reports.iter().flat_map(|(id, report)| storage::problems(*id, report)));
+    problems.extend(
+        reports
+            .iter()
+            .filter_map(|(id, report)| broken_links(*id, report, |peer| reports.contains_key(&peer))),
+    );
     problems.extend(partitions(&status));
     problems.extend(reports.iter().flat_map(|(id, report)| unserved(*id, report, &status)));
     problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));
@@ -193,8 +204,11 @@ async fn settled_reports(
     let (mut reports, mut deadline) = (BTreeMap::new(), None);
     loop {
         reports.extend(reports_of(admin, pending.clone()).await);
-        pending
-            .retain(|id| reports[id].as_ref().is_ok_and(|report| unserved(*id, report, status).count() > 0));
+        let responds = |peer| reports.get(&peer).is_some_and(Result::is_ok);
+        let is_unsettled = |id, report: &BrokerReport| {
+            unserved(id, report, status).count() > 0 || broken_links(id, report, responds).is_some()
+        };
+        pending.retain(|id| reports[id].as_ref().is_ok_and(|report| is_unsettled(*id, report)));
         if pending.is_empty() || Instant::now() >= *deadline.get_or_insert(Instant::now() + SETTLE_TIME) {
             return reports;
         }
@@ -220,6 +234,18 @@ fn unserved(id: i32, report: &BrokerReport, status: &ClusterStatus) -> impl Iter
             format!("look for these partitions in the log of broker {id}, and see docs/recovery.md"),
         )
     }))
+}
+
+/// A peer that does not respond to the check either is a problem of its own.
+fn broken_links(id: i32, report: &BrokerReport, responds: impl Fn(i32) -> bool) -> Option<Problem> {
+    let peers: Vec<i32> = report.unreachable_brokers.iter().copied().filter(|peer| responds(*peer)).collect();
+    (!peers.is_empty()).then(|| {
+        problem(
+            format!("broker {id} cannot connect to broker {}", ids(&peers)),
+            "replication, transactions and queues stall where they need that connection",
+            format!("repair the network between them; the log of broker {id} has the error"),
+        )
+    })
 }
 
 /// Queries the brokers concurrently, so that several hung brokers cost only one timeout.

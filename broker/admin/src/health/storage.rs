@@ -24,7 +24,18 @@ pub(super) fn problems(id: i32, report: &BrokerReport) -> impl Iterator<Item = P
             format!("look for `the log cannot be cleaned` in the log of broker {id}, remove the cause, and restart it"),
         )
     });
-    full.chain(offline).chain(unlisted).chain(uncleanable)
+    let without_descriptors = report.lacks_descriptors.then(|| {
+        problem(
+            format!("broker {id} is out of file descriptors"),
+            "it refuses the reads and writes that need to open a file",
+            "raise its limit (`ulimit -n`) and restart it; see docs/alerts.md#ottlafiledescriptorslow",
+        )
+    });
+    let offline_logs = report.offline_logs.iter().map(move |(partition, cause)| {
+        let next = "remove the cause and restart the broker, or see docs/storage-faults.md#the-last-replica-is-damaged";
+        problem(format!("the log of {partition} on broker {id} is offline"), cause, next)
+    });
+    full.chain(offline).chain(offline_logs).chain(unlisted).chain(uncleanable).chain(without_descriptors)
 }
 
 fn full_directory(id: i32, path: &String, report: &BrokerReport) -> Problem {

@@ -56,6 +56,14 @@ pub struct BrokerReport {
     pub uncleanable_logs: String,
     /// Those of `full_directories` that lack inodes rather than bytes.
     pub directories_without_inodes: Vec<String>,
+    /// It has recently failed to open a file for lack of descriptors.
+    pub lacks_descriptors: bool,
+    /// The name and the cause of some of its offline logs whose partitions have no leader.
+    pub offline_logs: Vec<(String, String)>,
+    /// The share group whose dead letters it has last kept failing to write, and the cause.
+    pub dead_letter_failure: Option<(String, String)>,
+    /// The brokers to whose inter-broker listener it fails to connect.
+    pub unreachable_brokers: Vec<i32>,
 }
 
 /// A transaction that has been open in a partition for longer than any coordinator would allow.

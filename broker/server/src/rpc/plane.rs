@@ -5,7 +5,7 @@ use super::connector::Connector;
 use super::link::Link;
 use ottla_types::BrokerId;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -47,6 +47,11 @@ impl Plane {
 
     pub fn addresses(&self) -> &AddressBook {
         &self.connector.book
+    }
+
+    /// The peers to which a link has failed and is not restored yet.
+    pub fn unreachable(&self) -> BTreeSet<BrokerId> {
+        self.links.lock().iter().filter(|(_, link)| link.is_down()).map(|((_, peer), _)| *peer).collect()
     }
 
     /// Closes the links to brokers that have left the cluster, and to addresses that brokers have left. Returns the

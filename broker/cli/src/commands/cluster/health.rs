@@ -5,14 +5,12 @@ use crate::output::{self, count, note};
 use crate::time;
 use anyhow::ensure;
 use clap::Args;
-use ottla_admin::health::{Findings, Problem, findings};
+use ottla_admin::health::{Findings, Problem, TIMEOUT, findings};
 use ottla_client::{Admin, ClientError, DelayListener};
 use serde_json::json;
 use std::time::Duration;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
-/// A broker that takes longer to respond is reported as a problem.
-const TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 pub(crate) struct HealthArgs {

@@ -139,6 +139,7 @@ impl Diagnostics {
     /// Collects the response to `DescribeBroker`.
     pub fn report(&self, dirs: &LogDirs) -> BrokerReport {
         let dirs = crate::process::blocking::run_if(true, || dirs.describe());
+        ottla_core::fail_point!("hide-directories", let dirs = Vec::<ottla_storage::LogDirDescription>::new());
         let followers = self.followers.lock().current().into_iter();
         BrokerReport {
             full_directories: dirs
@@ -151,6 +152,7 @@ impl Diagnostics {
                 .filter(|dir| dir.lacks_inodes)
                 .map(|dir| dir.path.display().to_string())
                 .collect(),
+            lacks_descriptors: dirs.iter().any(|dir| dir.lacks_descriptors),
             directory_replicas: dirs
                 .iter()
                 .filter(|dir| dir.takes_partitions && dir.offline.is_none())

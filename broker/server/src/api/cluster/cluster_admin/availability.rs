@@ -10,6 +10,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 const MAX_UNSTABLE_PARTITIONS: usize = 100;
+const MAX_OFFLINE_LOGS: usize = 5;
 
 /// Completes `report`. Every cause is reported, but examples are taken only from visible topics.
 pub fn add(report: &mut BrokerReport, broker: &Services, is_visible: impl Fn(&str) -> bool) {
@@ -28,9 +29,25 @@ pub fn add(report: &mut BrokerReport, broker: &Services, is_visible: impl Fn(&st
             }
         }
     });
+    report.offline_logs = blocking::run_if(true, || offline_logs(broker, &is_visible));
     report.metadata_offset = Some(image.offset());
+    report.unreachable_brokers =
+        broker.quorum_monitor.peers.data.unreachable().iter().map(|id| id.0).collect();
+    ottla_core::fail_point!("hide-unreachable-brokers", report.unreachable_brokers.clear());
     report.unserved_partitions =
         causes.into_iter().map(|(cause, names)| (cause.to_owned(), names.to_string())).collect();
+}
+
+/// A log that is offline while another replica leads is copied again, and needs no administrator.
+fn offline_logs(broker: &Services, is_visible: impl Fn(&str) -> bool) -> Vec<(String, String)> {
+    let image = broker.metadata.image();
+    let has_no_leader = |id: &TopicIdPartition| image.partition(*id).is_some_and(|it| it.leader.is_none());
+    let offline = image.partitions_of(broker.id()).filter(has_no_leader).filter_map(|id| {
+        let replica = broker.replicas.get(id).filter(|replica| is_visible(&replica.topic))?;
+        let cause = replica.lock_unless_hung()?.log.as_ref().err()?.clone();
+        Some((replica.to_string(), cause))
+    });
+    offline.take(MAX_OFFLINE_LOGS).collect()
 }
 
 /// The led partitions with an open transaction, the longest idle first. A hanging one stays idle.
