@@ -140,7 +140,7 @@ def test_a_group_with_a_partition_without_a_commit_is_not_caught_up(page, data, 
     assert "Caught up" not in page.inner_text("main")
 
 
-def test_a_queue_from_which_nobody_has_fetched_is_not_caught_up(page, data, topic):
+def test_a_queue_before_its_first_fetch_is_not_caught_up(page, data, topic):
     data.write(topic, [b"waiting"])
     queues.configure(data.wire, topic)
     with queues.Member(data.addresses[0], topic, topic).client:

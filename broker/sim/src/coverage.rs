@@ -68,6 +68,14 @@ pub enum Path {
     DistantReconnect,
     /// A leader that received no metadata lost its partitions in time.
     StarvedLeaderReplaced,
+    /// The health check named the cause of a lasting outage while a client failed at this work.
+    HealthExplainedWrite,
+    HealthExplainedRead,
+    HealthExplainedGroup,
+    HealthExplainedTransaction,
+    QueueFailureExplained,
+    /// Writes went on in spite of a lasting fault of one broker.
+    HealthyReplicasTookOver,
     /// The leader of a mirror partition lost its process or its power in this state.
     MirrorCrashedFailed,
     MirrorCrashedAligning,

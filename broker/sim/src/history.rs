@@ -3,6 +3,7 @@
 use crate::coverage::Coverage;
 use crate::invariants::compaction::Compaction;
 use crate::invariants::coordinators::Replacements;
+use crate::invariants::health::Health;
 use crate::invariants::queues::{Queue, state::Writes};
 use crate::invariants::spread::Placements;
 use crate::invariants::transactions::atomicity::Transactions;
@@ -44,6 +45,7 @@ pub struct History {
     pub lost_nodes: BTreeSet<BrokerId>,
     /// The broker that `StarveLeader` has struck, until the cluster is healthy again.
     pub starved: Option<BrokerId>,
+    pub health: Health,
     pub placements: Placements,
     pub transactions: Transactions,
     pub decisions: Decisions,

@@ -7,6 +7,8 @@ use rand::rngs::SmallRng;
 use rand::{RngCore, SeedableRng};
 use std::cell::{Cell, RefCell};
 use std::ffi::{c_int, c_uint, c_void};
+use std::pin::Pin;
+use std::task::{Context, Poll};
 
 /// The wall clock at the start of a run: 2026-01-01T00:00:00Z.
 pub const START_WALL_MS: i64 = 1_767_225_600_000;
@@ -88,4 +90,18 @@ extern "C" fn getrandom(buffer: *mut u8, length: usize, flags: c_uint) -> isize 
 #[unsafe(no_mangle)]
 extern "C" fn pthread_create(_: *mut c_void, _: *const c_void, _: *const c_void, _: *mut c_void) -> c_int {
     libc::EAGAIN
+}
+
+/// Lets Tokio spawn a future that is not `Send`.
+pub struct OnOnlyThread(pub Pin<Box<dyn Future<Output = ()>>>);
+
+// SAFETY: `pthread_create` refuses every thread, so there is no other one to which it could be sent.
+unsafe impl Send for OnOnlyThread {}
+
+impl Future for OnOnlyThread {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        self.0.as_mut().poll(context)
+    }
 }

@@ -35,6 +35,10 @@ fn search_for(path: &str) -> (&'static [&'static str], usize) {
         (&["racks"], 20)
     } else if starts_with(&["Distant", "Starved"]) {
         (&["distance"], 10)
+    } else if starts_with(&["Health"]) {
+        (&["outages"], 20)
+    } else if starts_with(&["QueueFailure"]) {
+        (&["queues"], 60)
     } else {
         // In many runs, records expire before the log reaches its size limit, or no crash meets a cleaning.
         (&["retention", "compaction"], 20)

@@ -65,7 +65,9 @@ impl FollowerLags {
                 lag.records = 0;
             }
         }
-        self.samples.retain(|(at_ms, _)| now_ms < at_ms + WINDOW_MS);
+        let window_ms = WINDOW_MS;
+        crate::fail_point!("keep-follower-lag", let window_ms = 10 * window_ms);
+        self.samples.retain(|(at_ms, _)| now_ms < at_ms + window_ms);
         self.samples.push_back((now_ms, sample));
     }
 

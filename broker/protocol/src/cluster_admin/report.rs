@@ -56,7 +56,7 @@ pub struct BrokerReport {
     pub uncleanable_logs: String,
     /// Those of `full_directories` that lack inodes rather than bytes.
     pub directories_without_inodes: Vec<String>,
-    /// It has recently failed to open a file for lack of descriptors.
+    /// The broker has recently failed to open a file for lack of descriptors.
     pub lacks_descriptors: bool,
     /// The name and the cause of some of its offline logs whose partitions have no leader.
     pub offline_logs: Vec<(String, String)>,

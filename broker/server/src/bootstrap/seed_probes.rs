@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 const RIVAL_PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What one round of handshakes has found.
+/// The result of one round of handshakes.
 pub struct Probed {
     /// The metadata logs of the other processes of this cluster.
     pub logs: Vec<PeerLog>,

@@ -10,6 +10,7 @@ pub mod coordinators;
 mod copies;
 pub mod directories;
 pub mod groups;
+pub mod health;
 mod leadership;
 pub mod logs;
 mod metadata;

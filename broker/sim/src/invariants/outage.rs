@@ -1,9 +1,12 @@
 //! If `ottla_core::tolerance` finds that the loss of a rack stops nothing, a calm cluster that loses the rack has a
 //! controller and accepts `acks=all` for every partition within the session timeout and five seconds.
+//! A single broker that cannot serve does not hold up its partitions either.
 
+use crate::coverage::Path;
 use crate::history::{History, topic_setting};
-use crate::scenario::{Rack, SESSION_TIMEOUT_MS};
+use crate::scenario::{Cause, Rack, SESSION_TIMEOUT_MS};
 use crate::system::now_ms;
+use crate::workload::MAIN_TOPIC;
 use ottla_core::metadata::{Image, MIN_INSYNC_REPLICAS, StaticSettings};
 use ottla_core::tolerance::{self, Layout};
 use ottla_types::tolerance::Domain;
@@ -17,6 +20,22 @@ pub fn is_tolerated(image: &Image, rack: Rack) -> bool {
     let layout = Layout::of(image, &StaticSettings::new(), |_| true);
     let zone = Domain::Zone { rack: Some(rack.to_owned()) };
     tolerance::assess(&layout).risks.iter().all(|risk| risk.domain != zone)
+}
+
+/// Call this at the end of a lasting fault of one broker, while the producers still run.
+pub fn writes_have_resumed(history: &mut History, cause: Cause) {
+    const RECENT_MS: u64 = 3_000;
+    let topic = history.image.topic_by_name(MAIN_TOPIC).expect("the main topic is never deleted");
+    for (partition, state) in (0..).zip(&topic.partitions) {
+        let id = TopicIdPartition { topic_id: topic.id, partition };
+        let last_ack = history.partitions.get(&id).and_then(|past| past.last_ack);
+        assert!(
+            last_ack.is_some_and(|ack| ack.sent_ms + RECENT_MS >= now_ms()),
+            "one broker suffers from {cause:?}, and {} has accepted nothing since {last_ack:?}: {state:?}",
+            history.name(id)
+        );
+    }
+    history.coverage.count(Path::HealthyReplicasTookOver);
 }
 
 /// The loss of the nodes in [`History::lost_nodes`].

@@ -73,7 +73,45 @@ pub enum Fault {
     LoseRack,
     /// As `LoseRack`, but in a calm cluster, which must then serve its clients without the rack.
     RackOutage,
+    /// Some replicas of a partition in a healthy cluster suffer for several session timeouts.
+    Lasting(Cause),
     Disaster(Disaster),
+}
+
+/// Why the clients of a partition keep failing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    Killed,
+    Paused,
+    /// The brokers are separated from all others, but not from clients.
+    Isolated,
+    WithoutMetadata,
+    /// The brokers reach each other, but clients do not reach them.
+    HiddenFromClients,
+    /// The brokers are separated from some others, but not from the controller.
+    BrokenLinks,
+    FullDisks,
+    FailedDirectories,
+    NoDescriptors,
+}
+
+impl Cause {
+    pub(super) const ALL: [Self; 9] = [
+        Self::Killed,
+        Self::Paused,
+        Self::Isolated,
+        Self::WithoutMetadata,
+        Self::HiddenFromClients,
+        Self::BrokenLinks,
+        Self::FullDisks,
+        Self::FailedDirectories,
+        Self::NoDescriptors,
+    ];
+
+    /// Whether the cause lies in the broker that it strikes, so that other replicas can take over.
+    pub fn is_local(self) -> bool {
+        !matches!(self, Self::HiddenFromClients | Self::BrokenLinks)
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,7 +4,7 @@ mod events;
 mod profile;
 mod shape;
 
-pub use events::{Disaster, Fault, Operation};
+pub use events::{Cause, Disaster, Fault, Operation};
 pub use profile::Profile;
 pub use shape::{Rack, Shape};
 
@@ -85,17 +85,21 @@ pub struct Scenario {
 impl Scenario {
     pub fn random(profile: Profile) -> Self {
         use Profile::*;
-        let hazards = if profile == Queues && random_bool(0.15) { Disasters } else { profile };
+        let hazards = match profile {
+            Queues if random_bool(0.15) => Disasters,
+            Queues if random_bool(0.15) => Outages,
+            _ => profile,
+        };
         let shape = Shape::random(profile);
         let (mut faults, fault_interval_ms) = hazards.faults();
         // Transactions are not atomic if a blackout loses committed records.
         let has_transactions = matches!(profile, Transactions | Queues)
             || !matches!(profile, Blackout | Overload | LargeTopics)
-                && random_bool(if profile == Compaction { 0.6 } else { 0.25 });
+                && random_bool(if matches!(profile, Compaction | Outages) { 0.6 } else { 0.25 });
         let mut operations = hazards.operations();
         operations
             .extend((has_transactions && random_bool(0.5)).then_some(Operation::ChangeTransactionVersion));
-        if shape.has_racks() && profile != Racks && !profile.keeps_brokers_healthy() {
+        if shape.has_racks() && !matches!(profile, Racks | Outages) && !profile.keeps_brokers_healthy() {
             faults.extend([Fault::LoseRack, Fault::LoseRack, Fault::CloseConnections]);
             operations.push(Operation::CreateTopicDuringOutage);
         }
@@ -121,7 +125,8 @@ impl Scenario {
                     && random_bool(0.5),
             producers: profile.producers(),
             has_consumers: profile != Blackout,
-            has_groups: profile == Groups || !matches!(profile, Blackout | Overload) && random_bool(0.3),
+            has_groups: matches!(profile, Groups | Outages)
+                || !matches!(profile, Blackout | Overload) && random_bool(0.3),
             has_transactions,
             has_queue: profile == Queues,
             retention: (profile == Retention || profile == LogDirs && random_bool(0.5)).then(|| {

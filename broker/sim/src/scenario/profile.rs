@@ -32,6 +32,7 @@ pub enum Profile {
     Mirror,
     Racks,
     Distance,
+    Outages,
 }
 
 impl Profile {
@@ -63,6 +64,7 @@ impl Profile {
         use Profile::*;
         match self {
             Racks | Distance => 1.0,
+            Outages => 0.6,
             Mixed | MixedFlushed | Scaling | Controller => 0.3,
             Power | Network | Restarts | Groups | Disks | Reconfiguration | Latency | Transactions
             | LogDirs => 0.15,
@@ -110,6 +112,7 @@ impl Profile {
             Self::Overload => (vec![PartitionFromLeader], 2_000..6_000),
             Self::LargeTopics => (vec![], seldom),
             Self::Disasters => (super::Disaster::ALL.map(Fault::Disaster).into(), 100..600),
+            Self::Outages => (super::Cause::ALL.map(Lasting).into(), 100..600),
             Self::Latency => (vec![Jitter], seldom),
             Self::Racks => (vec![RackOutage], 100..600),
             // The brokers have reconnected before the next fault.
@@ -168,7 +171,7 @@ impl Profile {
                 [subset(&routine, 0.4), vec![ElectPreferredLeaders, RemoveAndReturnReplica]].concat()
             }
             Self::Queues => [subset(&routine, 0.2), vec![MoveLeader, MoveShareCoordinator]].concat(),
-            Self::Disasters => vec![ElectPreferredLeaders],
+            Self::Disasters | Self::Outages => vec![ElectPreferredLeaders],
             Self::Racks => vec![CreateTopicDuringOutage, CreateTopicDuringOutage, ElectPreferredLeaders],
             Self::Distance => vec![CreateOrDeleteTopic, ElectPreferredLeaders],
             Self::LogDirs => {
@@ -202,7 +205,7 @@ impl Profile {
         if matches!(self, Self::Transactions | Self::Queues) {
             return vec![ProducerConfig { is_idempotent: true, ..plain(-1) }];
         }
-        if matches!(self, Self::Racks | Self::Distance) {
+        if matches!(self, Self::Racks | Self::Distance | Self::Outages) {
             return vec![ProducerConfig { is_idempotent: true, max_pause_ms: 600, ..plain(-1) }];
         }
         // A blackout may lose committed records, which leaves gaps in a producer's sequence.

@@ -4,8 +4,10 @@ use super::session::{Session, Target};
 use crate::coverage::Path;
 use crate::history::History;
 use crate::invariants::clients::{consumed_is_committed, skipped_are_obsolete};
+use crate::invariants::health::Work;
 use crate::invariants::transactions::isolation::AbortedFilter;
 use crate::records::{next_offset, parse};
+use crate::system::now_ms;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
@@ -27,9 +29,14 @@ pub async fn fetch(
     isolation: Isolation,
     max_wait_ms: i32,
 ) {
-    let Some((connection, epoch)) = session.leader(target).await else { return };
-    let response = request(&connection, epoch, target, *position, isolation, max_wait_ms).await;
+    let began_ms = now_ms();
+    let response = match session.leader(target).await {
+        Some((leader, epoch)) => request(&leader, epoch, target, *position, isolation, max_wait_ms).await,
+        None => None,
+    };
     let error = response.as_ref().map(|response| ErrorCode::from_code(response.error_code));
+    let is_served = matches!(error, Some(ErrorCode::None | ErrorCode::OffsetOutOfRange));
+    session.record_attempt(Work::Read(target.id), began_ms, is_served);
     if error == Some(ErrorCode::OffsetOutOfRange) {
         let mut history = session.history.lock();
         let start = history.partition(target.id).log_start_offset;

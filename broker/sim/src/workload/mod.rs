@@ -3,6 +3,7 @@
 mod admin;
 mod consumer;
 mod group;
+pub mod health;
 mod maintenance;
 pub mod mirror;
 mod move_plans;

@@ -3,6 +3,7 @@
 use super::session::{Session, Target, sleep_ms};
 use crate::history::Ack;
 use crate::invariants::clients::acked_is_committed;
+use crate::invariants::health::Work;
 use crate::records::{NewBatch, RecordId, Timing, Update};
 use crate::scenario::{ProducerConfig, Profile, Scenario, WORKLOAD_END_MS};
 use crate::system::now_ms;
@@ -43,7 +44,7 @@ pub async fn run(scenario: Scenario, index: usize, session: Session, target: Tar
             NewBatch { producer: index as u32, sequences, is_idempotent, record_bytes, timing, updates }
         });
         let mut pending: Vec<_> = batches.collect();
-        while !producer.send_burst(&mut pending).await {
+        while !producer.attempt(&mut pending).await {
             producer.session.forget_leader(&producer.target);
             sleep_ms(config.backoff_ms).await;
         }
@@ -52,9 +53,18 @@ pub async fn run(scenario: Scenario, index: usize, session: Session, target: Tar
 }
 
 impl Producer {
-    /// Pipelines the batches on one connection and removes the acknowledged ones. Returns whether none is left.
-    async fn send_burst(&mut self, pending: &mut Vec<NewBatch>) -> bool {
-        let Some((connection, _)) = self.session.leader(&self.target).await else { return false };
+    /// Returns whether no batch is left. One acknowledged batch shows that the partition accepts writes.
+    async fn attempt(&mut self, pending: &mut Vec<NewBatch>) -> bool {
+        let began_ms = now_ms();
+        let batches = pending.len();
+        self.send_burst(pending).await;
+        self.session.record_attempt(Work::Write(self.target.id), began_ms, pending.len() < batches);
+        pending.is_empty()
+    }
+
+    /// Pipelines the batches on one connection and removes the acknowledged ones.
+    async fn send_burst(&mut self, pending: &mut Vec<NewBatch>) {
+        let Some((connection, _)) = self.session.leader(&self.target).await else { return };
         let gap_ms = random_range(0..20);
         let sends = (0..).zip(&*pending).map(|(index, batch)| self.send(&connection, batch, index * gap_ms));
         let errors = join_all(sends).await;
@@ -68,7 +78,6 @@ impl Producer {
         );
         let mut errors = errors.into_iter();
         pending.retain(|_| errors.next() != Some(ErrorCode::None));
-        pending.is_empty()
     }
 
     async fn send(&self, connection: &Connection, batch: &NewBatch, delay_ms: u64) -> ErrorCode {

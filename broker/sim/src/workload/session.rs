@@ -1,6 +1,7 @@
 //! The connections of one client, and the leaders and coordinators that it has found.
 
 use crate::history::{SharedHistory, topic_setting};
+use crate::invariants::health::{Failures, Work};
 use crate::network::{Site, address};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
@@ -45,6 +46,15 @@ pub fn check(error_code: i16) -> Result<(), ErrorCode> {
 
 pub fn disconnected(_: ottla_client::ClientError) -> ErrorCode {
     ErrorCode::NetworkException
+}
+
+/// Returns `None` until the first request for a coordinator has created the topic.
+fn offsets_partition(image: &Image, group: &str) -> Option<TopicIdPartition> {
+    let topic = image.topic_by_name(OFFSETS_TOPIC)?;
+    Some(TopicIdPartition {
+        topic_id: topic.id,
+        partition: partition_for(group, topic.partitions.len() as i32),
+    })
 }
 
 /// The key type of a FindCoordinator request.
@@ -131,6 +141,7 @@ pub struct Session {
     epochs: BTreeMap<TopicIdPartition, i32>,
     /// A client has at most one group and one transactional id.
     coordinators: BTreeMap<CoordinatorType, i32>,
+    failures: Failures,
 }
 
 impl Session {
@@ -143,6 +154,7 @@ impl Session {
             leaders: BTreeMap::new(),
             epochs: BTreeMap::new(),
             coordinators: BTreeMap::new(),
+            failures: Failures::default(),
         }
     }
 
@@ -155,7 +167,21 @@ impl Session {
         address(self.site.host(BrokerId(broker))).to_string()
     }
 
+    /// Ends the attempt at `work` that began at `began_ms`. The health check must explain a series of failures.
+    pub fn record_attempt(&mut self, work: Work, began_ms: u64, has_succeeded: bool) {
+        self.failures.record(&mut self.history.lock(), work, began_ms, has_succeeded);
+    }
+
+    /// Like [`Self::record_attempt`], for a request to the coordinator of `group`.
+    pub fn record_group_attempt(&mut self, group: &str, began_ms: u64, has_succeeded: bool) {
+        let partition = offsets_partition(&self.history.lock().image, group);
+        if let Some(id) = partition {
+            self.record_attempt(Work::Group(id), began_ms, has_succeeded);
+        }
+    }
+
     pub async fn broker(&mut self, id: i32) -> Option<Connection> {
+        self.failures.ask(BrokerId(id));
         if self.connections.get(&id).is_none_or(Connection::is_closed) {
             self.connections.insert(id, Connection::open(&self.address(id), &client_options()).await.ok()?);
         }
@@ -221,11 +247,7 @@ impl Session {
     /// Whether `coordinator` has begun the newest leader epoch of the group's partition.
     pub fn is_current_group_coordinator(&self, coordinator: &Connection, group: &str) -> bool {
         let mut history = self.history.lock();
-        let topic = history.image.topic_by_name(OFFSETS_TOPIC).expect("the group has a coordinator");
-        let id = TopicIdPartition {
-            topic_id: topic.id,
-            partition: partition_for(group, topic.partitions.len() as i32),
-        };
+        let id = offsets_partition(&history.image, group).expect("the group has a coordinator");
         let newest = history.partition(id).leaders.values().last();
         newest.is_some_and(|leader| self.address(leader.0) == coordinator.address())
     }

@@ -111,9 +111,7 @@ impl World {
             Fault::SlowDisk => host.volume.slow_down_for(ms),
             Fault::FullDisk => self.impair_disk(broker, ms, set_full),
             Fault::FailingSyncs => self.fail_syncs(broker, ms),
-            Fault::NoDescriptors => {
-                self.impair_disk(broker, ms, |disk, is_on| _ = disk.exhaust_descriptors(is_on))
-            }
+            Fault::NoDescriptors => self.exhaust_descriptors(broker, ms),
             Fault::FailingDirectory => self.fail_directory(broker, ms)?,
             Fault::Partition => self.partition(broker, self.random_broker(), random_bool(0.5), ms),
             Fault::PartitionFromController => {
@@ -135,6 +133,7 @@ impl World {
             Fault::StarveLeader => self.starve_leader()?,
             Fault::LoseRack => self.lose_rack_for(broker, ms * 3 / 2)?,
             Fault::RackOutage => self.run_rack_outage(ms)?,
+            Fault::Lasting(cause) => self.run_lasting_outage(cause)?,
             Fault::Disaster(disaster) => self.strike(disaster, broker, ms)?,
             Fault::StepClock => host.clock.wall_offset_ms += random_range(-7_200_000..7_200_000),
         }
@@ -165,7 +164,7 @@ impl World {
         }
     }
 
-    fn isolate(&mut self, broker: BrokerId, ms: u64) {
+    pub(super) fn isolate(&mut self, broker: BrokerId, ms: u64) {
         self.hosts.keys().for_each(|other| self.partition(broker, *other, true, ms));
     }
 
@@ -201,7 +200,7 @@ impl World {
         );
     }
 
-    fn impair_disk(&mut self, broker: BrokerId, ms: u64, switch: fn(&SimDisk, bool)) {
+    pub(super) fn impair_disk(&mut self, broker: BrokerId, ms: u64, switch: fn(&SimDisk, bool)) {
         let Some(host) = self.hosts.get_mut(&broker) else { return };
         host.had_disk_fault = true;
         // The broker needs up to a second to notice a failed directory and exit.
@@ -209,6 +208,10 @@ impl World {
         let disk = host.volume.disk.clone();
         switch(&disk, true);
         self.after(ms, move |_| switch(&disk, false));
+    }
+
+    pub(super) fn exhaust_descriptors(&mut self, broker: BrokerId, ms: u64) {
+        self.impair_disk(broker, ms, |disk, is_on| _ = disk.exhaust_descriptors(is_on));
     }
 
     fn fail_syncs(&mut self, broker: BrokerId, ms: u64) {
@@ -240,6 +243,9 @@ impl World {
 
     /// Restarts a broker whose process has exited or whose disk has stopped.
     pub(super) fn handle_exit(&mut self, broker: BrokerId) {
+        if let Some(known) = &mut self.history.lock().health.known_cause {
+            known.has_stopped_a_broker = true;
+        }
         let down_ms = random_range(50..2_000);
         let is_ambushed = matches!(*self.ambush.borrow(), Ambush::Sprung);
         if is_ambushed {
@@ -358,7 +364,7 @@ impl World {
     }
 }
 
-fn set_full(disk: &SimDisk, is_full: bool) {
+pub(super) fn set_full(disk: &SimDisk, is_full: bool) {
     disk.set_capacity(if is_full { disk.used_bytes() + random_range(0..2_000) } else { 1 << 40 });
 }
 

@@ -4,12 +4,14 @@ mod disasters;
 mod distance;
 mod faults;
 mod host;
+mod outages;
 mod pair;
 mod racks;
 
 pub use pair::Pair;
 
 use crate::history::SharedHistory;
+use crate::invariants::health::MAX_AFTERMATH_MS;
 use crate::invariants::{
     self, availability, clients, directories, logs, recovery, retention, spread, transactions,
 };
@@ -47,6 +49,8 @@ pub struct World {
     current: Rc<Cell<BrokerId>>,
     /// Absent once the workload has finished.
     clients: Option<Process<()>>,
+    /// Runs the health check until the end. The clusters of a mirror have none.
+    monitor: Option<Process<()>>,
     triggers: Vec<Trigger>,
     ambush: Rc<RefCell<Ambush>>,
     /// A disk was wiped, and the cluster has not been fully replicated since.
@@ -59,6 +63,8 @@ impl World {
         let mut world = Self::without_clients(scenario.clone(), levels, SharedNetwork::default());
         let workload = workload::run(scenario.clone(), world.history.clone());
         world.clients = Some(Process::spawn(CLIENTS, world.network.clone(), Volume::empty(), workload));
+        let checks = workload::health::run(scenario.shape.brokers, world.history.clone());
+        world.monitor = Some(Process::spawn(CLIENTS, world.network.clone(), Volume::empty(), checks));
         let (history, current, ambush) = (world.history.clone(), world.current.clone(), world.ambush.clone());
         ottla_server::probe::subscribe(move |event| {
             ambush.borrow_mut().observe(current.get(), &event);
@@ -77,6 +83,7 @@ impl World {
                 .map(|id| (id, Host::new(id, scenario.site.host(id), &scenario)))
                 .collect(),
             clients: None,
+            monitor: None,
             scenario,
             levels,
             network,
@@ -111,7 +118,16 @@ impl World {
             self.advance(100);
         }
         self.check_records();
+        self.await_healthy_check();
         self.summary()
+    }
+
+    fn await_healthy_check(&mut self) {
+        let recovered_ms = now_ms();
+        while !self.history.lock().health.is_healthy_since(recovered_ms) {
+            assert!(now_ms() < recovered_ms + 2 * MAX_AFTERMATH_MS, "the health check does not end");
+            self.advance(100);
+        }
     }
 
     fn advance(&mut self, duration_ms: u64) {
@@ -121,6 +137,7 @@ impl World {
             self.scenario.shape.nodes().for_each(|id| self.step_broker(id));
             HostClock::default().enter();
             self.clients.take_if(|clients| clients.step().is_some());
+            self.monitor.take_if(|monitor| monitor.step().is_some());
             self.fire_triggers();
             if self.scenario.profile == Profile::LargeTopics && now_ms().is_multiple_of(100) {
                 availability::elections_take_effect(&mut self.history.lock());

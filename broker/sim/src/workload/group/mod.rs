@@ -67,8 +67,10 @@ async fn run_member(group: Arc<Group>, session: Session, is_mortal: bool) {
     loop {
         let mut member = Member::new(group.clone(), session.fork());
         while !with_probability(0.02) {
-            if member.poll().await == Err(ErrorCode::NetworkException) && is_mortal && with_probability(0.03)
-            {
+            let began_ms = now_ms();
+            let polled = member.poll().await;
+            member.session.record_group_attempt(group.id, began_ms, polled.is_ok());
+            if polled == Err(ErrorCode::NetworkException) && is_mortal && with_probability(0.03) {
                 return member.revoke_all();
             }
             sleep_ms(random_range(50..400)).await;

@@ -3,11 +3,13 @@
 
 use super::requests::{CLOSE_EPOCH, ShareSession, Verdicts};
 use crate::history::SharedHistory;
+use crate::invariants::health::{Failures, Work};
 use crate::invariants::queues::Verdict;
 use crate::invariants::queues::deliveries::Request;
 use crate::network::address;
 use crate::records::parse;
 use crate::scenario::is_before_recovery;
+use crate::system::now_ms;
 use crate::workload::session::{Target, client_options, disconnected, sleep_ms};
 use kafka_protocol::protocol::StrBytes;
 use ottla_client::Connection;
@@ -31,12 +33,24 @@ pub struct Fetcher {
     history: SharedHistory,
     /// The delivery counts of the last fetch, by partition and offset.
     held: BTreeMap<(i32, Offset), i16>,
+    failures: Failures,
+    /// When the present connection attempt or fetch began.
+    attempt_ms: u64,
 }
 
 impl Fetcher {
     pub fn new(member: StrBytes, broker: BrokerId, routes: Routes, history: SharedHistory) -> Self {
         let topic_id = Target::main(&history.lock().image)[0].id.topic_id;
-        Self { member, broker, topic_id, routes, history, held: BTreeMap::new() }
+        Self {
+            member,
+            broker,
+            topic_id,
+            routes,
+            history,
+            held: BTreeMap::new(),
+            failures: Failures::default(),
+            attempt_ms: 0,
+        }
     }
 
     pub async fn run(mut self) {
@@ -46,6 +60,7 @@ impl Fetcher {
                 && let Err(error) = self.run_session().await
             {
                 tracing::debug!(member = self.member.as_str(), %self.broker, %error, "a share session failed");
+                self.wanted().into_iter().for_each(|partition| self.record_attempt(partition, false));
                 self.routes.lock().retain(|_, leader| *leader != self.broker);
             }
             self.held.clear();
@@ -65,7 +80,13 @@ impl Fetcher {
         TopicIdPartition { topic_id: self.topic_id, partition }
     }
 
+    fn record_attempt(&mut self, partition: i32, has_succeeded: bool) {
+        let work = Work::Queue(self.id(partition));
+        self.failures.record(&mut self.history.lock(), work, self.attempt_ms, has_succeeded);
+    }
+
     async fn run_session(&mut self) -> Result<(), ErrorCode> {
+        self.attempt_ms = now_ms();
         let connection = Connection::open(&address(self.broker.0).to_string(), &client_options()).await;
         let session = &mut ShareSession {
             connection: connection.map_err(disconnected)?,
@@ -100,7 +121,13 @@ impl Fetcher {
 
     async fn fetch(&mut self, session: &mut ShareSession) -> Result<(), ErrorCode> {
         let (verdicts, request) = (self.decide(random_verdict), self.request());
-        let partitions = session.fetch(self.wanted(), &verdicts).await?;
+        let wanted = self.wanted();
+        self.attempt_ms = now_ms();
+        let partitions = session.fetch(wanted.clone(), &verdicts).await?;
+        for index in wanted {
+            let has_failed = partitions.iter().any(|it| it.partition_index == index && it.error_code != 0);
+            self.record_attempt(index, !has_failed);
+        }
         let confirmed = partitions.iter().filter(|it| it.acknowledge_error_code == 0);
         self.confirm(&request, &verdicts, confirmed.map(|it| it.partition_index).collect());
         partitions.into_iter().for_each(|partition| self.receive(&request, partition));

@@ -8,6 +8,7 @@ pub use requests::GROUP;
 use super::session::{CoordinatorType, DEAD_LETTER_TOPIC, Session, Target, check, disconnected, sleep_ms};
 use crate::invariants::queues::{BACKOFF_MS, DELIVERY_LIMIT};
 use crate::scenario::is_before_recovery;
+use crate::system::now_ms;
 use fetcher::{Fetcher, LOCK_MS, Routes};
 use kafka_protocol::messages::ShareGroupHeartbeatRequest;
 use kafka_protocol::protocol::StrBytes;
@@ -63,7 +64,12 @@ impl Member {
             })
             .collect();
         while !(is_before_recovery() && random_bool(0.01)) {
-            match self.heartbeat().await {
+            let began_ms = now_ms();
+            let result = self.heartbeat().await;
+            let is_answered =
+                matches!(result, Ok(()) | Err(ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch));
+            self.session.record_group_attempt(GROUP, began_ms, is_answered);
+            match result {
                 Ok(()) => {}
                 Err(ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch) => self.epoch = JOIN_EPOCH,
                 Err(_) => self.session.forget_coordinator(CoordinatorType::Group),

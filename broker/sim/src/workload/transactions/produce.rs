@@ -5,7 +5,9 @@ use super::instance::Instance;
 use super::late::LateRequest;
 use super::protocol::Protocol;
 use super::requests::back_off;
+use crate::invariants::health::Work;
 use crate::records::{Timing, TransactionNumber, Update, transactional_batch};
+use crate::system::now_ms;
 use crate::workload::session::Target;
 use bytes::Bytes;
 use futures::future::join_all;
@@ -44,7 +46,10 @@ impl Instance {
             pending.extend((0..count).map(|_| self.new_batch(number, target)));
         }
         loop {
+            let began_ms = now_ms();
             self.send_batches(&mut pending).await?;
+            let has_progressed = pending.iter().any(|batch| batch.is_acked);
+            self.session.record_attempt(Work::Transaction, began_ms, has_progressed);
             pending.retain(|batch| !batch.is_acked);
             if pending.is_empty() {
                 return Ok(());

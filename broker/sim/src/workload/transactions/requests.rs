@@ -3,6 +3,8 @@
 use super::instance::{Instance, TRANSACTION_TIMEOUT_MS, misbehaves};
 use super::late::LateRequest;
 use super::protocol::Protocol;
+use crate::invariants::health::Work;
+use crate::system::now_ms;
 use crate::workload::session::{CoordinatorType, Target, sleep_ms};
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::txn_offset_commit_request::{
@@ -117,14 +119,17 @@ impl Instance {
     /// Waits until no transaction has a pending offset (KIP-447), and returns the committed one.
     pub async fn fetch_offset(&mut self, input: &Target) -> Offset {
         loop {
+            let began_ms = now_ms();
             // A replaced coordinator serves its own last offsets until its lease ends, which `straggler` checks.
             if let Some(coordinator) = self.session.coordinator(CoordinatorType::Group, &self.name).await
                 && self.session.is_current_group_coordinator(&coordinator, &self.name)
                 && let Ok(offset) = input.fetch_offset(&coordinator, self.name.clone(), true).await
             {
                 self.session.history.lock().transactions.check_fetched_offset(self.id, offset.max(0));
+                self.session.record_attempt(Work::Transaction, began_ms, true);
                 return offset.max(0);
             }
+            self.session.record_attempt(Work::Transaction, began_ms, false);
             self.session.forget_coordinator(CoordinatorType::Group);
             back_off().await;
         }
@@ -142,16 +147,19 @@ impl Instance {
             self.session.forget_coordinator(coordinator_type);
         }
         loop {
+            let began_ms = now_ms();
             if let Some(coordinator) = self.session.coordinator(coordinator_type, &self.name).await {
                 let response = coordinator.send_with(request.clone(), version, Duration::ZERO).await.ok();
                 let error = response.as_ref().map_or(ErrorCode::NetworkException, |it| error_of(it).into());
                 tracing::debug!(?self.id, ?self.producer, api_key = R::KEY, version, %error, "called a coordinator");
                 if let Some(response) = response.filter(|_| error.is_none()) {
                     self.remember(LateRequest::new(&coordinator, request.into(), version));
+                    self.session.record_attempt(Work::Transaction, began_ms, true);
                     return Ok(response);
                 }
                 self.check_retriable(error)?;
             }
+            self.session.record_attempt(Work::Transaction, began_ms, false);
             self.session.forget_coordinator(coordinator_type);
             back_off().await;
         }
