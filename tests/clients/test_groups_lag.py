@@ -77,6 +77,12 @@ def test_an_unknown_partition_does_not_hide_a_stuck_one(start_broker):
     assert "at least 6" in ottla(broker, "group", "describe", "live")[1]
 
 
+def test_an_offset_beyond_the_end_gets_a_warning(start_broker):
+    broker = start(start_broker)
+    join_with_offsets(broker, "t", t=11)
+    assert "the committed offset is beyond the end of 1 partition" in ottla(broker, "group", "describe", "live")[1]
+
+
 def test_the_offset_minus_one_is_no_offset(start_broker):
     broker = start(start_broker)
     join_with_offsets(broker, "t", t=-1)

@@ -90,6 +90,16 @@ fn explain_total(rows: &[PartitionProgress]) {
             output::count(uncommitted, "partition")
         );
     }
+    let is_ahead =
+        |row: &&PartitionProgress| row.committed.zip(row.end.ok()).is_some_and(|(at, end)| at > end);
+    let ahead = rows.iter().filter(is_ahead).count();
+    if ahead > 0 {
+        note!(
+            "warning: the committed offset is beyond the end of {}. A consumer resumes there by its \
+             auto.offset.reset, and may skip records; see `ottla group reset-offsets`",
+            output::count(ahead, "partition")
+        );
+    }
     let left: BTreeSet<&str> =
         rows.iter().filter(|row| row.is_left).map(|row| row.at.topic.as_str()).collect();
     for topic in left {

@@ -34,11 +34,13 @@ pub(super) async fn describe(
     args: &OutputArgs,
 ) -> anyhow::Result<()> {
     let offsets = admin.share_group_offsets(&group.id).await?;
-    let is_complete = lag::total_of_queue(offsets.values()).unknown_partitions == 0;
-    let totals: Figures = std::array::from_fn(|column| {
+    let total_lag = lag::total_of_queue(offsets.values());
+    let is_complete = total_lag.unknown_partitions == 0;
+    let mut totals: Figures = std::array::from_fn(|column| {
         let known = offsets.values().flatten().filter_map(|offset| figures(offset)[column]);
         known.reduce(i64::saturating_add).filter(|sum| is_complete || *sum > 0)
     });
+    totals[0] = total_lag.records;
     let mut table = Table::new(&[
         "TOPIC",
         "PARTITION",
