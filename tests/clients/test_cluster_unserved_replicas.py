@@ -108,16 +108,33 @@ def test_a_leader_without_file_descriptors_hands_over_and_is_named():
         recovery.write(other, "t", "first")
         # Every record is too old for the active segment, so the leader keeps trying to open another.
         recovery.ottla("config", "set", "topic/t", "segment.ms=1", "-b", other.bootstrap)
-        with starved.wire() as wire, without_descriptors(starved):
+        with starved.wire() as wire:
 
             def has_handed_over():
                 produce(wire, "t", batches.batch([b"x"]), acks=1)
                 return state_at(other)[0] != 1
 
-            eventually(has_handed_over, 60, 0.3)
-            recovery.write(other, "t", "second")
+            assert not has_handed_over()
+            with without_descriptors(starved):
+                eventually(has_handed_over, 60, 0.3)
+                recovery.write(other, "t", "second")
+                assert state_at(other) == (2, [2, 3])
         assert any("broker 1 is out of file descriptors" in problem for problem in problems(other))
         eventually(lambda: state(cluster) == (1, [1, 2, 3]) and not problems(other), 60)
+
+
+def test_a_broker_whose_metadata_log_was_moved_by_hand_rejoins_as_it_advises():
+    with with_second_disk(Cluster(3), [3]) as cluster:
+        moved = cluster.brokers[3]
+        create(cluster, [3, 1, 2])
+        recovery.write(moved, "t", "kept")
+        moved.stop()
+        shutil.move(moved.data_dirs[0] / "__cluster_metadata-0", moved.data_dirs[1])
+        assert moved.launch().wait_exit() == 1 and "ottla recover --rejoin" in moved.output(1)
+        recovery.recover(moved, "--rejoin", "--execute")
+        moved.start()
+        eventually(lambda: cluster.is_whole("t") and cluster.voters() == {1, 2, 3}, 60)
+        recovery.expect(moved, "t", ["kept"])
 
 
 def test_the_health_check_names_the_file_of_a_last_replica_that_is_damaged():

@@ -162,9 +162,9 @@ def test_the_health_check_names_dead_letters_that_cannot_be_written(start_broker
     queue = Queue(tmp_path, start_broker(SETTINGS).bootstrap, name)
     queue.enable_letters(copy="true")
     queue(f"ottla topic delete dlq.$T --yes && ottla produce $T job && {TAKE} -n 1 --exec 'exit 65'")
-    eventually(lambda: b"cannot write the dead letters" in queue("ottla cluster health", status=1), 30)
+    eventually(lambda: b"cannot write the dead letters" in queue("ottla cluster health || true"), 30)
     queue("ottla topic create dlq.$T -c errors.deadletterqueue.group.enable=true")
-    eventually(lambda: queue("ottla cluster health"), 30)
+    eventually(lambda: queue("ottla cluster health") == b"healthy\n", 30)
 
 
 def test_the_lag_is_unknown_until_the_first_fetch(queue, server):

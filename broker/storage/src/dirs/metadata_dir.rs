@@ -12,13 +12,12 @@ use std::path::{Path, PathBuf};
 pub fn find_metadata_dir(disk: &dyn Disk, dirs: &[PathBuf], configured: Option<&Path>) -> Option<PathBuf> {
     let all = dirs.iter().map(PathBuf::as_path).chain(configured);
     let replacement = format!("{}.next", names::METADATA_DIR);
-    let holders = all.filter(|dir| {
-        [names::METADATA_DIR, names::METADATA_APPLIED, &replacement]
-            .iter()
-            // A directory that cannot be examined fails to open, and is handled like one that was left out.
-            .any(|name| disk.try_exists(&dir.join(name)).unwrap_or(false))
-    });
-    holders.min_by_key(|dir| Reverse(last_write_ms(disk, dir))).map(Path::to_owned)
+    // A directory that cannot be examined fails to open, and is handled like one that was left out.
+    let has = |dir: &Path, name: &str| disk.try_exists(&dir.join(name)).unwrap_or(false);
+    let has_log = |dir: &Path| has(dir, names::METADATA_DIR) || has(dir, &replacement);
+    let holders = all.filter(|dir| has_log(dir) || has(dir, names::METADATA_APPLIED));
+    // The empty log that `ottla recover --rejoin` leaves counts for more than the trace of a log that was moved away.
+    holders.min_by_key(|dir| Reverse((last_write_ms(disk, dir), has_log(dir)))).map(Path::to_owned)
 }
 
 /// The time at which a segment or a snapshot was last written; `None` if the log has no content.
