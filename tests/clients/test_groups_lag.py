@@ -77,9 +77,10 @@ def test_an_unknown_partition_does_not_hide_a_stuck_one(start_broker):
     assert "at least 6" in ottla(broker, "group", "describe", "live")[1]
 
 
-def test_an_offset_beyond_the_end_gets_a_warning(start_broker):
+def test_an_offset_beyond_the_end_has_an_unknown_lag(start_broker):
     broker = start(start_broker)
     join_with_offsets(broker, "t", t=11)
+    expect_metrics(broker, "live", None, None, unknown=2)
     assert "the committed offset is beyond the end of 1 partition" in ottla(broker, "group", "describe", "live")[1]
 
 

@@ -101,7 +101,7 @@ fn unknown_lag(reports: &BTreeMap<i32, BrokerReport>) -> Option<Problem> {
     let names: Examples = groups().map(|group| quote(group)).collect();
     Some(problem(
         format!("the lag of {} is unknown", count(groups().count(), "group")),
-        format!("a partition has no committed offset or no leader for {names}"),
+        format!("a partition has no valid committed offset or no leader for {names}"),
         format!("`ottla group describe {}`", shell_word(first, "GROUP")),
     ))
 }

@@ -45,6 +45,8 @@ pub enum PartitionLag {
     AtLeast(Unread),
     /// The partition has records but no committed offset. Only the consumer knows where it has started.
     Uncommitted,
+    /// The log has been cut below the committed offset. Only the consumer knows where it will resume.
+    BeyondEnd,
     /// The partition's leader has not answered.
     Unanswered,
 }
@@ -61,6 +63,7 @@ impl PartitionLag {
     pub fn of(committed: Option<Offset>, remainder: Option<Remainder>, now: TimestampMs) -> Self {
         let Some(remainder) = remainder else { return Self::Unanswered };
         match committed.and_then(committed_position) {
+            Some(offset) if offset > remainder.high_watermark => Self::BeyondEnd,
             Some(offset) => Self::Exact(Unread::from_offset(offset, remainder, now)),
             None if remainder.is_finished || remainder.high_watermark == 0 => Self::Exact(Unread::NOTHING),
             None => Self::Uncommitted,
@@ -169,9 +172,15 @@ mod tests {
     #[test]
     fn lag_is_the_subtraction_unless_nothing_is_left_to_process() {
         assert_eq!(shown(at(7, TEN)), (Some(3), Some(4_000)));
-        for caught_up in [at(10, TEN), at(12, TEN), at(7, FINISHED)] {
+        for caught_up in [at(10, TEN), at(7, FINISHED)] {
             assert_eq!(shown(caught_up), (Some(0), Some(0)));
         }
+    }
+
+    #[test]
+    fn an_offset_beyond_the_end_has_an_unknown_lag() {
+        assert_eq!(at(11, FINISHED), PartitionLag::BeyondEnd);
+        assert_eq!(shown(at(11, TEN)), (None, None));
     }
 
     #[test]

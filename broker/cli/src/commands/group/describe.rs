@@ -90,9 +90,7 @@ fn explain_total(rows: &[PartitionProgress]) {
             output::count(uncommitted, "partition")
         );
     }
-    let is_ahead =
-        |row: &&PartitionProgress| row.committed.zip(row.end.ok()).is_some_and(|(at, end)| at > end);
-    let ahead = rows.iter().filter(is_ahead).count();
+    let ahead = rows.iter().filter(|row| row.lag == PartitionLag::BeyondEnd).count();
     if ahead > 0 {
         note!(
             "warning: the committed offset is beyond the end of {}. A consumer resumes there by its \

@@ -186,6 +186,8 @@ async fn warnings(visit: &Visit, progress: &Progress, is_queue: bool) -> Markup 
     let deleted =
         rows.iter().filter_map(|row| Some(starts.get(&row.at)?.ok()?.saturating_sub(row.offset?).max(0)));
     let deleted = deleted.fold(0, i64::saturating_add);
+    let is_ahead = |row: &&&Row| row.offset.zip(row.end).is_some_and(|(offset, end)| offset > end);
+    let ahead = rows.iter().filter(is_ahead).count();
     let without_start = if is_queue {
         "from which no worker has fetched yet"
     } else {
@@ -198,6 +200,15 @@ async fn warnings(visit: &Visit, progress: &Progress, is_queue: bool) -> Markup 
                 &format!(
                     "The lag includes {} deleted before the group got there. Check the retention.",
                     format::count(deleted, "record"),
+                ),
+            ))
+        }
+        @if ahead > 0 {
+            (notice(
+                Tone::Bad,
+                &format!(
+                    "The committed offset is beyond the end of {}, so consumers may skip records. Reset the offsets.",
+                    format::count(ahead, "partition"),
                 ),
             ))
         }
