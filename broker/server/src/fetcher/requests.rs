@@ -2,6 +2,7 @@
 
 use super::effects::EffectTarget;
 use super::{FetcherContext, wire};
+use crate::replicas::Role;
 use crate::rpc::connector::SILENCE_TIMEOUT;
 use crate::rpc::outage::Outage;
 use crate::rpc::versions::{FETCH_VERSION, LIST_OFFSETS_VERSION};
@@ -22,6 +23,8 @@ use std::time::Duration;
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The text of EMFILE and ENFILE, whose numbers the error of a connection attempt does not keep.
+const OUT_OF_DESCRIPTORS: &str = "Too many open files";
 
 /// Connects to a leader and records the result in `outage`.
 pub async fn connect(
@@ -40,7 +43,23 @@ pub async fn connect(
     };
     let attempt = context.peers.open(leader, &options).await.map_err(|error| error.to_string());
     outage.record(leader, &address, &attempt);
+    if attempt.as_ref().is_err_and(|error| error.contains(OUT_OF_DESCRIPTORS)) {
+        report_starved_followers(context, leader);
+    }
     attempt
+}
+
+/// Without a connection no append fails, so nothing else would take these replicas out of their ISRs.
+fn report_starved_followers(context: &FetcherContext, of_leader: BrokerId) {
+    for replica in context.replicas.partitions() {
+        let is_starved_follower = replica.lock_unless_hung().is_some_and(|state| {
+            matches!(state.role, Role::Follower { leader, .. } if leader == of_leader)
+                && state.log().is_ok_and(|log| log.log_dir().is_starved())
+        });
+        if is_starved_follower {
+            replica.report_stall();
+        }
+    }
 }
 
 pub async fn fetch(
