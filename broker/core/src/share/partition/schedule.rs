@@ -32,6 +32,13 @@ struct Block {
     uncached: i64,
 }
 
+impl Block {
+    /// The offset of the first waiting record, which is known only while all are in memory.
+    fn lowest_offset(&self) -> Option<Offset> {
+        self.earliest.iter().filter(|_| self.uncached == 0).map(|(_, offset)| *offset).min()
+    }
+}
+
 /// Blocks in the order of their offsets, none of them empty.
 #[derive(Debug, Default)]
 struct Blocks {
@@ -56,6 +63,11 @@ impl Blocks {
         {
             self.cached += 1;
         } else {
+            // From now on the block's start stands for its first waiting record. The start offset of the
+            // share-partition may have passed the earlier ones, whose stored state is then gone.
+            if let Some(lowest) = block.lowest_offset() {
+                block.offsets.start = lowest;
+            }
             block.uncached += 1;
             if block.earliest.pop_back_if(|last| entry < *last).is_none() {
                 return;
@@ -89,11 +101,10 @@ impl Schedule {
 
     pub fn position(&self) -> Option<SchedulePosition> {
         let first = self.blocks.list.first()?;
-        let lowest = first.earliest.iter().filter(|_| first.uncached == 0).map(|(_, offset)| *offset).min();
         let waiting =
             self.blocks.cached as i64 + self.blocks.list.iter().map(|block| block.uncached).sum::<i64>();
         Some(SchedulePosition {
-            first_offset: lowest.unwrap_or(first.offsets.start),
+            first_offset: first.lowest_offset().unwrap_or(first.offsets.start),
             cursor: self.cursor,
             waiting,
         })
@@ -198,5 +209,22 @@ impl Schedule {
         let index = list.partition_point(|block| block.offsets.end < end_offset);
         list.splice(index..=index, found);
         self.blocks.cached = list.iter().map(|block| block.earliest.len()).sum();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_offset_does_not_go_back_when_a_block_outgrows_the_memory() {
+        let mut schedule = Schedule::default();
+        assert!(schedule.push((10, 0), 0) && schedule.push((20, 1), 0));
+        assert_eq!(schedule.pop_due(10), Some(0));
+        for offset in 2..2 + FULLY_CACHED as Offset {
+            assert!(schedule.push((30, offset), 10));
+            assert_eq!(schedule.position().unwrap().first_offset, 1);
+        }
+        assert!(schedule.blocks.list[0].uncached > 0);
     }
 }
