@@ -241,8 +241,9 @@ impl CleanError {
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Stopped | Self::Changed | Self::InsufficientSpace { .. } => true,
-            Self::Disk(error) | Self::Log(LogError::Disk(error)) => error.is_transient(),
-            Self::Corrupt { .. } | Self::Log(_) => false,
+            Self::Corrupt { .. } => false,
+            Self::Disk(error) => error.is_transient(),
+            Self::Log(error) => error.is_transient(),
         }
     }
 }
