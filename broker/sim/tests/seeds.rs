@@ -29,7 +29,7 @@ fn search_for(path: &str) -> (&'static [&'static str], usize) {
     if starts_with(&["Mirror"]) {
         // A mirror run has only some of the operations, and crashes in only some states.
         (&["mirror"], 40)
-    } else if starts_with(&["ShapeLarge", "RackLostAmongFaults"]) {
+    } else if starts_with(&["ShapeLarge", "RackLostAmongFaults", "PlannedMove"]) {
         (&["scaling"], 20)
     } else if starts_with(&["Shape", "Rack"]) {
         (&["racks"], 20)
@@ -37,8 +37,12 @@ fn search_for(path: &str) -> (&'static [&'static str], usize) {
         (&["distance"], 10)
     } else if starts_with(&["Health"]) {
         (&["outages"], 20)
-    } else if starts_with(&["QueueFailure"]) {
+    } else if starts_with(&["Queue", "Acknowledgement", "Redelivered", "Delivered", "DeadLetter"]) {
         (&["queues"], 60)
+    } else if starts_with(&["Directory", "Log"]) {
+        (&["log-dirs"], 20)
+    } else if starts_with(&["Volume", "ColdBackup", "Addresses", "ChangedByte", "MissingSegment"]) {
+        (&["disasters"], 20)
     } else {
         // In many runs, records expire before the log reaches its size limit, or no crash meets a cleaning.
         (&["retention", "compaction"], 20)
