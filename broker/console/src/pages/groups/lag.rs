@@ -65,6 +65,8 @@ struct Progress {
     uncommitted: usize,
     /// The partitions whose leader does not answer.
     unanswered: usize,
+    /// The partitions that end before the committed offset.
+    beyond_end: usize,
     /// The topics that the running group no longer subscribes to.
     left_topics: BTreeSet<String>,
 }
@@ -75,6 +77,8 @@ async fn progress_of_log(visit: &Visit, group: &GroupDescription) -> Result<Prog
     let lag = lag::total(&partitions).records.map(i64::unsigned_abs);
     let mut uncommitted = partitions.iter().filter(|row| row.lag == PartitionLag::Uncommitted).count();
     let unanswered = partitions.iter().filter(|row| !row.is_left && row.end.is_err()).count();
+    let beyond_end =
+        partitions.iter().filter(|row| !row.is_left && row.lag == PartitionLag::BeyondEnd).count();
     let left_topics = partitions.iter().filter(|row| row.is_left).map(|row| row.at.topic.clone()).collect();
     let rows = partitions.into_iter().map(|row| Row {
         offset: row.committed,
@@ -88,7 +92,7 @@ async fn progress_of_log(visit: &Visit, group: &GroupDescription) -> Result<Prog
     if group.members.is_empty() {
         uncommitted += unlisted_partitions_with_records(visit, &rows).await?;
     }
-    Ok(Progress { rows, lag, uncommitted, unanswered, left_topics })
+    Ok(Progress { rows, lag, uncommitted, unanswered, beyond_end, left_topics })
 }
 
 /// Counts the other partitions of the topics in `rows`, unless they are known to be empty. A group without
@@ -124,7 +128,14 @@ async fn progress_of_queue(visit: &Visit, group: &str) -> Result<Progress> {
             counts: found.and_then(|it| it.counts),
         }
     });
-    Ok(Progress { rows: rows.collect(), lag, uncommitted, unanswered, left_topics: BTreeSet::new() })
+    Ok(Progress {
+        rows: rows.collect(),
+        lag,
+        uncommitted,
+        unanswered,
+        beyond_end: 0,
+        left_topics: BTreeSet::new(),
+    })
 }
 
 pub async fn page(visit: &Visit) -> Result<Page> {
@@ -154,8 +165,10 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     if is_queue {
         let mut sum = RecordCounts::default();
         rows.iter().filter_map(|row| row.counts.as_ref()).for_each(|counts| sum.add(counts));
-        let is_measured = progress.unanswered == 0;
-        let shown = |count| or_dash(is_measured.then(|| number(count)));
+        let is_complete = rows.iter().all(|row| row.counts.is_some());
+        // Like the lag, a sum of only some partitions is shown unless it is zero.
+        let is_known = |count: i64| lag.is_some() && (is_complete || count > 0);
+        let shown = |count: i64| or_dash(is_known(count).then(|| number(count)));
         totals.extend([
             ("In flight", shown(sum.in_flight)),
             ("Delayed", shown(sum.delayed)),
@@ -186,8 +199,6 @@ async fn warnings(visit: &Visit, progress: &Progress, is_queue: bool) -> Markup 
     let deleted =
         rows.iter().filter_map(|row| Some(starts.get(&row.at)?.ok()?.saturating_sub(row.offset?).max(0)));
     let deleted = deleted.fold(0, i64::saturating_add);
-    let is_ahead = |row: &&&Row| row.offset.zip(row.end).is_some_and(|(offset, end)| offset > end);
-    let ahead = rows.iter().filter(is_ahead).count();
     let without_start = if is_queue {
         "from which no worker has fetched yet"
     } else {
@@ -203,12 +214,12 @@ async fn warnings(visit: &Visit, progress: &Progress, is_queue: bool) -> Markup 
                 ),
             ))
         }
-        @if ahead > 0 {
+        @if progress.beyond_end > 0 {
             (notice(
                 Tone::Bad,
                 &format!(
                     "The committed offset is beyond the end of {}, so consumers may skip records. Reset the offsets.",
-                    format::count(ahead, "partition"),
+                    format::count(progress.beyond_end, "partition"),
                 ),
             ))
         }
