@@ -161,9 +161,19 @@ def test_the_hint_about_skipped_records_names_a_command_that_delivers_them(queue
 def test_the_health_check_names_dead_letters_that_cannot_be_written(start_broker, tmp_path, name):
     queue = Queue(tmp_path, start_broker(SETTINGS).bootstrap, name)
     queue.enable_letters(copy="true")
-    queue(f"ottla topic delete dlq.$T --yes && ottla produce $T job && {TAKE} -n 1 --exec 'exit 65'")
-    eventually(lambda: b"cannot write the dead letters" in queue("ottla cluster health || true"), 30)
+    (tmp_path / "other").mkdir()
+    other = Queue(tmp_path / "other", queue.environment["OTTLA_BOOTSTRAP"], f"{name}-other")
+    other.enable_letters(copy="true")
+    for each in queue, other:
+        each(f"ottla topic delete dlq.$T --yes && ottla produce $T job && {TAKE} -n 1 --exec 'exit 65'")
+
+    def failing_topics():
+        return sorted(re.findall(rb"(dlq\.\S+): the topic does not exist", queue("ottla cluster health || true")))
+
+    eventually(lambda: failing_topics() == [f"dlq.{name}".encode(), f"dlq.{name}-other".encode()], 30)
     queue("ottla topic create dlq.$T -c errors.deadletterqueue.group.enable=true")
+    eventually(lambda: failing_topics() == [f"dlq.{name}-other".encode()], 30)
+    other("ottla topic create dlq.$T -c errors.deadletterqueue.group.enable=true")
     eventually(lambda: queue("ottla cluster health") == b"healthy\n", 30)
 
 

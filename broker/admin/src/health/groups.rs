@@ -15,7 +15,11 @@ impl Findings {
             self.problems
                 .extend(report.awaited_members.chunk_by(|a, b| a.group == b.group).map(stuck_rebalance));
         }
-        self.problems.extend(reports.iter().filter_map(|(id, report)| failing_dead_letters(*id, report)));
+        for (broker, report) in reports {
+            for (group, cause) in &report.dead_letter_failures {
+                self.problems.push(failing_dead_letters(*broker, group, cause));
+            }
+        }
         let limit_seconds = i64::from(max_lag_seconds.unwrap_or(DEFAULT_MAX_LAG_SECONDS));
         let groups = reports.values().flat_map(|report| &report.groups);
         let mut stopped = Vec::new();
@@ -53,13 +57,12 @@ fn stuck_rebalance(members: &[AwaitedMember]) -> Problem {
     )
 }
 
-fn failing_dead_letters(broker: i32, report: &BrokerReport) -> Option<Problem> {
-    let (group, cause) = report.dead_letter_failure.as_ref()?;
-    Some(problem(
+fn failing_dead_letters(broker: i32, group: &str, cause: &str) -> Problem {
+    problem(
         format!("broker {broker} cannot write the dead letters of share group {}", quote(group)),
         cause,
         "repair that topic; see docs/alerts.md#ottladeadlettersfail",
-    ))
+    )
 }
 
 fn lagging(group: &GroupReport) -> Problem {

@@ -60,8 +60,8 @@ pub struct BrokerReport {
     pub lacks_descriptors: bool,
     /// The name and the cause of some of its offline logs whose partitions have no leader.
     pub offline_logs: Vec<(String, String)>,
-    /// The share group whose dead letters it has last kept failing to write, and the cause.
-    pub dead_letter_failure: Option<(String, String)>,
+    /// The share groups whose dead letters it keeps failing to write, each with a cause, up to a limit.
+    pub dead_letter_failures: Vec<(String, String)>,
     /// The brokers to whose inter-broker listener it fails to connect.
     pub unreachable_brokers: Vec<i32>,
 }

@@ -13,29 +13,26 @@ use ottla_records::RecordBatch;
 use ottla_records::validate::Validated;
 use ottla_types::share::ACCEPTS_DEAD_LETTERS;
 use ottla_types::{BrokerId, ErrorCode, TopicIdPartition, broker_key, topic_key};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const MIN_BACKOFF: Duration = Duration::from_millis(20);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
-/// Longer than a write that times out and the pause before the next.
-const REPORT_TIME: Duration = Duration::from_secs(8);
-
-/// A write that has failed in spite of several retries.
-#[derive(Debug)]
-pub(super) struct LastFailure {
-    group: String,
-    cause: String,
-    at: Instant,
-}
+/// The most groups whose failures one report names.
+const MAX_REPORTED_GROUPS: usize = 20;
 
 impl Queues {
-    /// The share group and the cause, if dead letters have kept failing in the last few seconds.
-    pub fn dead_letter_failure(&self) -> Option<(String, String)> {
-        let last = self.metrics.last_letter_failure.lock();
-        let recent = last.as_ref().filter(|failure| failure.at.elapsed() < REPORT_TIME)?;
-        Some((recent.group.clone(), recent.cause.clone()))
+    /// The share groups whose dead letters keep failing and that are `visible`, each with one cause.
+    pub fn dead_letter_failures(&self, visible: impl Fn(&str) -> bool) -> Vec<(String, String)> {
+        let mut causes = BTreeMap::new();
+        for (key, partition) in self.partitions.lock().iter() {
+            if let Some(cause) = &*partition.letter_failure.lock() {
+                causes.entry(key.group.to_string()).or_insert_with(|| cause.clone());
+            }
+        }
+        causes.into_iter().filter(|(group, _)| visible(group)).take(MAX_REPORTED_GROUPS).collect()
     }
 }
 
@@ -62,18 +59,20 @@ pub(super) async fn run(queues: &Queues, partition: &LedPartition) {
             let machine = state.machine.as_ref().filter(|it| it.dead_letters().next().is_some())?;
             Some((machine.config().dead_letter_topic.clone()?, state.until_stored()))
         });
-        let Some((topic, stored)) = due else { continue };
+        let Some((topic, stored)) = due else {
+            *partition.letter_failure.lock() = None;
+            continue;
+        };
         // A leader that was replaced ends here.
         let _ = stored.await;
         let Err(error) = Box::pin(write(queues, partition, &topic)).await else {
+            *partition.letter_failure.lock() = None;
             backoff = MIN_BACKOFF;
             continue;
         };
         queues.metrics.dead_letter_failures.fetch_add(1, Relaxed);
         if backoff == MAX_BACKOFF {
-            let (group, cause) = (partition.key.group.to_string(), format!("{topic}: {error}"));
-            *queues.metrics.last_letter_failure.lock() =
-                Some(LastFailure { group, cause, at: Instant::now() });
+            *partition.letter_failure.lock() = Some(format!("{topic}: {error}"));
         }
         if let Some(suppressed) = (backoff == MAX_BACKOFF).then(|| LIMIT.pass(&partition.key.group)).flatten()
         {

@@ -1,7 +1,6 @@
 //! The metrics of share groups. A group's coordinator samples its records, so they are reported without consumers too.
 
 use super::Queues;
-use super::dead_letters::LastFailure;
 use crate::metrics::Exposition;
 use futures::future::join_all;
 use ottla_core::diagnostics::{PartitionLag, TotalLag};
@@ -24,7 +23,6 @@ pub(super) struct QueueMetrics {
     outcomes: [AtomicI64; OUTCOMES.len()],
     pub dead_letters: AtomicI64,
     pub dead_letter_failures: AtomicI64,
-    pub last_letter_failure: Mutex<Option<LastFailure>>,
     pub state_failures: AtomicI64,
     /// A share-partition keeps its last counts while it cannot be described. It has none before its first fetch.
     samples: Mutex<BTreeMap<ShareKey, Option<RecordCounts>>>,

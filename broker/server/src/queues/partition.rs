@@ -99,6 +99,8 @@ pub struct LedPartition {
     pub(super) changed: Arc<ChangedPartitions>,
     pub(super) write_due: Notify,
     pub(super) letters_due: Notify,
+    /// Why the dead letters that are due have not been written in spite of several retries.
+    pub(super) letter_failure: Mutex<Option<String>>,
     clock: Clock,
     metrics: Arc<QueueMetrics>,
     _charge: Charge,
@@ -142,6 +144,7 @@ impl LedPartition {
             changed,
             write_due: Notify::new(),
             letters_due: Notify::new(),
+            letter_failure: Mutex::default(),
             clock: broker.clock,
             metrics: queues.metrics.clone(),
         }

@@ -122,7 +122,7 @@ async fn describe_broker(context: &Context) -> BrokerReport {
     report.groups.retain(|group| is_visible(&group.group));
     report.groups_with_unknown_lag.retain(|group| is_visible(group));
     report.awaited_members.retain(|member| is_visible(&member.group));
-    report.dead_letter_failure = broker.queues.dead_letter_failure().filter(|(group, _)| is_visible(group));
+    report.dead_letter_failures = broker.queues.dead_letter_failures(is_visible);
     report.late_transactions.retain(|late| context.may_describe_topic(&late.topic));
     availability::add(&mut report, broker, |topic| context.may_describe_topic(topic));
     if context.may(Operation::Describe, Resource::transactional_id("*"))
