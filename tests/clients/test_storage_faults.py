@@ -207,9 +207,11 @@ def test_the_mount_point_of_a_missing_disk_is_not_formatted(tmp_path):
             subprocess.run(["umount", "-l", point], check=False)
 
 
-def test_a_first_start_waits_for_a_disk_that_fstab_lists(tmp_path):
+@pytest.mark.parametrize("listed", ["disk", "link/disk"])
+def test_a_first_start_waits_for_a_disk_that_fstab_lists(tmp_path, listed):
     fstab, point = tmp_path / "fstab", tmp_path / "disk"
-    fstab.write_text(f"/dev/missing {point} ext4 nofail 0 2\n")
+    (tmp_path / "link").symlink_to(tmp_path)
+    fstab.write_text(f"/dev/missing {tmp_path / listed} ext4 nofail 0 2\n")
     if subprocess.run(["unshare", "--mount", "mount", "--bind", fstab, "/etc/fstab"], check=False).returncode != 0:
         pytest.skip("/etc/fstab cannot be replaced here")
     script = 'mount --bind "$1" /etc/fstab && exec "$2" broker --set "log.dirs=$3/data"'

@@ -41,34 +41,45 @@ fn recorded_mount(disk: &dyn Disk, witness: &Path, dir: &Path) -> Option<(PathBu
 impl LogDirs {
     /// Records the present mount points for the [`refuse_unmounted_dirs`] of the next start.
     pub fn record_mounts(&self) {
-        if self.dirs.len() > 1
-            && let Err(error) = self.write_mounts()
-        {
-            tracing::warn!(%error, "cannot record the mount points of the log directories");
+        if self.dirs.len() < 2 {
+            return;
         }
-    }
-
-    fn write_mounts(&self) -> Result<(), DiskError> {
         let mut text = String::new();
         for dir in &self.dirs {
             let path = dir.log_dir.path();
-            let mounted = self.disk.mounts_above(path).during("find the mounts of", path)?.mounted;
-            let innermost = mounted.into_iter().max();
-            // The record of an offline directory outlives the unmounting of its failed disk.
-            let recorded =
-                || self.online().find_map(|it| recorded_mount(&*self.disk, it.log_dir.path(), path));
-            let is_online = self.online().any(|online| online.log_dir.path() == path);
-            let mount_point =
-                if is_online { innermost } else { recorded().map(|(point, _)| point).or(innermost) };
-            if let Some(mount_point) = mount_point {
+            if let Some(mount_point) = self.mount_point_of(path) {
                 text += &format!("{}\t{}\n", path.display(), mount_point.display());
             }
         }
         for dir in self.online() {
-            let file = dir.log_dir.path().join(names::MOUNTS);
-            if read_text(&*self.disk, &file)?.unwrap_or_default() != text {
-                replace_file(&*self.disk, &file, text.as_bytes(), Durability::Synced)?;
+            if let Err(error) = self.write_mounts(dir.log_dir.path(), &text) {
+                tracing::warn!(%error, "cannot record the mount points of the log directories");
             }
+        }
+    }
+
+    /// The earlier record holds if the present mount point is unknown, or if a failed disk was unmounted since.
+    fn mount_point_of(&self, dir: &Path) -> Option<PathBuf> {
+        let recorded = || {
+            let found =
+                self.online().find_map(|witness| recorded_mount(&*self.disk, witness.log_dir.path(), dir));
+            found.map(|(mount_point, _)| mount_point)
+        };
+        let innermost = match self.disk.mounts_above(dir).during("find the mounts of", dir) {
+            Ok(mounts) => mounts.mounted.into_iter().max(),
+            Err(error) => {
+                tracing::warn!(%error, "cannot record the mount point of a log directory");
+                return recorded();
+            }
+        };
+        let is_online = self.online().any(|online| online.log_dir.path() == dir);
+        if is_online { innermost } else { recorded().or(innermost) }
+    }
+
+    fn write_mounts(&self, dir: &Path, text: &str) -> Result<(), DiskError> {
+        let file = dir.join(names::MOUNTS);
+        if read_text(&*self.disk, &file)?.unwrap_or_default() != text {
+            replace_file(&*self.disk, &file, text.as_bytes(), Durability::Synced)?;
         }
         Ok(())
     }

@@ -19,10 +19,12 @@ pub(super) fn above(path: &Path) -> io::Result<Mounts> {
     let is_above = |point: &PathBuf| point.parent().is_some() && path.starts_with(point);
     // A container may have the fstab of another machine, which often lists /tmp.
     let disks = entries(&fstab).filter(|(_, kind)| *kind != "tmpfs");
-    Ok(Mounts {
-        mounted: entries(&table).map(|(point, _)| point).filter(is_above).collect(),
-        configured: disks.map(|(point, _)| point).filter(is_above).collect(),
-    })
+    let mounted: Vec<PathBuf> = entries(&table).map(|(point, _)| point).collect();
+    // The kernel's table has no symbolic links. A mounted file system is not examined, because it may hang.
+    let as_mounted = |point: PathBuf| if mounted.contains(&point) { point } else { resolved(&point) };
+    let absolute = disks.map(|(point, _)| point).filter(|point| point.is_absolute());
+    let configured = absolute.map(as_mounted).filter(is_above).collect();
+    Ok(Mounts { mounted: mounted.into_iter().filter(is_above).collect(), configured })
 }
 
 /// Returns `None` if the table does not exist, or if a sandbox hides it.
