@@ -23,8 +23,6 @@ use std::time::Duration;
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The text of EMFILE and ENFILE, whose numbers the error of a connection attempt does not keep.
-const OUT_OF_DESCRIPTORS: &str = "Too many open files";
 
 /// Connects to a leader and records the result in `outage`.
 pub async fn connect(
@@ -41,12 +39,13 @@ pub async fn connect(
         max_response_bytes: usize::try_from(context.response_max_bytes).unwrap_or(0).max(1 << 26) * 2,
         ..ClientOptions::default()
     };
-    let attempt = context.peers.open(leader, &options).await.map_err(|error| error.to_string());
+    let attempt = context.peers.open(leader, &options).await;
     outage.record(leader, &address, &attempt);
-    if attempt.as_ref().is_err_and(|error| error.contains(OUT_OF_DESCRIPTORS)) {
+    let errno = attempt.as_ref().err().and_then(std::io::Error::raw_os_error);
+    if matches!(errno, Some(libc::EMFILE | libc::ENFILE)) {
         report_starved_followers(context, leader);
     }
-    attempt
+    attempt.map_err(|error| error.to_string())
 }
 
 /// Without a connection no append fails, so nothing else would take these replicas out of their ISRs.
