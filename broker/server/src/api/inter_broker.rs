@@ -4,7 +4,7 @@
 //! listener. They need the ClusterAction permission.
 
 use crate::authorization::{Action, Authorization, Caller, Intent};
-use crate::bootstrap::discovery::FoundingState;
+use crate::bootstrap::founding_state::FoundingState;
 use crate::console::peer;
 use crate::console::sessions::Sessions;
 use crate::coordinator::batcher::MAX_PARTITIONS;

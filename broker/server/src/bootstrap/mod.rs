@@ -2,6 +2,7 @@
 
 pub mod discovery;
 pub mod error;
+pub mod founding_state;
 pub mod founding_vote;
 pub mod quorum;
 pub mod rack;
