@@ -111,7 +111,7 @@ impl<'a> PartitionUpdate<'a> {
     fn remove_unavailable_from_isr(&mut self) {
         let isr = std::mem::take(&mut self.isr);
         let removed = [self.unclean_shutdown, self.lost];
-        let stays = |broker: &BrokerId| !removed.contains(&Some(*broker)) && self.is_acceptable(*broker);
+        let stays = |broker: &BrokerId| !removed.contains(&Some(*broker)) && self.may_stay(*broker);
         self.isr = isr.into_iter().filter(stays).collect();
     }
 
@@ -163,6 +163,15 @@ impl<'a> PartitionUpdate<'a> {
         known.is_some_and(|known| known.is_active() && known.is_online(self.directory(broker)))
     }
 
+    /// A leader that was elected without a log has no directory until it reports the empty log that it creates.
+    /// Its followers may report theirs first, which must not undo the election.
+    fn may_stay(&self, broker: BrokerId) -> bool {
+        let is_creating_log = broker == self.partition.leader
+            && self.partition.directory(broker) == LOST_DIRECTORY
+            && self.image.is_active(broker);
+        is_creating_log || self.is_acceptable(broker)
+    }
+
     fn directory(&self, broker: BrokerId) -> DirectoryId {
         match self.assigned.iter().find(|(assigned, _)| *assigned == broker) {
             Some((_, directory)) => *directory,
@@ -175,7 +184,7 @@ impl<'a> PartitionUpdate<'a> {
         let is_eligible = || self.elr.contains(&broker) && !self.awaits_comparison(broker);
         let is_in_sync = self.isr.contains(&broker) || (self.isr.is_empty() && is_eligible());
         fail_point!("elect-outside-isr", let is_in_sync = true);
-        is_in_sync && self.is_acceptable(broker)
+        is_in_sync && self.may_stay(broker)
     }
 
     /// A volume that was reverted in place looks like that of a killed process, and only another log can show it.

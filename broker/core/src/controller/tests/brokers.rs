@@ -354,3 +354,18 @@ fn a_broker_whose_port_is_closed_is_fenced_within_50_ms_unless_it_heartbeats() {
     controller.tick(2_050);
     assert!(controller.image().broker(BrokerId(1)).unwrap().fenced);
 }
+
+#[test]
+fn a_leader_that_starts_empty_stays_if_a_follower_reports_its_log_first() {
+    let mut controller = cluster(2);
+    let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
+    lose(&mut controller, 2, key);
+    lose(&mut controller, 1, key);
+    assert_eq!(state(&controller, key).0, -1);
+    let partitions = Some(vec![ottla_types::TopicPartition::new("t", 0)]);
+    controller.handle(10, Request::ElectLeaders { kind: ElectionType::Unclean, partitions });
+    for id in [2, 1] {
+        assert_eq!(place(&mut controller, id, key), Ok(()));
+        assert_eq!(state(&controller, key), (1, vec![1], vec![]));
+    }
+}

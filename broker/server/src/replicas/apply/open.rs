@@ -91,7 +91,14 @@ impl ReplicaApplier {
         if log.is_err() && is_online && partition.isr.len() > 1 && partition.isr.contains(&self.me) {
             self.outbox.report_location(id, ReplicaLocation::Uncreated);
         }
-        log.map_err(|error| error.to_string())
+        log.map_err(|error| match error {
+            CreateError::NoDirectory { .. } if self.is_lost(known) => {
+                "it was on a disk that this broker no longer has. If no copy can come back, `ottla cluster \
+                 elect-leaders --unclean` starts the partition empty"
+                    .to_owned()
+            }
+            error => error.to_string(),
+        })
     }
 
     /// Re-evaluates offline replicas after a broker registration changed.
