@@ -3,7 +3,7 @@
 use super::Client;
 use crate::connection::Connection;
 use crate::error::ClientError;
-use kafka_protocol::messages::MetadataRequest;
+use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -55,6 +55,25 @@ impl Client {
             [only] => only.clone(),
             all => ClientError::NoBroker { tried: all.iter().map(ToString::to_string).collect() },
         })
+    }
+
+    /// Repeats a request whose connection was closed. A broker with a hung disk or stale metadata closes every
+    /// connection on which it is asked, so each other address is then tried once.
+    pub(super) async fn fetch_metadata_again(
+        &self,
+        request: MetadataRequest,
+    ) -> Result<MetadataResponse, ClientError> {
+        let mut connection = self.any().await?;
+        let mut untried = self.addresses().await;
+        loop {
+            let closed = match connection.send(request.clone()).await {
+                Err(closed @ ClientError::Closed { .. }) => closed,
+                answered => return answered,
+            };
+            untried.retain(|address| address != connection.address());
+            connection = self.dial_any(untried.clone()).await.map_err(|_| closed)?;
+            self.prefer(connection.clone()).await;
+        }
     }
 
     async fn dial_other(&self, address: &str) -> Option<Connection> {

@@ -212,7 +212,7 @@ impl Client {
         let request = MetadataRequest::default().with_topics(named).with_allow_auto_topic_creation(create);
         let first = self.any().await?;
         let response = match first.send(request.clone()).await {
-            Err(ClientError::Closed { .. }) => self.any().await?.send(request).await?,
+            Err(ClientError::Closed { .. }) => Box::pin(self.fetch_metadata_again(request)).await?,
             answered => answered?,
         };
         self.update_cache(&response).await;
