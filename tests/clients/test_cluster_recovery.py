@@ -7,6 +7,7 @@ import signal
 import socket
 
 import pytest
+from test_cluster_incidents import reported
 
 from harness.cluster import Cluster
 from harness.recovery import METADATA, expect, new_producer, notices, ottla, recover, restore, snapshot, stored, write
@@ -81,8 +82,9 @@ def test_a_single_survivor_serves_alone_and_the_others_join_empty_or_with_old_di
     assert len(list(two.data_dirs[0].glob(f"{METADATA}.*.old"))) == 1
 
 
-@pytest.mark.parametrize("emptied", [(1, 2), (1, 2, 3)])
-def test_empty_seeds_join_a_survivor_that_is_no_seed(emptied):
+@contextlib.contextmanager
+def recovered_on_no_seed(emptied):
+    """Five stopped brokers with the seeds 1 to 3, after a recovery on broker 4."""
     cluster = Cluster(5)
     seeds = ",".join(f"{number}@{cluster.brokers[number].bootstrap}" for number in (1, 2, 3))
     for broker in cluster.brokers.values():
@@ -96,11 +98,36 @@ def test_empty_seeds_join_a_survivor_that_is_no_seed(emptied):
         for number in emptied:
             shutil.rmtree(cluster.brokers[number].data_dirs[0])
         recover(survivor, "--execute")
-        expect(survivor.start(), "t", ["a"])
+        yield cluster
+
+
+def is_controller(broker):
+    with broker.wire() as wire:
+        return call_private(wire, 10000, {"from": 9, "wants_grant": False})["leader"] == broker.node_id
+
+
+@pytest.mark.parametrize(("emptied", "is_served"), [((1, 2), True), ((1, 2, 3), True), ((1, 2, 3), False)])
+def test_empty_seeds_join_a_survivor_that_is_no_seed(emptied, is_served):
+    with recovered_on_no_seed(emptied) as cluster:
+        survivor = cluster.brokers[4].launch()
+        eventually(lambda: is_controller(survivor), 30)
+        # Until the survivor serves the topic, it has not yet fenced the other brokers.
+        if is_served:
+            expect(survivor, "t", ["a"])
         start(*(cluster.brokers[number] for number in emptied))
         expect(cluster.brokers[1], "t", ["a"])
         start(*(broker for broker in cluster.brokers.values() if not broker.is_running))
         eventually(lambda: cluster.is_whole("t") and cluster.sees(5) == set(cluster.brokers), 60)
+
+
+def test_a_cluster_that_empty_seeds_have_founded_beside_the_survivor_is_not_healthy():
+    with recovered_on_no_seed((1, 2, 3)) as cluster:
+        survivor = cluster.brokers[4].start()
+        survivor.signal(signal.SIGSTOP)
+        start(*(cluster.brokers[number] for number in (1, 2, 3)))
+        survivor.signal(signal.SIGCONT)
+        reported(cluster.brokers[1], "the controller of another cluster takes broker 1 for one of its own: it is broker 4")
+        assert "belongs to another cluster" in survivor.output()
 
 
 @pytest.mark.long

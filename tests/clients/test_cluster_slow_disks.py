@@ -5,6 +5,7 @@ import re
 import urllib.request
 
 import pytest
+from test_cluster_incidents import ottla, reported
 
 from harness import batches
 from harness.brokers import flavour
@@ -106,6 +107,8 @@ def test_a_hung_directory_delays_only_its_own_partitions_and_loses_their_leaders
             assert [write(first, "new", index) for index in range(4)] == ["NONE"] * 4
             after = cluster.partitions("t", 2)
             assert (after[led], after[followed]) == (before[led], before[followed])
+            _, listing = ottla(second, "cluster", "dirs", "--broker", "1")
+            assert re.search(rf"{mount}\S* +hung +- +-", listing), listing
         eventually(lambda: write(second, "t", hung_led) == "NONE", 30)
         eventually(lambda: cluster.is_whole("t"), 30)
         for index in (hung_led, hung_followed):
@@ -122,6 +125,12 @@ def test_a_broker_whose_only_directory_hangs_is_fenced_until_it_recovers():
             begin_write(wire, "t")
             cluster.wait_unlisted(1)
             eventually(lambda: write(cluster.brokers[2], "t") == "NONE")
+            # The hung broker is the only bootstrap address, the first of several, or none of them.
+            reported(cluster.brokers[1], f"the bootstrap broker .*: log directory {mount}/data of broker 1 hangs")
+            reported(cluster, f"log directory {mount}/data of broker 1 hangs")
+            reported(cluster.brokers[2], f"log directory {mount}/data of broker 1 is offline: a write has hung")
+            status, text = ottla(cluster, "topic", "describe", "t")
+            assert status == 0, text
         eventually(lambda: cluster.is_whole("t"), 40)
 
 
@@ -136,3 +145,21 @@ def test_a_broker_that_hangs_in_creating_a_replica_is_fenced_and_serves_no_old_m
             hung.send("Metadata", {"Topics": []}, 12)
             assert hung.is_closed_within(10)
         eventually(lambda: cluster.is_whole("t"), 40)
+
+
+def test_a_controller_that_hangs_in_deleting_a_replica_hands_over_and_is_named(tmp_path):
+    mounts = {number: block_disk(128) for number in (1, 2, 3)}
+
+    def make(settings, node_id):
+        return flavour()(settings, node_id=node_id, data_dirs=[tmp_path / str(node_id), mounts[node_id] / "data"])
+
+    with Cluster(3, make=make) as cluster:
+        cluster.create("t", 4)
+        hung = cluster.controller()
+        other = cluster.brokers[hung % 3 + 1]
+        with frozen(mounts[hung]), other.wire() as wire:
+            wire.send("DeleteTopics", Topics=[{"Name": "t"}], TimeoutMs=60_000)
+            reported(other, f"log directory {mounts[hung]}/data of broker {hung} is offline: a write has hung")
+            status, text = ottla(other, "topic", "create", "later", "--replication-factor", "2")
+            assert status == 0, text
+        reported(other, "healthy", exit_code=0)

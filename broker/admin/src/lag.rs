@@ -22,11 +22,24 @@ pub struct PartitionProgress {
     pub is_left: bool,
 }
 
-/// The lag in the topics that exist and that the group has not left.
-pub fn total<'a>(partitions: impl IntoIterator<Item = &'a PartitionProgress>) -> TotalLag {
-    let is_read =
-        |row: &&PartitionProgress| !row.is_left && row.end != Err(ErrorCode::UnknownTopicOrPartition);
-    TotalLag::of(partitions.into_iter().filter(is_read).map(|row| row.lag))
+/// The partitions of a group, as far as the user may describe their topics.
+#[derive(Debug)]
+pub struct GroupLag {
+    pub partitions: Vec<PartitionProgress>,
+    pub has_hidden_topics: bool,
+}
+
+impl GroupLag {
+    /// The lag in the topics that exist and that the group has not left. Hidden topics make it a lower bound.
+    #[must_use]
+    pub fn total(&self) -> TotalLag {
+        let is_read =
+            |row: &&PartitionProgress| !row.is_left && row.end != Err(ErrorCode::UnknownTopicOrPartition);
+        let visible = self.partitions.iter().filter(is_read).map(|row| row.lag);
+        // They count like one partition whose offset is not known.
+        let hidden = self.has_hidden_topics.then_some(PartitionLag::Uncommitted);
+        TotalLag::of(visible.chain(hidden))
+    }
 }
 
 /// The lag of a share group, from what [`Admin::share_group_offsets`] has found for its partitions.
@@ -38,11 +51,11 @@ pub fn total_of_queue<'a>(offsets: impl IntoIterator<Item = &'a Result<ShareOffs
 }
 
 /// Lists the group's partitions. Assignments count only in the topics that are `visible`.
-pub async fn partitions(
+pub async fn of_group(
     admin: &Admin,
     group: &GroupDescription,
     visible: impl Fn(&str) -> bool,
-) -> Result<Vec<PartitionProgress>, ClientError> {
+) -> Result<GroupLag, ClientError> {
     let committed = admin.group_offsets(&group.id).await?;
     let progress = progress(admin, group).await;
     let mut readers = BTreeMap::new();
@@ -76,7 +89,7 @@ pub async fn partitions(
             end,
         }
     });
-    Ok(rows.collect())
+    Ok(GroupLag { partitions: rows.collect(), has_hidden_topics: progress.has_hidden_topics })
 }
 
 /// Kafka and older versions do not know the query. Without an answer, the lag is the plain subtraction in all

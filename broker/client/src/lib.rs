@@ -38,8 +38,8 @@ pub use options::{ClientOptions, DelayListener};
 pub use ottla_protocol::cluster_admin::activity;
 pub use ottla_protocol::cluster_admin::{
     AwaitedMember, BrokerReport, BrokerStatus, ClusterStatus, Disconnected, GroupReport, HeldPermit,
-    LateTransaction, MetadataState, PartitionCounts, PermitDecision, PermitRequest, Reason, ReasonKind,
-    Reasons, SLOW_FOLLOWER_MS, SingleReplicaPolicy,
+    HiddenFindings, LateTransaction, MetadataState, PartitionCounts, PermitDecision, PermitRequest, Reason,
+    ReasonKind, Reasons, SLOW_FOLLOWER_MS, SingleReplicaPolicy,
 };
 pub use reader::Batches;
 // These former names are re-exports, because `use` cannot import variants through a type alias.

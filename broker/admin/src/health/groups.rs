@@ -20,7 +20,7 @@ impl Findings {
                 self.problems.push(failing_dead_letters(*broker, group, cause));
             }
         }
-        let limit_seconds = i64::from(max_lag_seconds.unwrap_or(DEFAULT_MAX_LAG_SECONDS));
+        let limit_seconds = lag_limit_seconds(max_lag_seconds);
         let groups = reports.values().flat_map(|report| &report.groups);
         let mut stopped = Vec::new();
         for group in groups.filter(|group| seconds_behind(group) > limit_seconds) {
@@ -37,6 +37,10 @@ impl Findings {
             self.notices.extend(unknown_lag(reports));
         }
     }
+}
+
+pub(super) fn lag_limit_seconds(max_lag_seconds: Option<u32>) -> i64 {
+    i64::from(max_lag_seconds.unwrap_or(DEFAULT_MAX_LAG_SECONDS))
 }
 
 /// A lower bound, which is 0 if the age is unknown.

@@ -1,6 +1,7 @@
 //! Finds the cluster's problems, each with a suggested next step.
 
 mod groups;
+mod hidden;
 mod placement;
 mod storage;
 
@@ -90,7 +91,10 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
         problem(format!("the disk of controller {id} is full"), detail, "free or add space on its volume")
     }));
     let (mut reports, mut unchecked) = (BTreeMap::new(), Vec::new());
-    for (id, result) in settled_reports(&admin, &status).await {
+    let (answers, of_fenced_brokers) =
+        tokio::join!(biased; settled_reports(&admin, &status), storage::of_fenced_brokers(&admin, &status));
+    problems.extend(of_fenced_brokers);
+    for (id, result) in answers {
         match result {
             Ok(report) => drop(reports.insert(id, report)),
             Err(ClientError::Unsupported { .. }) => unchecked.push(problem(
@@ -114,6 +118,7 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
             .iter()
             .filter_map(|(id, report)| broken_links(*id, report, |peer| reports.contains_key(&peer))),
     );
+    problems.extend(reports.iter().find_map(|(id, report)| rival_cluster(*id, report)));
     problems.extend(partitions(&status));
     problems.extend(reports.iter().flat_map(|(id, report)| unserved(*id, report, &status)));
     problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));
@@ -136,6 +141,7 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
     let notices = unchecked.into_iter().chain(notices(&reports)).collect();
     let mut findings = Findings { problems, notices, ..Findings::default() };
     findings.add_groups(&reports, max_lag_seconds);
+    findings.add_hidden(&reports, max_lag_seconds);
     findings.add_tolerance(admin.tolerance().await);
     findings.notices.extend(placement::assignments(&admin, &status).await.unwrap_or_else(|error| {
         vec![problem("the assignments cannot be checked", error.to_string(), "`ottla cluster rebalance`")]
@@ -152,11 +158,16 @@ async fn without_controller(admin: &Admin, reason: String) -> Problem {
         let admin = admin.clone();
         async move { (id, admin.check_metadata_of(id).await) }
     };
-    let mut answers: JoinSet<_> = admin.client().broker_ids().await.into_iter().flatten().map(ask).collect();
+    let Ok(brokers) = admin.client().broker_ids().await else {
+        let next =
+            "use other brokers as --bootstrap; if they have no controller either, start the missing ones";
+        return problem("the bootstrap broker has no active controller", reason, next);
+    };
+    let mut answers: JoinSet<_> = brokers.into_iter().map(ask).collect();
     while let Ok(Some(answer)) = tokio::time::timeout(SETTLE_TIME, answers.join_next()).await {
         if let Ok((id, Ok(MetadataState::Current))) = answer {
             let next = format!(
-                "repair the network between the brokers; to check the rest, use broker {id} as --bootstrap"
+                "check its disks, and its network to the other brokers; to check the rest, use broker {id} as --bootstrap"
             );
             return problem("the bootstrap broker is cut off from the active controller", reason, next);
         }
@@ -234,6 +245,18 @@ fn unserved(id: i32, report: &BrokerReport, status: &ClusterStatus) -> impl Iter
             format!("look for these partitions in the log of broker {id}, and see docs/recovery.md"),
         )
     }))
+}
+
+fn rival_cluster(id: i32, report: &BrokerReport) -> Option<Problem> {
+    let (controller, cluster_id) = report.rival_controller.as_ref()?;
+    Some(problem(
+        format!("the controller of another cluster takes broker {id} for one of its own"),
+        format!(
+            "it is broker {controller} of cluster {cluster_id}, which may have the records that clients expect here"
+        ),
+        "if this cluster was founded on empty disks, see docs/recovery.md#most-voters-are-lost; otherwise correct the \
+         controller.quorum settings of that broker",
+    ))
 }
 
 /// A peer that does not respond to the check either is a problem of its own.

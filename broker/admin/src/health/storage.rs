@@ -1,13 +1,33 @@
 //! The problems of a broker's log directories and logs.
 
-use super::{Problem, problem};
-use ottla_client::BrokerReport;
+use super::{Problem, SETTLE_TIME, problem};
+use ottla_client::{Admin, BrokerReport, ClusterStatus};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+/// A broker whose disk hangs is fenced, but keeps running and knows the cause.
+pub(super) async fn of_fenced_brokers(admin: &Admin, status: &ClusterStatus) -> Vec<Problem> {
+    let mut asked = JoinSet::new();
+    for id in status.brokers.iter().filter(|broker| broker.fenced).map(|broker| broker.id) {
+        let admin = admin.clone();
+        asked.spawn(async move { (id, timeout(SETTLE_TIME, admin.registered_broker_report(id)).await) });
+    }
+    let mut answers = asked.join_all().await;
+    answers.sort_by_key(|(id, _)| *id);
+    let mut found = Vec::new();
+    for (id, answer) in answers {
+        // A broker that does not answer is already a problem, because it is fenced.
+        if let Ok(Ok(report)) = answer {
+            found.extend(problems(id, &report));
+        }
+    }
+    found
+}
 
 pub(super) fn problems(id: i32, report: &BrokerReport) -> impl Iterator<Item = Problem> {
     let full = report.full_directories.iter().map(move |path| full_directory(id, path, report));
     let offline = report.offline_directories.iter().map(move |(path, cause)| {
-        let next =
-            format!("repair or replace the disk and restart the broker; `ottla cluster dirs --broker {id}`");
+        let next = "repair or replace the disk and restart the broker; see docs/storage-faults.md";
         problem(format!("log directory {path} of broker {id} is offline"), cause, next)
     });
     let unlisted = report.listing_error.iter().map(move |error| {

@@ -65,6 +65,17 @@ impl Admin {
         }
     }
 
+    /// Like [`Admin::broker_report`], but also reaches a broker that is fenced, at the cost of another request.
+    pub async fn registered_broker_report(&self, broker: i32) -> Result<BrokerReport, ClientError> {
+        let what = format!("the report of broker {broker}");
+        let timeout = self.client().options().request_timeout;
+        let connection = self.registered_broker(broker).await?;
+        match exchange(&connection, &what, &AdminRequest::DescribeBroker {}, timeout).await? {
+            AdminResponse::Broker(report) => Ok(report),
+            other => Err(unexpected(&what, &other)),
+        }
+    }
+
     /// Closes the connections that `principal`, such as `User:alice`, has to one broker.
     pub async fn disconnect(&self, broker: i32, principal: &str) -> Result<Disconnected, ClientError> {
         let (what, timeout) = (format!("disconnecting {principal}"), self.client().options().request_timeout);

@@ -114,8 +114,10 @@ fn state(broker: &BrokerStatus, controller: i32) -> Markup {
 fn disk(dir: &LogDir, report: &BrokerReport) -> Markup {
     let [total, free] = [dir.total_bytes, dir.usable_bytes].map(|bytes| bytes.max(0).unsigned_abs());
     let is_full = report.full_directories.contains(&dir.path);
+    let is_hung = report.offline_directories.iter().any(|(path, _)| *path == dir.path);
     html! { div title=(dir.path) {
-        @if dir.error != ErrorCode::None { (badge(Tone::Bad, "Offline")) } @else {
+        @if dir.error != ErrorCode::None { (badge(Tone::Bad, "Offline")) }
+        @else if is_hung { (badge(Tone::Bad, "Hung")) } @else {
             progress.warning[free < total / 10].bad[is_full]
                 max=(total) value=(total.saturating_sub(free)) aria-label="Used space" {}
             @if is_full { " " (badge(Tone::Bad, "Full")) }

@@ -127,6 +127,8 @@ pub struct GroupProgress {
     pub uncommitted: Vec<(String, i32)>,
     /// The topics in which it has offsets, although its members subscribe only to others.
     pub left_topics: Vec<String>,
+    /// The group also reads topics that the client may not describe.
+    pub has_hidden_topics: bool,
 }
 
 /// Merges `other` into `series`. A value that only one of them has is kept.

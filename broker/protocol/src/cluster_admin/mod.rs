@@ -12,7 +12,7 @@ mod report;
 
 pub use ottla_types::SingleReplicaPolicy;
 pub use report::{
-    AwaitedMember, BrokerReport, FollowerReport, GroupReport, LateTransaction, MetadataState,
+    AwaitedMember, BrokerReport, FollowerReport, GroupReport, HiddenFindings, LateTransaction, MetadataState,
     SLOW_FOLLOWER_MS,
 };
 

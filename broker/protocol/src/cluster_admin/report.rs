@@ -64,6 +64,28 @@ pub struct BrokerReport {
     pub dead_letter_failures: Vec<(String, String)>,
     /// The brokers to whose inter-broker listener it fails to connect.
     pub unreachable_brokers: Vec<i32>,
+    /// The id and the cluster id of a controller of another cluster that keeps calling it as a seed.
+    pub rival_controller: Option<(i32, String)>,
+    /// The findings that the other fields leave out, because the client may not describe their groups or topics.
+    pub hidden: HiddenFindings,
+}
+
+/// What a broker has found in the groups and topics whose names it may not tell the client.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HiddenFindings {
+    /// The longest lag of a group that has members.
+    pub running_lag_ms: Option<i64>,
+    /// The longest lag of a group without members.
+    pub stopped_lag_ms: Option<i64>,
+    /// The number of members that hold up a rebalance.
+    pub awaited_members: usize,
+    /// The number of share groups whose dead letters cannot be written.
+    pub dead_letter_failures: usize,
+    /// The number of partitions with a late transaction.
+    pub late_transactions: usize,
+    /// The number of partitions with an idle transaction that the client cannot compare with its coordinator.
+    pub idle_transactions: usize,
 }
 
 /// A transaction that has been open in a partition for longer than any coordinator would allow.

@@ -91,6 +91,8 @@ impl Monitor {
                 .map(|group| positions(&image, &group))
         });
         let Ok(Some(mut positions)) = inspected.await else { return progress };
+        progress.has_hidden_topics =
+            positions.iter().any(|position| !position.is_left && !is_visible(&position.topic));
         positions.retain(|position| is_visible(&position.topic));
         for (position, (lag, high_watermark)) in positions.iter().zip(self.lag.measure(&positions).await) {
             let topic = position.topic.to_string();

@@ -297,6 +297,9 @@ impl InterBrokerApi {
     fn handshake(&self, handshake: &Handshake) -> HandshakeResponse {
         let node = self.peers.broker_id();
         let (granted, candidate) = self.founding.handle_handshake(node, handshake);
+        if let Some(cluster_id) = self.peers.cluster_id() {
+            self.peers.rival.observe(handshake, cluster_id, tokio::time::Instant::now());
+        }
         let controller = self.metadata.get().and_then(|metadata| metadata.controller().node);
         HandshakeResponse {
             node,

@@ -4,6 +4,7 @@
 use super::discovery::{PROBE_INTERVAL, REJOIN_HANDSHAKE_TIMEOUT, handshake_timeout, record_addresses};
 use crate::config::seeds::Seeds;
 use crate::metadata::Metadata;
+use crate::network::RepeatLimit;
 use crate::rpc::wire::{Handshake, HandshakeResponse};
 use crate::rpc::{Peers, handshake};
 use ottla_core::recovery::{Generation, PeerLog, Verdict, judge};
@@ -28,6 +29,9 @@ pub async fn probe(seeds: &Seeds, peers: &Peers, waited: Duration, is_controller
     let addresses = seeds.addresses().await;
     let timeout = handshake_timeout(REJOIN_HANDSHAKE_TIMEOUT, waited);
     let mut responses = handshake::all(&peers.control, &addresses, &request, timeout).await;
+    if is_controller {
+        warn_of_other_clusters(&request, &responses);
+    }
     responses.retain(|(_, response)| response.cluster_id == request.cluster_id);
     let lacks_majority = responses.len() * 2 <= seeds.founders(addresses.len(), 0);
     let has_quorum = responses.iter().any(|(_, response)| response.leader.is_some());
@@ -44,6 +48,22 @@ pub async fn probe(seeds: &Seeds, peers: &Peers, waited: Duration, is_controller
     }
     peers.confirm_addresses(&advertised, has_quorum);
     Probed { logs, lacks_majority }
+}
+
+fn warn_of_other_clusters(request: &Handshake, responses: &[(String, HandshakeResponse)]) {
+    static LIMIT: RepeatLimit = RepeatLimit::new();
+    for (address, response) in responses {
+        if let Some(theirs) = &response.cluster_id
+            && response.cluster_id != request.cluster_id
+            && LIMIT.pass(address).is_some()
+        {
+            tracing::warn!(
+                "broker {} at {address} belongs to another cluster, {theirs}. If it has founded that cluster on an \
+                 empty disk, see \"Most voters are lost\" in docs/recovery.md",
+                response.node
+            );
+        }
+    }
 }
 
 /// The address of a leader that is no seed, according to the seed with the newest metadata. If the leader has
@@ -63,7 +83,8 @@ fn leader_outside_seeds(
 /// the leader's unregistration needs the address to acknowledge that entry, or it never receives the next
 /// registration.
 ///
-/// The controller also probes while brokers are missing, because one of them may lead a recovered cluster.
+/// The controller also probes while most seeds are not members of its cluster, and less often while brokers are
+/// missing, because one of them may lead a recovered cluster.
 pub async fn probe_seeds(seeds: Seeds, peers: Arc<Peers>, metadata: Arc<Metadata>) {
     if seeds.is_empty() {
         return;
@@ -79,9 +100,10 @@ pub async fn probe_seeds(seeds: Seeds, peers: Arc<Peers>, metadata: Arc<Metadata
         if has_leader {
             led = Instant::now();
         }
-        let seeks_rival = (may_be_outvoted || probed.elapsed() >= RIVAL_PROBE_INTERVAL)
-            && controls_a_part(&seeds, &metadata);
-        if !has_leader || seeks_rival || peers.addresses().has_unregistered_moves() {
+        // This does not wait for the seeds to be fenced: just after a recovery, their sessions still run.
+        let invites_seeds = may_be_outvoted && metadata.controller().is_local;
+        let seeks_rival = probed.elapsed() >= RIVAL_PROBE_INTERVAL && controls_a_part(&seeds, &metadata);
+        if !has_leader || invites_seeds || seeks_rival || peers.addresses().has_unregistered_moves() {
             let found = probe(&seeds, &peers, led.elapsed(), metadata.controller().is_local).await;
             may_be_outvoted = found.lacks_majority;
             let mut logs = found.logs;

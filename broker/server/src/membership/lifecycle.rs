@@ -227,6 +227,10 @@ impl Lifecycle {
     async fn heartbeat(&self, request: BrokerHeartbeat) {
         let sent = Instant::now();
         self.update_disk_full();
+        // A controller replies only once its own broker has applied the change, which a hung disk prevents.
+        if self.registration.is_hung.load(Ordering::Acquire) && self.metadata.controller().is_local {
+            self.metadata.resign();
+        }
         let response =
             self.metadata.submit_with_offset(Request::BrokerHeartbeat(request), HEARTBEAT_TIMEOUT).await;
         match response {

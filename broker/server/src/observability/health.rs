@@ -36,6 +36,9 @@ impl Health for BrokerHealth {
 
     fn ready(&self) -> Result<(), String> {
         let (image, me) = (self.metadata.image(), self.config.node_id);
+        if self.registration.is_hung.load(std::sync::atomic::Ordering::Acquire) {
+            return Err("a log directory hangs".to_owned());
+        }
         if !self.registration.is_active_in(&image) {
             return Err("not registered with the controller".to_owned());
         }
@@ -47,9 +50,6 @@ impl Health for BrokerHealth {
         }
         if self.registration.isolation.is_left_behind() {
             return Err("cut off from the controller, and receives no metadata".to_owned());
-        }
-        if self.registration.is_hung.load(std::sync::atomic::Ordering::Acquire) {
-            return Err("a log directory hangs".to_owned());
         }
         if image.permits().contains_key(&me) {
             return Err("holds a permit to restart".to_owned());

@@ -20,19 +20,17 @@ use tokio::time::{Instant, sleep};
 
 const MIN_BACKOFF: Duration = Duration::from_millis(20);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
-/// The most groups whose failures one report names.
-const MAX_REPORTED_GROUPS: usize = 20;
 
 impl Queues {
-    /// The share groups whose dead letters keep failing and that are `visible`, each with one cause.
-    pub fn dead_letter_failures(&self, visible: impl Fn(&str) -> bool) -> Vec<(String, String)> {
+    /// The share groups whose dead letters keep failing, each with one cause.
+    pub fn dead_letter_failures(&self) -> Vec<(String, String)> {
         let mut causes = BTreeMap::new();
         for (key, partition) in self.partitions.lock().iter() {
             if let Some(cause) = &*partition.letter_failure.lock() {
                 causes.entry(key.group.to_string()).or_insert_with(|| cause.clone());
             }
         }
-        causes.into_iter().filter(|(group, _)| visible(group)).take(MAX_REPORTED_GROUPS).collect()
+        causes.into_iter().collect()
     }
 }
 

@@ -25,6 +25,7 @@ pub mod pieces;
 pub mod plane;
 pub mod progress;
 mod reachability;
+pub mod rival;
 pub mod versions;
 pub mod wire;
 
@@ -42,6 +43,7 @@ use ottla_protocol::{ApiKey, RequestBody, encode_request};
 use ottla_types::{BrokerId, broker_key};
 use parking_lot::Mutex;
 use plane::{Lane, Plane};
+use rival::Rival;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -76,6 +78,7 @@ pub struct Peers {
     /// The same as `control`, unless the quorum is on a controller listener.
     pub data: Arc<Plane>,
     pub mailboxes: Mailboxes,
+    pub rival: Rival,
     /// The brokers whose connection broke recently, with the time of the break.
     suspects: Mutex<BTreeMap<BrokerId, Instant>>,
     probes: Mutex<BTreeMap<BrokerId, AbortHandle>>,
@@ -116,6 +119,7 @@ impl Peers {
             control,
             data,
             mailboxes: Mailboxes::default(),
+            rival: Rival::default(),
             suspects: Mutex::default(),
             probes: Mutex::default(),
             reconnect_timeout,

@@ -16,7 +16,9 @@ use crate::output::{self, Table};
 use crate::time;
 use clap::{Args, Subcommand};
 use ottla_admin::replication::AddingReplicas;
-use ottla_client::{Admin, ClusterDescription, MetadataState, TopicDescription};
+use ottla_client::{
+    Admin, BrokerReport, ClientError, ClusterDescription, LogDir, MetadataState, TopicDescription,
+};
 use serde_json::json;
 
 #[derive(Debug, Args)]
@@ -311,17 +313,30 @@ async fn quorum(admin: &Admin, output: &OutputArgs) -> anyhow::Result<()> {
     Ok(table.print()?)
 }
 
+const HUNG: &str = "hung";
+
+fn state_of(dir: &LogDir, report: Result<&BrokerReport, &ClientError>) -> String {
+    let state = match report {
+        _ if !dir.error.is_none() => return dir.error.to_string(),
+        Ok(report) if report.offline_directories.iter().any(|(path, _)| *path == dir.path) => HUNG,
+        Ok(report) if report.full_directories.contains(&dir.path) => "full",
+        // Apache Kafka has no state beyond the error.
+        Ok(_) | Err(ClientError::Unsupported { .. }) => "ok",
+        Err(_) => "unknown",
+    };
+    state.to_owned()
+}
+
 async fn dirs(admin: &Admin, requested: Vec<i32>, output: &OutputArgs) -> anyhow::Result<()> {
     let brokers = if requested.is_empty() { admin.client().broker_ids().await? } else { requested };
     let mut table = Table::new(&["BROKER", "DIRECTORY", "STATE", "REPLICAS", "BYTES", "FREE"]);
     let mut found = Vec::new();
     for broker in brokers {
-        let full = admin.broker_report(broker).await.unwrap_or_default().full_directories;
+        let report = admin.broker_report(broker).await;
         for dir in admin.describe_log_dirs(broker, None).await? {
             let bytes: i64 = dir.replicas.iter().map(|replica| replica.bytes).sum();
             let size = |bytes: i64| u64::try_from(bytes).map_or("-".to_owned(), crate::progress::bytes);
-            let working = if full.contains(&dir.path) { "full" } else { "ok" };
-            let state = if dir.error.is_none() { working.to_owned() } else { dir.error.to_string() };
+            let state = state_of(&dir, report.as_ref());
             let replicas: Vec<_> = dir
                 .replicas
                 .iter()
@@ -332,13 +347,14 @@ async fn dirs(admin: &Admin, requested: Vec<i32>, output: &OutputArgs) -> anyhow
                 .collect();
             found.push(json!({"broker": broker, "directory": dir.path, "state": state, "bytes": bytes,
                 "usable_bytes": dir.usable_bytes, "total_bytes": dir.total_bytes, "replicas": replicas}));
-            let replicas = dir.replicas.len().to_string();
+            // A broker leaves out the logs that wait for a hung disk.
+            let counted = |text: String| if state == HUNG { "-".to_owned() } else { text };
             table.row(vec![
                 broker.to_string(),
                 dir.path,
-                state,
-                replicas,
-                size(bytes),
+                state.clone(),
+                counted(dir.replicas.len().to_string()),
+                counted(size(bytes)),
                 size(dir.usable_bytes),
             ]);
         }

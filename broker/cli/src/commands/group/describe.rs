@@ -4,7 +4,7 @@ use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table, note};
 use anyhow::Context;
 use clap::Args;
-use ottla_admin::lag::{self, PartitionLag, PartitionProgress, TotalLag};
+use ottla_admin::lag::{self, GroupLag, PartitionLag, PartitionProgress, TotalLag};
 use ottla_client::{AwaitedMember, GroupDescription, Isolation, OffsetSpec};
 use ottla_types::ErrorCode;
 use serde_json::json;
@@ -33,22 +33,23 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
     if group.kind == "share" {
         return super::share::describe(&admin, &group, &args.output).await;
     }
-    let mut rows = lag::partitions(&admin, &group, |_| true).await?;
+    let mut found = lag::of_group(&admin, &group, |_| true).await?;
     let has_failed =
         |row: &&PartitionProgress| row.end.is_err_and(|code| code != ErrorCode::UnknownTopicOrPartition);
-    let failed: Vec<_> = rows.iter().filter(has_failed).map(|row| row.at.clone()).collect();
+    let failed: Vec<_> = found.partitions.iter().filter(has_failed).map(|row| row.at.clone()).collect();
     // This lookup waits for new leaders. If one stays away, the other partitions are still shown.
     let awaited = admin.offsets(&failed, OffsetSpec::Latest, Isolation::ReadUncommitted).await;
     if !failed.is_empty() {
-        rows = lag::partitions(&admin, &group, |_| true).await?;
+        found = lag::of_group(&admin, &group, |_| true).await?;
     }
-    print(&group, &rows, &args.output)?;
+    print(&group, &found, &args.output)?;
     awaited.context("the lag of some partitions is unknown")?;
     Ok(())
 }
 
-fn print(group: &GroupDescription, rows: &[PartitionProgress], format: &OutputArgs) -> anyhow::Result<()> {
-    let total = lag::total(rows);
+fn print(group: &GroupDescription, found: &GroupLag, format: &OutputArgs) -> anyhow::Result<()> {
+    let rows = &found.partitions;
+    let total = found.total();
     if format.is_json() {
         let partitions = rows.iter().map(|row| {
             json!({"topic": row.at.topic, "partition": row.at.partition, "committed_offset": row.committed,
@@ -70,6 +71,9 @@ fn print(group: &GroupDescription, rows: &[PartitionProgress], format: &OutputAr
     }
     table.print()?;
     explain_total(rows);
+    if found.has_hidden_topics {
+        note!("note: the lag is unknown in the topics that this user may not describe");
+    }
     Ok(())
 }
 

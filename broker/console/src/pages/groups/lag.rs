@@ -7,7 +7,7 @@ use crate::view::list::{Column, List};
 use crate::view::{Tone, empty, figures, format, graph, name, notice, number_cell, section, topic_link};
 use crate::visit::Visit;
 use maud::{Markup, html};
-use ottla_admin::lag::{self, PartitionLag};
+use ottla_admin::lag::{self, GroupLag, PartitionLag};
 use ottla_admin::time;
 use ottla_client::activity::{Period, Query, Series};
 use ottla_client::{GroupDescription, Isolation, OffsetSpec, RecordCounts};
@@ -69,12 +69,14 @@ struct Progress {
     beyond_end: usize,
     /// The topics that the running group no longer subscribes to.
     left_topics: BTreeSet<String>,
+    has_hidden_topics: bool,
 }
 
 async fn progress_of_log(visit: &Visit, group: &GroupDescription) -> Result<Progress> {
     let visible = visible_topics(visit, group).await?;
-    let partitions = lag::partitions(visit.admin(), group, |topic| visible.contains(topic)).await?;
-    let lag = lag::total(&partitions).records.map(i64::unsigned_abs);
+    let found = lag::of_group(visit.admin(), group, |topic| visible.contains(topic)).await?;
+    let lag = found.total().records.map(i64::unsigned_abs);
+    let GroupLag { partitions, has_hidden_topics } = found;
     let mut uncommitted = partitions.iter().filter(|row| row.lag == PartitionLag::Uncommitted).count();
     let unanswered = partitions.iter().filter(|row| !row.is_left && row.end.is_err()).count();
     let beyond_end =
@@ -92,7 +94,7 @@ async fn progress_of_log(visit: &Visit, group: &GroupDescription) -> Result<Prog
     if group.members.is_empty() {
         uncommitted += unlisted_partitions_with_records(visit, &rows).await?;
     }
-    Ok(Progress { rows, lag, uncommitted, unanswered, beyond_end, left_topics })
+    Ok(Progress { rows, lag, uncommitted, unanswered, beyond_end, left_topics, has_hidden_topics })
 }
 
 /// Counts the other partitions of the topics in `rows`, unless they are known to be empty. A group without
@@ -135,6 +137,7 @@ async fn progress_of_queue(visit: &Visit, group: &str) -> Result<Progress> {
         unanswered,
         beyond_end: 0,
         left_topics: BTreeSet::new(),
+        has_hidden_topics: false,
     })
 }
 
@@ -234,6 +237,9 @@ async fn warnings(visit: &Visit, progress: &Progress, is_queue: bool) -> Markup 
         }
         @for topic in &progress.left_topics {
             (notice(Tone::Neutral, &format!("The lag leaves out `{topic}`, to which no member subscribes.")))
+        }
+        @if progress.has_hidden_topics {
+            (notice(Tone::Neutral, "The lag leaves out the topics that you may not describe."))
         }
         @if progress.unanswered > 0 {
             (notice(

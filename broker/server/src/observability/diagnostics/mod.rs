@@ -173,6 +173,13 @@ impl Diagnostics {
         }
     }
 
+    /// A report of only the directories that hang. It takes no lock that a waiting write may hold.
+    pub fn report_of_hangs(&self) -> BrokerReport {
+        let dirs = self.replicas.dirs.all().iter();
+        let hung = dirs.filter_map(|dir| Some((dir.path.display().to_string(), self.hang(&dir.path)?)));
+        BrokerReport { offline_directories: hung.collect(), ..BrokerReport::default() }
+    }
+
     fn hang(&self, dir: &std::path::Path) -> Option<String> {
         let seconds = Some(self.replicas.dirs.of(dir)).filter(|dir| dir.is_hung())?.stall().as_secs();
         Some(format!(

@@ -5,11 +5,13 @@ use crate::process::blocking;
 use crate::replicas::Partition;
 use ottla_core::diagnostics::Examples;
 use ottla_protocol::cluster_admin::BrokerReport;
-use ottla_types::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, TopicIdPartition};
+use ottla_types::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TopicIdPartition};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 const MAX_UNSTABLE_PARTITIONS: usize = 100;
+/// A transaction that has been idle for less is most likely just running.
+const SUSPICIOUS_IDLE_MS: i64 = 10_000;
 const MAX_OFFLINE_LOGS: usize = 5;
 
 /// Completes `report`. Every cause is reported, but examples are taken only from visible topics.
@@ -50,23 +52,29 @@ fn offline_logs(broker: &Services, is_visible: impl Fn(&str) -> bool) -> Vec<(St
     offline.take(MAX_OFFLINE_LOGS).collect()
 }
 
-/// The led partitions with an open transaction, the longest idle first. A hanging one stays idle.
-pub fn unstable_partitions(
+/// Adds the led partitions with an open transaction, the longest idle first. A hanging one stays idle.
+pub fn add_unstable_partitions(
+    report: &mut BrokerReport,
     broker: &Services,
-    now: TimestampMs,
-    is_readable: impl Fn(&str) -> bool,
-) -> Vec<(String, i32)> {
-    let image = broker.metadata.image();
-    let unstable = image.partitions_of(broker.id()).filter_map(|id| {
+    is_checkable: impl Fn(&str) -> bool,
+) {
+    let (image, now) = (broker.metadata.image(), broker.clock.wall_ms());
+    let led = image.partitions_of(broker.id()).filter_map(|id| {
         let replica = broker.replicas.get(id)?;
         let state = replica.lock_unless_hung()?;
         state.leader().ok()?;
         let idle_ms = state.log().ok()?.oldest_transaction(now)?.idle_ms;
-        is_readable(&replica.topic).then(|| (Reverse(idle_ms), (replica.topic.to_string(), id.partition)))
+        Some((Reverse(idle_ms), replica.topic.to_string(), id.partition))
     });
-    let mut unstable: Vec<_> = blocking::run_if(true, || unstable.collect());
+    let mut unstable: Vec<_> = blocking::run_if(true, || led.collect());
     unstable.sort_unstable();
-    unstable.into_iter().take(MAX_UNSTABLE_PARTITIONS).map(|(_, partition)| partition).collect()
+    for (Reverse(idle_ms), topic, partition) in unstable {
+        if !is_checkable(&topic) {
+            report.hidden.idle_transactions += usize::from(idle_ms >= SUSPICIOUS_IDLE_MS);
+        } else if report.unstable_partitions.len() < MAX_UNSTABLE_PARTITIONS {
+            report.unstable_partitions.push((topic, partition));
+        }
+    }
 }
 
 fn check(broker: &Services, id: TopicIdPartition, has_lease: bool) -> Result<(), &'static str> {

@@ -9,28 +9,23 @@ mod backup;
 mod disconnect;
 mod mirrors;
 mod move_plans;
+mod report;
 mod status;
 mod tolerance;
 
 use crate::api::Context;
 use crate::network::Response;
 use crate::process::blocking;
-use crate::replicas::Partition;
-use crate::replicas::topic_settings::is_cleanup_paused;
 use bytes::Bytes;
 use ottla_core::controller::{self, MAX_PERMIT_MS, PermitReply, Reply, Request};
-use ottla_core::diagnostics::Examples;
 use ottla_core::permit;
 use ottla_protocol::cluster_admin::{
-    self as wire, AdminRequest, AdminResponse, BrokerReport, PermitDecision, PermitRequest, Reason,
-    ReasonKind, Reasons,
+    self as wire, AdminRequest, AdminResponse, PermitDecision, PermitRequest, Reason, ReasonKind, Reasons,
 };
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::mirror::MirrorRequest;
 use ottla_types::move_plan::NewMovePlan;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, TopicIdPartition};
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The controller timeout during a full cluster shutdown. It is short because the quorum may already be lost.
@@ -114,53 +109,14 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
     Err((ErrorCode::ClusterAuthorizationFailed, message))
 }
 
-async fn describe_broker(context: &Context) -> BrokerReport {
-    let broker = &context.broker;
-    let mut report = broker.diagnostics.report(&broker.dirs);
-    broker.group_metrics.add_to(&mut report).await;
-    let is_visible = |group: &str| context.may(Operation::Describe, Resource::group(group));
-    report.groups.retain(|group| is_visible(&group.group));
-    report.groups_with_unknown_lag.retain(|group| is_visible(group));
-    report.awaited_members.retain(|member| is_visible(&member.group));
-    report.dead_letter_failures = broker.queues.dead_letter_failures(is_visible);
-    report.late_transactions.retain(|late| context.may_describe_topic(&late.topic));
-    availability::add(&mut report, broker, |topic| context.may_describe_topic(topic));
-    if context.may(Operation::Describe, Resource::transactional_id("*"))
-        && context.may_describe_topic(ottla_types::TRANSACTIONS_TOPIC)
-    {
-        let is_readable = |topic: &str| context.may(Operation::Read, Resource::topic(topic));
-        report.unstable_partitions =
-            availability::unstable_partitions(broker, broker.clock.wall_ms(), is_readable);
-    }
-    report.is_cleanup_paused = is_cleanup_paused(&context.image(), &broker.config);
-    let strays = blocking::run_if(true, || broker.dirs.stray_logs());
-    match strays {
-        Ok(strays) => {
-            let visible = strays.iter().filter(|(partition, _)| context.may_describe_topic(&partition.topic));
-            report.stray_logs =
-                visible.map(|(_, path)| path.display().to_string()).collect::<Examples>().to_string();
-        }
-        Err(error) => report.listing_error = Some(error.to_string()),
-    }
-    let mut uncleanable = broker.replicas.partitions();
-    uncleanable.retain(|replica| replica.is_uncleanable.load(Ordering::Relaxed));
-    let name = |replica: &Arc<Partition>| {
-        if context.may_describe_topic(&replica.topic) {
-            replica.to_string()
-        } else {
-            "a hidden partition".to_owned()
-        }
-    };
-    report.uncleanable_logs = uncleanable.iter().map(name).collect::<Examples>().to_string();
-    report
-}
-
 async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
     let command = match request {
         AdminRequest::CheckMetadata {} => {
-            return AdminResponse::Metadata(context.broker.quorum_monitor.check().await);
+            return AdminResponse::Metadata(report::check_metadata(context).await);
         }
-        AdminRequest::DescribeBroker {} => return AdminResponse::Broker(describe_broker(context).await),
+        AdminRequest::DescribeBroker {} => {
+            return AdminResponse::Broker(report::describe_broker(context).await);
+        }
         AdminRequest::DescribeActivity(query) => {
             return AdminResponse::Activity(activity::describe(context, query).await);
         }

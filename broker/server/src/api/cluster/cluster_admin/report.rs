@@ -1,0 +1,94 @@
+//! What a broker tells the health check about itself. A problem that the client may not see is counted, not named.
+
+use super::availability;
+use crate::api::Context;
+use crate::process::blocking;
+use crate::replicas::Partition;
+use crate::replicas::topic_settings::is_cleanup_paused;
+use ottla_core::diagnostics::Examples;
+use ottla_protocol::cluster_admin::{BrokerReport, MetadataState};
+use ottla_types::acl::{Operation, Resource};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// The most groups whose failing dead letters one report names.
+const MAX_DEAD_LETTER_FAILURES: usize = 20;
+
+/// A hung disk also keeps a broker from applying the controller's confirmation, and is then the better reason.
+pub(super) async fn check_metadata(context: &Context) -> MetadataState {
+    let broker = &context.broker;
+    let state = broker.quorum_monitor.check().await;
+    let hung = broker.replicas.dirs.all().iter().find(|dir| dir.is_hung());
+    match (state, hung) {
+        (MetadataState::Unconfirmed(_), Some(dir)) => {
+            let (path, id) = (dir.path.display(), broker.id());
+            MetadataState::Unconfirmed(format!("log directory {path} of broker {id} hangs"))
+        }
+        (state, _) => state,
+    }
+}
+
+pub(super) async fn describe_broker(context: &Context) -> BrokerReport {
+    let broker = &context.broker;
+    if broker.registration.is_hung.load(Ordering::Acquire) {
+        let hangs = broker.diagnostics.report_of_hangs();
+        if !hangs.offline_directories.is_empty() {
+            return hangs;
+        }
+    }
+    let mut report = broker.diagnostics.report(&broker.dirs);
+    broker.group_metrics.add_to(&mut report).await;
+    report.dead_letter_failures = broker.queues.dead_letter_failures();
+    hide_groups(&mut report, |group| context.may(Operation::Describe, Resource::group(group)));
+    let late = &mut report.late_transactions;
+    report.hidden.late_transactions =
+        remove_unless(late, |late| context.may_describe_topic(&late.topic)).len();
+    availability::add(&mut report, broker, |topic| context.may_describe_topic(topic));
+    let sees_coordinators = context.may(Operation::Describe, Resource::transactional_id("*"))
+        && context.may_describe_topic(ottla_types::TRANSACTIONS_TOPIC);
+    availability::add_unstable_partitions(&mut report, broker, |topic| {
+        sees_coordinators && context.may(Operation::Read, Resource::topic(topic))
+    });
+    let rival = broker.quorum_monitor.peers.rival.lasting(tokio::time::Instant::now());
+    report.rival_controller = rival.map(|(controller, cluster_id)| (controller.0, cluster_id));
+    report.is_cleanup_paused = is_cleanup_paused(&context.image(), &broker.config);
+    let strays = blocking::run_if(true, || broker.dirs.stray_logs());
+    match strays {
+        Ok(strays) => {
+            let visible = strays.iter().filter(|(partition, _)| context.may_describe_topic(&partition.topic));
+            report.stray_logs =
+                visible.map(|(_, path)| path.display().to_string()).collect::<Examples>().to_string();
+        }
+        Err(error) => report.listing_error = Some(error.to_string()),
+    }
+    let mut uncleanable = broker.replicas.partitions();
+    uncleanable.retain(|replica| replica.is_uncleanable.load(Ordering::Relaxed));
+    let name = |replica: &Arc<Partition>| {
+        if context.may_describe_topic(&replica.topic) {
+            replica.to_string()
+        } else {
+            "a hidden partition".to_owned()
+        }
+    };
+    report.uncleanable_logs = uncleanable.iter().map(name).collect::<Examples>().to_string();
+    report
+}
+
+fn hide_groups(report: &mut BrokerReport, is_visible: impl Fn(&str) -> bool) {
+    let hidden = &mut report.hidden;
+    for group in remove_unless(&mut report.groups, |group| is_visible(&group.group)) {
+        let longest = if group.members > 0 { &mut hidden.running_lag_ms } else { &mut hidden.stopped_lag_ms };
+        *longest = group.lag_ms.max(*longest);
+    }
+    report.groups_with_unknown_lag.retain(|group| is_visible(group));
+    hidden.awaited_members =
+        remove_unless(&mut report.awaited_members, |member| is_visible(&member.group)).len();
+    hidden.dead_letter_failures =
+        remove_unless(&mut report.dead_letter_failures, |(group, _)| is_visible(group)).len();
+    report.dead_letter_failures.truncate(MAX_DEAD_LETTER_FAILURES);
+}
+
+/// Returns the items that were removed.
+fn remove_unless<T>(items: &mut Vec<T>, is_kept: impl Fn(&T) -> bool) -> Vec<T> {
+    items.extract_if(.., |item| !is_kept(item)).collect()
+}
