@@ -59,7 +59,8 @@ def _browser(console: Console) -> Iterator[Callable[[View], float]]:
 
     with sync_playwright() as playwright:
         only_loopback = "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"
-        page = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=[only_loopback]).new_page()
+        program = shutil.which("chromium") or shutil.which("chromium-headless-shell")
+        page = playwright.chromium.launch(executable_path=program, args=[only_loopback]).new_page()
         page.add_init_script(WATCH)
         # The first page pays for the start of the browser's processes.
         page.goto(f"http://{console.address}/new-topic", wait_until="networkidle")

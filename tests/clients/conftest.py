@@ -29,6 +29,7 @@ def pytest_addoption(parser):
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "long: takes long; runs only with --all")
+    config.addinivalue_line("markers", "smoke: is part of `tests/run` without arguments; needs only Python and a JDK")
     config.addinivalue_line("markers", "ottla_only(reason): about something Apache Kafka does otherwise")
     config.addinivalue_line("markers", "root: needs root (mounts)")
     config.addinivalue_line("markers", "own_security(reason): keeps its own listeners when the suite runs over SASL_SSL")

@@ -52,6 +52,7 @@ def more(ledger, count=500, timeout=90):
     eventually(lambda: ledger.acknowledged_count > before + count, timeout)
 
 
+@pytest.mark.smoke
 def test_leaders_are_spread_and_replicas_in_sync(cluster):
     cluster.create("t", 6)
     rows = cluster.partitions("t")
@@ -67,6 +68,7 @@ def test_a_follower_refuses_and_names_no_offset(cluster):
         assert code(produce(wire, "t", batches.batch([b"x"]))) == "NOT_LEADER_OR_FOLLOWER"
 
 
+@pytest.mark.smoke
 def test_kill_9_of_a_leader_under_load_loses_nothing(cluster):
     ledger = under_load(cluster)
     victim = cluster.brokers[cluster.leader("t", 0)]
@@ -98,6 +100,7 @@ def test_kill_9_of_all_three_loses_nothing(cluster):
     finish(cluster, ledger)
 
 
+@pytest.mark.smoke
 def test_a_controlled_restart_of_each_in_turn_fails_no_send(cluster):
     ledger = under_load(cluster)
     for broker in cluster.brokers.values():
@@ -192,6 +195,7 @@ def test_metadata_quorum_tool_shows_three(cluster):
     assert re.search(r"LeaderId:\s+[123]\b", text)
 
 
+@pytest.mark.smoke
 def test_group_offsets_survive_their_coordinator(cluster):
     from test_groups_wire import commit, committed, is_ready
 

@@ -31,6 +31,7 @@ def test_a_new_leader_does_not_resolve_latest_again():
         assert Member(kill_leader(cluster), "g", "t").fetch() == {0: 1}
 
 
+@pytest.mark.smoke
 def test_a_new_leader_continues_retries_delays_and_dead_letters():
     with Cluster(3, SETTINGS) as cluster, cluster.anyone() as wire:
         cluster.create("t", configs={"ottla.delivery.max.delay.ms": "60000"})

@@ -180,6 +180,7 @@ def test_markers_carry_the_current_leader_epoch_of_a_coordinator_that_has_not_mo
     eventually(lambda: epoch_of_next_marker() > before["LeaderEpoch"], 30)
 
 
+@pytest.mark.smoke
 def test_killing_coordinators_and_leaders_under_load_tears_no_transaction(cluster, name):
     with under_load(cluster, name) as progress:
         for topic in (STATE_TOPIC, OFFSETS_TOPIC, name):

@@ -17,5 +17,6 @@ def test_go_admin(bootstrap, name, program):
 
 
 @pytest.mark.parametrize("command", ["roundtrip", "times", "rewind", "admin", "recreate"])
+@pytest.mark.smoke
 def test_java(bootstrap, name, command):
     assert java_program("ClientProbe", bootstrap, name, command).endswith("OK\n")

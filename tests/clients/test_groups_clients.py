@@ -56,6 +56,7 @@ class Member(threading.Thread):
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
+@pytest.mark.smoke
 def test_librdkafka_members_share_and_take_over(bootstrap, make_topic, name, protocol):
     topic = make_topic(4)
     fill(bootstrap, topic, 4, 400)
@@ -84,6 +85,7 @@ def test_librdkafka_cooperative(bootstrap, make_topic, name):
         item.leave()
 
 
+@pytest.mark.smoke
 def test_kafka_python_resumes_from_its_commit(bootstrap, topic, name):
     producer = KafkaProducer(bootstrap_servers=bootstrap)
     for n in range(20):
@@ -137,6 +139,7 @@ def test_go_members_share_a_topic(bootstrap, make_topic, name, program, command)
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 @pytest.mark.parametrize("command", ["rebalance", "commits", "static", "autocommit"])
+@pytest.mark.smoke
 def test_java_groups(bootstrap, name, protocol, command):
     assert java_program("GroupProbe", bootstrap, name, protocol, command).endswith("OK\n")
 

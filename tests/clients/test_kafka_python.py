@@ -58,6 +58,7 @@ def test_offsets_for_times_and_bounds(bootstrap, topic):
     consumer.close()
 
 
+@pytest.mark.smoke
 def test_admin(bootstrap, name):
     admin = KafkaAdminClient(bootstrap_servers=bootstrap)
     admin.create_topics([NewTopic(name, num_partitions=2, replication_factor=1)])

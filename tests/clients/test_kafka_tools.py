@@ -20,6 +20,7 @@ def filled(wire, make_topic):
     return topic
 
 
+@pytest.mark.smoke
 def test_console_producer_and_consumer(tools, topic):
     lines = "".join(f"k{n}\tline {n}\n" for n in range(50))
     tools("console-producer", "--topic", topic, "--reader-property", "parse.key=true", stdin=lines)

@@ -41,6 +41,7 @@ def read(bootstrap, topic, partitions, count, **settings):
 
 @pytest.mark.parametrize("codec", ["none", "gzip", "snappy", "lz4", "zstd"])
 @pytest.mark.parametrize("idempotent", [False, True], ids=["plain", "idempotent"])
+@pytest.mark.smoke
 def test_round_trip(bootstrap, make_topic, codec, idempotent):
     topic = make_topic(3, {"retention.ms": -1})
     producer = Producer(
@@ -70,6 +71,7 @@ def test_round_trip(bootstrap, make_topic, codec, idempotent):
     assert (sample.headers(), sample.timestamp()[1]) == ([("n", b"%d" % n)], BASE + n)
 
 
+@pytest.mark.smoke
 def test_admin(bootstrap, name):
     admin = AdminClient({"bootstrap.servers": bootstrap})
 

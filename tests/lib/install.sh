@@ -1,4 +1,6 @@
-# Installs the test dependencies outside of the checkout. Every function is idempotent. Sourced by tests/run.
+# Installs the test dependencies into the user's cache, without root. Every function is idempotent.
+
+source "$(dirname "${BASH_SOURCE[0]}")/prerequisites.sh"
 
 CARGO_DENY_VERSION=0.19.0
 HELM_VERSION=3.19.0
@@ -12,22 +14,10 @@ retry() {
   "$@"
 }
 
-need() { # command, how to get it
-  command -v "$1" >/dev/null || { echo "tests/run: $1 is missing: $2" >&2; return 1; }
-}
-
-# apt packages, when a command or header is missing.
-install_apt() { # package...
-  local missing=() package
-  for package in "$@"; do
-    dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'install ok installed' || missing+=("$package")
-  done
-  [ ${#missing[@]} -gt 0 ] || return 0
-  local sudo=; [ "$(id -u)" = 0 ] || sudo=sudo
-  echo "    installing ${missing[*]}"
-  # shellcheck disable=SC2086
-  retry $sudo env DEBIAN_FRONTEND=noninteractive sh -c "
-    apt-get update -q >/dev/null && apt-get install -q -y --no-install-recommends ${missing[*]} >/dev/null"
+# Runs a command while no other step installs the same thing.
+exclusively() { # name of the lock, command...
+  mkdir -p "$CACHE/locks"
+  { flock 9 && "${@:2}"; } 9>"$CACHE/locks/$1"
 }
 
 # A Python environment with what a file asks for, or else the clients; sets PYTHON.
@@ -35,20 +25,18 @@ install_python() { # requirements
   local wanted venv requirements=$ROOT/${1:-tests/clients/requirements.txt}
   wanted=$(sha256sum "$requirements" | cut -c1-16)
   venv=$CACHE/python/$wanted
-  if [ ! -e "$venv/done" ]; then
-    need python3 "install Python 3.10 or later" || return
-    rm -rf "$venv"
-    python3 -m venv "$venv" || { install_apt python3-venv && python3 -m venv "$venv"; } || return
-    retry "$venv/bin/pip" install -q -r "$requirements" || return
-    touch "$venv/done"
-  fi
-  PYTHON=$venv/bin/python
+  exclusively "python-$wanted" create_venv "$venv" "$requirements" && PYTHON=$venv/bin/python
+}
+
+create_venv() { # directory, requirements
+  [ ! -e "$1/done" ] || return 0
+  need python && rm -rf "$1" && python3 -m venv "$1" && retry "$1/bin/pip" install -q -r "$2" && touch "$1/done"
 }
 
 # Copies the dependencies of a Maven project into a directory, unless that exists.
 install_jars() { # pom, directory, Maven option...
   [ ! -d "$2" ] || return 0
-  command -v javac >/dev/null && command -v mvn >/dev/null || install_apt default-jdk-headless maven || return
+  need jdk mvn || return
   rm -rf "$2.part"
   retry mvn -q -B -f "$1" dependency:copy-dependencies -DoutputDirectory="$2.part" "${@:3}" && mv "$2.part" "$2"
 }
@@ -58,7 +46,7 @@ install_kafka() {
   [ -z "${OTTLA_KAFKA_LIBS:-}" ] || return 0
   local libs pom=$ROOT/tests/clients/pom.xml
   libs=$CACHE/kafka/$(sha256sum "$pom" | cut -c1-16)
-  install_jars "$pom" "$libs" && export OTTLA_KAFKA_LIBS=$libs
+  exclusively kafka install_jars "$pom" "$libs" && export OTTLA_KAFKA_LIBS=$libs
 }
 
 # The earlier Kafka brokers that mirrors copy from; sets OTTLA_TEST_SOURCES, which has a directory for each.
@@ -75,7 +63,6 @@ install_kafka_sources() {
 install_script_linters() {
   local folder manifest=$ROOT/tests/lint/package.json
   folder=$CACHE/node/$(sha256sum "$manifest" | cut -c1-16)
-  command -v node >/dev/null && command -v npm >/dev/null || install_apt nodejs npm || return
   if [ ! -e "$folder/done" ]; then
     mkdir -p "$folder" && cp "$manifest" "$folder" || return
     (cd "$folder" && retry npm install --loglevel=error --ignore-scripts --no-audit --no-fund && touch done) || return
@@ -83,16 +70,12 @@ install_script_linters() {
   export NODE_PATH=$folder/node_modules
 }
 
-# A browser and its driver; sets PYTHON.
-install_console() {
-  if command -v apt-cache >/dev/null; then install_apt chromium-headless-shell fonts-dejavu-core; fi ||
-    need chromium "install Chromium" || return
-  install_kafka && install_python tests/console/requirements.txt
-}
+# The driver of the browser; sets PYTHON.
+install_console() { install_kafka && install_python tests/console/requirements.txt; }
 
 # The Go programs; sets OTTLA_TEST_GO.
 install_go_programs() {
-  command -v go >/dev/null || install_apt golang-go || return
+  need go || return
   export OTTLA_TEST_GO=$CACHE/go-programs
   mkdir -p "$OTTLA_TEST_GO"
   (cd "$ROOT/tests/clients/go" && retry go mod download && go vet ./... && go build -o "$OTTLA_TEST_GO/" ./...)
@@ -106,11 +89,15 @@ install_java_programs() {
 }
 
 # Builds the workspace's programs in OTTLA_PROFILE; sets PROGRAMS to their folder. With the examples Cargo resolves the
-# same features as for the tests, so that a build for either serves both.
+# same features as for the tests, so that a build for either serves both. Later steps find the folder in
+# OTTLA_TEST_PROGRAMS, and so do not wait for Cargo's lock, which a step in the background may hold.
 build_programs() {
   local profile=${OTTLA_PROFILE:-dev}
-  (cd "$ROOT" && cargo build -q --locked --profile "$profile" --workspace --bins --examples) || return
-  PROGRAMS=${CARGO_TARGET_DIR:-$ROOT/target}/${profile/#dev/debug}
+  if [ -z "${OTTLA_TEST_PROGRAMS:-}" ]; then
+    (cd "$ROOT" && cargo build -q --locked --profile "$profile" --workspace --bins --examples) || return
+    export OTTLA_TEST_PROGRAMS=${CARGO_TARGET_DIR:-$ROOT/target}/${profile/#dev/debug}
+  fi
+  PROGRAMS=$OTTLA_TEST_PROGRAMS
 }
 
 # Installs a ready-made program from conda-forge into $CACHE/tools/PACKAGE/bin, if micromamba is there.
@@ -126,19 +113,18 @@ install_deny() {
       cargo install -q --debug --locked --root "$CACHE/tools/cargo-deny" --version "$CARGO_DENY_VERSION" cargo-deny
 }
 
-# promtool, which Debian has in the package of Prometheus; nothing is started.
-install_promtool() { command -v promtool >/dev/null || install_apt prometheus; }
-
 # Sets and exports HELM. The function prefers an installed Helm, then the copy in the test Kubernetes, then a prebuilt
 # package, and otherwise builds Helm from its Go module.
 install_helm() {
   HELM=$(command -v helm || command -v "${KUBE_DIR:-/tmp/kube}/bin/helm" || true)
   if [ -z "$HELM" ]; then
     HELM=$CACHE/tools/kubernetes-helm/bin/helm
-    if [ ! -x "$HELM" ] && ! install_prebuilt kubernetes-helm "$HELM_VERSION"; then
-      command -v go >/dev/null || install_apt golang-go || return
-      GOBIN=${HELM%/*} retry go install "helm.sh/helm/v3/cmd/helm@v$HELM_VERSION" || return
-    fi
+    exclusively helm fetch_helm || return
   fi
   export HELM
+}
+
+fetch_helm() {
+  [ -x "$HELM" ] || install_prebuilt kubernetes-helm "$HELM_VERSION" ||
+    { need go && GOBIN=${HELM%/*} retry go install "helm.sh/helm/v3/cmd/helm@v$HELM_VERSION"; }
 }

@@ -8,8 +8,7 @@ step_prose() { install_python && "$PYTHON" tests/prose.py; }
 step_generate() { install_kafka && python3 broker/protocol/generate.py; }
 
 step_lint() {
-  install_apt shellcheck && install_kafka && install_script_linters && install_python tests/lint/requirements.txt || return
-  command -v gofmt >/dev/null || install_apt golang-go || return
+  install_kafka && install_script_linters && install_python tests/lint/requirements.txt || return
   "$PYTHON" broker/protocol/generate.py --check || return
   "$PYTHON" tests/lint/lint.py && PYTHONDONTWRITEBYTECODE=1 "$PYTHON" -m pytest -q -p no:cacheprovider tests/lint
 }
@@ -52,7 +51,7 @@ step_unit() {
 }
 
 # The simulation with optimization: a fixed range of seeds, new seeds, and every planted bug.
-step_seeds() { cargo test --locked --profile sim -p ottla-sim -- --ignored; }
+step_seeds() { cargo test --locked --profile sim -p ottla-sim --test seeds -- --ignored; }
 
 # Kafka's own tool reads the segments and indexes that the storage layer writes.
 step_segments() {
@@ -67,11 +66,17 @@ step_charts() { tests/kubernetes/check; }
 # The chart and the operator on a real Kubernetes, where there is one.
 step_kubernetes() { tests/kubernetes/run -- ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}; }
 
+# The client tests with the mark `smoke`, for one broker and for three. They need no program beyond a JDK and Maven.
+step_smoke() {
+  install_python && install_kafka && install_java_programs && select_broker || return
+  pytest_in clients -n "${OTTLA_TEST_JOBS:-3}" -m smoke
+}
+
 # Real clients against a real broker process.
-step_clients() { run_clients --ignore-glob='test_cluster*.py'; }
+step_clients() { run_clients --ignore-glob='test_cluster*.py' ${WITHOUT_SMOKE:+-m 'not smoke'}; }
 
 # Three broker processes: failover, restarts, reassignment.
-step_cluster() { run_clients $(cd tests/clients && echo test_cluster*.py); }
+step_cluster() { run_clients $(cd tests/clients && echo test_cluster*.py) ${WITHOUT_SMOKE:+-m 'not smoke'}; }
 
 # The web console, in Chromium and over plain HTTP. Chromium fails its requests when a network interface changes, as
 # when a container starts, so the tests get a network of their own where that is permitted.
@@ -111,7 +116,7 @@ run_chaos() { # arguments of tests/chaos/run
 run_clients() { run_pytest clients -n "${OTTLA_TEST_JOBS:-3}" "$@"; }
 
 run_pytest() { # directory in tests, and arguments of pytest in front of the caller's own
-  install_apt kcat jq && install_python && install_kafka && install_go_programs && install_java_programs || return
+  install_python && install_kafka && install_go_programs && install_java_programs || return
   install_kafka_sources && select_broker && pytest_in "$@"
 }
 
@@ -127,53 +132,4 @@ select_broker() {
 pytest_in() { # directory in tests, and arguments
   (cd "$ROOT/tests/$1" && PYTHONDONTWRITEBYTECODE=1 ${PYTEST_WRAPPER[@]+"${PYTEST_WRAPPER[@]}"} \
     "$PYTHON" -m pytest -p no:cacheprovider --durations=15 "${@:2}" ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"})
-}
-
-# The process group of each step that runs in the background.
-declare -A BACKGROUND=()
-
-# Starts `seeds`, which does not depend on timing, if it is among the steps and does not run yet. Linux shares the CPU
-# between sessions first, so the step gets a session of its own, with the lowest priority.
-start_in_background() { # step...
-  [[ " $* " == *" seeds "* && -z ${BACKGROUND[seeds]:-} ]] || return 0
-  trap 'for group in "${BACKGROUND[@]}"; do kill -- "-$group" 2>/dev/null; done' EXIT
-  setsid nice -n 19 bash -c "{ echo 19 >/proc/self/autogroup; } 2>/dev/null; $(declare -f step_seeds); step_seeds" \
-    >"$LOGS/seeds.log" 2>&1 </dev/null &
-  BACKGROUND[seeds]=$!
-}
-
-# The checks that a step skipped, a line each: "name: reason". Those of pytest are named after the step.
-skipped() { # step, log
-  sed -nE "s/\x1b\[[0-9;]*m//g; s/^SKIPPED (\[[0-9]+\] )/$1: \1/p; s/^SKIPPED ([a-z-]+: )/\1/p" "$2"
-}
-
-may_skip() { # name
-  [ "${CI:-}" = true ] && [[ " ${OTTLA_ALLOW_SKIP:-} " != *" $1 "* ]] || return 0
-  echo "tests/run: $1 was skipped, and OTTLA_ALLOW_SKIP does not name it" >&2
-  return 1
-}
-
-# Adds the test counts in a step's output to the totals, and fails if it ran no test. A step without counts is one test.
-count() { # step, log, status
-  local step=$1 log=$2 status=$3 passed failed
-  case $step in
-    unit | seeds | segments | crate) passed=$(sum "$log" '^test result:.* ([0-9]+) passed.*'); failed=$(sum "$log" '^test result:.* ([0-9]+) failed.*') ;;
-    clients* | cluster | console | chaos | kubernetes* | compatibility | upgrade | registry | flink | upstream | sasl-ssl | image | release)
-      # The duration distinguishes pytest's summary from counts in the output of a failed test.
-      passed=$(sum "$log" '^(.*[ ,])?([0-9]+) passed.* in [0-9.]+s.*' 2)
-      failed=$(($(sum "$log" '^(.*[ ,])?([0-9]+) failed.* in [0-9.]+s.*' 2) + $(sum "$log" '^(.*[ ,])?([0-9]+) errors?(,.*)? in [0-9.]+s.*' 2))) ;;
-    fuzz) passed=$(grep -c '^--- ' "$log"); failed=0; [ "$status" = 0 ] || passed=$((passed > 0 ? passed - 1 : 0)) ;;
-    *) passed=$([ "$status" = 0 ] && echo 1 || echo 0); failed=0 ;;
-  esac
-  if [ "$status:$passed" = 0:0 ] && [ -z "$(skipped "$step" "$log")" ]; then
-    echo "tests/run: $step ran no test" >&2
-    status=1
-  fi
-  if [ "$status" != 0 ] && [ "$failed" = 0 ]; then failed=1; fi
-  PASSED=$((PASSED + passed)) FAILED=$((FAILED + failed))
-  return "$status"
-}
-
-sum() { # log, pattern, group
-  sed -E 's/\x1b\[[0-9;]*m//g' "$1" | sed -nE "s/$2/\\${3:-1}/p" | awk '{ total += $1 } END { print total + 0 }'
 }

@@ -54,10 +54,13 @@ def is_test(path: Path) -> bool:
 def commands(files: dict[str | None, list[Path]], scratch: str) -> Iterator[Command]:
     if python := files.get("python"):
         yield [sys.executable, "-m", "ruff", "check", "--quiet", "--no-cache", "--config", HERE / "ruff.toml", *python]
+        # The cache holds the standard library's types, which take most of the time of one run.
+        mypy: Command = [sys.executable, "-m", "mypy", "--no-error-summary", "--config-file", HERE / "mypy.ini"]
+        mypy += ["--cache-dir", Path(scratch, "mypy")]
         # Scripts in different directories may have the same module name, so each is checked on its own.
         for path in python:
             if not is_test(path):
-                yield [sys.executable, "-m", "mypy", "--no-error-summary", "--config-file", HERE / "mypy.ini", path]
+                yield [*mypy, path]
     if shell := files.get("shell"):
         yield ["shellcheck", "--external-sources", *shell]
     if scripts := files.get("javascript"):

@@ -1,0 +1,39 @@
+# shellcheck shell=bash disable=SC2034
+# Which steps exist, in which order they run, and what they need.
+
+# The test command without arguments. Its prerequisites are those that README.md lists.
+QUICK_STEPS=(unit smoke)
+# These use only the CPU. If they are selected after a step that mostly waits, they run beside it.
+BACKGROUND_STEPS=(lint clippy charts seeds)
+WAITING_STEPS=(compatibility clients cluster console chaos kubernetes)
+OTHER_STEPS=(fmt prose deny segments "${WAITING_STEPS[@]}" "${BACKGROUND_STEPS[@]}")
+LONG_STEPS=(
+  upgrade chaos-all chaos-tls alerts sasl-ssl clients-long registry flink upstream kubernetes-long fuzz simulation
+  image release platforms
+)
+
+is_among() { # word, list...
+  [[ " ${*:2} " = *" $1 "* ]]
+}
+
+# Prints the names that `need` takes.
+prerequisites_of() { # step
+  local rust="cargo cc" clients="cargo cc python jdk mvn"
+  case $1 in
+    fmt | clippy | unit | crate | deny | seeds | fuzz | simulation | platforms) echo "$rust" ;;
+    prose) echo python git ;;
+    smoke | segments | generate) echo "$clients" ;;
+    lint) echo "$clients git go node shellcheck" ;;
+    charts) echo "$rust python prometheus" ;;
+    console*) echo "$clients chromium" ;;
+    chaos | chaos-tls) echo "$clients go" ;;
+    chaos-all | alerts) echo "$clients go prometheus" ;;
+    kubernetes* | image | release) echo "$clients busybox prometheus" ;;
+    *) echo "$clients go jq kcat openssl" ;;
+  esac
+}
+
+# Prints the seconds that the table in CONTRIBUTING.md allows the step; nothing if it has no row.
+budget_of() { # step
+  sed -nE "s/^\| \`$1\` \|.*\| ([0-9]+) \|\$/\1/p" "$ROOT/CONTRIBUTING.md"
+}

@@ -1,0 +1,98 @@
+# shellcheck shell=bash
+# The programs of the system that the tests use. Those on the PATH are used as they are. A missing one is installed
+# only with OTTLA_TEST_INSTALL=1, which --install sets; nothing else needs root.
+
+# The Debian packages that provide each prerequisite. None of them has a service.
+declare -A PACKAGES_OF=(
+  [busybox]=busybox-static
+  [cc]="gcc libc6-dev"
+  [chromium]="chromium-headless-shell fonts-dejavu-core"
+  [git]=git
+  [go]=golang-go
+  [jdk]=default-jdk-headless
+  [jq]=jq
+  [kcat]=kcat
+  [librdkafka]=librdkafka-dev
+  [mvn]=maven
+  [node]="nodejs npm"
+  [openssl]=openssl
+  [python]="python3 python3-venv"
+  [shellcheck]=shellcheck
+)
+
+# What to tell the user, if the name of a prerequisite is not enough.
+declare -A DESCRIPTION_OF=(
+  [cargo]="Rust, installed with rustup"
+  [cc]="a C compiler"
+  [chromium]=Chromium
+  [go]=Go
+  [jdk]="a JDK, version 17 or later"
+  [librdkafka]="the headers of librdkafka"
+  [mvn]=Maven
+  [node]="Node.js with npm"
+  [prometheus]="Prometheus with promtool"
+  [python]="Python 3.10 or later, with its venv module"
+)
+
+UNPACKED_PROMETHEUS=${OTTLA_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/ottla}/tools/prometheus
+[[ :$PATH: = *":$UNPACKED_PROMETHEUS/usr/bin:"* ]] || PATH=$PATH:$UNPACKED_PROMETHEUS/usr/bin
+
+on_path() { # program
+  command -v "$1" >/dev/null
+}
+
+is_present() { # prerequisite
+  case $1 in
+    chromium) on_path chromium-headless-shell || on_path chromium ;;
+    jdk) on_path java && [[ $(javac -version 2>&1) =~ javac\ ([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 17 ] ;;
+    librdkafka) echo '#include <librdkafka/rdkafka.h>' | cc -E - >/dev/null 2>&1 ;;
+    node) on_path node && on_path npm ;;
+    prometheus) on_path prometheus && on_path promtool ;;
+    python) python3 -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 10))' 2>/dev/null ;;
+    *) on_path "$1" ;;
+  esac
+}
+
+missing_among() { # prerequisite...
+  local name
+  for name in $(printf '%s\n' "$@" | sort -u); do is_present "$name" || echo "$name"; done
+}
+
+# Fails with one message that names all missing prerequisites.
+need() { # prerequisite...
+  local missing name
+  mapfile -t missing < <(missing_among "$@")
+  if [ ${#missing[@]} -gt 0 ] && [ -n "${OTTLA_TEST_INSTALL:-}" ] && on_path apt-get; then
+    install_from_debian "${missing[@]}" || return
+    mapfile -t missing < <(missing_among "$@")
+  fi
+  [ ${#missing[@]} -gt 0 ] || return 0
+  echo "These prerequisites are missing from the PATH:" >&2
+  for name in "${missing[@]}"; do
+    echo "  ${DESCRIPTION_OF[$name]:-$name}${PACKAGES_OF[$name]:+ (on Debian: ${PACKAGES_OF[$name]})}" >&2
+  done
+  return 1
+}
+
+install_from_debian() { # prerequisite...
+  local name packages=() provided apt=(env DEBIAN_FRONTEND=noninteractive apt-get -q -o Acquire::Retries=2)
+  [ "$(id -u)" = 0 ] || apt=(sudo "${apt[@]}")
+  for name in "$@"; do
+    read -ra provided <<<"${PACKAGES_OF[$name]:-}"
+    packages+=("${provided[@]}")
+  done
+  echo "    installing $*"
+  "${apt[@]}" update >/dev/null || return
+  [ ${#packages[@]} = 0 ] || "${apt[@]}" install -y --no-install-recommends "${packages[@]}" >/dev/null || return
+  [[ " $* " != *" prometheus "* ]] || unpack_prometheus
+}
+
+# Installing the package would enable a service, so it is only unpacked into the cache.
+unpack_prometheus() (
+  mkdir -p "$UNPACKED_PROMETHEUS" && cd "$UNPACKED_PROMETHEUS" || exit
+  local packages=(prometheus) file
+  # Debian 13 has promtool in a package of its own.
+  ! apt-cache depends prometheus | grep -qw promtool || packages+=(promtool)
+  apt-get -q -o APT::Sandbox::User="$(id -un)" download "${packages[@]}" >/dev/null || exit
+  for file in ./*.deb; do dpkg-deb --extract "$file" . && rm "$file" || exit; done
+)
