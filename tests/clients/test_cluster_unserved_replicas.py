@@ -131,6 +131,7 @@ def test_a_broker_whose_metadata_log_was_moved_by_hand_rejoins_as_it_advises():
         moved.stop()
         shutil.move(moved.data_dirs[0] / "__cluster_metadata-0", moved.data_dirs[1])
         assert moved.launch().wait_exit() == 1 and "ottla recover --rejoin" in moved.output(1)
+        assert f"{moved.data_dirs[1]}/__cluster_metadata-0 belongs to another log directory" in moved.output(1)
         recovery.recover(moved, "--rejoin", "--execute")
         moved.start()
         eventually(lambda: cluster.is_whole("t") and cluster.voters() == {1, 2, 3}, 60)

@@ -30,6 +30,12 @@ pub enum StartError {
     DirectoryOffline(String),
     #[error("metadata log: {0}. {DAMAGE_ADVICE}")]
     Quorum(#[from] ottla_core::quorum::StartError),
+    #[error(
+        "the metadata log {} belongs to another log directory of this broker. If it was moved by hand, move it \
+         back. {DAMAGE_ADVICE}",
+        .0.display()
+    )]
+    MetadataMoved(std::path::PathBuf),
     #[error("the newest snapshot in {0}. {DAMAGE_ADVICE}")]
     Snapshot(String),
     #[error("cannot start: {0}")]

@@ -23,7 +23,7 @@ use crate::rpc::Peers;
 use bytes::Bytes;
 use ottla_core::diagnostics::ClusterEvents;
 use ottla_core::metadata::{Image, ImageDelta, NodeId};
-use ottla_core::quorum::{Quorum, QuorumConfig, Recovered, SNAPSHOT_AFTER_BYTES};
+use ottla_core::quorum::{self, Quorum, QuorumConfig, Recovered, SNAPSHOT_AFTER_BYTES};
 use ottla_core::recovery::{Generation, LogSummary};
 use ottla_storage::MetadataLogError;
 use ottla_storage::{LogDir, LogDirs, MetadataLog};
@@ -110,7 +110,12 @@ async fn load(parts: &NodeDependencies<'_>, me: NodeId, mode: &BootstrapMode) ->
     let stored = ottla_core::recovery::replay(&recovered).image;
     let quorum_config = QuorumConfig { applied_before: log.applied_index(), ..quorum_config(config, me) };
     let tick_ms = quorum_config.tick_ms;
-    let mut quorum = Quorum::start(quorum_config, recovered)?;
+    let mut quorum = Quorum::start(quorum_config, recovered).map_err(|error| match error {
+        quorum::StartError::OtherNode { found, expected } if found.broker() == expected.broker() => {
+            StartError::MetadataMoved(log_dir.path().join(ottla_storage::names::METADATA_DIR))
+        }
+        error => error.into(),
+    })?;
     if let Some(generation) = stored_log::confirm(parts, mode, &mut quorum, &log_dir, &stored).await?
         && stored.offset() > 0
     {

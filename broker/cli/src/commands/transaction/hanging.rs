@@ -36,7 +36,7 @@ pub(crate) struct AbortArgs {
 pub(super) async fn find(args: FindArgs) -> anyhow::Result<()> {
     let admin = Admin::confirmed(args.connect.connect().await?).await?;
     let hanging = hanging_among(&admin, args.scope.producers(&admin).await?).await?;
-    producers::print(&hanging, &args.output, "no hanging transactions")?;
+    producers::print(&hanging, &args.output, "no hanging transactions in the topics that you may describe")?;
     if !hanging.is_empty() && !args.output.is_json() {
         note!("end each with `ottla transaction abort --topic TOPIC --partition N --start-offset OFFSET`");
     }
