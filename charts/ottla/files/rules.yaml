@@ -73,7 +73,10 @@ groups:
           summary: 'Broker {{ $labels.follower }} of cluster {{ $labels.cluster }} lags {{ $value | humanizeDuration }} behind its leaders'
           description: While the broker is in the ISR, producers with acks=all wait for it.
       - alert: OttlaMoveStalled
-        expr: sum by (namespace, cluster, follower) (changes(ottla_move_copied_offsets[5m]) and ottla_move_copied_offsets) == 0
+        # With a low throttle, one large batch can be followed by a long wait.
+        expr: >-
+          sum by (namespace, cluster, follower) (changes(ottla_move_copied_offsets[5m]) and ottla_move_copied_offsets) == 0
+          unless on (namespace, cluster, follower) ottla_move_throttled == 1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -498,7 +501,7 @@ groups:
         expr: >-
           max by (namespace, cluster, operation)
           (ottla_operator_operation_remaining > 0 and changes(ottla_operator_operation_remaining[5m]) == 0)
-          unless on (namespace, cluster) changes(ottla_move_copied_offsets[5m]) > 0
+          unless on (namespace, cluster) (changes(ottla_move_copied_offsets[5m]) > 0 or ottla_move_throttled == 1)
         for: 30m
         labels: {severity: warning}
         annotations:

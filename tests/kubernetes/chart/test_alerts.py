@@ -299,7 +299,8 @@ def test_an_outage_during_a_rolling_restart_raises_its_alert(tmp_path):
 @pytest.mark.parametrize("progress", [
     {operation("Rebalance"): lambda minute: 60 - minute // 20},
     {operation("Spread"): 1, COPIED: counter, series("ottla_move_copied_offsets", broker=2, follower=4): 0},
-], ids=["partitions finish", "one large partition is copied while another waits"])
+    {operation("Drain"): 1, COPIED: 7, series("ottla_move_throttled", broker=1, follower=4): 1},
+], ids=["partitions finish", "one large partition is copied while another waits", "a copy waits for a low throttle"])
 def test_an_operation_that_makes_progress_raises_no_alert(tmp_path, progress):
     evaluate(tmp_path, {**HEALTHY, **progress}, 45, fired=[])
 

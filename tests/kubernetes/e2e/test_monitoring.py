@@ -30,8 +30,8 @@ RARE = re.compile(r"ottla_operator_roll_waiting|ottla_request_errors|failed_prod
 SECURE_ONLY = re.compile(r"ottla_tls_|ottla_operator_users_")
 # A series that appears only after a transaction has hung for minutes. A unit test of the broker checks it.
 LATE_ONLY = re.compile(r"ottla_late_transaction_idle_seconds")
-# A series that exists only while replicas move. The chaos tests check it.
-MOVE_ONLY = re.compile(r"ottla_move_copied_offsets")
+# Series that exist only while replicas move. The chaos tests check them.
+MOVE_ONLY = re.compile(r"ottla_move_(copied_offsets|throttled)")
 # Series that need a second cluster. The test of Mirrors checks them.
 MIRROR_ONLY = re.compile(r"ottla_mirror_|ottla_operator_mirrors_")
 # Alerts that this trouble begins to raise.

@@ -112,6 +112,14 @@ impl TransferBudget {
     pub fn record(&mut self, bytes: u64) {
         self.left_millibytes -= i128::from(bytes) * 1_000;
     }
+
+    /// True while the transfer is not paused, and waits until its rate has paid for the last response.
+    #[must_use]
+    pub fn is_in_debt(&self, now_ms: u64) -> bool {
+        let passed_ms = self.refilled.map_or(0, |(then_ms, _)| now_ms.saturating_sub(then_ms));
+        let earned = i128::from(self.bytes_per_second).saturating_mul(i128::from(passed_ms));
+        self.bytes_per_second > 0 && self.left_millibytes.saturating_add(earned) < 0
+    }
 }
 
 #[cfg(test)]
@@ -143,6 +151,17 @@ mod tests {
     #[test]
     fn an_absent_follower_saves_up_for_one_second() {
         assert_eq!(copied(300, 50_000, 10_000), 100 + 300 + 50_000 + 100);
+    }
+
+    #[test]
+    fn a_debt_ends_with_time_or_with_a_pause() {
+        let mut budget = TransferBudget::default();
+        budget.set_rate(100);
+        assert!(budget.admits(0, 0) && !budget.is_in_debt(0));
+        budget.record(1_000);
+        assert!(budget.is_in_debt(9_999) && !budget.is_in_debt(10_000));
+        budget.set_rate(0);
+        assert!(!budget.is_in_debt(0));
     }
 
     #[test]

@@ -213,6 +213,7 @@ impl Base {
             replicas: self.replicas.clone(),
             dirs: self.dirs.clone(),
             diagnostics,
+            clock: self.clock,
         });
         self.metrics.set_partition_source(health.clone());
         let scraped = health.clone();

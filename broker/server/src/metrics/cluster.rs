@@ -22,6 +22,8 @@ pub struct ClusterSample {
     pub out_of_sync: BTreeSet<BrokerId>,
     /// For each broker to which this leader copies new replicas, the sum of their log end offsets.
     pub copied_offsets: BTreeMap<BrokerId, Offset>,
+    /// Those of these brokers whose copies wait for the throttle of their move plan.
+    pub throttled_followers: BTreeSet<BrokerId>,
     /// The controller answers this broker's heartbeats, and has not fenced it.
     pub has_controller_session: bool,
 }
@@ -74,7 +76,7 @@ pub(crate) fn write(sample: &ClusterSample, out: &mut Exposition) {
     write_tolerance(sample.controller.as_ref().map(|controller| &controller.tolerance), out);
     write_events(sample.events, out);
     write_followers(sample, out);
-    write_moves(&sample.copied_offsets, out);
+    write_moves(sample, out);
     write_dirs(&sample.dirs, out);
 }
 
@@ -173,15 +175,24 @@ fn write_followers(sample: &ClusterSample, out: &mut Exposition) {
     });
 }
 
-fn write_moves(copied_offsets: &BTreeMap<BrokerId, Offset>, out: &mut Exposition) {
+fn write_moves(sample: &ClusterSample, out: &mut Exposition) {
     let name = "ottla_move_copied_offsets";
     out.family(
         name,
         "gauge",
         "Sum of the end offsets of the new replicas that the follower copies from this leader.",
     );
-    for (id, offsets) in copied_offsets {
+    for (id, offsets) in &sample.copied_offsets {
         out.sample(name, &[("follower", &id.to_string())], offsets);
+    }
+    let name = "ottla_move_throttled";
+    out.family(
+        name,
+        "gauge",
+        "1 while a copy from this leader to the follower waits for its plan's throttle.",
+    );
+    for id in sample.copied_offsets.keys() {
+        out.sample(name, &[("follower", &id.to_string())], u8::from(sample.throttled_followers.contains(id)));
     }
 }
 

@@ -8,6 +8,7 @@ use crate::metrics::{
 };
 use crate::observability::diagnostics::Diagnostics;
 use crate::observability::http::Health;
+use crate::process::clock::Clock;
 use crate::replicas::Replicas;
 use crate::replicas::Role;
 use ottla_core::diagnostics::{PartitionHealth, Replication};
@@ -27,6 +28,7 @@ pub struct BrokerHealth {
     pub replicas: Arc<Replicas>,
     pub dirs: Arc<LogDirs>,
     pub diagnostics: Arc<Diagnostics>,
+    pub clock: Clock,
 }
 
 impl Health for BrokerHealth {
@@ -140,6 +142,7 @@ impl BrokerHealth {
             sample.followers = self.diagnostics.followers.lock().current();
             sample.out_of_sync = brokers_out_of_sync(&image);
             sample.copied_offsets = self.copied_offsets(&image);
+            sample.throttled_followers = self.replicas.quotas.moves.throttled_followers(self.clock.now_ms());
             sample.has_controller_session = self.registration.is_active_in(&image);
         }
         sample

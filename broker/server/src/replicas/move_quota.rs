@@ -8,7 +8,7 @@ use ottla_core::metadata::Image;
 use ottla_core::replication::move_throttle::{self, TransferBudget};
 use ottla_types::{BrokerId, TopicIdPartition};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub type SharedBudget = Arc<Mutex<TransferBudget>>;
@@ -29,6 +29,13 @@ impl MoveQuota {
             (key, budget)
         });
         self.0.store(Arc::new(budgets.collect()));
+    }
+
+    /// The followers of which a transfer only waits for its rate.
+    pub fn throttled_followers(&self, now_ms: u64) -> BTreeSet<BrokerId> {
+        let budgets = self.0.load();
+        let in_debt = budgets.iter().filter(|(_, budget)| budget.lock().is_in_debt(now_ms));
+        in_debt.map(|((_, follower), _)| *follower).collect()
     }
 
     /// Adds the limit of the follower's move, if it has one, to `throttle`.
