@@ -126,7 +126,7 @@ def test_a_cluster_that_empty_seeds_have_founded_beside_the_survivor_is_not_heal
         survivor.signal(signal.SIGSTOP)
         start(*(cluster.brokers[number] for number in (1, 2, 3)))
         survivor.signal(signal.SIGCONT)
-        reported(cluster.brokers[1], "the controller of another cluster takes broker 1 for one of its own: it is broker 4")
+        reported(cluster.brokers[1], "controller of another cluster takes broker 1 for one of its own: it is broker 4")
         assert "belongs to another cluster" in survivor.output()
 
 

@@ -147,4 +147,4 @@ def test_a_queue_before_its_first_fetch_is_not_caught_up(page, data, topic):
         page.goto(f"/groups/show?id={topic}")
         shows(page, "The lag leaves out 1 partition from which no worker has fetched yet")
         assert "Caught up" not in page.inner_text("main")
-        assert page.locator("dl.figures dd").all_inner_texts() == ["–"] * 5
+        assert page.locator("dl.figures dd").all_inner_texts() == ["\N{EN DASH}"] * 5

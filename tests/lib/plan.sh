@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034
-# Which steps exist, in which order they run, and what they need.
+# The steps, their order and their prerequisites.
 
 # The test command without arguments. Its prerequisites are those that README.md lists.
 QUICK_STEPS=(unit smoke)

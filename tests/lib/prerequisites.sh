@@ -20,12 +20,13 @@ declare -A PACKAGES_OF=(
   [shellcheck]=shellcheck
 )
 
-# What to tell the user, if the name of a prerequisite is not enough.
+# The words for the user, where the name of a prerequisite is not enough.
 declare -A DESCRIPTION_OF=(
+  [busybox]="a static BusyBox"
   [cargo]="Rust, installed with rustup"
   [cc]="a C compiler"
   [chromium]=Chromium
-  [go]=Go
+  [go]="Go 1.26"
   [jdk]="a JDK, version 17 or later"
   [librdkafka]="the headers of librdkafka"
   [mvn]=Maven
@@ -43,6 +44,7 @@ on_path() { # program
 
 is_present() { # prerequisite
   case $1 in
+    busybox) on_path busybox && ! ldd "$(command -v busybox)" >/dev/null 2>&1 ;;
     chromium) on_path chromium-headless-shell || on_path chromium ;;
     jdk) on_path java && [[ $(javac -version 2>&1) =~ javac\ ([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 17 ] ;;
     librdkafka) echo '#include <librdkafka/rdkafka.h>' | cc -E - >/dev/null 2>&1 ;;

@@ -9,6 +9,11 @@ timed_step() { # step
   { time "step_$1" 2>&1; } 2>"$LOGS/$1.time"
 }
 
+stop_background() {
+  local group
+  for group in "${BACKGROUND[@]}"; do kill -- "-$group" 2>/dev/null; done
+}
+
 # Starts those of the steps that are BACKGROUND_STEPS, unless they have been started.
 start_in_background() { # step...
   local step
@@ -16,7 +21,7 @@ start_in_background() { # step...
     if is_among "$step" "${BACKGROUND_STEPS[@]}" && [ ! -e "$LOGS/$step.log" ]; then
       # The programs are built first, because a step in the background can keep Cargo's lock for minutes.
       build_programs || return
-      trap 'for group in "${BACKGROUND[@]}"; do kill -- "-$group" 2>/dev/null; done' EXIT
+      trap stop_background EXIT
       # Linux shares the CPU between sessions first, so the step gets a session of its own, with the lowest priority.
       # shellcheck disable=SC2016
       env ROOT="$ROOT" CACHE="$CACHE" LOGS="$LOGS" setsid nice -n 19 bash -uo pipefail -c '

@@ -70,7 +70,7 @@ pub struct BrokerReport {
     pub hidden: HiddenFindings,
 }
 
-/// What a broker has found in the groups and topics whose names it may not tell the client.
+/// The findings of a broker in the groups and topics whose names it may not tell the client.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HiddenFindings {

@@ -1,4 +1,4 @@
-//! What an empty broker knows in the election of [`super::discovery`]: its vote, its candidacy, and the members of
+//! The state of an empty broker in the election of [`super::discovery`]: its vote, its candidacy, and the members of
 //! an existing cluster that have called it.
 
 use super::founding_vote::{Vote, VoteFile};

@@ -1,4 +1,4 @@
-//! What a broker tells the health check about itself. A problem that the client may not see is counted, not named.
+//! A broker's answers to the health check. A problem that the client may not see is counted, not named.
 
 use super::availability;
 use crate::api::Context;
