@@ -60,7 +60,7 @@ impl Admin {
     pub async fn broker_report(&self, broker: i32) -> Result<BrokerReport, ClientError> {
         let what = format!("the report of broker {broker}");
         match self.ask_broker(broker, &what, AdminRequest::DescribeBroker {}).await? {
-            AdminResponse::Broker(report) => Ok(report),
+            AdminResponse::Broker(report) => Ok(*report),
             other => Err(unexpected(&what, &other)),
         }
     }
@@ -71,7 +71,7 @@ impl Admin {
         let timeout = self.client().options().request_timeout;
         let connection = self.registered_broker(broker).await?;
         match exchange(&connection, &what, &AdminRequest::DescribeBroker {}, timeout).await? {
-            AdminResponse::Broker(report) => Ok(report),
+            AdminResponse::Broker(report) => Ok(*report),
             other => Err(unexpected(&what, &other)),
         }
     }

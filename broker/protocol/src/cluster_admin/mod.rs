@@ -117,7 +117,7 @@ pub enum AdminResponse {
         topics: BTreeMap<String, TopicRules>,
     },
     Metadata(MetadataState),
-    Broker(BrokerReport),
+    Broker(Box<BrokerReport>),
     Activity(activity::Activity),
     Permit(PermitDecision),
     /// The contents of a backup file. This body is not JSON, but a zero byte followed by the contents.

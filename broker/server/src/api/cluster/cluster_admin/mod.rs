@@ -115,7 +115,7 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
             return AdminResponse::Metadata(report::check_metadata(context).await);
         }
         AdminRequest::DescribeBroker {} => {
-            return AdminResponse::Broker(report::describe_broker(context).await);
+            return AdminResponse::Broker(Box::new(report::describe_broker(context).await));
         }
         AdminRequest::DescribeActivity(query) => {
             return AdminResponse::Activity(activity::describe(context, query).await);
