@@ -3,10 +3,11 @@
 
 # The test command without arguments. Its prerequisites are those that README.md lists.
 QUICK_STEPS=(unit smoke)
-# These use only the CPU. If they are selected after a step that mostly waits, they run beside it.
-BACKGROUND_STEPS=(lint clippy charts seeds)
+# If these are selected after a step that often waits, they run beside it. The waits leave room for no more than the
+# simulation: whatever still runs beside the Kubernetes tests slows them down.
+BACKGROUND_STEPS=(seeds)
 WAITING_STEPS=(compatibility clients cluster console chaos kubernetes)
-OTHER_STEPS=(fmt prose deny segments "${WAITING_STEPS[@]}" "${BACKGROUND_STEPS[@]}")
+OTHER_STEPS=(fmt prose lint deny clippy segments charts "${WAITING_STEPS[@]}" "${BACKGROUND_STEPS[@]}")
 LONG_STEPS=(
   upgrade chaos-all chaos-tls alerts sasl-ssl clients-long registry flink upstream kubernetes-long fuzz simulation
   image release platforms
