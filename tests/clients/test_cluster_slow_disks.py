@@ -116,6 +116,37 @@ def test_a_hung_directory_delays_only_its_own_partitions_and_loses_their_leaders
         assert metric(first, f'ottla_log_dir_wait_seconds_total{{dir="{mount}') >= 6
 
 
+def test_the_idle_replicas_of_a_hung_directory_leave_their_isrs_until_it_recovers(tmp_path):
+    mount = block_disk(128)
+    make = first_on(tmp_path / "data", mount / "data")
+    with Cluster(3, {"replica.lag.time.max.ms": 600_000}, make) as cluster:
+        second = cluster.brokers[2]
+        create_on(cluster, "t", *[[2, 1, 3]] * 4, *[[1, 2, 3]] * 2)
+        hung = [index for index in range(6) if (mount / "data" / f"t-{index}").exists()]
+        busy, idle, led = hung
+        assert idle < 4 <= led
+        for index in range(6):
+            assert write(second if index < 4 else cluster.brokers[1], "t", index) == "NONE"
+
+        def without_first():
+            partitions = cluster.partitions("t", 2)
+            return {at: partitions[at]["LeaderEpoch"] for at in range(6) if 1 not in partitions[at]["IsrNodes"]}
+
+        def stall_seconds():
+            return metric(cluster.brokers[1], f'ottla_log_dir_stall_seconds{{dir="{mount}')
+
+        with frozen(mount):
+            assert write(second, "t", busy, acks=1) == "NONE"
+            eventually(lambda: list(without_first()) == hung, 30)
+            epochs = without_first()
+            # A replica that rejoined would be removed by the next heartbeat, in another epoch.
+            removed_at = stall_seconds()
+            eventually(lambda: stall_seconds() > removed_at + 3, pause=0.5)
+            assert without_first() == epochs
+            assert [write(second, "t", index) for index in hung] == ["NONE"] * 3
+        eventually(lambda: cluster.is_whole("t"), 30)
+
+
 def test_a_broker_whose_only_directory_hangs_is_fenced_until_it_recovers():
     mount = block_disk(128)
     make = first_on(mount / "data")

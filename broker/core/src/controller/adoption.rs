@@ -102,7 +102,7 @@ impl Controller {
         let Some(partition) = adopter.draft.image.partition(key).cloned() else { return Ok(()) };
         if log.is_repaired && partition.isr.iter().any(|id| *id != adopter.broker) {
             let policy = self.config.topic_policy(&adopter.draft.image, name);
-            let mut update = sweep::update(&adopter.draft.image, &partition, key, policy);
+            let mut update = sweep::update(&adopter.draft, &partition, key, policy);
             update.lost = Some(adopter.broker);
             let change = update.build();
             sweep::apply(&mut adopter.draft, key, change);

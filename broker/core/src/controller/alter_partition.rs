@@ -97,7 +97,7 @@ impl Controller {
             return Err(code);
         }
         let policy = self.config.topic_policy(&draft.image, &topic.name);
-        let mut update = sweep::update(&draft.image, partition, key, policy);
+        let mut update = sweep::update(draft, partition, key, policy);
         update.isr = change.isr.iter().map(|(member, _)| *member).collect();
         update.recovering = change.recovering;
         update.is_confirmed = true;

@@ -79,7 +79,7 @@ impl Controller {
             return Err(ErrorCode::KafkaStorageError);
         }
         let policy = self.config.topic_policy(&draft.image, &topic.name);
-        let mut update = sweep::update(&draft.image, partition, key, policy);
+        let mut update = sweep::update(draft, partition, key, policy);
         update.assigned = vec![(broker.id, directory)];
         if is_moved_in {
             // The move may have been incomplete, so the log is compared with the others before it leads.
@@ -102,7 +102,7 @@ impl Controller {
         };
         let policy = self.config.topic_policy(&draft.image, &topic.name);
         let lose = |lost: Option<BrokerId>| {
-            let mut update = sweep::update(&draft.image, partition, key, policy);
+            let mut update = sweep::update(draft, partition, key, policy);
             update.assigned = vec![(broker, LOST_DIRECTORY)];
             update.lost = lost;
             update.build()

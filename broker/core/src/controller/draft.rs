@@ -1,5 +1,6 @@
 //! Accumulates the records of one request.
 
+use super::full_disks::FullDisks;
 use crate::metadata::record::{PartitionChange, PartitionChanges, topic_id_bytes};
 use crate::metadata::{Image, MetadataRecord, record::Kind};
 use ottla_types::TopicIdPartition;
@@ -11,11 +12,12 @@ use ottla_types::TopicIdPartition;
 pub(super) struct Draft {
     pub image: Image,
     pub records: Vec<MetadataRecord>,
+    pub full_disks: FullDisks,
 }
 
 impl Draft {
-    pub const fn new(image: Image) -> Self {
-        Self { image, records: Vec::new() }
+    pub const fn new(image: Image, full_disks: FullDisks) -> Self {
+        Self { image, records: Vec::new(), full_disks }
     }
 
     pub fn push(&mut self, record: impl Into<MetadataRecord>) {

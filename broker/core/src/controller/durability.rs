@@ -39,7 +39,7 @@ impl Controller {
             let key = TopicIdPartition { topic_id: topic.id, partition: index };
             // This clears the ELR where a lower minimum lets the high watermark advance, and holds unclean
             // elections.
-            let mut update = sweep::update(&draft.image, partition, key, new);
+            let mut update = sweep::update(draft, partition, key, new);
             update.is_confirmed = true;
             let mut change = update.build();
             let is_replicating = partition.replicas.len() > 1 && !partition.leader.is_none();

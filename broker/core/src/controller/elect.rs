@@ -69,7 +69,7 @@ impl Controller {
             return Err(ErrorCode::ElectionNotNeeded.into());
         }
         let policy = self.config.topic_policy(&draft.image, &topic.name);
-        let mut update = sweep::update(&draft.image, partition, key, policy);
+        let mut update = sweep::update(draft, partition, key, policy);
         (update.election, update.accept_total_loss) = match kind {
             ElectionType::Preferred => (Election::Preferred, false),
             ElectionType::Unclean => (Election::Unclean, true),
@@ -122,7 +122,7 @@ impl Controller {
         for key in found {
             let Some(partition) = draft.image.partition(key) else { continue };
             let policy = policies.get(&self.config, &draft.image, key.topic_id);
-            let mut update = sweep::update(&draft.image, partition, key, policy);
+            let mut update = sweep::update(draft, partition, key, policy);
             update.election = Election::Preferred;
             let change = update.build();
             sweep::apply(draft, key, change);

@@ -23,6 +23,9 @@ pub struct BrokerHeartbeat {
     /// Directories without free space, whose partitions should get other leaders.
     #[serde(default)]
     pub full_directories: Vec<DirectoryId>,
+    /// Those of `full_directories` in which a write has been waiting for a whole session.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hung_directories: Vec<DirectoryId>,
     /// `None` leaves the cordon unchanged.
     pub cordoned: Option<bool>,
     /// An empty string keeps the last reported version.
@@ -70,6 +73,7 @@ impl Controller {
             }
             session.offline_directories.clone_from(&request.offline_directories);
             session.full_directories.clone_from(&request.full_directories);
+            session.hung_directories.clone_from(&request.hung_directories);
             session.static_min_insync_replicas = request.static_min_insync_replicas;
             session.leaderless_logs = request.leaderless_logs.iter().cloned().collect();
         }
@@ -88,6 +92,7 @@ impl Controller {
         let next = self.await_voters(now_ms, &draft, &broker, next);
         self.transition(&mut draft, &broker, next);
         self.move_leaders_off_full_disks(&mut draft, id);
+        self.drop_hung_followers(&mut draft, id);
         self.recover_partitions(now_ms, &mut draft);
         self.replicate_internal_topics(&mut draft);
         self.adjust_internal_min_isr(&mut draft);

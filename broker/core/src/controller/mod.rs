@@ -293,7 +293,7 @@ impl Controller {
     }
 
     fn draft(&self) -> Draft {
-        Draft::new(self.image.clone())
+        Draft::new(self.image.clone(), self.full_disks())
     }
 
     /// Adopts the draft's image and returns its records.

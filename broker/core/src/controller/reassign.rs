@@ -58,7 +58,7 @@ impl Controller {
         let partition = topic.partition(name.partition);
         let partition = partition.ok_or_else(|| unknown(format!("Unable to find partition {name}.")))?;
         let policy = self.config.topic_policy(&draft.image, &topic.name);
-        let mut update = sweep::update(&draft.image, partition, key, policy);
+        let mut update = sweep::update(draft, partition, key, policy);
         match target {
             None => {
                 if !partition.is_reassigning() {

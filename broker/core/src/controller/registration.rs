@@ -264,7 +264,7 @@ fn lose_unplaced_replicas(draft: &mut Draft, controller: &Controller, before: &B
         let Some(partition) = draft.image.partition(key) else { continue };
         if partition.directory(before.id).is_zero() {
             let policy = policies.get(&controller.config, &draft.image, key.topic_id);
-            let mut update = sweep::update(&draft.image, partition, key, policy);
+            let mut update = sweep::update(draft, partition, key, policy);
             update.lost = Some(before.id);
             let change = update.build();
             sweep::apply(draft, key, change);

@@ -24,6 +24,7 @@ pub(super) struct Session {
     pub stopping_since_ms: Option<u64>,
     pub software_version: String,
     pub full_directories: Vec<DirectoryId>,
+    pub hung_directories: Vec<DirectoryId>,
     /// False until this controller has had a heartbeat: the process may have died before the controller
     /// began.
     pub has_heartbeat: bool,
@@ -64,6 +65,7 @@ impl Sessions {
             stopping_since_ms: None,
             software_version: String::new(),
             full_directories: Vec::new(),
+            hung_directories: Vec::new(),
             has_heartbeat: false,
             static_min_insync_replicas: None,
             leaderless_logs: BTreeMap::new(),

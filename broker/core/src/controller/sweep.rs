@@ -86,7 +86,7 @@ pub(super) fn remove_from_isrs(
             continue;
         }
         let policy = policies.get(config, &draft.image, key.topic_id);
-        let mut update = update(&draft.image, partition, key, policy);
+        let mut update = update(draft, partition, key, policy);
         match cause {
             RemovalCause::Unavailable => {}
             RemovalCause::ControlledShutdown => update.is_confirmed = true,
@@ -105,20 +105,23 @@ pub(super) fn elect_leaderless(draft: &mut Draft, config: &ControllerConfig, bro
         let Some(partition) = draft.image.partition(key) else { continue };
         if partition.replicas.contains(&broker) {
             let policy = policies.get(config, &draft.image, key.topic_id);
-            let change = update(&draft.image, partition, key, policy).build();
+            let change = update(draft, partition, key, policy).build();
             apply(draft, key, change);
         }
     }
 }
 
-/// Starts an update with the election type that the topic's settings allow.
+/// Starts an update with the election type that the topic's settings allow. A follower on a full disk is elected
+/// only if no other replica can lead.
 pub(super) fn update<'a>(
-    image: &'a Image,
+    draft: &'a Draft,
     partition: &'a PartitionImage,
     key: TopicIdPartition,
     policy: TopicPolicy,
 ) -> PartitionUpdate<'a> {
-    let mut update = PartitionUpdate::new(image, partition, key.partition, policy.min_insync_replicas);
+    let mut update = PartitionUpdate::new(&draft.image, partition, key.partition, policy.min_insync_replicas);
+    let followers = partition.replicas.iter().copied().filter(|replica| *replica != partition.leader);
+    update.deprioritized = followers.filter(|follower| draft.full_disks.hold(*follower, partition)).collect();
     if policy.unclean_election {
         update.election = Election::Unclean;
     }

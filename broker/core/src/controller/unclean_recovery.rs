@@ -109,7 +109,7 @@ impl Controller {
                 self.recoverable_since_ms.insert(key, since_ms);
                 continue;
             }
-            let mut update = sweep::update(&draft.image, partition, key, policy);
+            let mut update = sweep::update(draft, partition, key, policy);
             update.longest_log = longest_log(partition, &reports);
             // Without a comparison, followers must keep what they truncate.
             update.recovering |= reports.len() < wanted;

@@ -357,7 +357,8 @@ impl Lifecycle {
             want_fence: is_hung,
             want_shutdown: self.is_leaving.load(Ordering::Acquire),
             offline_directories: self.dirs.offline_dirs().into_iter().map(|(id, ..)| id).collect(),
-            full_directories: [self.dirs.full_dirs(), hung, self.starved_directories()].concat(),
+            full_directories: [self.dirs.full_dirs(), hung.clone(), self.starved_directories()].concat(),
+            hung_directories: hung,
             cordoned: None,
             static_min_insync_replicas: self.config.static_min_insync_replicas,
             leaderless_logs: ReplicaLogInfo::wanted_from(&image, self.config.node_id)

@@ -83,7 +83,8 @@ impl Controller {
             let mut warn = |error: ApiError| {
                 warnings.push(format!("topic {}: {}", topic.name, error.message.unwrap_or_default()))
             };
-            let (mut topic, mut own) = (topic.clone(), Draft::new(draft.image.clone()));
+            let mut topic = topic.clone();
+            let mut own = Draft::new(draft.image.clone(), self.full_disks());
             let check =
                 |key: &str, value: &str| share_configs::check(&self.image, &self.config.file, key, value);
             topic.settings.retain(|key, value| check(key, value).map_err(&mut warn).is_ok());

@@ -85,7 +85,7 @@ impl Controller {
         };
         if partition.adding == [partition.leader] {
             let change =
-                sweep::update(image, partition, key, self.config.topic_policy(image, &topic.name)).build();
+                sweep::update(draft, partition, key, self.config.topic_policy(image, &topic.name)).build();
             sweep::apply(draft, key, change);
         }
     }
@@ -98,7 +98,7 @@ impl Controller {
         let preferred = partition.preferred_leader();
         if partition.isr.contains(&preferred) && !self.is_disk_full(preferred, partition) {
             let mut update =
-                sweep::update(image, partition, key, self.config.topic_policy(image, &topic.name));
+                sweep::update(draft, partition, key, self.config.topic_policy(image, &topic.name));
             update.election = Election::Preferred;
             let change = update.build();
             sweep::apply(draft, key, change);
@@ -111,7 +111,7 @@ impl Controller {
         let image = &draft.image;
         let (Some(name), Some(partition)) = (name_of(image, key), image.partition(key)) else { return };
         let policy = self.config.topic_policy(image, &name.topic);
-        let mut update = sweep::update(image, partition, key, policy);
+        let mut update = sweep::update(draft, partition, key, policy);
         if partition.is_reassigning()
             && reassign::cancel(&mut update, partition, &name, policy.min_insync_replicas, false).is_ok()
         {

@@ -106,6 +106,7 @@ fn heartbeat(controller: &Controller, id: i32) -> BrokerHeartbeat {
         want_shutdown: false,
         offline_directories: Vec::new(),
         full_directories: Vec::new(),
+        hung_directories: Vec::new(),
         cordoned: None,
         software_version: "1.2.3".into(),
         static_min_insync_replicas: None,

@@ -49,7 +49,7 @@ pub struct ReplicaApplier {
     retries: BTreeSet<TopicIdPartition>,
     /// Newly assigned replicas whose logs have not been created yet.
     to_create: BTreeSet<TopicIdPartition>,
-    /// Replicas that missed a change because a write to a hung directory held their lock.
+    /// Replicas in a hung directory that missed a change because a write held their lock, or that wait to follow.
     outdated: BTreeSet<TopicIdPartition>,
 }
 
@@ -313,6 +313,11 @@ impl ReplicaApplier {
         state.role = Role::Follower { leader, leader_epoch, high_watermark };
         state.replicated = Replicated { partition_epoch: partition.partition_epoch.0, offset: 0 };
         state.fail_waiters(replica.id, ErrorCode::NotLeaderOrFollower);
+        if !state.is_in_sync && replica.is_hung() {
+            // In an idle partition a fetch needs no write, and would bring this replica back into the ISR.
+            self.outdated.insert(replica.id);
+            return self.fetchers.unfollow(&replica.id);
+        }
         let log = match state.log() {
             // A fetch at the end of a log on a failed disk would bring this replica back into the ISR.
             Ok(log) if !leader.is_none() && leader != self.me && log.offline_reason().is_none() => {

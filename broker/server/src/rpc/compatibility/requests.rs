@@ -59,6 +59,7 @@ fn heartbeats() -> Requests {
         want_shutdown: true,
         offline_directories: vec![DIRECTORY],
         full_directories: vec![OTHER_DIRECTORY],
+        hung_directories: Vec::new(),
         cordoned: Some(true),
         software_version: "0.1.0".into(),
         static_min_insync_replicas: None,
