@@ -18,6 +18,12 @@ pub struct DiskError {
     pub source: io::Error,
 }
 
+/// True for `EMFILE` and `ENFILE`.
+#[must_use]
+pub fn is_out_of_descriptors(error: &std::io::Error) -> bool {
+    matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE))
+}
+
 impl DiskError {
     pub(crate) fn new(action: &'static str, path: impl Into<PathBuf>, source: io::Error) -> Self {
         Self { action, path: path.into(), source }
@@ -29,10 +35,10 @@ impl DiskError {
         is_full(&self.source)
     }
 
-    /// True for `EMFILE` and `ENFILE`. The failed call changed nothing on disk.
+    /// If this is true, the failed call changed nothing on disk.
     #[must_use]
     pub fn is_out_of_descriptors(&self) -> bool {
-        matches!(self.source.raw_os_error(), Some(libc::EMFILE | libc::ENFILE))
+        is_out_of_descriptors(&self.source)
     }
 
     /// True if a retry may succeed because only space or file descriptors ran out.

@@ -33,7 +33,7 @@ pub use dirs::{
 };
 pub use disk::{DirEntry, Disk, DiskFile, DiskLock, FsDisk, Mounts, read_full_at, write_all_at};
 pub use epoch_cache::LeaderEpochCache;
-pub use error::{AppendError, DiskError, LogError, OpenError, ReadError};
+pub use error::{AppendError, DiskError, LogError, OpenError, ReadError, is_out_of_descriptors};
 pub use log::{
     AbortedTransaction, AppendInfo, AppendOrigin, FirstUnread, FlushPlan, Log, LogSlice, Recovery,
     RecoveryReport, SetAsidePlan, Suspicion, TimestampOffset, Verified, VerifyPlan, sync_log_start,

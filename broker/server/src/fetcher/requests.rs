@@ -41,8 +41,7 @@ pub async fn connect(
     };
     let attempt = context.peers.open(leader, &options).await;
     outage.record(leader, &address, &attempt);
-    let errno = attempt.as_ref().err().and_then(std::io::Error::raw_os_error);
-    if matches!(errno, Some(libc::EMFILE | libc::ENFILE)) {
+    if attempt.as_ref().is_err_and(ottla_storage::is_out_of_descriptors) {
         report_starved_followers(context, leader);
     }
     attempt.map_err(|error| error.to_string())
