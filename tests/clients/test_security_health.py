@@ -1,10 +1,12 @@
 """A user with few permissions is not told that all is well when only the problem is hidden."""
 
 import json
+import shutil
 import time
+import uuid
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 
 from harness import acls, batches, brokers, sasl
 from harness.acls import DESCRIBE, GROUP, TOPIC, Acl
@@ -98,3 +100,31 @@ def test_a_hidden_topic_makes_the_lag_of_its_group_unknown_or_a_lower_bound(wire
     commit(admin, "readers", "known", 3)
     _, text = alice("group", "describe", "readers")
     assert "at least 2" in text and "topics that this user may not describe" in text and "secret" not in text, text
+
+
+def test_a_hidden_topic_makes_the_lag_of_its_queue_unknown_or_a_lower_bound(wire, admin, alice):
+    admin("config", "set", "group/workers", "share.auto.offset.reset=earliest")
+    admin("consume", "secret", "--queue", "workers", "-n", "1")
+    admin("consume", "known", "--queue", "workers", "-n", "5")
+    acls.replace(wire, [Acl(DESCRIBE, GROUP, "workers"), Acl(DESCRIBE, TOPIC, "known")])
+    described = json.loads(alice("group", "describe", "workers", "-o", "json")[1])
+    assert [row["lag"] for row in described["partitions"]] == [0]
+    assert (described["lag"], described["in_flight"]) == (None, None)
+    admin("produce", "known", "another")
+    _, text = alice("group", "describe", "workers")
+    assert "at least 1" in text and "topics that this user may not describe" in text and "secret" not in text, text
+
+
+def test_the_unknown_lag_of_a_hidden_group_is_a_notice_under_a_limit(broker, wire, alice):
+    consumer = Consumer({"bootstrap.servers": broker.bootstrap, "group.id": "secret-readers"})
+    consumer.commit(offsets=[TopicPartition("secret", 0, 1_000)], asynchronous=False)
+    consumer.close()
+    acls.replace(wire, [Acl(DESCRIBE)])
+    wait_for_health(alice, "note: the lag of a group is unknown", 0, "--max-lag", "60")
+
+
+def test_the_stray_log_of_a_hidden_topic_is_a_notice(broker, wire, alice):
+    log = broker.partition_dir("secret")
+    shutil.copytree(log, log.with_name(f"{log.name}.{uuid.uuid4().hex}-stray"))
+    acls.replace(wire, [Acl(DESCRIBE)])
+    wait_for_health(alice, "has stray logs: a hidden partition", 0)

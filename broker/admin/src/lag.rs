@@ -1,4 +1,4 @@
-//! Reads the lag of one consumer group, as [`PartitionLag`] defines it.
+//! Reads the lag of one consumer group or share group, as [`PartitionLag`] defines it.
 
 use ottla_client::activity::{GroupProgress, Query};
 use ottla_client::{Admin, ApiError, ClientError, GroupDescription, Isolation, OffsetSpec, ShareOffset};
@@ -36,18 +36,37 @@ impl GroupLag {
         let is_read =
             |row: &&PartitionProgress| !row.is_left && row.end != Err(ErrorCode::UnknownTopicOrPartition);
         let visible = self.partitions.iter().filter(is_read).map(|row| row.lag);
-        // They count like one partition whose offset is not known.
-        let hidden = self.has_hidden_topics.then_some(PartitionLag::Uncommitted);
-        TotalLag::of(visible.chain(hidden))
+        total_of(visible, self.has_hidden_topics)
     }
 }
 
-/// The lag of a share group, from what [`Admin::share_group_offsets`] has found for its partitions.
-pub fn total_of_queue<'a>(offsets: impl IntoIterator<Item = &'a Result<ShareOffset, ApiError>>) -> TotalLag {
-    TotalLag::of(offsets.into_iter().map(|found| match found {
-        Ok(offset) => PartitionLag::of_queue(offset.lag),
-        Err(_) => PartitionLag::Unanswered,
-    }))
+/// The partitions of a share group, as far as the user may describe their topics.
+#[derive(Debug)]
+pub struct QueueLag {
+    pub offsets: BTreeMap<TopicPartition, Result<ShareOffset, ApiError>>,
+    pub has_hidden_topics: bool,
+}
+
+impl QueueLag {
+    /// Hidden topics make the total a lower bound.
+    #[must_use]
+    pub fn total(&self) -> TotalLag {
+        let visible = self.offsets.values().map(|found| match found {
+            Ok(offset) => PartitionLag::of_queue(offset.lag),
+            Err(_) => PartitionLag::Unanswered,
+        });
+        total_of(visible, self.has_hidden_topics)
+    }
+}
+
+/// The hidden topics count like one partition whose offset is not known.
+fn total_of(visible: impl Iterator<Item = PartitionLag>, has_hidden_topics: bool) -> TotalLag {
+    TotalLag::of(visible.chain(has_hidden_topics.then_some(PartitionLag::Uncommitted)))
+}
+
+pub async fn of_queue(admin: &Admin, group: &GroupDescription) -> Result<QueueLag, ClientError> {
+    let offsets = admin.share_group_offsets(&group.id).await?;
+    Ok(QueueLag { offsets, has_hidden_topics: progress(admin, group).await.has_hidden_topics })
 }
 
 /// Lists the group's partitions. Assignments count only in the topics that are `visible`.

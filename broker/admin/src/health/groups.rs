@@ -8,9 +8,38 @@ use std::collections::BTreeMap;
 
 const DEFAULT_MAX_LAG_SECONDS: u32 = 600;
 
+/// Judges the lag of a group, by the seconds that the caller allows, if it has set a limit.
+#[derive(Clone, Copy)]
+pub(super) struct LagLimit(pub Option<u32>);
+
+#[derive(PartialEq, Eq)]
+pub(super) enum LagVerdict {
+    Tolerated,
+    Notice,
+    Problem,
+}
+
+impl LagLimit {
+    /// A stopped consumer is only a notice, unless the caller has set a limit.
+    pub fn judge(self, lag_ms: Option<i64>, has_members: bool) -> LagVerdict {
+        let limit_seconds = i64::from(self.0.unwrap_or(DEFAULT_MAX_LAG_SECONDS));
+        if lag_ms.is_none_or(|lag_ms| lag_ms / 1000 <= limit_seconds) {
+            LagVerdict::Tolerated
+        } else if has_members || self.is_explicit() {
+            LagVerdict::Problem
+        } else {
+            LagVerdict::Notice
+        }
+    }
+
+    /// A caller that has set a limit must also learn where it could not be checked.
+    pub const fn is_explicit(self) -> bool {
+        self.0.is_some()
+    }
+}
+
 impl Findings {
-    /// A stopped consumer is only a notice, unless the caller has set `max_lag_seconds`.
-    pub(super) fn add_groups(&mut self, reports: &BTreeMap<i32, BrokerReport>, max_lag_seconds: Option<u32>) {
+    pub(super) fn add_groups(&mut self, reports: &BTreeMap<i32, BrokerReport>, limit: LagLimit) {
         for report in reports.values() {
             self.problems
                 .extend(report.awaited_members.chunk_by(|a, b| a.group == b.group).map(stuck_rebalance));
@@ -20,27 +49,21 @@ impl Findings {
                 self.problems.push(failing_dead_letters(*broker, group, cause));
             }
         }
-        let limit_seconds = lag_limit_seconds(max_lag_seconds);
-        let groups = reports.values().flat_map(|report| &report.groups);
         let mut stopped = Vec::new();
-        for group in groups.filter(|group| seconds_behind(group) > limit_seconds) {
-            self.lagging_groups.push(group.group.clone());
-            if group.members > 0 || max_lag_seconds.is_some() {
-                self.problems.push(lagging(group));
-            } else {
-                stopped.push(group);
+        for group in reports.values().flat_map(|report| &report.groups) {
+            match limit.judge(group.lag_ms, group.members > 0) {
+                LagVerdict::Tolerated => continue,
+                LagVerdict::Notice => stopped.push(group),
+                LagVerdict::Problem => self.problems.push(lagging(group)),
             }
+            self.lagging_groups.push(group.group.clone());
         }
         self.notices.extend(stopped_consumers(&stopped));
         self.notices.extend(reports.iter().filter_map(|(id, report)| left_out(*id, report)));
-        if max_lag_seconds.is_some() {
+        if limit.is_explicit() {
             self.notices.extend(unknown_lag(reports));
         }
     }
-}
-
-pub(super) fn lag_limit_seconds(max_lag_seconds: Option<u32>) -> i64 {
-    i64::from(max_lag_seconds.unwrap_or(DEFAULT_MAX_LAG_SECONDS))
 }
 
 /// A lower bound, which is 0 if the age is unknown.

@@ -1,6 +1,6 @@
 //! Reports, without their names, the problems of the groups and topics that the user may not describe.
 
-use super::groups::lag_limit_seconds;
+use super::groups::{LagLimit, LagVerdict};
 use super::{Findings, problem};
 use ottla_client::{BrokerReport, HiddenFindings};
 use std::collections::BTreeMap;
@@ -9,13 +9,15 @@ const DETAIL: &str = "this user may not describe it";
 const NEXT: &str = "repeat the check as a user who may describe all groups and topics";
 
 impl Findings {
-    pub(super) fn add_hidden(&mut self, reports: &BTreeMap<i32, BrokerReport>, max_lag_seconds: Option<u32>) {
+    pub(super) fn add_hidden(&mut self, reports: &BTreeMap<i32, BrokerReport>, limit: LagLimit) {
         let any =
             |test: &dyn Fn(&HiddenFindings) -> bool| reports.values().any(|report| test(&report.hidden));
-        let limit_seconds = lag_limit_seconds(max_lag_seconds);
-        let is_lagging = |lag_ms: Option<i64>| lag_ms.is_some_and(|lag_ms| lag_ms / 1000 > limit_seconds);
-        let is_running_behind = any(&|hidden| is_lagging(hidden.running_lag_ms));
-        let is_stopped_behind = any(&|hidden| is_lagging(hidden.stopped_lag_ms));
+        let has_lag = |verdict: LagVerdict| {
+            any(&|hidden| {
+                limit.judge(hidden.running_lag_ms, true) == verdict
+                    || limit.judge(hidden.stopped_lag_ms, false) == verdict
+            })
+        };
         let candidates = [
             ("a group is stuck in a rebalance", any(&|hidden| hidden.awaited_members > 0)),
             (
@@ -23,13 +25,16 @@ impl Findings {
                 any(&|hidden| hidden.dead_letter_failures > 0),
             ),
             ("a partition has a late transaction", any(&|hidden| hidden.late_transactions > 0)),
-            ("a group is lagging", is_running_behind || is_stopped_behind && max_lag_seconds.is_some()),
+            ("a group is lagging", has_lag(LagVerdict::Problem)),
         ];
         for (summary, _) in candidates.into_iter().filter(|(_, is_found)| *is_found) {
             self.problems.push(problem(summary, DETAIL, NEXT));
         }
-        if is_stopped_behind && max_lag_seconds.is_none() {
+        if has_lag(LagVerdict::Notice) {
             self.notices.push(problem("a group without members is lagging", DETAIL, NEXT));
+        }
+        if limit.is_explicit() && any(&|hidden| hidden.groups_with_unknown_lag > 0) {
+            self.notices.push(problem("the lag of a group is unknown", DETAIL, NEXT));
         }
         if any(&|hidden| hidden.idle_transactions > 0) {
             self.notices.push(problem(

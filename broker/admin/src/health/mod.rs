@@ -140,8 +140,9 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
     }
     let notices = unchecked.into_iter().chain(notices(&reports)).collect();
     let mut findings = Findings { problems, notices, ..Findings::default() };
-    findings.add_groups(&reports, max_lag_seconds);
-    findings.add_hidden(&reports, max_lag_seconds);
+    let lag_limit = groups::LagLimit(max_lag_seconds);
+    findings.add_groups(&reports, lag_limit);
+    findings.add_hidden(&reports, lag_limit);
     findings.add_tolerance(admin.tolerance().await);
     findings.notices.extend(placement::assignments(&admin, &status).await.unwrap_or_else(|error| {
         vec![problem("the assignments cannot be checked", error.to_string(), "`ottla cluster rebalance`")]

@@ -115,9 +115,11 @@ pub struct GroupActivity {
     pub members: usize,
     /// The unread or unfinished records of each topic that it reads; `None` if unknown.
     pub lags: Vec<(String, Option<u64>)>,
+    /// The group also reads topics that the client may not describe.
+    pub has_hidden_topics: bool,
 }
 
-/// The facts about a consumer group's lag that its coordinator knows, besides the committed offsets.
+/// The facts about a group's lag that its coordinator knows, besides the committed offsets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GroupProgress {

@@ -78,6 +78,8 @@ pub struct HiddenFindings {
     pub running_lag_ms: Option<i64>,
     /// The longest lag of a group without members.
     pub stopped_lag_ms: Option<i64>,
+    /// The number of groups that read a partition in which their lag is unknown.
+    pub groups_with_unknown_lag: usize,
     /// The number of members that hold up a rebalance.
     pub awaited_members: usize,
     /// The number of share groups whose dead letters cannot be written.

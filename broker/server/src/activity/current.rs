@@ -54,6 +54,7 @@ impl Monitor {
                         state: group.state.to_owned(),
                         members: group.members,
                         lags: Vec::new(),
+                        has_hidden_topics: false,
                     };
                     groups.insert(group.group_id.clone(), activity);
                     read.extend(positions(&image, &group).into_iter().filter(|position| !position.is_left));
@@ -84,6 +85,11 @@ impl Monitor {
         let image = self.lag.metadata.image();
         let mut progress = GroupProgress::default();
         let Ok(shard) = self.groups.shard_of(&image, group_id) else { return progress };
+        if let Ok(queue) = self.queues.group(group_id).await {
+            let mut topics = queue.state.initialized.keys().filter_map(|id| image.topic(*id));
+            progress.has_hidden_topics = topics.any(|topic| !is_visible(&topic.name));
+            return progress;
+        }
         let inspected = shard.inspect(|machine| {
             machine
                 .observe()

@@ -10,6 +10,9 @@ use ottla_types::ErrorCode;
 use serde_json::json;
 use std::collections::BTreeSet;
 
+pub(super) const HIDDEN_TOPICS_NOTE: &str =
+    "note: the lag is unknown in the topics that this user may not describe";
+
 #[derive(Debug, Args)]
 pub(crate) struct DescribeArgs {
     /// ID of the group.
@@ -72,7 +75,7 @@ fn print(group: &GroupDescription, found: &GroupLag, format: &OutputArgs) -> any
     table.print()?;
     explain_total(rows);
     if found.has_hidden_topics {
-        note!("note: the lag is unknown in the topics that this user may not describe");
+        note!("{HIDDEN_TOPICS_NOTE}");
     }
     Ok(())
 }

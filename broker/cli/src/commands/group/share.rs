@@ -1,6 +1,7 @@
 //! The parts of `ottla group` that differ for share groups.
 
 use super::DeleteOffsetsArgs;
+use super::describe::HIDDEN_TOPICS_NOTE;
 use crate::args::OutputArgs;
 use crate::output::{self, Table, note};
 use anyhow::ensure;
@@ -33,8 +34,9 @@ pub(super) async fn describe(
     group: &GroupDescription,
     args: &OutputArgs,
 ) -> anyhow::Result<()> {
-    let offsets = admin.share_group_offsets(&group.id).await?;
-    let total_lag = lag::total_of_queue(offsets.values());
+    let found = lag::of_queue(admin, group).await?;
+    let total_lag = found.total();
+    let offsets = found.offsets;
     let is_complete = total_lag.unknown_partitions == 0;
     let mut totals: Figures = std::array::from_fn(|column| {
         let known = offsets.values().flatten().filter_map(|offset| figures(offset)[column]);
@@ -76,6 +78,9 @@ pub(super) async fn describe(
     let bound = if is_complete || totals[0].is_none() { "" } else { "at least " };
     output::lines(&format!("Lag          {bound}{}\n", output::or_dash(totals[0])))?;
     table.print()?;
+    if found.has_hidden_topics {
+        note!("{HIDDEN_TOPICS_NOTE}");
+    }
     hint_about_skipped_records(admin, &group.id, &starts).await;
     Ok(())
 }
@@ -128,9 +133,9 @@ pub(crate) async fn hint_before_joining(admin: &Admin, group: &str, topics: &[St
 
 /// The columns of `ottla group list`, each unknown if its request fails.
 pub(super) async fn members_and_lag(admin: &Admin, group: &str) -> (Option<i64>, Option<i64>) {
-    let (described, offsets) = tokio::join!(admin.describe_group(group), admin.share_group_offsets(group));
-    let lag = offsets.ok().and_then(|all| lag::total_of_queue(all.values()).records);
-    (described.ok().and_then(|group| group.members.len().try_into().ok()), lag)
+    let Ok(described) = admin.describe_group(group).await else { return (None, None) };
+    let lag = lag::of_queue(admin, &described).await.ok().and_then(|found| found.total().records);
+    (described.members.len().try_into().ok(), lag)
 }
 
 pub(super) async fn delete_offsets(admin: &Admin, args: &DeleteOffsetsArgs) -> anyhow::Result<()> {

@@ -7,7 +7,7 @@ use crate::view::list::{Column, List};
 use crate::view::{Tone, empty, figures, format, graph, name, notice, number_cell, section, topic_link};
 use crate::visit::Visit;
 use maud::{Markup, html};
-use ottla_admin::lag::{self, GroupLag, PartitionLag};
+use ottla_admin::lag::{self, GroupLag, PartitionLag, QueueLag};
 use ottla_admin::time;
 use ottla_client::activity::{Period, Query, Series};
 use ottla_client::{GroupDescription, Isolation, OffsetSpec, RecordCounts};
@@ -114,9 +114,10 @@ async fn unlisted_partitions_with_records(visit: &Visit, rows: &[Row]) -> Result
     Ok(ends.iter().filter(|(at, end)| end.is_err() || starts.get(*at) != Some(*end)).count())
 }
 
-async fn progress_of_queue(visit: &Visit, group: &str) -> Result<Progress> {
-    let offsets = visit.admin().share_group_offsets(group).await?;
-    let lag = lag::total_of_queue(offsets.values()).records.map(i64::unsigned_abs);
+async fn progress_of_queue(visit: &Visit, group: &GroupDescription) -> Result<Progress> {
+    let found = lag::of_queue(visit.admin(), group).await?;
+    let lag = found.total().records.map(i64::unsigned_abs);
+    let QueueLag { offsets, has_hidden_topics } = found;
     let uncommitted = offsets.values().flatten().filter(|offset| offset.lag.is_none()).count();
     let unanswered = offsets.values().filter(|found| found.is_err()).count();
     let rows = offsets.into_iter().map(|(at, found)| {
@@ -137,7 +138,7 @@ async fn progress_of_queue(visit: &Visit, group: &str) -> Result<Progress> {
         unanswered,
         beyond_end: 0,
         left_topics: BTreeSet::new(),
-        has_hidden_topics: false,
+        has_hidden_topics,
     })
 }
 
@@ -145,12 +146,12 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     let (group, period) = (super::describe(visit).await?, graph::period(visit));
     let is_queue = super::is_queue(&group);
     let progress = if is_queue {
-        progress_of_queue(visit, &group.id).await?
+        progress_of_queue(visit, &group).await?
     } else {
         progress_of_log(visit, &group).await?
     };
     let warnings = warnings(visit, &progress, is_queue).await;
-    let Progress { rows, lag, uncommitted, .. } = progress;
+    let Progress { rows, lag, uncommitted, has_hidden_topics, .. } = progress;
     let history = async |period| {
         visit
             .admin()
@@ -168,7 +169,7 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     if is_queue {
         let mut sum = RecordCounts::default();
         rows.iter().filter_map(|row| row.counts.as_ref()).for_each(|counts| sum.add(counts));
-        let is_complete = rows.iter().all(|row| row.counts.is_some());
+        let is_complete = !has_hidden_topics && rows.iter().all(|row| row.counts.is_some());
         // Like the lag, a sum of only some partitions is shown unless it is zero.
         let is_known = |count: i64| lag.is_some() && (is_complete || count > 0);
         let shown = |count: i64| or_dash(is_known(count).then(|| number(count)));

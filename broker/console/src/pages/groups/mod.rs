@@ -41,13 +41,19 @@ pub async fn all(visit: &Visit) -> Result<Vec<GroupActivity>> {
 /// The groups with offsets in `topic`, each with only its lag there.
 pub async fn reading(visit: &Visit, topic: &str) -> Result<Vec<GroupActivity>> {
     let mut groups = all(visit).await?;
-    groups.iter_mut().for_each(|group| group.lags.retain(|(name, _)| name == topic));
+    for group in &mut groups {
+        group.lags.retain(|(name, _)| name == topic);
+        group.has_hidden_topics = false;
+    }
     groups.retain(|group| !group.lags.is_empty());
     Ok(groups)
 }
 
 /// `None` if any part is unknown, because a partial sum would look like progress.
 pub fn total_lag(group: &GroupActivity) -> Option<u64> {
+    if group.has_hidden_topics {
+        return None;
+    }
     group.lags.iter().map(|(_, lag)| *lag).reduce(|sum, lag| Some(sum?.saturating_add(lag?)))?
 }
 
@@ -80,7 +86,9 @@ pub fn cells(group: &GroupActivity) -> Markup {
             @for (index, (topic, _)) in group.lags.iter().take(SHOWN_TOPICS).enumerate() {
                 @if index > 0 { ", " } (topic_link(topic))
             }
-            @if group.lags.is_empty() { span.muted { "No offsets" } }
+            @if group.lags.is_empty() {
+                span.muted { @if group.has_hidden_topics { "Hidden" } @else { "No offsets" } }
+            }
             @if group.lags.len() > SHOWN_TOPICS { " and " (group.lags.len() - SHOWN_TOPICS) " more" }
         }
         (number_cell(Some(group.members))) (number_cell(total_lag(group)))

@@ -22,7 +22,11 @@ pub(super) async fn describe(context: &Context, query: Query) -> Activity {
         Query::Groups {} => {
             let mut groups = monitor.groups().await;
             groups.retain(|group| sees_group(&group.id));
-            groups.iter_mut().for_each(|group| group.lags.retain(|(topic, _)| sees_topic(topic)));
+            for group in &mut groups {
+                let topic_count = group.lags.len();
+                group.lags.retain(|(topic, _)| sees_topic(topic));
+                group.has_hidden_topics = group.lags.len() < topic_count;
+            }
             Activity { groups, ..Activity::default() }
         }
         Query::Traffic { topic: None, period } if may_on_cluster(Operation::Describe) => {

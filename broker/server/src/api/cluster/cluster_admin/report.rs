@@ -3,12 +3,11 @@
 use super::availability;
 use crate::api::Context;
 use crate::process::blocking;
-use crate::replicas::Partition;
 use crate::replicas::topic_settings::is_cleanup_paused;
 use ottla_core::diagnostics::Examples;
 use ottla_protocol::cluster_admin::{BrokerReport, MetadataState};
 use ottla_types::acl::{Operation, Resource};
-use std::sync::Arc;
+use std::fmt::Display;
 use std::sync::atomic::Ordering;
 
 /// The most groups whose failing dead letters one report names.
@@ -52,25 +51,22 @@ pub(super) async fn describe_broker(context: &Context) -> BrokerReport {
     let rival = broker.quorum_monitor.peers.rival.lasting(tokio::time::Instant::now());
     report.rival_controller = rival.map(|(controller, cluster_id)| (controller.0, cluster_id));
     report.is_cleanup_paused = is_cleanup_paused(&context.image(), &broker.config);
+    let name_if_visible = |topic: &str, name: &dyn Display| {
+        if context.may_describe_topic(topic) { name.to_string() } else { "a hidden partition".to_owned() }
+    };
     let strays = blocking::run_if(true, || broker.dirs.stray_logs());
     match strays {
         Ok(strays) => {
-            let visible = strays.iter().filter(|(partition, _)| context.may_describe_topic(&partition.topic));
-            report.stray_logs =
-                visible.map(|(_, path)| path.display().to_string()).collect::<Examples>().to_string();
+            let paths =
+                strays.iter().map(|(partition, path)| name_if_visible(&partition.topic, &path.display()));
+            report.stray_logs = paths.collect::<Examples>().to_string();
         }
         Err(error) => report.listing_error = Some(error.to_string()),
     }
     let mut uncleanable = broker.replicas.partitions();
     uncleanable.retain(|replica| replica.is_uncleanable.load(Ordering::Relaxed));
-    let name = |replica: &Arc<Partition>| {
-        if context.may_describe_topic(&replica.topic) {
-            replica.to_string()
-        } else {
-            "a hidden partition".to_owned()
-        }
-    };
-    report.uncleanable_logs = uncleanable.iter().map(name).collect::<Examples>().to_string();
+    let names = uncleanable.iter().map(|replica| name_if_visible(&replica.topic, replica));
+    report.uncleanable_logs = names.collect::<Examples>().to_string();
     report
 }
 
@@ -80,7 +76,8 @@ fn hide_groups(report: &mut BrokerReport, is_visible: impl Fn(&str) -> bool) {
         let longest = if group.members > 0 { &mut hidden.running_lag_ms } else { &mut hidden.stopped_lag_ms };
         *longest = group.lag_ms.max(*longest);
     }
-    report.groups_with_unknown_lag.retain(|group| is_visible(group));
+    hidden.groups_with_unknown_lag =
+        remove_unless(&mut report.groups_with_unknown_lag, |group| is_visible(group)).len();
     hidden.awaited_members =
         remove_unless(&mut report.awaited_members, |member| is_visible(&member.group)).len();
     hidden.dead_letter_failures =
