@@ -90,7 +90,7 @@ install_java_programs() {
 
 # Builds the workspace's programs in OTTLA_PROFILE; sets PROGRAMS to their folder. With the examples Cargo resolves the
 # same features as for the tests, so that a build for either serves both. Later steps find the folder in
-# OTTLA_TEST_PROGRAMS, and so do not wait for Cargo's lock, which a step in the background may hold.
+# OTTLA_TEST_PROGRAMS.
 build_programs() {
   local profile=${OTTLA_PROFILE:-dev}
   if [ -z "${OTTLA_TEST_PROGRAMS:-}" ]; then

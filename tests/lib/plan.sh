@@ -3,11 +3,9 @@
 
 # The test command without arguments. Its prerequisites are those that README.md lists.
 QUICK_STEPS=(unit smoke)
-# If these are selected after a step that often waits, they run beside it. The waits leave room for no more than the
-# simulation: whatever still runs beside the Kubernetes tests slows them down.
-BACKGROUND_STEPS=(seeds)
+# If the simulation is selected after one of these steps, it runs beside them and uses the time in which they wait.
 WAITING_STEPS=(compatibility clients cluster console chaos kubernetes)
-OTHER_STEPS=(fmt prose lint deny clippy segments charts "${WAITING_STEPS[@]}" "${BACKGROUND_STEPS[@]}")
+OTHER_STEPS=(fmt prose lint deny clippy segments charts optimize "${WAITING_STEPS[@]}" seeds)
 LONG_STEPS=(
   upgrade chaos-all chaos-tls alerts sasl-ssl clients-long registry flink upstream kubernetes-long fuzz simulation
   image release platforms
@@ -21,7 +19,7 @@ is_among() { # word, list...
 prerequisites_of() { # step
   local rust="cargo cc" clients="cargo cc python jdk mvn"
   case $1 in
-    fmt | clippy | unit | crate | deny | seeds | fuzz | simulation | platforms) echo "$rust" ;;
+    fmt | clippy | unit | crate | deny | optimize | seeds | fuzz | simulation | platforms) echo "$rust" ;;
     prose) echo python git ;;
     smoke | segments | generate) echo "$clients" ;;
     lint) echo "$clients git go node shellcheck" ;;

@@ -14,23 +14,18 @@ stop_background() {
   for group in "${BACKGROUND[@]}"; do kill -- "-$group" 2>/dev/null; done
 }
 
-# Starts those of the steps that are BACKGROUND_STEPS, unless they have been started.
-start_in_background() { # step...
-  local step
-  for step in "$@"; do
-    if is_among "$step" "${BACKGROUND_STEPS[@]}" && [ ! -e "$LOGS/$step.log" ]; then
-      # The programs are built first, because a step in the background can keep Cargo's lock for minutes.
-      build_programs || return
-      trap stop_background EXIT
-      # Linux shares the CPU between sessions first, so the step gets a session of its own, with the lowest priority.
-      # shellcheck disable=SC2016
-      env ROOT="$ROOT" CACHE="$CACHE" LOGS="$LOGS" setsid nice -n 19 bash -uo pipefail -c '
-        { echo 19 >/proc/self/autogroup; } 2>/dev/null
-        source tests/lib/install.sh; source tests/lib/steps.sh; source tests/lib/running.sh
-        timed_step "$1"' bash "$step" >"$LOGS/$step.log" 2>&1 </dev/null &
-      BACKGROUND[$step]=$!
-    fi
-  done
+# Has no effect if the step has been started.
+start_in_background() { # step, niceness
+  local step=$1 niceness=$2
+  [ ! -e "$LOGS/$step.log" ] || return 0
+  trap stop_background EXIT
+  # Linux shares the CPU between sessions first, so the step gets a session of its own, with the same niceness.
+  # shellcheck disable=SC2016
+  env ROOT="$ROOT" CACHE="$CACHE" LOGS="$LOGS" setsid nice -n "$niceness" bash -uo pipefail -c '
+    { echo "$2" >/proc/self/autogroup; } 2>/dev/null
+    source tests/lib/install.sh; source tests/lib/steps.sh; source tests/lib/running.sh
+    timed_step "$1"' bash "$step" "$niceness" >"$LOGS/$step.log" 2>&1 </dev/null &
+  BACKGROUND[$step]=$!
 }
 
 # Runs a step, or waits for its end if it runs in the background. Returns its exit code.

@@ -50,8 +50,22 @@ step_unit() {
   PROPTEST_RNG_SEED=$OTTLA_TEST_SEED cargo test --workspace --locked --no-fail-fast
 }
 
+# Both packages are always selected, so that Cargo resolves the same features for the broker and for the simulation.
+OPTIMIZED=(--locked --profile sim -p ottla-sim -p ottla-cli --test seeds)
+
+# Builds the simulation, and a broker from the same crates, which has all assertions but needs far less CPU time.
+step_optimize() { cargo build "${OPTIMIZED[@]}" --bins; }
+
+# Makes the later steps test that broker beside the other programs of the profile dev, unless another was chosen.
+use_optimized_broker() {
+  [ -z "${OTTLA_PROFILE:-}" ] || return 0
+  build_programs && mkdir "$LOGS/programs" || return
+  ln -sr "$TARGET/sim/ottla" "$PROGRAMS"/{ottla-operator,crdgen,examples} "$LOGS/programs" || return
+  export OTTLA_TEST_PROGRAMS=$LOGS/programs
+}
+
 # The simulation with optimization: a fixed range of seeds, new seeds, and every planted bug.
-step_seeds() { cargo test --locked --profile sim -p ottla-sim --test seeds -- --ignored; }
+step_seeds() { cargo test "${OPTIMIZED[@]}" -- --ignored; }
 
 # Kafka's own tool reads the segments and indexes that the storage layer writes.
 step_segments() {
