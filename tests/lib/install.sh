@@ -83,9 +83,11 @@ install_go_programs() {
 
 # The Java programs; sets OTTLA_TEST_JAVA. Wants install_kafka.
 install_java_programs() {
-  export OTTLA_TEST_JAVA=$CACHE/java-programs
-  mkdir -p "$OTTLA_TEST_JAVA"
-  javac -Xlint:all,-classfile,-processing -cp "$OTTLA_KAFKA_LIBS/*" -d "$OTTLA_TEST_JAVA" "$ROOT"/tests/clients/java/*.java
+  [ -z "${OTTLA_TEST_JAVA:-}" ] || return 0
+  local classes=$CACHE/java-programs
+  mkdir -p "$classes"
+  javac -Xlint:all,-classfile,-processing -cp "$OTTLA_KAFKA_LIBS/*" -d "$classes" "$ROOT"/tests/clients/java/*.java &&
+    export OTTLA_TEST_JAVA=$classes
 }
 
 # Builds the workspace's programs in OTTLA_PROFILE; sets PROGRAMS to their folder. With the examples Cargo resolves the

@@ -12,6 +12,8 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 SEPARATE_CRATES = [Path("broker/fuzz"), Path("bench/unavoidable")]
+# A run is too short to gain from the optimizing compiler of the JVM.
+QUICK_JVM = ["-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC"]
 LANGUAGES = {
     ".py": "python",
     ".sh": "shell",
@@ -72,6 +74,7 @@ def commands(files: dict[str | None, list[Path]], scratch: str) -> Iterator[Comm
     for path in files.get("java", []):
         # The older sources that it refers to are compiled first, so that only its own warnings count.
         javac: Command = ["javac", "-d", scratch, "-cp", f"{scratch}:{os.environ.get('OTTLA_KAFKA_LIBS', scratch)}/*"]
+        javac += QUICK_JVM
         if "flink" not in path.parts:
             yield [*javac, "-nowarn", "-sourcepath", path.parent, path]
             yield [*javac, "-Xlint:all,-classfile,-processing,-path", "-Werror", path]
