@@ -297,6 +297,18 @@ def test_two_brokers_swap_their_addresses_while_the_third_runs(cluster):
     assert_healed(cluster, ["a"])
 
 
+def test_two_brokers_that_swap_their_addresses_in_turn_form_a_quorum_without_the_third(cluster):
+    one, two, three = cluster.brokers.values()
+    kill(one, two)
+    one.bootstrap, two.bootstrap = two.bootstrap, one.bootstrap
+    # Broker 1 hears from broker 3 that broker 2 is at the address that is now its own.
+    start(one)
+    start(two)
+    assert_healed(cluster, ["a"])
+    kill(three)
+    cluster.wait_unlisted(3)
+
+
 def test_a_snapshot_larger_than_a_request_reaches_a_new_broker():
     key, value = "leader.replication.throttled.replicas", ",".join(f"{index}:1" for index in range(1000))
     with Cluster(1, {"socket.request.max.bytes": 16384}) as cluster:

@@ -15,6 +15,7 @@ use ottla_client::{ClientOptions, Connection, ResponseSender};
 use ottla_protocol::ApiKey;
 use ottla_runtime::pooled;
 use ottla_types::BrokerId;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -61,6 +62,7 @@ pub struct Link {
 struct Status {
     is_down: AtomicBool,
     has_exited: AtomicBool,
+    address: Mutex<Option<String>>,
 }
 
 pub struct LinkOptions {
@@ -88,6 +90,11 @@ impl Link {
     /// True if the peer was connected, and nothing listens at its address any more.
     pub fn has_exited(&self) -> bool {
         self.status.has_exited.load(Ordering::Relaxed)
+    }
+
+    /// The address of the connection, or of the last attempt to connect.
+    pub fn address(&self) -> Option<String> {
+        self.status.address.lock().clone()
     }
 
     /// Sends a one-way message on a best-effort basis.
@@ -128,6 +135,7 @@ async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, status: Arc<
     let mut backoff = RECONNECT_BACKOFF.build();
     let mut lost_at: Option<tokio::time::Instant> = None;
     loop {
+        *status.address.lock() = link.connector.book.address(link.peer);
         let attempt = link.connector.connect(link.peer, &link.handshake, &options).await;
         if let Some(address) = link.connector.book.address(link.peer) {
             outage.record(link.peer, &address, &attempt);

@@ -94,18 +94,21 @@ impl Peers {
         let (failures, receiver) = mpsc::unbounded_channel();
         let reconnect_timeout = config.settings.get(broker_key!("ottla.broker.reconnect.timeout.ms"));
         let plane = |listener: &str, login| {
-            Plane::new(listener, Connector::new(tls.client_of(listener), login, reconnect_timeout))
+            let own_address =
+                config.endpoint(listener).map(|Endpoint { host, port, .. }| format!("{host}:{port}"));
+            Plane::new(
+                listener,
+                own_address,
+                Connector::new(tls.client_of(listener), login, reconnect_timeout),
+            )
         };
         let controller = config.controller_listener.as_ref();
         let data = plane(&config.inter_broker_listener, config.sasl.inter_broker_login.clone());
         let control = controller.map(|listener| plane(&listener.name, config.sasl.controller_login.clone()));
         let control = control.unwrap_or_else(|| data.clone());
-        let address = |plane: &Plane| {
-            config.endpoint(&plane.listener).map(|Endpoint { host, port, .. }| format!("{host}:{port}"))
-        };
         let process = Process {
             id: ottla_types::random_uuid(),
-            address: address(&control),
+            address: control.own_address.clone(),
             controller_listener: controller.map(|it| it.name.clone()),
             piece_bytes: (config.net.max_request_bytes / 2).min(pieces::MAX_PIECE_BYTES),
             ..Process::default()
@@ -114,7 +117,7 @@ impl Peers {
             process: Mutex::new(process),
             assembly_bytes: config.memory.snapshot_bytes(),
             me: config.node_id,
-            own_address: address(&control).or_else(|| address(&data)),
+            own_address: control.own_address.clone().or_else(|| data.own_address.clone()),
             cluster_id: OnceLock::new(),
             control,
             data,

@@ -29,6 +29,8 @@ pub enum Lane {
 #[derive(Debug)]
 pub struct Plane {
     pub listener: String,
+    /// The address that this broker advertises for the listener.
+    pub(super) own_address: Option<String>,
     pub connector: Arc<Connector>,
     pub(super) links: Mutex<BTreeMap<(Lane, BrokerId), Link>>,
     /// Indexed by [`Lane`], and shared by all peers.
@@ -36,9 +38,10 @@ pub struct Plane {
 }
 
 impl Plane {
-    pub(super) fn new(listener: &str, connector: Connector) -> Arc<Self> {
+    pub(super) fn new(listener: &str, own_address: Option<String>, connector: Connector) -> Arc<Self> {
         Arc::new(Self {
             listener: listener.to_owned(),
+            own_address,
             connector: Arc::new(connector),
             links: Mutex::default(),
             in_flight: std::array::from_fn(|_| Semaphore::new(MAX_IN_FLIGHT)),
@@ -63,9 +66,15 @@ impl Plane {
         let stays = |peer: &BrokerId| {
             known.get(peer).is_some_and(|now| before.get(peer).is_none_or(|old| old == now))
         };
+        // An address from hearsay may by now be that of another broker, or of this one. Such a connection stays
+        // open, but its messages never arrive. Another name of the same broker is no reason to close a link.
+        let is_misdirected = |peer: &BrokerId, link: &Link| {
+            let former = link.address().filter(|address| known.get(peer) != Some(address));
+            former.is_some_and(|former| known.values().chain(&self.own_address).any(|taken| *taken == former))
+        };
         self.connector.retain(|address| known.values().any(|known| known == address));
         let mut links = self.links.lock();
-        let closed = links.extract_if(.., |(_, peer), _| !stays(peer));
+        let closed = links.extract_if(.., |(_, peer), link| !stays(peer) || is_misdirected(peer, link));
         closed
             .filter_map(|((lane, peer), _)| {
                 (lane == Lane::Quorum && known.contains_key(&peer)).then_some(peer)
