@@ -81,7 +81,7 @@ def test_the_brokers_are_listed_while_one_hangs_and_without_a_quorum():
             return re.search(f"Broker {node.node_id}<.*?</tr>", visitor.get("/brokers").body)[0]
 
         eventually(lambda: "Permitted" in row_of(other), PATIENCE)
-        hung.process.send_signal(signal.SIGSTOP)
+        hung.signal(signal.SIGSTOP)
         assert re.search("(Better|Must) wait", row_of(other))
         hung.kill()
         cluster.wait_unlisted(hung.node_id)

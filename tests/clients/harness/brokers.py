@@ -18,6 +18,7 @@ from pathlib import Path
 
 from . import evidence, schema, secure_suite
 from .exits import ExitWatch, UnexpectedExit
+from .waiting import eventually
 from .wire import Wire
 
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qg"
@@ -212,10 +213,18 @@ class Broker:
         return self.process is not None and self.process.poll() is None
 
     def signal(self, number):
-        """Sends a signal to the process."""
+        """Sends a signal to the process. After SIGSTOP has returned, the process does no more work."""
         if self._watch and self.is_running:
             self._watch.note_signal(number)
         self.process.send_signal(number)
+        if number == signal.SIGSTOP:
+            # One thread receives the signal and stops the others, which keep serving until that thread is scheduled.
+            eventually(lambda: not self.is_running or not self._has_active_thread(), pause=0.001)
+
+    def _has_active_thread(self):
+        """Whether a thread is running, or in a sleep from which a request would wake it."""
+        stats = [path.read_text() for path in Path(f"/proc/{self.pid}/task").glob("*/stat")]
+        return any(stat.rpartition(") ")[2][0] in "RS" for stat in stats)
 
     def wait_exit(self, timeout=60.0):
         """Waits for an exit that the test expects, and returns its code. A panic or another crash still raises."""
