@@ -1,6 +1,6 @@
 //! Reads the lag of one consumer group or share group, as [`PartitionLag`] defines it.
 
-use ottla_client::activity::{GroupProgress, Query};
+use ottla_client::activity::GroupProgress;
 use ottla_client::{Admin, ApiError, ClientError, GroupDescription, Isolation, OffsetSpec, ShareOffset};
 use ottla_core::diagnostics::Remainder;
 use ottla_types::{ErrorCode, TopicPartition};
@@ -65,8 +65,8 @@ fn total_of(visible: impl Iterator<Item = PartitionLag>, has_hidden_topics: bool
 }
 
 pub async fn of_queue(admin: &Admin, group: &GroupDescription) -> Result<QueueLag, ClientError> {
-    let offsets = admin.share_group_offsets(&group.id).await?;
-    Ok(QueueLag { offsets, has_hidden_topics: progress(admin, group).await.has_hidden_topics })
+    let (offsets, progress) = tokio::try_join!(admin.share_group_offsets(&group.id), progress(admin, group))?;
+    Ok(QueueLag { offsets, has_hidden_topics: progress.has_hidden_topics })
 }
 
 /// Lists the group's partitions. Assignments count only in the topics that are `visible`.
@@ -76,7 +76,7 @@ pub async fn of_group(
     visible: impl Fn(&str) -> bool,
 ) -> Result<GroupLag, ClientError> {
     let committed = admin.group_offsets(&group.id).await?;
-    let progress = progress(admin, group).await;
+    let progress = progress(admin, group).await?;
     let mut readers = BTreeMap::new();
     for member in &group.members {
         let assigned = member.assignment.iter().filter(|at| visible(&at.topic));
@@ -111,9 +111,7 @@ pub async fn of_group(
     Ok(GroupLag { partitions: rows.collect(), has_hidden_topics: progress.has_hidden_topics })
 }
 
-/// Kafka and older versions do not know the query. Without an answer, the lag is the plain subtraction in all
-/// topics, which is never too low.
-async fn progress(admin: &Admin, group: &GroupDescription) -> GroupProgress {
-    let answer = admin.activity(group.coordinator, Query::Progress { group: group.id.clone() }).await;
-    answer.map(|activity| activity.progress).unwrap_or_default()
+/// Kafka and older versions report no progress. The lag is then the plain subtraction in all visible topics.
+async fn progress(admin: &Admin, group: &GroupDescription) -> Result<GroupProgress, ClientError> {
+    Ok(admin.group_progress(&group.id).await?.unwrap_or_default())
 }

@@ -1,9 +1,11 @@
 //! Reads the traffic, sizes and lag that a broker keeps in memory, and declares what Kubernetes manages.
 
 use super::control::{exchange, unexpected};
-use crate::activity::{Activity, ManagedKind, ManagedResources, Query};
+use super::coordinator::CoordinatorKey::Group;
+use crate::activity::{Activity, GroupProgress, ManagedKind, ManagedResources, Query};
 use crate::{Admin, ClientError};
 use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
+use ottla_types::ErrorCode;
 
 impl Admin {
     /// Returns one broker's part of the answer. Older Ottla versions fail with `INVALID_REQUEST`.
@@ -12,6 +14,32 @@ impl Admin {
         match self.ask_broker(broker, &what, AdminRequest::DescribeActivity(query)).await? {
             AdminResponse::Activity(activity) => Ok(activity),
             other => Err(unexpected(&what, &other)),
+        }
+    }
+
+    /// Asks the group's coordinator, and retries while the coordinator moves or loads. Returns `None` if the
+    /// coordinator is Kafka or an older Ottla version, which do not know the query.
+    pub async fn group_progress(&self, group: &str) -> Result<Option<GroupProgress>, ClientError> {
+        let what = format!("the progress of group {group}");
+        let request = AdminRequest::DescribeActivity(Query::Progress { group: group.to_owned() });
+        let timeout = self.client.options().request_timeout;
+        let response = self
+            .with_coordinator(Group(group), async |connection, _| {
+                // Kafka would close the connection, which cannot be told from a failure.
+                if !connection.is_ottla() {
+                    return Ok(None);
+                }
+                exchange(&connection, &what, &request, timeout).await.map(Some)
+            })
+            .await;
+        match response {
+            Ok(Some(AdminResponse::Activity(activity))) => Ok(Some(activity.progress)),
+            Ok(Some(other)) => Err(unexpected(&what, &other)),
+            Ok(None) => Ok(None),
+            Err(error) => match error.code() {
+                Some(ErrorCode::InvalidRequest | ErrorCode::UnsupportedVersion) => Ok(None),
+                _ => Err(error),
+            },
         }
     }
 

@@ -38,6 +38,7 @@ pub struct Connection {
     in_flight: Arc<InFlight>,
     outgoing: mpsc::Sender<Bytes>,
     versions: Arc<BTreeMap<i16, (i16, i16)>>,
+    is_ottla: bool,
     /// An empty client id is sent as null.
     client_id: Option<StrBytes>,
     request_timeout: Duration,
@@ -96,6 +97,7 @@ impl Connection {
             in_flight,
             outgoing,
             versions: Arc::default(),
+            is_ottla: false,
             client_id: Some(options.client_id.clone()).filter(|id| !id.is_empty()).map(StrBytes::from_string),
             request_timeout: options.request_timeout,
             // A decoded element takes far more memory than its bytes, which matters where the limit was lowered.
@@ -140,7 +142,13 @@ impl Connection {
         let response = self.latest_api_versions().await?;
         let ranges = response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version)));
         self.versions = Arc::new(ranges.collect());
+        self.is_ottla = response.supported_features.iter().any(|feature| feature.name.starts_with("ottla."));
         Ok(self)
+    }
+
+    /// Whether the broker named a feature of Ottla in [`Connection::negotiate`].
+    pub(crate) fn is_ottla(&self) -> bool {
+        self.is_ottla
     }
 
     /// Sends ApiVersions in the latest version, and in version 0 if the broker rejects that.

@@ -5,6 +5,7 @@ use crate::groups::positions::positions;
 use crate::replicas::{Partition, Topic};
 use ottla_core::diagnostics::{PartitionLag, TotalLag};
 use ottla_protocol::cluster_admin::activity::{GroupActivity, GroupProgress, TopicActivity};
+use ottla_types::ErrorCode;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -80,15 +81,27 @@ impl Monitor {
         groups.into_values().collect()
     }
 
-    /// The progress of one group in the visible topics. It is empty unless this broker coordinates the group.
-    pub async fn group_progress(&self, group_id: &str, is_visible: impl Fn(&str) -> bool) -> GroupProgress {
+    /// The progress of one group in the visible topics. A group that does not exist has an empty one.
+    ///
+    /// # Errors
+    /// If this broker does not coordinate the group, or is still loading it.
+    pub async fn group_progress(
+        &self,
+        group_id: &str,
+        is_visible: impl Fn(&str) -> bool,
+    ) -> Result<GroupProgress, ErrorCode> {
         let image = self.lag.metadata.image();
         let mut progress = GroupProgress::default();
-        let Ok(shard) = self.groups.shard_of(&image, group_id) else { return progress };
-        if let Ok(queue) = self.queues.group(group_id).await {
-            let mut topics = queue.state.initialized.keys().filter_map(|id| image.topic(*id));
-            progress.has_hidden_topics = topics.any(|topic| !is_visible(&topic.name));
-            return progress;
+        let shard = self.groups.shard_of(&image, group_id)?;
+        match self.queues.group(group_id).await {
+            Ok(queue) => {
+                let mut topics = queue.state.initialized.keys().filter_map(|id| image.topic(*id));
+                progress.has_hidden_topics = topics.any(|topic| !is_visible(&topic.name));
+                return Ok(progress);
+            }
+            // The shard is loaded, and has no share group of this name.
+            Err(error) if error.code == ErrorCode::GroupIdNotFound => {}
+            Err(error) => return Err(error.code),
         }
         let inspected = shard.inspect(|machine| {
             machine
@@ -96,7 +109,7 @@ impl Monitor {
                 .find(|group| **group.group_id == *group_id)
                 .map(|group| positions(&image, &group))
         });
-        let Ok(Some(mut positions)) = inspected.await else { return progress };
+        let Some(mut positions) = inspected.await? else { return Ok(progress) };
         progress.has_hidden_topics =
             positions.iter().any(|position| !position.is_left && !is_visible(&position.topic));
         positions.retain(|position| is_visible(&position.topic));
@@ -111,7 +124,7 @@ impl Monitor {
                 progress.left_topics.push(topic);
             }
         }
-        progress
+        Ok(progress)
     }
 }
 

@@ -1,10 +1,12 @@
 //! Reports traffic, sizes and lag, without the topics and groups that the client may not describe.
 
+use super::failed;
 use crate::api::Context;
+use ottla_protocol::cluster_admin::AdminResponse;
 use ottla_protocol::cluster_admin::activity::{Activity, ManagedKind, Query};
 use ottla_types::acl::{Operation, Resource};
 
-pub(super) async fn describe(context: &Context, query: Query) -> Activity {
+pub(super) async fn describe(context: &Context, query: Query) -> AdminResponse {
     let monitor = &context.broker.activity;
     let sees_topic = |name: &str| context.may_describe_topic(name);
     let sees_group = |id: &str| context.may(Operation::Describe, Resource::group(id));
@@ -13,7 +15,7 @@ pub(super) async fn describe(context: &Context, query: Query) -> Activity {
     if !matches!(query, Query::Progress { .. }) {
         monitor.record_query();
     }
-    match query {
+    let activity = match query {
         Query::Topics { name } => {
             let read =
                 || monitor.topics(name.as_deref()).into_iter().filter(|it| sees_topic(&it.name)).collect();
@@ -35,7 +37,10 @@ pub(super) async fn describe(context: &Context, query: Query) -> Activity {
         Query::Traffic { topic, period } => monitor.topic_traffic(topic.as_deref(), period, sees_topic),
         Query::Lag { group, period } if sees_group(&group) => monitor.group_lag(&group, period, sees_topic),
         Query::Progress { group } if sees_group(&group) => {
-            Activity { progress: monitor.group_progress(&group, sees_topic).await, ..Activity::default() }
+            match monitor.group_progress(&group, sees_topic).await {
+                Ok(progress) => Activity { progress, ..Activity::default() },
+                Err(code) => return failed(code, "this broker cannot read the group now".to_owned()),
+            }
         }
         Query::Lag { .. } | Query::Progress { .. } => Activity::default(),
         Query::Managed { kind, mut names } => {
@@ -50,5 +55,6 @@ pub(super) async fn describe(context: &Context, query: Query) -> Activity {
             });
             monitor.managed.describe(kind, &names, context.broker.clock.now_ms())
         }
-    }
+    };
+    AdminResponse::Activity(activity)
 }

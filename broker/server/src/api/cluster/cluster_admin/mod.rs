@@ -117,9 +117,7 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
         AdminRequest::DescribeBroker {} => {
             return AdminResponse::Broker(Box::new(report::describe_broker(context).await));
         }
-        AdminRequest::DescribeActivity(query) => {
-            return AdminResponse::Activity(activity::describe(context, query).await);
-        }
+        AdminRequest::DescribeActivity(query) => return activity::describe(context, query).await,
         AdminRequest::DeclareManaged { kind, resources } => {
             context.broker.activity.managed.replace(kind, resources, context.broker.clock.now_ms());
             return AdminResponse::Done {};
