@@ -49,6 +49,19 @@ fn a_preferred_leader_gets_its_partitions_back_when_it_has_room_again() {
 }
 
 #[test]
+fn a_preferred_election_of_a_full_replica_is_refused() {
+    let mut controller = cluster(2);
+    let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
+    controller.handle(0, full(&controller, 1));
+    let outcome =
+        controller.handle(0, Request::ElectLeaders { kind: ElectionType::Preferred, partitions: None });
+    let Reply::ElectLeaders(results) = outcome.reply else { panic!("{outcome:?}") };
+    let codes: Vec<_> = results.into_iter().map(|(_, result)| result.map_err(|error| error.code)).collect();
+    assert_eq!(codes, [Err(ErrorCode::PreferredLeaderNotAvailable)]);
+    assert_eq!(state(&controller, key).0, 2);
+}
+
+#[test]
 fn a_failover_passes_over_a_full_replica_unless_it_is_the_last() {
     let mut controller = cluster(3);
     let keys = create(&mut controller, "t", &[&[1, 2, 3]], &[]);
