@@ -14,7 +14,7 @@ mod state;
 use crate::disk::{DirEntry, Disk, DiskFile, DiskLock};
 use file::SimFile;
 use parking_lot::Mutex;
-use state::{Change, Node, State};
+use state::{Change, Node, State, subtree};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -212,7 +212,7 @@ impl Disk for SimDisk {
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
         let mut state = self.state.lock();
-        let all: Vec<PathBuf> = state.live.keys().filter(|known| known.starts_with(path)).cloned().collect();
+        let all: Vec<PathBuf> = subtree(&state.live, path).map(|(known, _)| known.clone()).collect();
         if all.is_empty() {
             return Err(io::ErrorKind::NotFound.into());
         }
@@ -255,7 +255,7 @@ impl Disk for SimDisk {
         if !matches!(state.live.get(path), Some(Node::Dir)) {
             return Err(io::ErrorKind::NotFound.into());
         }
-        let children = state.live.iter().filter(|(known, _)| known.parent() == Some(path));
+        let children = subtree(&state.live, path).filter(|(known, _)| known.parent() == Some(path));
         Ok(children
             .filter_map(|(known, node)| {
                 let name = known.file_name()?.to_str()?.to_owned();

@@ -3,7 +3,7 @@
 use ottla_types::random::SplitMix64;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
-use std::ops::Range;
+use std::ops::{Bound, Range};
 use std::path::{Path, PathBuf};
 
 const SECTOR_BYTES: u64 = 512;
@@ -13,6 +13,15 @@ pub(super) enum Node {
     Dir,
     /// An index into `State::files`.
     File(usize),
+}
+
+/// The node at `root` and all nodes below it. Paths are ordered by their components, so these are adjacent.
+pub(super) fn subtree<'a>(
+    nodes: &'a BTreeMap<PathBuf, Node>,
+    root: &'a Path,
+) -> impl Iterator<Item = (&'a PathBuf, &'a Node)> {
+    let from_root = nodes.range::<Path, _>((Bound::Included(root), Bound::Unbounded));
+    from_root.take_while(move |(path, _)| path.starts_with(root))
 }
 
 /// An entry of a directory journal.
@@ -47,11 +56,8 @@ impl Change {
                 nodes.remove(path);
             }
             Self::Rename(from, to) => {
-                let moved: Vec<(PathBuf, Node)> = nodes
-                    .iter()
-                    .filter(|(path, _)| path.starts_with(from))
-                    .map(|(path, node)| (path.clone(), *node))
-                    .collect();
+                let moved: Vec<(PathBuf, Node)> =
+                    subtree(nodes, from).map(|(path, node)| (path.clone(), *node)).collect();
                 for (path, node) in moved {
                     nodes.remove(&path);
                     let rest = path.strip_prefix(from).unwrap_or(Path::new(""));
