@@ -59,10 +59,10 @@ def commands(files: dict[str | None, list[Path]], scratch: str) -> Iterator[Comm
         # The cache holds the standard library's types, which take most of the time of one run.
         mypy: Command = [sys.executable, "-m", "mypy", "--no-error-summary", "--config-file", HERE / "mypy.ini"]
         mypy += ["--cache-dir", Path(scratch, "mypy")]
-        # Scripts in different directories may have the same module name, so each is checked on its own.
-        for path in python:
-            if not is_test(path):
-                yield [*mypy, path]
+        # Scripts in different directories may have the same module name, so each directory is checked on its own.
+        sources = [path for path in python if not is_test(path)]
+        for directory in sorted({path.parent for path in sources}):
+            yield [*mypy, "--scripts-are-modules", *(path for path in sources if path.parent == directory)]
     if shell := files.get("shell"):
         yield ["shellcheck", "--external-sources", *shell]
     if scripts := files.get("javascript"):
