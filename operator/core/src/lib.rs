@@ -13,6 +13,7 @@ pub mod events;
 pub mod group;
 pub mod groups;
 pub mod listeners;
+pub mod members;
 pub mod mirror;
 pub mod mirrors;
 pub mod names;

@@ -8,6 +8,7 @@ use super::{Operation, OperationKind, Plan, Step, WaitReason};
 use crate::certificates::{Authority, CaKind, CertificatesView};
 use crate::cluster::TlsMode;
 use crate::listeners::{self, ListenerAddresses, SecretMount};
+use crate::members::ids_of_set;
 use crate::observed::Observed;
 use crate::status::RefusalReason;
 use crate::{names, objects};
@@ -39,9 +40,8 @@ pub(super) fn renew(observed: &Observed<'_>, plan: &mut Plan) {
                 && !cluster_ca.needs_renewal(secret.certificate_pem.as_bytes(), lifetime, now)
         },
     );
-    let replicas = observed.set.as_ref().map_or(0, |set| set.replicas);
-    let mut brokers = (0..replicas).chain(observed.pods.keys().copied());
-    let is_loaded = is_current && brokers.all(|broker| has_loaded(observed, view, broker));
+    let mut members = observed.members().all().filter(|member| member.is_in_set || member.pod.is_some());
+    let is_loaded = is_current && members.all(|member| has_loaded(observed, view, member.id));
     let due = CaKind::ALL.into_iter().filter(|kind| view.can_advance(cluster, *kind, is_loaded, now));
     let mut steps: Vec<Step> = due.map(Step::AdvanceCa).collect();
     if steps.is_empty() {
@@ -108,7 +108,7 @@ fn required_names(observed: &Observed<'_>, plan: &Plan, secret: &str) -> BTreeSe
     // Brokers advertise their previous addresses until they restart, and a pod usually returns to its node.
     let is_placed = |broker| observed.pods.get(&broker).is_some_and(|pod| pod.node_ip.is_some());
     let is_changing = !plan.restarts.is_empty()
-        || !(0..plan.listeners.brokers).all(is_placed)
+        || !ids_of_set(plan.listeners.brokers).all(is_placed)
         || plan.listeners.pending(&observed.cluster.name_any()).is_some();
     if is_changing {
         let present =

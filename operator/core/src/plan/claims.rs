@@ -40,8 +40,8 @@ pub(super) fn outdated<'a>(observed: &'a Observed<'_>) -> impl Iterator<Item = (
 }
 
 fn in_use<'a>(observed: &'a Observed<'_>) -> impl Iterator<Item = (i32, &'a ClaimView)> {
-    let claims = observed.claims.range(..observed.cluster.spec.replicas);
-    claims.filter(|(_, claim)| !claim.is_terminating).map(|(broker, claim)| (*broker, claim))
+    let claims = observed.members().wanted().filter_map(|member| Some((member.id, member.claim?)));
+    claims.filter(|(_, claim)| !claim.is_terminating)
 }
 
 fn has_class(claim: &ClaimView, storage: &Storage) -> bool {
@@ -141,9 +141,10 @@ fn delete_scaled_down(observed: &Observed<'_>, plan: &mut Plan) {
     if spec.storage.retention.when_scaled != RetentionPolicy::Delete || set.replicas == 0 {
         return;
     }
-    for (&broker, claim) in observed.claims.range(spec.replicas.max(set.replicas)..) {
-        let is_known = brokers.brokers.contains_key(&broker) || observed.pods.contains_key(&broker);
-        if !is_known && !claim.is_terminating && brokers.is_empty(broker) {
+    for member in observed.members().removed() {
+        let Some(claim) = member.claim else { continue };
+        let is_known = member.registration.is_some() || member.pod.is_some();
+        if !is_known && !claim.is_terminating && brokers.is_empty(member.id) {
             plan.steps.push(Step::DeleteClaim {
                 claim: claim.clone(),
                 reason: "its broker was drained and removed",

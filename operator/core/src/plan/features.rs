@@ -80,7 +80,8 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     if levels.is_empty() || spec.hibernate {
         return;
     }
-    match (0..set.replicas).chain(view.brokers.keys().copied()).find(|id| !observed.is_available(*id)) {
+    let members = observed.members().all().filter(|member| member.is_in_set || member.registration.is_some());
+    match members.map(|member| member.id).find(|id| !observed.is_available(*id)) {
         None => {
             let status = plan.features.get_or_insert_default();
             status.raise(&levels);

@@ -21,7 +21,7 @@ pub(super) fn can_shrink(observed: &Observed<'_>) -> bool {
         && !spec.storage.ephemeral
         && !observed.pods.values().any(|pod| pod.is_ready)
         && deleted_claims::at_risk(observed).is_empty()
-        && !observed.claims.range(spec.replicas..).any(|(_, claim)| claim.is_bound)
+        && !observed.members().unwanted().filter_map(|member| member.claim).any(|claim| claim.is_bound)
 }
 
 pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
@@ -32,7 +32,8 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         // Brokers read the number of founders only when they start.
         plan.disruption = Some(Disruption::Recreate(observed.pods.keys().copied().collect()));
     }
-    let mut surplus = observed.claims.range(observed.cluster.spec.replicas..).rev();
+    let mut surplus =
+        observed.members().unwanted().rev().filter_map(|member| Some((member.id, member.claim?)));
     // Brokers with data need no founding, so the claim is reported only once they have failed to form a quorum.
     if let Some((id, claim)) = surplus.find(|(_, claim)| claim.is_bound)
         && plan.recovery_blocked.is_some()

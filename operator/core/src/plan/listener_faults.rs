@@ -123,10 +123,10 @@ fn route(observed: &Observed<'_>, client: &ListenerAddresses) -> Option<Listener
     };
     // A Gateway may refuse a route while its Service has no endpoint.
     let running = observed
-        .pods
-        .range(..observed.cluster.spec.replicas)
-        .filter(|(_, pod)| pod.is_running && !pod.is_terminating);
-    let needed = running.map(|(broker, _)| Some(*broker));
+        .members()
+        .wanted()
+        .filter(|member| member.pod.is_some_and(|pod| pod.is_running && !pod.is_terminating));
+    let needed = running.map(|member| Some(member.id));
     std::iter::once(None).chain(needed).filter_map(fault).min_by_key(|fault| fault.reason.is_none())
 }
 

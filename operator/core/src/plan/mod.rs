@@ -299,8 +299,9 @@ fn run_planners(observed: &Observed<'_>) -> Plan {
 /// A broker is not ready while it holds a permit, so the permit must not outlive the intention to stop the
 /// broker.
 fn release_unused_permits(observed: &Observed<'_>, plan: &mut Plan) {
-    let remaining = observed.set.as_ref().map_or(0, |set| set.replicas);
-    for (&broker, view) in observed.brokers.iter().flat_map(|view| view.brokers.range(..remaining)) {
+    for member in observed.members().in_set() {
+        let broker = member.id;
+        let Some(view) = member.registration else { continue };
         let (Some(epoch), Some(scope)) = (view.permit, view.unused_permit) else { continue };
         let is_needed = match &plan.disruption {
             Some(Disruption::Hibernate) => true,

@@ -116,7 +116,7 @@ fn obstacle(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &Pla
     } else if let Some(broker) = plan.listener_faults.iter().find_map(|fault| fault.broker) {
         format!("clients can reach broker {broker}")
     } else {
-        format!("broker {} is ready", (0..size.replicas).find(|id| !observed.is_available(*id))?)
+        format!("broker {} is ready", size.planned().find(|id| !observed.is_available(*id))?)
     };
     Some(format!("the rebalancing starts once {cause}"))
 }

@@ -27,7 +27,8 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     if spec.hibernate || spec.storage.ephemeral {
         return;
     }
-    for (&broker, claim) in observed.claims.range(..size.replicas) {
+    for broker in size.planned() {
+        let Some(claim) = observed.claims.get(&broker) else { continue };
         recover_lost_node(observed, broker, claim, plan);
     }
     // A claim from the current template differs only if admission changed it, and so would every replacement.
@@ -37,7 +38,8 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         .filter(|(_, claim)| is_due(claim))
         .map(|(broker, _)| (broker, REASON.to_owned()))
         .collect();
-    let deleted = deleted_claims::at_risk(observed).into_iter().filter(|broker| *broker < spec.replicas);
+    let deleted =
+        deleted_claims::at_risk(observed).into_iter().filter(|broker| observed.member(*broker).is_wanted);
     due.extend(deleted.map(|broker| (broker, DELETED_REASON.to_owned())));
     if spec.storage.update_strategy != UpdateStrategy::Replace || due.is_empty() {
         return;
@@ -75,7 +77,7 @@ fn stop_next(
     // The operator may have stopped right after a permit. That one is released, since it may allow single
     // replicas.
     let has_permit = |id: &i32| view.brokers.get(id).is_some_and(|broker| broker.permit.is_some());
-    if let Some(broker) = (0..size.replicas).find(|id| !observed.is_available(*id) || has_permit(id)) {
+    if let Some(broker) = size.planned().find(|id| !observed.is_available(*id) || has_permit(id)) {
         return Err((WaitReason::BrokerNotBack, format!("broker {broker} is not ready and in sync")));
     }
     // A broker with a new volume is a new member of the quorum, and must have regained its vote.

@@ -139,7 +139,7 @@ fn blocker(
     if let Some((&broker, pod)) = observed.pods.iter().find(|(_, pod)| pod.is_terminating) {
         return Some((Some(broker), WaitReason::PodStopping, format!("pod {} is terminating", pod.name)));
     }
-    if let Some(broker) = (0..size.replicas).find(|id| !observed.pods.contains_key(id)) {
+    if let Some(broker) = size.planned().find(|id| !observed.pods.contains_key(id)) {
         return Some((Some(broker), WaitReason::PodMissing, format!("broker {broker} has no pod")));
     }
     let view = match &observed.brokers {

@@ -6,6 +6,7 @@
 use super::scale_down::{self, Review, Verdict};
 use super::{Disruption, Operation, OperationKind, Plan, Step, WaitReason, founding};
 use crate::cluster::MAX_REPLICAS;
+use crate::members::{Member, ids_of_set};
 use crate::observed::{BrokerView, Observed};
 use crate::status::RefusalReason;
 
@@ -21,6 +22,13 @@ pub(super) struct Size {
     /// Whether those brokers may leave.
     pub review: Review,
     pub is_hibernating: bool,
+}
+
+impl Size {
+    /// The ids of the brokers for which the StatefulSet keeps a pod after this reconciliation.
+    pub fn planned(&self) -> impl Iterator<Item = i32> + use<> {
+        ids_of_set(self.replicas)
+    }
 }
 
 pub(super) fn decide(observed: &Observed<'_>) -> Size {
@@ -78,11 +86,11 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         if size.replicas < size.current && observed.set.as_ref().is_some_and(|set| set.replicas > 0) {
             plan.disruption = Some(Disruption::Remove { broker: size.current - 1 });
         }
-        let set =
-            observed.set.as_ref().map_or(i32::MAX, |set| set.replicas.max(observed.cluster.spec.replicas));
-        for (&broker, view) in brokers.brokers.range(set..) {
-            if !observed.pods.contains_key(&broker) && !view.is_active && brokers.is_empty(broker) {
-                plan.steps.push(Step::Unregister { broker });
+        // Without the StatefulSet, it is not known which pods will return.
+        for member in observed.members().removed().filter(|_| observed.set.is_some()) {
+            let is_fenced = member.registration.is_some_and(|registration| !registration.is_active);
+            if member.pod.is_none() && is_fenced && brokers.is_empty(member.id) {
+                plan.steps.push(Step::Unregister { broker: member.id });
             }
         }
     } else if !size.leaving.is_empty() {
@@ -166,7 +174,7 @@ fn uncordon_remaining(observed: &Observed<'_>, leaving: &[i32], plan: &mut Plan)
     let (Some(status), Ok(view)) = (&observed.cluster.status, &observed.brokers) else { return };
     let returning = status.leaving.iter().filter(|broker| !leaving.contains(broker));
     let mut is_done = true;
-    for &broker in returning.filter(|broker| **broker < observed.cluster.spec.replicas) {
+    for &broker in returning.filter(|broker| observed.member(**broker).is_wanted) {
         if view.brokers.get(&broker).is_some_and(|view| view.is_cordoned) {
             plan.steps.push(Step::Cordon { broker, cordoned: false });
             is_done = false;
@@ -181,8 +189,7 @@ fn uncordon_remaining(observed: &Observed<'_>, leaving: &[i32], plan: &mut Plan)
 fn report_starting(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     let set = observed.set.as_ref().map_or(0, |set| set.replicas);
     let is_new = observed.cluster.status.as_ref().is_none_or(|status| status.cluster_id.is_none());
-    let missing =
-        (0..size.replicas).filter(|id| !observed.pods.get(id).is_some_and(|pod| pod.is_ready)).count();
+    let missing = size.planned().filter(|id| !observed.pods.get(id).is_some_and(|pod| pod.is_ready)).count();
     let kind = match set {
         _ if is_new => OperationKind::Create,
         0 if observed.set.is_none() && !observed.pods.is_empty() => return,
@@ -202,14 +209,14 @@ fn report_starting(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
 /// Keeps work in progress until its last broker is available.
 pub(super) fn await_brokers(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     use OperationKind::{Create, Recovery, Roll, ScaleUp, Spread, VolumeReplacement, Wake};
-    let is_created = |id: i32| {
-        observed.pods.contains_key(&id)
-            && (observed.cluster.spec.storage.ephemeral || observed.claims.contains_key(&id))
+    let is_created = |member: Member<'_>| {
+        member.pod.is_some() && (observed.cluster.spec.storage.ephemeral || member.claim.is_some())
     };
-    if observed.set.as_ref().is_some_and(|set| set.is_settled && !(0..set.replicas).all(is_created)) {
+    if observed.set.as_ref().is_some_and(|set| set.is_settled) && !observed.members().in_set().all(is_created)
+    {
         plan.steps.push(Step::RetryPodCreation);
     }
-    let pending: Vec<i32> = (0..size.replicas).filter(|id| !observed.is_available(*id)).collect();
+    let pending: Vec<i32> = size.planned().filter(|id| !observed.is_available(*id)).collect();
     let Some(&broker) = pending.first() else { return };
     let previous = observed.cluster.status.as_ref().and_then(|status| status.step.as_ref());
     let continued = [Create, Wake, ScaleUp, Spread, Roll, VolumeReplacement, Recovery]

@@ -130,7 +130,7 @@ fn has_enough_brokers(status: &ClusterStatus, observed: &Observed<'_>, view: &Br
     };
     let is_restarting = view.brokers.values().any(|broker| broker.permit.is_some())
         || observed.pods.values().any(|pod| pod.is_terminating);
-    let missing: Vec<i32> = (0..observed.cluster.spec.replicas).filter(is_missing).collect();
+    let missing: Vec<i32> = observed.members().wanted().map(|member| member.id).filter(is_missing).collect();
     missing.is_empty() || was_ready && is_restarting && may_restart_together(observed, view, &missing)
 }
 
@@ -161,9 +161,9 @@ fn healthy(
         for (count, state) in states.into_iter().filter(|(count, _)| *count > 0) {
             problems.push(("UnderReplicated", format!("{count} partitions {state}")));
         }
-        for id in (0..spec.replicas).filter(|id| !observed.pods.get(id).is_some_and(|pod| pod.is_ready)) {
-            let problem = observed.pods.get(&id).and_then(|pod| pod.problem.as_deref());
-            problems.push(("BrokersNotReady", format!("broker {id}: {}", problem.unwrap_or("not ready"))));
+        for member in observed.members().wanted().filter(|member| !member.has_ready_pod()) {
+            let problem = member.pod.and_then(|pod| pod.problem.as_deref()).unwrap_or("not ready");
+            problems.push(("BrokersNotReady", format!("broker {}: {problem}", member.id)));
         }
     }
     let failures = outcome.errors.iter().chain(trouble);

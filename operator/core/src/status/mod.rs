@@ -266,9 +266,8 @@ fn step(
     let same = before.filter(|before| before.kind == kind);
     let since = same.and_then(|before| before.since.clone()).unwrap_or(Time(now));
     let total = same.map_or(operation.remaining, |before| before.total.max(operation.remaining));
-    let leaving =
-        observed.brokers.iter().flat_map(|view| view.brokers.range(observed.cluster.spec.replicas..));
-    let bytes: Vec<i64> = leaving.filter_map(|(_, broker)| broker.bytes).collect();
+    let bytes: Vec<i64> =
+        observed.members().unwanted().filter_map(|member| member.registration?.bytes).collect();
     let done = total - operation.remaining;
     let estimated_end = (done > 0 && operation.remaining > 0)
         .then(|| {

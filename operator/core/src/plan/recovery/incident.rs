@@ -63,7 +63,7 @@ fn id(observed: &Observed<'_>, incident: Incident, since: Timestamp) -> String {
 fn has_ready_majority(observed: &Observed<'_>) -> bool {
     let mut voters = observed.cluster.status.as_ref().map(|status| status.voters.clone()).unwrap_or_default();
     if voters.is_empty() {
-        voters.extend(0..observed.cluster.spec.replicas);
+        voters.extend(observed.members().wanted().map(|member| member.id));
     }
     let ready = voters.iter().filter(|id| observed.pods.get(id).is_some_and(|pod| pod.is_ready));
     ready.count() * 2 > voters.len()
@@ -75,7 +75,7 @@ fn has_tried(observed: &Observed<'_>) -> bool {
     if observed.is_founded() {
         observed.pods.values().any(has_started)
     } else {
-        (0..observed.cluster.spec.replicas).all(|id| observed.pods.get(&id).is_some_and(has_started))
+        observed.members().wanted().all(|member| member.pod.is_some_and(has_started))
     }
 }
 

@@ -9,6 +9,7 @@ mod proposal;
 
 use super::{Disruption, Operation, OperationKind, Plan, WaitReason, deleted_claims};
 use crate::cluster::{Recovery, RecoveryPhase, RecoveryPlan, RecoveryStatus};
+use crate::members::ids_of_set;
 use crate::names;
 use crate::objects::RecoveryTask;
 use crate::observed::{Observed, PodView};
@@ -81,7 +82,7 @@ fn outdated_pods(
     let is_due = |id: i32, pod: &PodView| match (task, &pod.recovery) {
         // The survivor is last, so that the others can offer their logs as soon as it elects leaders.
         (Some(RecoveryTask::NewQuorum { broker, .. }), _) if *broker == id => {
-            !is_current(pod) && (0..replicas).all(|other| other == id || is_waiting(other))
+            !is_current(pod) && ids_of_set(replicas).all(|other| other == id || is_waiting(other))
         }
         (Some(RecoveryTask::Rejoin { broker, .. }), _) if *broker == id => !is_current(pod),
         (Some(RecoveryTask::Inspect { .. } | RecoveryTask::NewQuorum { .. }), _) => !is_current(pod),
@@ -112,7 +113,7 @@ impl Planner<'_> {
              volumes were lost or restored, keep the remaining ones and set spec.recovery.incident to {}: this \
              stops the brokers and shows a plan, but changes no data{}",
             self.status.incident,
-            self.problem(0..self.replicas)
+            self.problem(ids_of_set(self.replicas))
         );
         self.stall(RefusalReason::NoQuorum, message);
     }
@@ -171,8 +172,8 @@ impl Planner<'_> {
             pod.volume_report.clone().filter(|_| pod.recovery.as_ref() == Some(inspection))
         };
         (self.status.phase, self.status.plan) = (RecoveryPhase::Inspecting, None);
-        self.status.volumes = (0..self.replicas).filter_map(report).collect();
-        let missing: Vec<i32> = (0..self.replicas).filter(|id| report(*id).is_none()).collect();
+        self.status.volumes = ids_of_set(self.replicas).filter_map(report).collect();
+        let missing: Vec<i32> = ids_of_set(self.replicas).filter(|id| report(*id).is_none()).collect();
         let Some(&broker) = missing.first() else { return true };
         let message = format!(
             "waiting for new pods to inspect the volumes of brokers {missing:?}{}",
@@ -201,7 +202,7 @@ impl Planner<'_> {
     /// Reports the execution of a plan, and returns its id.
     fn execute(&mut self, accepted: RecoveryPlan) -> String {
         let (id, broker) = (accepted.id.clone(), accepted.broker);
-        let message = format!("executing {id} on broker {broker}{}", self.problem(0..self.replicas));
+        let message = format!("executing {id} on broker {broker}{}", self.problem(ids_of_set(self.replicas)));
         let wait = Some(WaitReason::BrokerNotBack);
         self.plan.report(Operation::new(OperationKind::Recovery, Some(broker), wait, message, 1));
         (self.status.phase, self.status.plan) = (RecoveryPhase::Executing, Some(accepted));
