@@ -46,6 +46,8 @@ pub const VOLUME_FINALIZER: &str = "ottla.dev/volume-replacement";
 /// Annotation of the StatefulSet. Changing it ends the back-off of Kubernetes' controller after a failed pod
 /// creation.
 pub const RETRIED_AT: &str = "ottla.dev/retried-at";
+/// The claim annotation that holds the last `spec.storage.size` that its volume satisfied.
+pub const SPEC_SIZE: &str = "ottla.dev/spec-size";
 /// Path of the broker's binary in the image.
 pub const BINARY: &str = "/ottla";
 /// Path of the operator's binary in the image.

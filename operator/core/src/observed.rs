@@ -117,6 +117,7 @@ pub struct PodView {
     pub uid: String,
     /// Detects changes between the observation and a restart.
     pub resource_version: String,
+    pub created_at: Timestamp,
     /// The restart hash of the template from which the pod was created.
     pub hash: Option<String>,
     /// The value of the annotation [`crate::names::RESTARTED_AT`].
@@ -173,6 +174,10 @@ pub struct ClaimView {
     pub size: Option<String>,
     /// Size of the bound volume, which lags behind `size` during an expansion.
     pub capacity: Option<String>,
+    /// The value of the annotation [`crate::names::SPEC_SIZE`].
+    pub spec_size: Option<String>,
+    /// The time since which the volume has grown, but not its file system.
+    pub resize_pending_since: Option<Timestamp>,
     /// Name of its storage class, if it has one.
     pub class: Option<String>,
     /// The creation time by the API server's clock, in whole seconds.

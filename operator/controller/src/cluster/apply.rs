@@ -181,6 +181,9 @@ async fn apply_step(
         Step::SetClaimMetadata { claim, metadata } => {
             volumes::set_metadata(context, cluster, claim, metadata).await
         }
+        Step::AnnotateClaim { claim, key, value } => {
+            volumes::annotate(context, cluster, claim, key, value.as_deref()).await
+        }
         Step::SetClaimOwner { name, owned } => volumes::set_owner(context, cluster, name, *owned).await,
         Step::ResizeClaim { name, size } => volumes::resize(context, cluster, name, size).await,
         Step::DeleteClaim { claim, reason } => volumes::delete(context, cluster, claim, reason).await,

@@ -12,12 +12,12 @@ use kube::ResourceExt;
 use kube::api::ListParams;
 use ottla_operator_core::cluster::{Cluster, TlsMode, UpdateStrategy, VolumeReport};
 use ottla_operator_core::listeners::InterBroker;
-use ottla_operator_core::names;
 use ottla_operator_core::objects::{self, ClaimMetadata, ClaimTemplate};
 use ottla_operator_core::observed::{
     BrokersView, ClaimView, ImageCheckView, PodView, ServiceView, StatefulSetView,
 };
 use ottla_operator_core::status::{Refusal, RefusalReason};
+use ottla_operator_core::{names, quantity};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,7 +63,8 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
         claims.items.clear();
     }
     let pods = by_broker(pods.items, |broker| names::pod(&name, broker));
-    let claims = by_broker(claims.items, |broker| names::claim(&name, broker));
+    let mut claims = by_broker(claims.items, |broker| names::claim(&name, broker));
+    add_unlabelled_claims(context, cluster, &pods, &mut claims).await?;
     let topology = cluster.spec.rack.as_ref().map(|rack| rack.topology_key.as_str());
     let pod_views = pods.iter().map(|(broker, pod)| (*broker, pod_view(pod, topology))).collect();
     let mut observation = Observation {
@@ -102,6 +103,26 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
         }
     }
     Ok(Observation { now: Timestamp::now(), ..observation })
+}
+
+/// A pod mounts its claim by name, so a claim whose labels were changed still has the broker's data.
+async fn add_unlabelled_claims(
+    context: &Context,
+    cluster: &Cluster,
+    pods: &BTreeMap<i32, Pod>,
+    claims: &mut BTreeMap<i32, PersistentVolumeClaim>,
+) -> Result<(), ReconcileError> {
+    if cluster.spec.storage.ephemeral {
+        return Ok(());
+    }
+    let api = context.api::<PersistentVolumeClaim>(cluster);
+    let unlisted: Vec<i32> = pods.keys().copied().filter(|broker| !claims.contains_key(broker)).collect();
+    for broker in unlisted {
+        if let Some(claim) = api.get_opt(&names::claim(&cluster.name_any(), broker)).await? {
+            claims.insert(broker, claim);
+        }
+    }
+    Ok(())
 }
 
 /// Keeps the objects with exactly the name of a broker's. A backup or a debugging copy may have the same
@@ -230,6 +251,12 @@ fn class(claim: &PersistentVolumeClaim) -> Option<String> {
     claim.spec.as_ref()?.storage_class_name.clone()
 }
 
+fn resize_pending_since(claim: &PersistentVolumeClaim) -> Option<Timestamp> {
+    let mut conditions = claim.status.as_ref()?.conditions.iter().flatten();
+    let pending = conditions.find(|is| is.type_ == "FileSystemResizePending" && is.status == "True")?;
+    Some(pending.last_transition_time.as_ref()?.0)
+}
+
 fn claim_view(claim: &PersistentVolumeClaim, cluster: &Cluster, set: Option<&StatefulSet>) -> ClaimView {
     let capacity = claim.status.as_ref().and_then(|status| status.capacity.as_ref()?.get("storage"));
     ClaimView {
@@ -238,6 +265,12 @@ fn claim_view(claim: &PersistentVolumeClaim, cluster: &Cluster, set: Option<&Sta
         resource_version: claim.resource_version().unwrap_or_default(),
         size: size(claim),
         capacity: capacity.map(|capacity| capacity.0.clone()),
+        spec_size: claim
+            .annotations()
+            .get(names::SPEC_SIZE)
+            .filter(|size| quantity::bytes(size).is_some())
+            .cloned(),
+        resize_pending_since: resize_pending_since(claim),
         class: class(claim),
         created_at: claim.creation_timestamp().map(|time| time.0),
         predates_set: set.is_some_and(|set| claim.creation_timestamp() < set.creation_timestamp()),
@@ -266,6 +299,7 @@ pub(super) fn pod_view(pod: &Pod, topology: Option<&str>) -> PodView {
         name: pod.name_any(),
         uid: pod.uid().unwrap_or_default(),
         resource_version: pod.resource_version().unwrap_or_default(),
+        created_at: pod.creation_timestamp().map(|time| time.0).unwrap_or_default(),
         hash: annotation(names::RESTART_HASH),
         restarted_at: annotation(names::RESTARTED_AT),
         image: pod.spec.as_ref().and_then(broker_image).unwrap_or_default(),

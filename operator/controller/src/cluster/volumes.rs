@@ -38,6 +38,18 @@ pub(super) async fn set_metadata(
         .await
 }
 
+/// The uid keeps the annotation from a new claim of the same name.
+pub(super) async fn annotate(
+    context: &Context,
+    cluster: &Cluster,
+    claim: &ClaimView,
+    key: &str,
+    value: Option<&str>,
+) -> Result<(), ReconcileError> {
+    let patch = json!({"metadata": {"uid": claim.uid, "annotations": {key: value}}});
+    context.merge(&context.api::<PersistentVolumeClaim>(cluster), &claim.name, patch).await
+}
+
 pub(super) async fn resize(
     context: &Context,
     cluster: &Cluster,

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 )]
 #[serde(rename_all = "camelCase")]
 pub struct Storage {
-    /// Size of each broker's volume. `updateStrategy` decides how a change reaches existing volumes.
+    /// Minimum size of each broker's volume. `updateStrategy` decides how a change reaches existing volumes.
     #[serde(default = "default_size")]
     #[schemars(length(min = 1, max = 40))]
     #[x_kube(

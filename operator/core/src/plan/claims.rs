@@ -1,17 +1,22 @@
 //! Changes to claims that need no restart: ownership, metadata, expansion, and deleting those without records.
 //!
 //! The spec is always compared with the claims as they are, so a change that Kubernetes refused can be
-//! reverted.
+//! reverted. The size of the spec is a minimum. A larger volume is outdated only if that size was lowered, which
+//! an annotation on the claim tells from a claim that somebody else has grown.
 
-use super::{Operation, OperationKind, Plan, Step};
+use super::{Operation, OperationKind, Plan, Step, WaitReason};
 use crate::cluster::{RetentionPolicy, Storage, UpdateStrategy};
+use crate::names;
 use crate::objects::{ClaimMetadata, ClaimTemplate};
-use crate::observed::{ClaimView, Observed};
+use crate::observed::{ClaimView, Observed, PodView};
 use crate::quantity::{is_equal, is_larger};
 use k8s_openapi::jiff::SignedDuration;
 
 /// Creation times are in whole seconds. A StatefulSet that is created this long after a claim has a later one.
 const MIN_CLAIM_AGE: SignedDuration = SignedDuration::from_secs(2);
+
+/// The time that a driver gets to grow a mounted file system.
+const ONLINE_RESIZE_TIMEOUT: SignedDuration = SignedDuration::from_mins(3);
 
 /// The claim template to apply: that of the existing StatefulSet, because it is immutable.
 pub(super) fn template(observed: &Observed<'_>) -> ClaimTemplate {
@@ -28,14 +33,47 @@ pub(super) fn is_template_current(observed: &Observed<'_>) -> bool {
         && template.metadata == ClaimMetadata::wanted(storage)
 }
 
-/// The claims of remaining brokers whose size or class differs from the spec.
+/// The claims of remaining brokers whose size or class does not satisfy the spec.
 pub(super) fn outdated<'a>(observed: &'a Observed<'_>) -> impl Iterator<Item = (i32, &'a ClaimView)> {
     let storage = &observed.cluster.spec.storage;
-    in_use(observed).filter(move |(_, claim)| {
-        // The request of a failed expansion cannot be lowered to the old size, so the capacity counts as
-        // well.
-        let has_size = claim.size.iter().chain(&claim.capacity).any(|size| is_equal(size, &storage.size));
-        !has_size || !has_class(claim, storage)
+    in_use(observed).filter(move |(_, claim)| !has_size(observed, claim) || !has_class(claim, storage))
+}
+
+/// True if the claim needs no other request, although its expansion may be under way.
+fn has_size(observed: &Observed<'_>, claim: &ClaimView) -> bool {
+    let wanted = &observed.cluster.spec.storage.size;
+    // The request of a failed expansion cannot be lowered to the old size, so the capacity counts as well.
+    let is_exact = claim.size.iter().chain(&claim.capacity).any(|size| is_equal(size, wanted));
+    let actual = claim.capacity.as_ref().or(claim.size.as_ref());
+    let exceeds = actual.is_some_and(|actual| is_larger(actual, wanted));
+    is_exact || exceeds && !is_larger(&last_spec_size(observed, claim), wanted)
+}
+
+/// A claim without the annotation has the size of the template, which is kept until all claims are annotated.
+fn last_spec_size(observed: &Observed<'_>, claim: &ClaimView) -> String {
+    claim.spec_size.clone().unwrap_or_else(|| template(observed).size)
+}
+
+fn record_spec_sizes(observed: &Observed<'_>, plan: &mut Plan) {
+    let storage = &observed.cluster.spec.storage;
+    for (_, claim) in in_use(observed).filter(|(_, claim)| claim.is_bound) {
+        let is_satisfied = has_size(observed, claim) && !is_too_small(claim, storage);
+        let size = if is_satisfied { storage.size.clone() } else { last_spec_size(observed, claim) };
+        if !claim.spec_size.as_ref().is_some_and(|recorded| is_equal(recorded, &size)) {
+            plan.steps.push(Step::AnnotateClaim {
+                claim: claim.clone(),
+                key: names::SPEC_SIZE,
+                value: Some(size),
+            });
+        }
+    }
+}
+
+/// True if the file system grows only when it is mounted again. A pod is restarted for that only once.
+pub(super) fn needs_remount(observed: &Observed<'_>, broker: i32, pod: &PodView) -> bool {
+    let since = observed.claims.get(&broker).and_then(|claim| claim.resize_pending_since);
+    since.is_some_and(|since| {
+        pod.created_at < since && observed.now.duration_since(since) >= ONLINE_RESIZE_TIMEOUT
     })
 }
 
@@ -66,11 +104,13 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     {
         plan.steps.push(Step::SetClaimMetadata { claim: claim.clone(), metadata: metadata.clone() });
     }
-    if spec.hibernate {
-        return;
-    }
+    record_spec_sizes(observed, plan);
+    // Some drivers grow only detached volumes, so this continues during hibernation.
     if spec.storage.update_strategy == UpdateStrategy::InPlace {
         expand(observed, plan);
+    }
+    if spec.hibernate {
+        return;
     }
     update_template(observed, plan);
     delete_unbound(observed, plan);
@@ -92,10 +132,19 @@ fn expand(observed: &Observed<'_>, plan: &mut Plan) {
             ));
         }
     }
-    let small = in_use(observed).filter(|(_, claim)| is_too_small(claim, storage)).count();
+    let awaits_mount =
+        |claim: &ClaimView| observed.cluster.spec.hibernate && claim.resize_pending_since.is_some();
+    let small =
+        in_use(observed).filter(|(_, claim)| is_too_small(claim, storage) && !awaits_mount(claim)).count();
     if small > 0 {
         let message = format!("{small} volumes are waiting to be expanded to {}", storage.size);
-        plan.report(Operation::new(OperationKind::StorageResize, None, None, message, small));
+        plan.report(Operation::new(
+            OperationKind::StorageResize,
+            None,
+            Some(WaitReason::Expansion),
+            message,
+            small,
+        ));
     }
 }
 
@@ -111,7 +160,9 @@ fn update_template(observed: &Observed<'_>, plan: &mut Plan) {
         || observed.pods.get(&(set.replicas - 1)).is_some_and(|pod| !pod.is_terminating);
     // An unbound claim is deleted only if it predates the new StatefulSet.
     let has_new_claim = in_use(observed).any(|(_, claim)| !claim.is_bound && is_new(claim, observed));
-    let is_possible = is_accepted && keeps_size && !has_new_claim && plan.disruption.is_none();
+    let is_annotated = in_use(observed).all(|(_, claim)| !claim.is_bound || claim.spec_size.is_some());
+    let is_possible =
+        is_accepted && is_annotated && keeps_size && !has_new_claim && plan.disruption.is_none();
     plan.recreates_set = is_possible && !is_template_current(observed);
 }
 

@@ -119,6 +119,8 @@ pub enum Step {
     SetClaimOwner { name: String, owned: bool },
     /// Replaces the labels and annotations that a claim has from the spec.
     SetClaimMetadata { claim: ClaimView, metadata: objects::ClaimMetadata },
+    /// Sets or removes one of the operator's annotations on a claim.
+    AnnotateClaim { claim: ClaimView, key: &'static str, value: Option<String> },
     /// Changes the size that a claim requests.
     ResizeClaim { name: String, size: String },
     /// Deletes a claim that holds no record that is needed.

@@ -71,10 +71,12 @@ pub enum WaitReason {
     CertificatePending,
     /// A broker has not loaded the renewed certificates yet.
     CertificateReload,
+    /// The storage driver has not expanded a volume yet.
+    Expansion,
 }
 
 impl WaitReason {
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::Paused,
         Self::BrokersUnreachable,
         Self::PodStopping,
@@ -93,6 +95,7 @@ impl WaitReason {
         Self::AddressPending,
         Self::CertificatePending,
         Self::CertificateReload,
+        Self::Expansion,
     ];
 
     /// The reason as it appears in `status.step.waitingFor` and in metric labels.
@@ -117,6 +120,7 @@ impl WaitReason {
             Self::AddressPending => "AddressPending",
             Self::CertificatePending => "CertificatePending",
             Self::CertificateReload => "CertificateReload",
+            Self::Expansion => "Expansion",
         }
     }
 }

@@ -5,7 +5,7 @@
 
 use super::size::Size;
 use super::{
-    Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, deleted_claims, racks,
+    Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, claims, deleted_claims, racks,
     zone_restarts,
 };
 use crate::listeners::Listeners;
@@ -29,6 +29,8 @@ pub(super) fn restarts(observed: &Observed<'_>, hash: &str, listeners: &Listener
             Some("an advertised address has changed".to_owned())
         } else if pod.recovery.is_some() && has_recovered {
             Some("the pod still has the init containers of a recovery".to_owned())
+        } else if claims::needs_remount(observed, broker, pod) {
+            Some("the file system of its volume grows only at a restart".to_owned())
         } else {
             racks::mismatch(observed, broker, pod)
         }

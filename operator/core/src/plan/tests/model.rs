@@ -33,6 +33,8 @@ pub(super) struct Model {
     pub is_unreachable: bool,
     /// The storage class refuses to expand volumes.
     pub refuses_expansion: bool,
+    /// File systems grow only when a new pod mounts them.
+    pub expands_offline: bool,
     pub security: Security,
     pub features: Features,
     pub executor: Executor,
@@ -80,6 +82,7 @@ impl Model {
             broken_image: None,
             is_unreachable: false,
             refuses_expansion: false,
+            expands_offline: false,
             security: Security::new(),
             features: Features::default(),
             services: BTreeMap::new(),
@@ -361,11 +364,22 @@ impl Model {
                 self.claims.values_mut().find(|one| one.name == claim.name).unwrap().metadata =
                     metadata.clone();
             }
+            Step::AnnotateClaim { claim, key, value } => {
+                let claim = self.claims.values_mut().find(|one| one.uid == claim.uid).unwrap();
+                match *key {
+                    crate::names::SPEC_SIZE => claim.spec_size.clone_from(value),
+                    other => panic!("unknown annotation {other}"),
+                }
+            }
             Step::ResizeClaim { .. } if self.refuses_expansion => {}
             Step::ResizeClaim { name, size } => {
                 let claim = self.claims.values_mut().find(|claim| claim.name == *name).unwrap();
                 claim.size = Some(size.clone());
-                claim.capacity = Some(size.clone());
+                if self.expands_offline {
+                    claim.resize_pending_since = Some(self.security.now);
+                } else {
+                    claim.capacity = Some(size.clone());
+                }
             }
             Step::PermitAll => {
                 self.registered.values_mut().for_each(|broker| broker.set_permit(Some(PermitScope::Cluster)));
@@ -406,6 +420,14 @@ impl Model {
     pub fn prune_claim(&mut self, id: i32) {
         if self.is_up(id) {
             self.claims.get_mut(&id).unwrap().is_terminating = true;
+        }
+    }
+
+    /// Grows a claim as an automatic resizer would.
+    pub fn grow_claim(&mut self, id: i32, size: &str) {
+        if let Some(claim) = self.claims.get_mut(&id) {
+            claim.size = Some(size.to_owned());
+            claim.capacity = Some(size.to_owned());
         }
     }
 
@@ -539,6 +561,7 @@ impl Model {
                 let view = PodView {
                     name: crate::names::pod("prod", id),
                     uid: self.uids.to_string(),
+                    created_at: self.security.now,
                     hash: Some(set.hash.clone()),
                     image: set.image.clone(),
                     inter_broker: set.inter_broker,
@@ -556,7 +579,10 @@ impl Model {
                     is_bound: true,
                     ..Default::default()
                 };
-                self.claims.entry(id).or_insert(claim);
+                let claim = self.claims.entry(id).or_insert(claim);
+                if claim.resize_pending_since.take().is_some() {
+                    claim.capacity.clone_from(&claim.size);
+                }
                 continue;
             }
             self.start(id);

@@ -118,3 +118,49 @@ fn the_volume_of_a_lost_node_is_replaced_after_the_timeout_unless_it_holds_a_las
         assert_eq!(blocked(&model).contains("single-0"), has_last_replica);
     }
 }
+
+fn capacities(model: &Model) -> Vec<String> {
+    model.observe().claims.into_values().filter_map(|claim| claim.capacity).collect()
+}
+
+#[test]
+fn a_claim_that_a_resizer_grew_is_outdated_only_when_the_spec_is_lowered() {
+    for strategy in ["InPlace", "Replace"] {
+        let mut model = settled(json!({"storage": {"updateStrategy": strategy}}));
+        model.grow_claim(1, "20Gi");
+        assert_eq!((model.settle(), blocked(&model)), (0, String::new()));
+        model.cluster.spec.storage.size = "15Gi".to_owned();
+        model.settle();
+        assert_eq!(capacities(&model), ["15Gi", "20Gi", "15Gi"]);
+        assert_eq!(blocked(&model), "");
+        model.cluster.spec.storage.size = "12Gi".to_owned();
+        assert_eq!(claims::outdated(&model.observe()).count(), 3);
+    }
+}
+
+#[test]
+fn a_file_system_that_does_not_grow_online_gets_one_restart() {
+    let mut model = settled(json!({}));
+    let before = uids(&model);
+    model.expands_offline = true;
+    model.cluster.spec.storage.size = "20Gi".to_owned();
+    model.run(170);
+    assert_eq!((uids(&model), wait_of(&model)), (before, Some(WaitReason::Expansion)));
+    model.settle();
+    assert_eq!(capacities(&model), ["20Gi"; 3]);
+    assert_eq!(model.restarted.len(), 3);
+}
+
+#[test]
+fn volumes_are_expanded_during_hibernation() {
+    let mut model = settled(json!({}));
+    model.expands_offline = true;
+    model.cluster.spec.hibernate = true;
+    model.settle();
+    model.cluster.spec.storage.size = "20Gi".to_owned();
+    model.settle();
+    model.cluster.spec.hibernate = false;
+    model.settle();
+    assert_eq!(capacities(&model), ["20Gi"; 3]);
+    assert_eq!(model.restarted.len(), 0);
+}
