@@ -459,6 +459,14 @@ groups:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaclaimdeleted
           summary: 'A volume claim of cluster {{ $labels.cluster }} was deleted'
           description: The volume lasts only as long as its pod. Do not delete or evict that pod.
+      - alert: OttlaCaLost
+        expr: max by (namespace, cluster) (ottla_operator_cluster_problem{problem="ca_lost"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlacalost
+          summary: 'The Secret of a CA of cluster {{ $labels.cluster }} was deleted'
+          description: Clients can connect until the certificates expire. Restore the Secret.
       - alert: OttlaTopicNotReady
         expr: max by (namespace, cluster) (ottla_operator_topics_not_ready) > 0
         for: 15m

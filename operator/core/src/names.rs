@@ -37,6 +37,8 @@ pub const CONSOLE_LISTENER: &str = "console";
 pub const MANAGER: &str = "ottla-operator";
 /// The label on all objects of a cluster, whose value is the cluster's name.
 pub const CLUSTER_LABEL: &str = "ottla.dev/cluster";
+/// Argo CD prunes an object that has this label with the name of an Application, unless the object has an owner.
+pub const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 /// The pod annotation that holds [`crate::objects::restart_hash`].
 pub const RESTART_HASH: &str = "ottla.dev/restart-hash";
 /// The annotation that `kubectl rollout restart` sets on the pod template.
@@ -233,7 +235,7 @@ pub fn selector(cluster: &str) -> BTreeMap<String, String> {
 #[must_use]
 pub fn labels(cluster: &str) -> BTreeMap<String, String> {
     let mut labels = selector(cluster);
-    labels.insert("app.kubernetes.io/instance".to_owned(), cluster.to_owned());
+    labels.insert(INSTANCE_LABEL.to_owned(), cluster.to_owned());
     labels.insert("app.kubernetes.io/part-of".to_owned(), "ottla".to_owned());
     labels.insert("app.kubernetes.io/managed-by".to_owned(), MANAGER.to_owned());
     labels

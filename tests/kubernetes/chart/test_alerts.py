@@ -133,7 +133,7 @@ HEALTHY = {
     series("ottla_operator_roll_waiting", reason="BrokerNotBack"): lambda minute: minute in ROLL,
     series("ottla_operator_reconcile_errors_total", kind="Cluster", reason="kubernetes"): lambda minute: minute // 60,
     series("ottla_operator_topics_not_ready"): lambda minute: minute < 3,
-    **{series("ottla_operator_cluster_problem", problem=problem): 0 for problem in ("down", "not_ready", "stalled", "claim_deleted")},
+    **{series("ottla_operator_cluster_problem", problem=problem): 0 for problem in ("down", "not_ready", "stalled", "claim_deleted", "ca_lost")},
 }
 
 
@@ -237,6 +237,7 @@ INCIDENTS = [
     ("ClusterNotReady", 10, {series("ottla_operator_cluster_problem", problem="not_ready"): 1}, {}, "Cluster prod is not Ready"),
     ("ClusterStalled", 10, {series("ottla_operator_cluster_problem", problem="stalled"): 1}, {}, "The spec of cluster prod cannot be applied"),
     ("ClaimDeleted", 1, {series("ottla_operator_cluster_problem", problem="claim_deleted"): 1}, {}, "A volume claim of cluster prod was deleted"),
+    ("CaLost", 1, {series("ottla_operator_cluster_problem", problem="ca_lost"): 1}, {}, "The Secret of a CA of cluster prod was deleted"),
     ("TopicNotReady", 15, {series("ottla_operator_topics_not_ready"): 5}, {}, "5 Topics of cluster prod are not Ready"),
     ("UserNotReady", 15, {series("ottla_operator_users_not_ready"): 5}, {}, "5 Users of cluster prod are not Ready"),
     ("GroupNotReady", 15, {series("ottla_operator_groups_not_ready"): 5}, {}, "5 Groups of cluster prod are not Ready"),

@@ -51,15 +51,16 @@ pub(super) async fn observe(
         }
         if let Some(kind) = CaKind::ALL.into_iter().find(|kind| kind.secret_name(&name) == *secret_name) {
             let owner = secret.owner_references().iter().find(|owner| owner.controller == Some(true));
-            if owner != objects::volume_owner(cluster).as_ref() {
+            if owner != objects::volume_owner(cluster).as_ref() || is_prunable(&secret, cluster) {
                 secrets.view.misowned.insert(kind);
             }
             match (Authority::from_secret(&secret), kind) {
                 (Ok(authority), CaKind::Cluster) => secrets.view.cluster_ca = Some(authority),
                 (Ok(authority), CaKind::Clients) => secrets.view.clients_ca = Some(authority),
                 (Err(error), _) => {
-                    let message =
-                        format!("Secret {secret_name}: {error}; restore it, or delete it to get a new CA");
+                    let message = format!(
+                        "Secret {secret_name}: {error}; restore it, or delete it and then request a new CA"
+                    );
                     return Ok(Err(RefusalReason::InvalidCertificate.with(message)));
                 }
             }
@@ -73,6 +74,11 @@ pub(super) async fn observe(
     let published = context.api::<ConfigMap>(cluster).get_opt(&names::ca_bundle(&name)).await?;
     secrets.view.published = published.and_then(|it| it.data).unwrap_or_default();
     Ok(Ok(secrets))
+}
+
+/// True if the Secret has the label that earlier releases gave it.
+fn is_prunable(secret: &Secret, cluster: &Cluster) -> bool {
+    secret.labels().get(names::INSTANCE_LABEL) == Some(&cluster.name_any())
 }
 
 /// Connects to each ready broker with a certificate of the newest CA, and records the one that it presents.
@@ -110,7 +116,7 @@ impl Secrets {
         let (authority, change) = self.view.advance(cluster, kind, now).map_err(failure)?;
         self.write(context, authority.to_secret(cluster, kind)).await?;
         let (reason, note) = match change {
-            CaChange::Created => ("CaCreated", "stored the first CA"),
+            CaChange::Created => ("CaCreated", "stored a new CA"),
             CaChange::NewTrusted => ("CaRotationStarted", "a new CA is trusted but does not sign yet"),
             CaChange::NewWithdrawn => ("CaRotationCancelled", "the new CA is no longer trusted"),
             CaChange::NewSigns => {
@@ -153,8 +159,12 @@ impl Secrets {
         let Some(existing) = self.owned.get(&name) else {
             return context.write("Secret", api.create(&params, &secret)).await.map(drop);
         };
+        let keeps_instance = secret.labels().contains_key(names::INSTANCE_LABEL);
         secret.metadata =
             ObjectMeta { owner_references: secret.metadata.owner_references, ..existing.clone() };
+        if !keeps_instance {
+            secret.labels_mut().remove(names::INSTANCE_LABEL);
+        }
         context.write("Secret", api.replace(&name, &params, &secret)).await.map(drop)
     }
 }

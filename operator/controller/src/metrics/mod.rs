@@ -49,7 +49,7 @@ struct Counts {
 
 const CLUSTER_LABELS: [&str; 2] = ["namespace", "cluster"];
 /// The values of the label `problem`.
-const PROBLEMS: [&str; 4] = ["down", "not_ready", "stalled", "claim_deleted"];
+const PROBLEMS: [&str; 5] = ["down", "not_ready", "stalled", "claim_deleted", "ca_lost"];
 /// The values of the label `operation`: those that add or remove brokers, or move replicas.
 const OPERATIONS: [OperationKind; 4] =
     [OperationKind::ScaleUp, OperationKind::Spread, OperationKind::ScaleDown, OperationKind::Rebalance];
@@ -226,8 +226,9 @@ impl Metrics {
             && status.controller.is_none()
             && !status.brokers.iter().any(|broker| broker.ready);
         let is = |kind| conditions::is_true(&status.conditions, kind);
+        let has_lost_ca = status.tls.as_ref().is_some_and(|tls| !tls.lost_cas.is_empty());
         for (problem, applies) in
-            PROBLEMS.into_iter().zip([is_down, not_ready, is("Stalled"), is("VolumesAtRisk")])
+            PROBLEMS.into_iter().zip([is_down, not_ready, is("Stalled"), is("VolumesAtRisk"), has_lost_ca])
         {
             self.cluster_problem.with_label_values(&[cluster.0, cluster.1, problem]).set(applies.into());
         }

@@ -132,6 +132,7 @@ impl Authority {
         values.retain(|_, value| !value.is_empty());
         let mut secret = objects::secret(cluster, kind.secret_name(&cluster.name_any()), values);
         secret.metadata.owner_references = objects::volume_owner(cluster).map(|owner| vec![owner]);
+        secret.labels_mut().remove(names::INSTANCE_LABEL);
         secret
     }
 

@@ -5,6 +5,7 @@
 //! as a broker. [`crate::plan`] decides when a certificate or a CA is replaced.
 
 mod authority;
+mod loss;
 mod provided;
 mod signer;
 mod verify;
@@ -37,7 +38,8 @@ pub struct CertificatesView {
     pub clients_ca: Option<Authority>,
     /// The contents of the existing Secrets in which the user provides a CA.
     pub provided: BTreeMap<CaKind, Result<Signer, CertificateError>>,
-    /// The CAs whose Secret does not have the owner that [`objects::volume_owner`] asks for.
+    /// The CAs whose Secret does not have the owner that [`objects::volume_owner`] asks for, or has the label
+    /// [`names::INSTANCE_LABEL`].
     pub misowned: BTreeSet<CaKind>,
     /// The data of the ConfigMap with the CAs that clients trust.
     pub published: BTreeMap<String, String>,
@@ -69,7 +71,7 @@ impl CertificatesView {
         let provided = self.usable(cluster, kind, now);
         match self.authority(kind) {
             Some(ca) => ca.can_advance(kind.spec(cluster), provided.ok().flatten(), is_loaded, now),
-            None => provided.is_ok(),
+            None => provided.is_ok() && self.loss(cluster, kind, now).is_none(),
         }
     }
 

@@ -5,6 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Most recently observed state of the cluster.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
@@ -120,6 +121,10 @@ pub struct TlsStatus {
     /// The CA of client certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients_ca: Option<CaStatus>,
+    /// The deleted Secrets of CAs, each with the `generation` of the spec at that time. A higher `generation`
+    /// creates a new CA.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub lost_cas: BTreeMap<String, i64>,
 }
 
 /// The stages of `ottla.inter.broker.tls.mode`. Brokers in adjacent stages can connect to each other.

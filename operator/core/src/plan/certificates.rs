@@ -57,6 +57,12 @@ pub(super) fn renew(observed: &Observed<'_>, plan: &mut Plan) {
     refresh_volumes(observed, view, plan);
 }
 
+pub(super) fn report_losses(observed: &Observed<'_>, plan: &mut Plan) {
+    let Some(view) = &observed.certificates else { return };
+    let losses = CaKind::ALL.into_iter().filter_map(|kind| view.loss(observed.cluster, kind, observed.now));
+    plan.refusals.extend(losses.map(|loss| RefusalReason::CaLost.with(loss)));
+}
+
 /// Plans the objects for clients and cert-manager. Returns what new pods would be missing, if anything.
 pub(super) fn provide(observed: &Observed<'_>, plan: &mut Plan) -> Option<String> {
     let cluster = observed.cluster;

@@ -256,6 +256,9 @@ fn run_planners(observed: &Observed<'_>) -> Plan {
     plan.restarts = roll::restarts(observed, &hash, &plan.listeners);
     let is_terminating = cluster.metadata.deletion_timestamp.is_some();
     let is_active = !cluster.spec.paused && !is_terminating;
+    if !is_terminating {
+        certificates::report_losses(observed, &mut plan);
+    }
     if is_active {
         certificates::renew(observed, &mut plan);
     }

@@ -12,6 +12,7 @@ use crate::plan::{Operation, Plan, WaitReason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
+use std::collections::BTreeMap;
 
 /// The failures that occurred while a plan was applied.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -78,6 +79,8 @@ pub enum RefusalReason {
     ScaleDownRefused,
     /// A single replica has to leave its broker, but no other broker is in its allowed racks.
     NoPlacement,
+    /// The Secret of a CA was deleted.
+    CaLost,
 }
 
 impl RefusalReason {
@@ -105,6 +108,7 @@ impl RefusalReason {
             Self::RackUnknown => "RackUnknown",
             Self::ScaleDownRefused => "ScaleDownRefused",
             Self::NoPlacement => "NoPlacement",
+            Self::CaLost => "CaLost",
         }
     }
 
@@ -165,7 +169,11 @@ fn tls(observed: &Observed<'_>, plan: &Plan) -> Option<TlsStatus> {
     let ca = |kind: CaKind| Some(view?.authority(kind)?.status(kind.spec(cluster)));
     let issuer = cluster.spec.tls.as_ref().and_then(|tls| tls.issuer_ref.as_ref());
     let recorded = cluster.status.as_ref().and_then(|status| status.tls.as_ref()?.issuer.clone());
-    (plan.listeners.inter_broker.mode != TlsMode::Disabled).then(|| TlsStatus {
+    let lost = |kind: CaKind| {
+        Some((kind.secret_name(&cluster.name_any()), view?.lost_at_generation(cluster, kind, observed.now)?))
+    };
+    let lost_cas: BTreeMap<String, i64> = CaKind::ALL.into_iter().filter_map(lost).collect();
+    (plan.listeners.inter_broker.mode != TlsMode::Disabled || !lost_cas.is_empty()).then(|| TlsStatus {
         inter_broker_mode: plan.listeners.lowest_mode,
         not_after: view
             .and_then(|view| view.of_brokers(cluster))
@@ -177,6 +185,7 @@ fn tls(observed: &Observed<'_>, plan: &Plan) -> Option<TlsStatus> {
         },
         cluster_ca: ca(CaKind::Cluster),
         clients_ca: ca(CaKind::Clients),
+        lost_cas,
     })
 }
 

@@ -80,3 +80,17 @@ fn one_ca_cannot_sign_for_both_brokers_and_clients() {
         assert!(model.security.secrets.authority(second).is_none());
     }
 }
+
+#[test]
+fn the_deleted_copy_of_a_provided_ca_is_restored_only_from_the_same_ca() {
+    let mut model = waiting(0);
+    let first = authority(&model, "first");
+    provide(&mut model, CaKind::Cluster, &first, &first);
+    *model.security.ca(CaKind::Cluster) = None;
+    let second = authority(&model, "second");
+    provide(&mut model, CaKind::Cluster, &second, &second);
+    assert_condition(&model, "Stalled", &["True/CaLost"]);
+    provide(&mut model, CaKind::Cluster, &first, &first);
+    assert_condition(&model, "Stalled", &["absent"]);
+    assert_eq!(trusted(&model), first.certificate_pem());
+}

@@ -40,17 +40,21 @@ impl Security {
         match step {
             Step::AdvanceCa(kind) => {
                 let (next, _) = self.secrets.advance(cluster, *kind, self.now).unwrap();
-                let stored = Authority::from_secret(&next.to_secret(cluster, *kind)).ok();
-                match kind {
-                    CaKind::Cluster => self.secrets.cluster_ca = stored,
-                    CaKind::Clients => self.secrets.clients_ca = stored,
-                }
+                *self.ca(*kind) = Authority::from_secret(&next.to_secret(cluster, *kind)).ok();
             }
             Step::IssueBrokerCertificate { hosts } => {
                 let secret = self.secrets.issue_for_brokers(cluster, hosts, self.now).unwrap();
                 self.secrets.mounted.insert(names::broker_tls("prod"), SecretView::new(&secret));
             }
             _ => {}
+        }
+    }
+
+    /// The Secret of a CA, which a test may delete and restore.
+    pub fn ca(&mut self, kind: CaKind) -> &mut Option<Authority> {
+        match kind {
+            CaKind::Cluster => &mut self.secrets.cluster_ca,
+            CaKind::Clients => &mut self.secrets.clients_ca,
         }
     }
 

@@ -186,3 +186,25 @@ fn no_broker_restarts_until_cert_manager_has_issued_the_certificate() {
     assert_eq!(next(&model.observe()).ca_bundle.unwrap()["tls"], issued.ca_pem);
     assert_eq!(json!(next(&model.observe()).certificate)["spec"]["commonName"], "prod-bootstrap");
 }
+
+#[test]
+fn a_deleted_ca_is_replaced_only_on_a_request_that_follows_the_report() {
+    for (kind, has_status) in [(CaKind::Cluster, true), (CaKind::Clients, true), (CaKind::Cluster, false)] {
+        let mut model = settled(json!({"replicas": 1, "listeners": [scram()]}));
+        run_with_status(&mut model, usize::from(has_status));
+        let before = secret(&model);
+        let raise = |model: &mut Model| match kind {
+            CaKind::Cluster => tls(model).cluster_ca.generation += 1,
+            CaKind::Clients => tls(model).clients_ca.generation += 1,
+        };
+        raise(&mut model);
+        *model.security.ca(kind) = None;
+        run_with_status(&mut model, 5);
+        assert_eq!(secret(&model), before);
+        assert_condition(&model, "Stalled", &["True/CaLost", &kind.secret_name("prod"), "generation to 2"]);
+        raise(&mut model);
+        run_with_status(&mut model, 5);
+        assert_ne!(secret(&model), before);
+        assert_condition(&model, "Stalled", &["absent"]);
+    }
+}
