@@ -1,7 +1,7 @@
 //! The operator's custom resources, their validation, the Kubernetes objects of a cluster, and the planners.
 //!
 //! This crate performs no I/O. [`plan::next`] maps the observed state to the next steps, of which at most one
-//! is disruptive. The only state that persists between calls is the status of the resources.
+//! is disruptive. The only state that persists between calls is in the status and the annotations of the resources.
 
 pub mod certificates;
 pub mod cluster;
@@ -22,6 +22,7 @@ pub mod observed;
 pub mod plan;
 pub mod quantity;
 pub mod release;
+pub mod scheduling;
 pub mod schema;
 pub mod status;
 pub mod teams;

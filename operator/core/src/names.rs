@@ -50,6 +50,10 @@ pub const VOLUME_FINALIZER: &str = "ottla.dev/volume-replacement";
 pub const RETRIED_AT: &str = "ottla.dev/retried-at";
 /// The claim annotation that holds the last `spec.storage.size` that its volume satisfied.
 pub const SPEC_SIZE: &str = "ottla.dev/spec-size";
+/// The claim annotation that identifies a choice of nodes, none of which reaches its volume.
+pub const UNREACHABLE_FROM: &str = "ottla.dev/unreachable-from";
+/// On a pod that asks the scheduler, the label that names the cluster and the annotation that identifies the question.
+pub const SCHEDULING_CHECK: &str = "ottla.dev/scheduling-check";
 /// Path of the broker's binary in the image.
 pub const BINARY: &str = "/ottla";
 /// Path of the operator's binary in the image.

@@ -5,6 +5,7 @@ use crate::cluster::{Cluster, FeatureLevel, ListenerType, VolumeReport};
 use crate::config::Properties;
 use crate::listeners::{InterBroker, RouteState};
 use crate::objects::{ClaimMetadata, ClaimTemplate, RecoveryTask};
+use crate::scheduling::Requirements;
 use k8s_openapi::jiff::Timestamp;
 use ottla_core::diagnostics::Replication;
 use ottla_types::move_plan::MovePlanStatus;
@@ -30,6 +31,8 @@ pub struct Observed<'a> {
     pub certificates: Option<CertificatesView>,
     /// The pod that checks a changed image, if it exists.
     pub image_check: Option<ImageCheckView>,
+    /// The pods that ask the scheduler, by name.
+    pub scheduling_checks: BTreeMap<String, SchedulingCheckView>,
     /// The rules of the topics, or the error. They are costly to read, so this is `None` until a plan sets
     /// [`crate::plan::Plan::needs_topic_rules`].
     pub topic_rules: Option<Result<TopicRulesView, String>>,
@@ -65,6 +68,18 @@ pub struct ImageCheckView {
     /// The highest level of each feature that the image supports, once the pod has reported them.
     pub levels: Option<BTreeMap<String, i32>>,
     /// The reason why the pod cannot run.
+    pub problem: Option<String>,
+}
+
+/// The observed state of a pod that asks the scheduler about a broker.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct SchedulingCheckView {
+    pub uid: String,
+    /// The [`crate::objects::SchedulingQuestion::hash`] that it asks.
+    pub hash: String,
+    pub created_at: Timestamp,
+    pub is_scheduled: bool,
+    /// The reason why the pod does not run.
     pub problem: Option<String>,
 }
 
@@ -110,7 +125,7 @@ impl StatefulSetView {
 }
 
 /// The observed state of a broker pod.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct PodView {
     pub name: String,
     /// Distinguishes this pod from a replacement with the same name.
@@ -138,6 +153,9 @@ pub struct PodView {
     pub node: Option<String>,
     /// The IP address of that node.
     pub node_ip: Option<String>,
+    /// The reason why that node would refuse the broker's next pod, if the operator may read nodes.
+    pub node_obstacle: Option<String>,
+    pub requirements: Requirements,
     pub inter_broker: InterBroker,
     /// The value of the annotation [`crate::names::CERTIFICATES_HASH`].
     pub certificates_hash: Option<String>,
@@ -176,6 +194,8 @@ pub struct ClaimView {
     pub capacity: Option<String>,
     /// The value of the annotation [`crate::names::SPEC_SIZE`].
     pub spec_size: Option<String>,
+    /// The value of the annotation [`crate::names::UNREACHABLE_FROM`].
+    pub unreachable_from: Option<String>,
     /// The time since which the volume has grown, but not its file system.
     pub resize_pending_since: Option<Timestamp>,
     /// Name of its storage class, if it has one.

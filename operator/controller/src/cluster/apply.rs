@@ -118,6 +118,10 @@ fn record_step(
             let advice = "admit this pod, or set spec.features.checkImage to false";
             RefusalReason::ImageUnchecked.with(format!("{error}; {advice}"))
         }
+        (Step::CheckScheduling(_), Err(error)) if error.is_refusal() => {
+            let advice = "correct the spec, admit this pod, or set spec.rollout.skipSchedulingCheck";
+            RefusalReason::Unschedulable.with(format!("{error}; {advice}"))
+        }
         (_, result) => return record(outcome, result).map(drop),
     };
     // The claims of all brokers are refused for the same cause.
@@ -177,7 +181,9 @@ async fn apply_step(
     match step {
         Step::RetryPodCreation => objects::retry_pod_creation(context, cluster).await,
         Step::RemoveFinalizer { pod } => volumes::remove_finalizer(context, &context.api(cluster), pod).await,
-        Step::ForceDeletePod { pod, uid } => volumes::force_delete_pod(context, cluster, pod, uid).await,
+        Step::ForceDeletePod { pod, uid } | Step::DeleteSchedulingCheck { name: pod, uid } => {
+            volumes::force_delete_pod(context, cluster, pod, uid).await
+        }
         Step::SetClaimMetadata { claim, metadata } => {
             volumes::set_metadata(context, cluster, claim, metadata).await
         }
@@ -213,7 +219,9 @@ async fn apply_step(
             update_status(context, cluster, |stored| stored.features = Some(status.clone())).await?;
             raise_features(context, cluster, admin()?, levels).await
         }
-        Step::CheckImage(pod) => image_check::create(context, cluster, Pod::clone(pod)).await,
+        Step::CheckImage(pod) | Step::CheckScheduling(pod) => {
+            image_check::create(context, cluster, Pod::clone(pod)).await
+        }
         Step::DeleteImageCheck { uid } => image_check::delete(context, cluster, uid).await,
         Step::Cordon { broker, cordoned } => {
             context.write("cordon", admin()?.cordon(*broker, *cordoned)).await?;

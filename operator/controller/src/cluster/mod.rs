@@ -9,6 +9,7 @@ mod objects;
 mod observe;
 mod racks;
 mod restart;
+mod scheduling;
 mod services;
 mod termination;
 mod tolerance;
@@ -214,6 +215,7 @@ impl Observation {
             services: self.services.clone(),
             certificates: self.secrets.as_ref().map(|secrets| secrets.view.clone()),
             image_check: self.image_check.clone(),
+            scheduling_checks: self.scheduling_checks.clone(),
             topic_rules: None,
             now: self.now,
         }

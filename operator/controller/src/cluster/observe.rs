@@ -2,7 +2,7 @@
 
 use super::certificates::{self, Secrets};
 use super::objects::name_conflict;
-use super::{diagnose, image_check, lost_node, racks, services, tolerance};
+use super::{diagnose, image_check, lost_node, racks, scheduling, services, tolerance};
 use crate::brokers::{Brokers, Target};
 use crate::context::{Context, ReconcileError, key};
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -14,8 +14,9 @@ use ottla_operator_core::cluster::{Cluster, TlsMode, UpdateStrategy, VolumeRepor
 use ottla_operator_core::listeners::InterBroker;
 use ottla_operator_core::objects::{self, ClaimMetadata, ClaimTemplate};
 use ottla_operator_core::observed::{
-    BrokersView, ClaimView, ImageCheckView, PodView, ServiceView, StatefulSetView,
+    BrokersView, ClaimView, ImageCheckView, PodView, SchedulingCheckView, ServiceView, StatefulSetView,
 };
+use ottla_operator_core::scheduling::Requirements;
 use ottla_operator_core::status::{Refusal, RefusalReason};
 use ottla_operator_core::{names, quantity};
 use std::collections::BTreeMap;
@@ -42,6 +43,7 @@ pub(super) struct Observation {
     /// The Secrets, if the cluster needs certificates and they are usable.
     pub secrets: Option<Secrets>,
     pub image_check: Option<ImageCheckView>,
+    pub scheduling_checks: BTreeMap<String, SchedulingCheckView>,
     /// The time at which the observation ended.
     pub now: Timestamp,
 }
@@ -82,6 +84,7 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
         services: services::observe(context, cluster).await?,
         secrets: None,
         image_check: None,
+        scheduling_checks: scheduling::read_checks(context, cluster).await?,
         now: Timestamp::now(),
     };
     image_check::observe(context, cluster, &mut observation).await?;
@@ -93,6 +96,7 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
         services::read_routes(context, cluster, &mut observation.services).await,
         diagnose::read_events(context, cluster, &mut observation).await,
         racks::read_nodes(context, cluster, &mut observation).await,
+        scheduling::read_obstacles(context, cluster, &mut observation).await,
         lost_node::detect(context, cluster, &pods, &claims, &mut observation).await,
     ] {
         match result {
@@ -270,6 +274,7 @@ fn claim_view(claim: &PersistentVolumeClaim, cluster: &Cluster, set: Option<&Sta
             .get(names::SPEC_SIZE)
             .filter(|size| quantity::bytes(size).is_some())
             .cloned(),
+        unreachable_from: claim.annotations().get(names::UNREACHABLE_FROM).cloned(),
         resize_pending_since: resize_pending_since(claim),
         class: class(claim),
         created_at: claim.creation_timestamp().map(|time| time.0),
@@ -322,6 +327,8 @@ pub(super) fn pod_view(pod: &Pod, topology: Option<&str>) -> PodView {
             .and_then(|key| pod.metadata.labels.as_ref()?.get(key).cloned())
             .filter(|rack| !rack.is_empty()),
         node_rack: None,
+        node_obstacle: None,
+        requirements: pod.spec.as_ref().map(Requirements::observed).unwrap_or_default(),
     }
 }
 

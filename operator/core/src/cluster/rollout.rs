@@ -23,6 +23,10 @@ pub struct Rollout {
     /// which that is unknown. Otherwise such a scale-down is only reported.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_zone_tolerance: bool,
+    /// Restarts brokers without first asking the scheduler, through a small pod, whether they would get a node
+    /// again. The operator asks only if the spec or a node has changed in a way that could prevent that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_scheduling_check: bool,
     /// Whether existing partitions are rebalanced onto new brokers after a scale-up.
     #[serde(default = "super::yes")]
     pub spread: bool,
@@ -44,6 +48,7 @@ impl Default for Rollout {
             single_replica: SingleReplica::default(),
             restart_by: RestartUnit::default(),
             keep_zone_tolerance: false,
+            skip_scheduling_check: false,
             spread: true,
             max_moves: default_max_moves(),
             move_bytes_per_second: None,

@@ -27,7 +27,8 @@ pub struct Storage {
     pub class: Option<String>,
     /// How `size` and `class` reach existing volumes. `InPlace` expands them if their class allows it, and
     /// reports any other difference. `Replace` gives one broker at a time a new volume, which is refilled
-    /// from the other brokers. It also replaces a volume whose claim was deleted.
+    /// from the other brokers. It also replaces a volume whose claim was deleted, or that no node of a changed
+    /// `podTemplate` reaches.
     #[serde(default)]
     pub update_strategy: UpdateStrategy,
     /// Seconds after which a broker gets a new volume if the node of its local volume is deleted or not

@@ -13,6 +13,7 @@ mod ownership;
 mod pod;
 mod pull_secrets;
 mod recovery;
+mod scheduling_check;
 mod stateful_set;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ pub use ownership::{is_managed, is_owned, volume_owner};
 pub use pod::restart_hash;
 pub use pull_secrets::PullSecrets;
 pub use recovery::RecoveryTask;
+pub use scheduling_check::{SchedulingQuestion, scheduling_check};
 pub use stateful_set::{ClaimTemplate, StatefulSetShape, stateful_set};
 
 use crate::cluster::Cluster;

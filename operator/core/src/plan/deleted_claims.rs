@@ -2,13 +2,12 @@
 //!
 //! Kubernetes keeps such a claim only as long as its pod exists, and no new pod can mount it. To stop the pod
 //! is therefore to replace its volume.
-//!
-//! Invariant: the operator stops such a pod only through [`super::replace`], or after a drain has emptied it.
 
-use super::{Disruption, Plan, replace};
-use crate::cluster::{Cluster, UpdateStrategy};
+use super::{Plan, replace};
+use crate::cluster::UpdateStrategy;
 use crate::observed::Observed;
 use crate::status::RefusalReason;
+use kube::ResourceExt;
 
 /// True if the volume of `broker` exists only because of its pod, and the operator can still keep that pod.
 pub(super) fn is_at_risk(observed: &Observed<'_>, broker: i32) -> bool {
@@ -23,17 +22,6 @@ pub(super) fn at_risk(observed: &Observed<'_>) -> Vec<i32> {
     observed.claims.keys().copied().filter(|broker| is_at_risk(observed, *broker)).collect()
 }
 
-/// The Cluster without `spec.hibernate`, if hibernation has to wait for deleted claims.
-pub(super) fn postpone_hibernation(observed: &Observed<'_>) -> Option<Cluster> {
-    let has_begun = observed.set.as_ref().is_some_and(|set| set.replicas == 0);
-    if !observed.cluster.spec.hibernate || has_begun || at_risk(observed).is_empty() {
-        return None;
-    }
-    let mut awake = observed.cluster.clone();
-    awake.spec.hibernate = false;
-    Some(awake)
-}
-
 /// The claims of `brokers`, as the subject of a message.
 pub(super) fn names(observed: &Observed<'_>, brokers: &[i32]) -> String {
     let claims = brokers.iter().filter_map(|broker| observed.claims.get(broker));
@@ -45,6 +33,8 @@ pub(super) fn report(observed: &Observed<'_>, plan: &mut Plan) {
     if observed.cluster.metadata.deletion_timestamp.is_some() {
         return;
     }
+    plan.deleted_claims = lost_in_hibernation(observed);
+    plan.refusals.extend(plan.deleted_claims.iter().map(|lost| RefusalReason::ClaimDeleted.with(lost)));
     let mut brokers = at_risk(observed);
     brokers.retain(|broker| !replace::is_released(observed, *broker));
     if brokers.is_empty() {
@@ -64,17 +54,18 @@ pub(super) fn report(observed: &Observed<'_>, plan: &mut Plan) {
     plan.deleted_claims = Some(fact);
 }
 
-/// Asserts the module's invariant on a complete plan.
-pub(super) fn check(observed: &Observed<'_>, plan: &Plan) {
-    let stopped = match &plan.disruption {
-        Some(Disruption::Restart(choices)) => {
-            choices.iter().filter(|choice| !choice.replaces_volume).map(|choice| choice.broker).collect()
-        }
-        Some(Disruption::Recreate(brokers)) => brokers.clone(),
-        Some(Disruption::Hibernate) => observed.pods.keys().copied().collect(),
-        Some(Disruption::Remove { .. }) | None => Vec::new(),
-    };
-    for broker in stopped {
-        assert!(!is_at_risk(observed, broker), "the plan would release the volume of broker {broker}");
-    }
+/// No pod protects the claims of a hibernating cluster, so a deleted one is gone at once.
+fn lost_in_hibernation(observed: &Observed<'_>) -> Option<String> {
+    let cluster = observed.cluster;
+    let status = cluster.status.as_ref().filter(|_| cluster.spec.hibernate && observed.is_founded())?;
+    let stopped = status.brokers.iter().map(|broker| observed.member(broker.id));
+    let lost = stopped.filter(|member| member.is_wanted && member.pod.is_none() && member.claim.is_none());
+    let claims: Vec<String> =
+        lost.map(|member| crate::names::claim(&cluster.name_any(), member.id)).collect();
+    (!claims.is_empty()).then(|| {
+        format!(
+            "the claims {} are missing: restore them before the cluster wakes, or their brokers start empty",
+            claims.join(", ")
+        )
+    })
 }

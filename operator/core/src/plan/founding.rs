@@ -3,6 +3,7 @@
 //! A Cluster without a status may be new or restored, and only a broker can tell what is on its volume. A
 //! cluster is therefore founded only with the votes of all brokers, and a broker with data never votes.
 
+use super::comeback::{self, Comeback};
 use super::size::Size;
 use super::{Disruption, Plan, deleted_claims};
 use crate::observed::Observed;
@@ -30,7 +31,11 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     }
     if observed.set.as_ref().is_some_and(|set| size.replicas < set.replicas) {
         // Brokers read the number of founders only when they start.
-        plan.disruption = Some(Disruption::Recreate(observed.pods.keys().copied().collect()));
+        if observed.pods.keys().all(|broker| comeback::ask(observed, *broker, plan) == Comeback::WithData) {
+            plan.disruption = Some(Disruption::Recreate(observed.pods.keys().copied().collect()));
+        } else {
+            plan.holds_pods = true;
+        }
     }
     let mut surplus =
         observed.members().unwanted().rev().filter_map(|member| Some((member.id, member.claim?)));

@@ -6,6 +6,7 @@
 
 mod certificates;
 mod claims;
+mod comeback;
 mod deleted_claims;
 mod features;
 mod founding;
@@ -22,6 +23,7 @@ mod recovery;
 mod replace;
 mod roll;
 mod scale_down;
+mod scheduling_checks;
 mod settings;
 mod size;
 #[cfg(test)]
@@ -98,6 +100,10 @@ pub struct Plan {
     pub restarts: Vec<(i32, String)>,
     /// The desired number of brokers.
     pub replicas: i32,
+    /// Whether each broker that a planner wanted to stop would come back.
+    comebacks: BTreeMap<i32, comeback::Comeback>,
+    /// The names of the pods whose answers from the scheduler this plan uses or waits for.
+    scheduling_checks: BTreeSet<String>,
 }
 
 /// An action that stops no serving broker.
@@ -147,6 +153,10 @@ pub enum Step {
     CheckImage(Box<Pod>),
     /// Deletes the pod of an image check.
     DeleteImageCheck { uid: String },
+    /// Creates a pod that asks the scheduler whether a broker would get a node.
+    CheckScheduling(Box<Pod>),
+    /// Deletes such a pod.
+    DeleteSchedulingCheck { name: String, uid: String },
     /// Cordons or uncordons a broker. A cordoned broker is assigned no new replicas.
     Cordon { broker: i32, cordoned: bool },
     /// Permits all brokers to stop at once, for hibernation.
@@ -223,14 +233,21 @@ pub struct Restart {
 /// Plans one reconciliation.
 ///
 /// # Panics
-/// If a planner would stop a pod whose claim was deleted, without the checks of a volume replacement.
+/// If a planner would stop a broker that is not known to come back.
 #[must_use]
 pub fn next(observed: &Observed<'_>) -> Plan {
-    let plan = match deleted_claims::postpone_hibernation(observed) {
-        Some(awake) => run_planners(&Observed { cluster: &awake, ..observed.clone() }),
-        None => run_planners(observed),
-    };
-    deleted_claims::check(observed, &plan);
+    let mut plan = run_planners(observed);
+    let mut stranded = comeback::find_stranded(observed, &mut plan);
+    if stranded.is_some() && observed.cluster.spec.hibernate {
+        // Hibernation waits, and meanwhile the running cluster can remove the obstacle.
+        let mut cluster = observed.cluster.clone();
+        cluster.spec.hibernate = false;
+        let awake = Observed { cluster: &cluster, ..observed.clone() };
+        plan = run_planners(&awake);
+        stranded = comeback::find_stranded(&awake, &mut plan);
+    }
+    assert_eq!(stranded, None, "the plan stops a broker that may not come back");
+    scheduling_checks::delete_unused(observed, &mut plan);
     plan
 }
 
@@ -275,6 +292,7 @@ fn run_planners(observed: &Observed<'_>) -> Plan {
         });
         image_check::plan(observed, &mut plan);
         listeners::plan(observed, &mut plan);
+        comeback::review_template(observed, &mut plan);
         recovery::plan(observed, size.replicas, &mut plan);
         founding::plan(observed, &size, &mut plan);
         racks::plan(observed, &mut plan);
@@ -286,6 +304,7 @@ fn run_planners(observed: &Observed<'_>) -> Plan {
         replace::plan(observed, &size, &mut plan);
         move_away::plan(observed, &mut plan);
         size::await_brokers(observed, &size, &mut plan);
+        comeback::report(&mut plan);
         listeners::await_tls_mode(observed, &mut plan);
         claims::plan(observed, &mut plan);
         listeners::await_routes(&mut plan);

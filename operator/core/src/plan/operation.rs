@@ -73,10 +73,12 @@ pub enum WaitReason {
     CertificateReload,
     /// The storage driver has not expanded a volume yet.
     Expansion,
+    /// The scheduler has not found a node to which a broker could return.
+    Scheduling,
 }
 
 impl WaitReason {
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::Paused,
         Self::BrokersUnreachable,
         Self::PodStopping,
@@ -96,6 +98,7 @@ impl WaitReason {
         Self::CertificatePending,
         Self::CertificateReload,
         Self::Expansion,
+        Self::Scheduling,
     ];
 
     /// The reason as it appears in `status.step.waitingFor` and in metric labels.
@@ -121,6 +124,7 @@ impl WaitReason {
             Self::CertificatePending => "CertificatePending",
             Self::CertificateReload => "CertificateReload",
             Self::Expansion => "Expansion",
+            Self::Scheduling => "Scheduling",
         }
     }
 }

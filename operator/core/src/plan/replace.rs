@@ -1,5 +1,5 @@
-//! Gives a broker a new, empty volume: for another size or class, because its claim was deleted, or because
-//! the node of a local volume is lost.
+//! Gives a broker a new, empty volume: for another size or class, because its claim was deleted, because the
+//! spec moves it to other nodes, or because the node of a local volume is lost.
 //!
 //! Deleting a claim cannot be undone, so it is decided only when the broker is down and the controller shows
 //! that other brokers lead all its partitions. A running broker is first stopped under a restart permit. A
@@ -7,6 +7,7 @@
 //! and the broker keeps its volume. If the claim is already deleted, it is the finalizer that keeps the
 //! volume, so in any doubt it stays.
 
+use super::comeback::{self, Comeback};
 use super::size::Size;
 use super::{
     Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, claims, deleted_claims, roll,
@@ -19,6 +20,9 @@ use std::collections::BTreeMap;
 
 /// The share of a new volume that a broker's present replicas may fill.
 const MAX_FILL: f64 = 0.9;
+/// With fewer brokers, the metadata quorum does not survive the loss of a volume.
+pub(super) const MIN_BROKERS: i32 = 3;
+const MOVED_REASON: &str = "the volume is replaced because no node of spec.podTemplate reaches it";
 const REASON: &str = "the volume is replaced to match spec.storage";
 const DELETED_REASON: &str = "the volume is replaced because its claim was deleted";
 
@@ -30,6 +34,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     for broker in size.planned() {
         let Some(claim) = observed.claims.get(&broker) else { continue };
         recover_lost_node(observed, broker, claim, plan);
+        recover_stranded(observed, broker, claim, plan);
     }
     // A claim from the current template differs only if admission changed it, and so would every replacement.
     let is_due =
@@ -41,7 +46,18 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     let deleted =
         deleted_claims::at_risk(observed).into_iter().filter(|broker| observed.member(*broker).is_wanted);
     due.extend(deleted.map(|broker| (broker, DELETED_REASON.to_owned())));
-    if spec.storage.update_strategy != UpdateStrategy::Replace || due.is_empty() {
+    let moved = observed.members().wanted().filter(|member| comeback::is_left_behind(observed, member.id));
+    due.extend(moved.map(|member| (member.id, MOVED_REASON.to_owned())));
+    if spec.storage.update_strategy != UpdateStrategy::Replace {
+        return;
+    }
+    due.retain(|broker, reason| match comeback::ask(observed, *broker, plan) {
+        // A node that reaches the volume may have been added.
+        Comeback::WithData => reason != MOVED_REASON,
+        Comeback::WithoutClaim | Comeback::OnNewVolume => true,
+        Comeback::Unknown | Comeback::Never(_) => false,
+    });
+    if due.is_empty() {
         return;
     }
     let stopping = observed.pods.iter().find(|(id, pod)| pod.has_volume_finalizer && due.contains_key(id));
@@ -73,6 +89,12 @@ fn stop_next(
     if let Some(message) = infeasible_reason(observed, view, due) {
         plan.storage_blocked = Some(message.clone());
         return Err((WaitReason::Refused, message));
+    }
+    if !roll::is_settled(observed, plan) {
+        return Err((
+            WaitReason::PodMissing,
+            "the StatefulSet does not have the new pod template yet".to_owned(),
+        ));
     }
     // The operator may have stopped right after a permit. That one is released, since it may allow single
     // replicas.
@@ -123,7 +145,7 @@ fn infeasible_reason(
     due: &BTreeMap<i32, String>,
 ) -> Option<String> {
     let spec = &observed.cluster.spec;
-    if spec.replicas < 3 {
+    if spec.replicas < MIN_BROKERS {
         return Some("replacing a volume needs at least 3 brokers; raise spec.replicas".to_owned());
     }
     let size = &spec.storage.size;
@@ -150,7 +172,8 @@ fn delete_stopped(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Resu
         {
             return Err((WaitReason::BrokerNotBack, format!("broker {other} is not in sync")));
         }
-        plan.steps.push(Step::DeleteClaim { claim: claim.clone(), reason: REASON });
+        let reason = if comeback::is_left_behind(observed, broker) { MOVED_REASON } else { REASON };
+        plan.steps.push(Step::DeleteClaim { claim: claim.clone(), reason });
     }
     Ok(broker)
 }
@@ -175,6 +198,24 @@ fn check_redundant(view: &BrokersView, broker: i32) -> Result<(), String> {
             partition.topic, partition.partition
         )),
         None => Ok(()),
+    }
+}
+
+/// Finishes the move of a broker whose pod was evicted before its turn, and is now pending.
+fn recover_stranded(observed: &Observed<'_>, broker: i32, claim: &ClaimView, plan: &mut Plan) {
+    let is_pending = observed.pods.get(&broker).is_some_and(|pod| pod.node.is_none() && !pod.is_terminating);
+    if !is_pending || !comeback::is_left_behind(observed, broker) || observed.cluster.spec.rollout.paused {
+        return;
+    }
+    match check_releasable(observed, broker) {
+        Ok(()) => plan.steps.push(Step::DeleteClaim { claim: claim.clone(), reason: MOVED_REASON }),
+        Err(cause) => {
+            plan.storage_blocked = Some(format!(
+                "{} is kept although no node of spec.podTemplate reaches it: {cause}; if this persists, revert \
+                 spec.podTemplate",
+                claim.name
+            ));
+        }
     }
 }
 

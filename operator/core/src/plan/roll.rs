@@ -3,10 +3,10 @@
 //! This module orders the candidates, and the cluster's controller grants the permits. An outdated pod whose
 //! broker is not running is recreated immediately, so correcting the spec repairs a failed rollout.
 
+use super::comeback::{self, Comeback};
 use super::size::Size;
 use super::{
-    Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, claims, deleted_claims, racks,
-    zone_restarts,
+    Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, claims, racks, zone_restarts,
 };
 use crate::listeners::Listeners;
 use crate::observed::{BrokersView, Observed, PermitScope, PodView};
@@ -44,7 +44,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         return;
     }
     let mut due: BTreeMap<i32, String> = plan.restarts.iter().cloned().collect();
-    due.retain(|broker, _| !deleted_claims::is_at_risk(observed, *broker));
+    due.retain(|broker, _| comeback::ask(observed, *broker, plan) == Comeback::WithData);
     let leaders =
         observed.brokers.as_ref().map(|view| non_preferred_leaders(observed, view)).unwrap_or_default();
     if !leaders.is_empty() {
@@ -115,7 +115,7 @@ fn urgency(observed: &Observed<'_>, view: &BrokersView, broker: i32) -> (bool, b
 }
 
 /// True if a pod that is deleted now would be recreated from the desired template.
-fn is_settled(observed: &Observed<'_>, plan: &Plan) -> bool {
+pub(super) fn is_settled(observed: &Observed<'_>, plan: &Plan) -> bool {
     let wanted = plan.shape.as_ref().map(|shape| shape.hash.as_str());
     observed
         .set

@@ -81,6 +81,8 @@ pub enum RefusalReason {
     NoPlacement,
     /// The Secret of a CA was deleted.
     CaLost,
+    /// A broker would get no node after a stop, or that cannot be checked.
+    Unschedulable,
 }
 
 impl RefusalReason {
@@ -109,6 +111,7 @@ impl RefusalReason {
             Self::ScaleDownRefused => "ScaleDownRefused",
             Self::NoPlacement => "NoPlacement",
             Self::CaLost => "CaLost",
+            Self::Unschedulable => "Unschedulable",
         }
     }
 

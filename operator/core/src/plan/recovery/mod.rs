@@ -7,6 +7,7 @@
 mod incident;
 mod proposal;
 
+use super::comeback::{self, Comeback};
 use super::{Disruption, Operation, OperationKind, Plan, WaitReason, deleted_claims};
 use crate::cluster::{Recovery, RecoveryPhase, RecoveryPlan, RecoveryStatus};
 use crate::members::ids_of_set;
@@ -64,7 +65,12 @@ pub(super) fn plan(observed: &Observed<'_>, replicas: i32, plan: &mut Plan) {
     }
     let message = "starting the brokers that waited for a recovery".to_owned();
     plan.report(Operation::new(OperationKind::Recovery, None, None, message, due.len()));
-    if is_template_current {
+    let comebacks: Vec<Comeback> = due.iter().map(|broker| comeback::ask(observed, *broker, plan)).collect();
+    if comebacks.contains(&Comeback::OnNewVolume) {
+        let message = "a recovery needs the volumes that spec.podTemplate leaves behind; revert it for now";
+        plan.recovery_blocked = Some(RefusalReason::RecoveryBlocked.with(message));
+    }
+    if is_template_current && comebacks.iter().all(|comeback| *comeback == Comeback::WithData) {
         plan.disruption = Some(Disruption::Recreate(due));
     }
 }

@@ -1,4 +1,5 @@
 mod authorities;
+mod comeback;
 mod deleted_claims;
 mod features;
 mod histories;
@@ -6,6 +7,7 @@ mod listener_faults;
 mod model;
 mod model_features;
 mod model_moves;
+mod model_nodes;
 mod model_security;
 mod model_volumes;
 mod model_zones;

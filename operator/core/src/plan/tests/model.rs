@@ -3,6 +3,7 @@
 
 use super::model_features::{Features, supported};
 use super::model_moves::{self, Executor};
+use super::model_nodes::Nodes;
 use super::model_security::Security;
 use super::model_zones::Zones;
 use super::{Disruption, Plan, Restart, Step};
@@ -40,6 +41,7 @@ pub(super) struct Model {
     pub executor: Executor,
     pub services: BTreeMap<String, ServiceView>,
     pub zones: Zones,
+    pub nodes: Nodes,
     /// The brokers that each plan has restarted together.
     pub restarted: Vec<Vec<i32>>,
     uids: u64,
@@ -88,6 +90,7 @@ impl Model {
             services: BTreeMap::new(),
             executor: Executor::default(),
             zones: Zones::default(),
+            nodes: Nodes::default(),
             restarted: Vec::new(),
             uids: 0,
         }
@@ -129,7 +132,11 @@ impl Model {
             cluster: &self.cluster,
             default_image: "ottla:1",
             set: self.set.clone(),
-            pods: self.pods.iter().map(|(id, pod)| (*id, self.zones.observe(*id, &pod.view))).collect(),
+            pods: self
+                .pods
+                .iter()
+                .map(|(id, pod)| (*id, self.nodes.observe(&self.cluster, self.zones.observe(*id, &pod.view))))
+                .collect(),
             claims: self.claims.clone(),
             brokers,
             services: self.services.clone(),
@@ -137,6 +144,7 @@ impl Model {
                 .security
                 .view(&self.cluster, self.pods.iter().map(|(id, pod)| (*id, &pod.view))),
             image_check: self.features.check.clone(),
+            scheduling_checks: self.nodes.checks(),
             topic_rules: Some(Ok(self.zones.rules(&self.partitions, self.features.level))),
             now: self.security.now,
         }
@@ -239,6 +247,9 @@ impl Model {
                 "a restart lost a volume"
             );
             let view = self.pod(choice.broker).clone();
+            if view.node.is_some() {
+                self.nodes.assert_comes_back(&self.claims[&choice.broker], choice.replaces_volume);
+            }
             self.stop(choice.broker, choice.broker_epoch.is_some(), &together);
             together.push(choice.broker);
             if choice.replaces_volume {
@@ -270,6 +281,7 @@ impl Model {
                 "the StatefulSet shrank without a planned disruption"
             );
         }
+        self.nodes.template = crate::scheduling::Requirements::wanted(&self.cluster.spec);
         self.set = Some(StatefulSetView {
             replicas: shape.replicas,
             image: shape.image.clone(),
@@ -312,6 +324,8 @@ impl Model {
             }
             Step::CheckImage(pod) => self.features.check(pod, self.security.now),
             Step::DeleteImageCheck { .. } => self.features.check = None,
+            Step::CheckScheduling(pod) => self.nodes.check(pod, self.security.now),
+            Step::DeleteSchedulingCheck { name, .. } => self.nodes.delete_check(name),
             Step::Cordon { broker, cordoned } => {
                 self.registered.entry(*broker).or_default().is_cordoned = *cordoned;
             }
@@ -368,6 +382,7 @@ impl Model {
                 let claim = self.claims.values_mut().find(|one| one.uid == claim.uid).unwrap();
                 match *key {
                     crate::names::SPEC_SIZE => claim.spec_size.clone_from(value),
+                    crate::names::UNREACHABLE_FROM => claim.unreachable_from.clone_from(value),
                     other => panic!("unknown annotation {other}"),
                 }
             }
@@ -553,7 +568,11 @@ impl Model {
 
     /// Advances time: pods are created, brokers start and catch up, and reassignments complete.
     pub fn tick(&mut self) {
-        self.claims.retain(|id, claim| !claim.is_terminating || self.pods.contains_key(id));
+        let is_mounted = |id: &i32| self.pods.get(id).is_some_and(|pod| pod.view.node.is_some());
+        self.claims.retain(|id, claim| !claim.is_terminating || is_mounted(id));
+        // The StatefulSet controller gives a pending pod a new claim, which the model does along with a new pod.
+        self.pods.retain(|id, _| self.claims.contains_key(id));
+        self.nodes.answer_checks(&self.claims);
         let Some(set) = self.set.clone() else { return };
         for id in 0..set.replicas {
             if !self.pods.contains_key(&id) {
@@ -562,6 +581,7 @@ impl Model {
                     name: crate::names::pod("prod", id),
                     uid: self.uids.to_string(),
                     created_at: self.security.now,
+                    requirements: self.nodes.template.clone(),
                     hash: Some(set.hash.clone()),
                     image: set.image.clone(),
                     inter_broker: set.inter_broker,
@@ -611,6 +631,9 @@ impl Model {
     fn start(&mut self, id: i32) {
         let broken = self.broken_image.clone();
         let Some(pod) = self.pods.get_mut(&id).filter(|pod| !pod.view.is_terminating) else { return };
+        if !self.nodes.schedule(&mut pod.view, &self.claims[&id]) {
+            return;
+        }
         if broken.is_some_and(|image| image == pod.view.image) {
             pod.view.problem = Some("CrashLoopBackOff".to_owned());
             return;
