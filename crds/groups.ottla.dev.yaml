@@ -88,6 +88,8 @@ spec:
                 has(self.groupId) == has(oldSelf.groupId) && (!has(self.groupId) ||
                 self.groupId == oldSelf.groupId)
           status:
+            default:
+              observedGeneration: -1
             description: Most recently observed state of the group's settings.
             nullable: true
             properties:

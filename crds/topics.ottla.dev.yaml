@@ -162,6 +162,8 @@ spec:
             - message: "partitions can only grow: Kafka does not support removing partitions"
               rule: self.partitions >= oldSelf.partitions
           status:
+            default:
+              observedGeneration: -1
             description: Most recently observed state of the topic.
             nullable: true
             properties:

@@ -430,7 +430,7 @@ groups:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaoperatorerrors
           summary: 'The operator fails to reconcile {{ $labels.kind }} resources ({{ $labels.reason }})'
       - alert: OttlaClusterNotReady
-        # A missing broker makes a Cluster unready too. That has its own warnings while every partition is writable.
+        # A Cluster that starts without a broker is unready. That has its own warnings while all partitions are writable.
         expr: >-
           max by (namespace, cluster) (ottla_operator_cluster_problem{problem="not_ready"}) > 0
           unless on (namespace, cluster) (

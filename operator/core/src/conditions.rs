@@ -48,6 +48,22 @@ pub fn set_or_unknown(
     }
 }
 
+/// Like [`set`], for a condition that is present only while it is true.
+pub fn set_or_remove(
+    conditions: &mut Vec<Condition>,
+    kind: &str,
+    is_true: bool,
+    reason: &str,
+    message: &str,
+    generation: Option<i64>,
+) {
+    if is_true {
+        set(conditions, kind, true, reason, message, generation);
+    } else {
+        conditions.retain(|condition| condition.type_ != kind);
+    }
+}
+
 /// Sets `lastTransitionTime` on the conditions whose status has changed.
 pub fn stamp(conditions: &mut [Condition], now: Timestamp) {
     for condition in conditions.iter_mut().filter(|condition| condition.last_transition_time == unset()) {

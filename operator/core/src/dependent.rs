@@ -35,6 +35,7 @@ pub trait Dependent: Resource + Sized {
 
     fn cluster_ref(&self) -> &ClusterRef;
 
+    /// True once an operator has reported on the resource. The API server gives it a default status before that.
     fn has_status(&self) -> bool;
 
     fn cluster_name(&self) -> &str {

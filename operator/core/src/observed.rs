@@ -140,6 +140,8 @@ pub struct PodView {
     /// The image of the broker container.
     pub image: String,
     pub is_ready: bool,
+    /// The time since which the pod has been unready or without a node.
+    pub unready_since: Option<Timestamp>,
     /// The node's last report of the broker container. It stays true if the node is lost.
     pub is_container_ready: bool,
     /// The broker container is running.

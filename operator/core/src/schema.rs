@@ -6,7 +6,7 @@ use crate::mirror::Mirror;
 use crate::topic::Topic;
 use crate::user::User;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
-    CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
+    CustomResourceDefinition, JSON, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
 use kube::CustomResourceExt;
 
@@ -23,6 +23,10 @@ pub fn definitions() -> [(&'static str, CustomResourceDefinition); 5] {
     let versions = all.iter_mut().flat_map(|(_, definition)| &mut definition.spec.versions);
     for schema in versions.filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut()) {
         format_descriptions(schema, usize::MAX);
+        // Without an `observedGeneration`, Flux's kstatus counts a resource as current before any operator saw it.
+        if let Some(status) = schema.properties.as_mut().and_then(|properties| properties.get_mut("status")) {
+            status.default = Some(JSON(serde_json::json!({"observedGeneration": -1})));
+        }
     }
     all
 }

@@ -648,6 +648,15 @@ spec:
                   Pauses reconciliation. The operator still updates the status, but applies no
                   changes.
                 type: boolean
+              podAnnotations:
+                additionalProperties:
+                  type: string
+                description: >-
+                  Annotations of new and running broker pods, such as
+                  `karpenter.sh/do-not-disrupt`. A change restarts no broker. Annotations that are read only when a pod is
+                  created belong in `podTemplate`.
+                maxProperties: 100
+                type: object
               podTemplate:
                 default:
                   terminationGracePeriodSeconds: 180
@@ -3726,6 +3735,12 @@ spec:
                     - Refuse
                     - MoveAway
                     type: string
+                  skipSchedulingCheck:
+                    description: >-
+                      Restarts brokers without first asking the scheduler, through a small pod,
+                      whether they would get a node again. The operator asks only if the spec or a node has
+                      changed in a way that could prevent that.
+                    type: boolean
                   spread:
                     default: true
                     description: Whether existing partitions are rebalanced onto new brokers after a scale-up.
@@ -3866,8 +3881,8 @@ spec:
                   size:
                     default: 10Gi
                     description: >-
-                      Size of each broker's volume. `updateStrategy` decides how a change reaches
-                      existing volumes.
+                      Minimum size of each broker's volume. `updateStrategy` decides how a change
+                      reaches existing volumes.
                     maxLength: 40
                     minLength: 1
                     type: string
@@ -3880,7 +3895,8 @@ spec:
                       How `size` and `class` reach existing volumes. `InPlace` expands them if their
                       class allows it, and reports any other difference. `Replace` gives one broker at
                       a time a new volume, which is refilled from the other brokers. It also replaces a
-                      volume whose claim was deleted.
+                      volume whose claim was deleted, or that no node of a changed `podTemplate`
+                      reaches.
                     enum:
                     - InPlace
                     - Replace
@@ -4188,6 +4204,8 @@ spec:
             - message: "allowEveryoneIfNoAclFound would let teams reach the topics of others: remove spec.teams first"
               rule: "!has(self.teams) || size(self.teams) == 0 || !has(self.authorization) || !self.authorization.allowEveryoneIfNoAclFound"
           status:
+            default:
+              observedGeneration: -1
             description: Most recently observed state of the cluster.
             nullable: true
             properties:
@@ -4259,10 +4277,10 @@ spec:
                 type: string
               conditions:
                 description: >-
-                  Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Stalled,
-                  Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while they are true,
-                  ToleranceAtRisk only during a scale-down, and RollbackPossible only after a
-                  change of the image.
+                  Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant.
+                  Reconciling, Stalled, Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while
+                  they are true, ToleranceAtRisk only during a scale-down, and RollbackPossible only
+                  after a change of the image.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -4708,6 +4726,11 @@ spec:
                       `ottla_operator_roll_waiting`.
                     nullable: true
                     type: string
+                  waitingSince:
+                    description: Time since which the operation has waited for this reason, without progress.
+                    format: date-time
+                    nullable: true
+                    type: string
                 required:
                 - kind
                 type: object
@@ -4789,6 +4812,14 @@ spec:
                       listeners.
                     nullable: true
                     type: string
+                  lostCas:
+                    additionalProperties:
+                      format: int64
+                      type: integer
+                    description: >-
+                      The deleted Secrets of CAs, each with the `generation` of the spec at that
+                      time. A higher `generation` creates a new CA.
+                    type: object
                   notAfter:
                     description: Time at which the brokers' certificate expires.
                     format: date-time

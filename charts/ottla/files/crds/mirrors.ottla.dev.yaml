@@ -278,6 +278,8 @@ spec:
             - source
             type: object
           status:
+            default:
+              observedGeneration: -1
             description: Most recently observed state of the mirror.
             nullable: true
             properties:

@@ -293,6 +293,8 @@ spec:
                 has(self.secretName) == has(oldSelf.secretName) && (!has(self.secretName) ||
                 self.secretName == oldSelf.secretName)
           status:
+            default:
+              observedGeneration: -1
             description: Most recently observed state of the user.
             nullable: true
             properties:

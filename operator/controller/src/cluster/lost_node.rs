@@ -2,7 +2,7 @@
 
 use super::observe::Observation;
 use crate::context::{Context, ReconcileError};
-use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
 use ottla_operator_core::cluster::Cluster;
@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 pub(super) async fn detect(
     context: &Context,
     cluster: &Cluster,
-    pods: &BTreeMap<i32, Pod>,
     claims: &BTreeMap<i32, PersistentVolumeClaim>,
     observation: &mut Observation,
 ) -> Result<(), ReconcileError> {
@@ -27,7 +26,9 @@ pub(super) async fn detect(
     }
     for (broker, view) in &mut observation.claims {
         let volume = claims.get(broker).and_then(|claim| claim.spec.as_ref()?.volume_name.as_ref());
-        let (Some(volume), Some(since)) = (volume, pods.get(broker).and_then(unready_since)) else {
+        let (Some(volume), Some(since)) =
+            (volume, observation.pods.get(broker).and_then(|pod| pod.unready_since))
+        else {
             continue;
         };
         let volume = Api::<PersistentVolume>::all(context.client.clone()).get_opt(volume).await?;
@@ -38,13 +39,6 @@ pub(super) async fn detect(
         view.node_lost_seconds = lost_at.map(|at| Timestamp::now().duration_since(at).as_secs());
     }
     Ok(())
-}
-
-fn unready_since(pod: &Pod) -> Option<Timestamp> {
-    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
-    let failed =
-        conditions.find(|is| matches!(is.type_.as_str(), "Ready" | "PodScheduled") && is.status != "True")?;
-    Some(failed.last_transition_time.as_ref()?.0)
 }
 
 fn not_ready_since(node: &Node) -> Option<Timestamp> {

@@ -152,6 +152,7 @@ async fn report_unreadable(
     let (reason, generation) = (reason.as_str(), cluster.metadata.generation);
     status.observed_generation = generation;
     conditions::set(&mut status.conditions, "Stalled", true, reason, message, generation);
+    status.conditions.retain(|condition| condition.type_ != "Reconciling");
     conditions::stamp(&mut status.conditions, Timestamp::now());
     let labels = (cluster.namespace().unwrap_or_default(), cluster.name_any());
     context.metrics.cluster_problems((&labels.0, &labels.1), &status, cluster.spec.hibernate);

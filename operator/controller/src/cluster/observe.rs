@@ -97,7 +97,7 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
         diagnose::read_events(context, cluster, &mut observation).await,
         racks::read_nodes(context, cluster, &mut observation).await,
         scheduling::read_obstacles(context, cluster, &mut observation).await,
-        lost_node::detect(context, cluster, &pods, &claims, &mut observation).await,
+        lost_node::detect(context, cluster, &claims, &mut observation).await,
     ] {
         match result {
             Err(error) if error.is_refusal() => {
@@ -309,6 +309,7 @@ pub(super) fn pod_view(pod: &Pod, topology: Option<&str>) -> PodView {
         restarted_at: annotation(names::RESTARTED_AT),
         image: pod.spec.as_ref().and_then(broker_image).unwrap_or_default(),
         is_ready: is("Ready") && !is_terminating,
+        unready_since: unready_since(pod),
         is_container_ready: broker.is_some_and(|container| container.ready),
         is_running: running.is_some(),
         has_exited: broker.is_some_and(|container| {
@@ -330,6 +331,13 @@ pub(super) fn pod_view(pod: &Pod, topology: Option<&str>) -> PodView {
         node_obstacle: None,
         requirements: pod.spec.as_ref().map(Requirements::observed).unwrap_or_default(),
     }
+}
+
+fn unready_since(pod: &Pod) -> Option<Timestamp> {
+    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+    let failed =
+        conditions.find(|is| matches!(is.type_.as_str(), "Ready" | "PodScheduled") && is.status != "True")?;
+    Some(failed.last_transition_time.as_ref()?.0)
 }
 
 fn volume_report(pod: &Pod) -> Option<VolumeReport> {

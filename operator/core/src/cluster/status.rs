@@ -77,9 +77,9 @@ pub struct ClusterStatus {
     /// Dynamic settings that the operator manages. Each is reset when it is removed from `spec.config`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dynamic_config_keys: Vec<String>,
-    /// Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Stalled, Quiesced, VolumesAtRisk and
-    /// FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a scale-down, and
-    /// RollbackPossible only after a change of the image.
+    /// Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Reconciling, Stalled, Quiesced,
+    /// VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a
+    /// scale-down, and RollbackPossible only after a change of the image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -236,6 +236,9 @@ pub struct StepStatus {
     /// Machine-readable reason why the operation is waiting, as in the metric `ottla_operator_roll_waiting`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for: Option<String>,
+    /// Time since which the operation has waited for this reason, without progress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_since: Option<Time>,
     /// Human-readable description of the operation's current state.
     #[serde(default)]
     pub message: String,

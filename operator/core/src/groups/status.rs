@@ -19,6 +19,11 @@ pub(super) enum Reason {
 }
 
 impl Reason {
+    /// True if only an administrator can end the state.
+    const fn is_stalled(self) -> bool {
+        matches!(self, Self::Conflict | Self::Invalid | Self::InvalidConfig | Self::NotAllowed)
+    }
+
     /// The status of `group` with this reason, for its current generation.
     pub(super) fn report(self, group: &Group, message: &str) -> GroupStatus {
         let (generation, reason) = (group.metadata.generation, format!("{self:?}"));
@@ -26,6 +31,14 @@ impl Reason {
         status.observed_generation = generation;
         status.group_id = Some(group.group_id().to_owned());
         conditions::set(&mut status.conditions, "Ready", self == Self::Ready, &reason, message, generation);
+        conditions::set_or_remove(
+            &mut status.conditions,
+            "Stalled",
+            self.is_stalled(),
+            &reason,
+            message,
+            generation,
+        );
         status
     }
 }

@@ -30,6 +30,11 @@ pub(super) enum Reason {
 pub(super) struct Verdict(Reason, String);
 
 impl Reason {
+    /// True if only an administrator can end the state.
+    const fn is_stalled(self) -> bool {
+        matches!(self, Self::Invalid | Self::Missing | Self::NotAllowed | Self::PartitionsFailed)
+    }
+
     pub(super) fn because(self, message: impl Into<String>) -> Verdict {
         Verdict(self, message.into())
     }
@@ -70,6 +75,18 @@ pub(super) fn conclude(status: &mut MirrorStatus, mirror: &Mirror, Verdict(reaso
         set(status, PROMOTED, is_done, if is_done { PROMOTED } else { "Waiting" }, "");
     }
     status.conditions.sort_by_key(|it| (it.type_ != "Ready", it.type_ == PROMOTED));
+    let generation = status.observed_generation;
+    let all = &mut status.conditions;
+    let is_promoting = !entries.is_empty() && !conditions::is_true(all, PROMOTED) && !reason.is_stalled();
+    conditions::set_or_remove(
+        all,
+        "Reconciling",
+        is_promoting,
+        "Promoting",
+        "spec.promote is not done",
+        generation,
+    );
+    conditions::set_or_remove(all, "Stalled", reason.is_stalled(), &name, message, generation);
     for before in mirror.status.iter().flat_map(|status| &status.conditions) {
         if let Some(same) =
             status.conditions.iter_mut().find(|it| it.type_ == before.type_ && it.status == before.status)

@@ -17,6 +17,7 @@ mod move_away;
 mod move_plans;
 mod moves;
 mod operation;
+mod paused;
 mod racks;
 mod rebalance;
 mod recovery;
@@ -96,6 +97,8 @@ pub struct Plan {
     pub disruption: Option<Disruption>,
     /// The operation to report in the status.
     pub operation: Option<Operation>,
+    /// The change that `spec.paused` holds back.
+    pub held_back: Option<String>,
     /// The ids of brokers that need a restart, each with the reason.
     pub restarts: Vec<(i32, String)>,
     /// The desired number of brokers.
@@ -248,6 +251,9 @@ pub fn next(observed: &Observed<'_>) -> Plan {
     }
     assert_eq!(stranded, None, "the plan stops a broker that may not come back");
     scheduling_checks::delete_unused(observed, &mut plan);
+    if observed.cluster.spec.paused {
+        plan.held_back = paused::held_back(observed);
+    }
     plan
 }
 

@@ -118,9 +118,7 @@ fn follow_review(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
             plan.report(waiting(WaitReason::Refused, message));
         }
         Verdict::Blocked(wait, message) => {
-            if *wait != WaitReason::ReplicationFactor {
-                plan.refusals.push(RefusalReason::ScaleDownRefused.with(message));
-            }
+            plan.refusals.push(RefusalReason::ScaleDownRefused.with(message));
             plan.report(waiting(*wait, message.clone()));
             uncordon_remaining(observed, &[], plan);
         }

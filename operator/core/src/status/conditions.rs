@@ -1,10 +1,10 @@
 //! The conditions of a Cluster. `docs/kubernetes-troubleshooting.md` lists every reason.
 
-use super::{PlanOutcome, Refusal, RefusalReason, features};
+use super::{PlanOutcome, Refusal, RefusalReason, features, overdue};
 use crate::cluster::{ClusterStatus, RestartUnit};
 use crate::conditions;
 use crate::observed::{BrokersView, Observed};
-use crate::plan::{OperationKind, Plan};
+use crate::plan::{OperationKind, Plan, WaitReason};
 use ottla_types::settings::CLEANUP_PAUSED;
 
 /// Whether a condition is true, its reason, and its message.
@@ -17,7 +17,7 @@ pub(super) fn update(
     plan: &Plan,
     outcome: &PlanOutcome,
 ) {
-    let stall = stall(plan, outcome);
+    let stall = stall(plan, outcome).or_else(|| overdue::find(status, observed));
     let unless_stalled = |verdict: Verdict| match &stall {
         Some(stall) => (false, stall.reason.as_str(), stall.message.clone()),
         None => verdict,
@@ -32,14 +32,19 @@ pub(super) fn update(
         ready = unless_stalled(ready);
     }
     let trouble = stall.as_ref().map(|stall| &stall.message).or(plan.deleted_claims.as_ref());
+    let progressing = progressing(status, plan, stall.as_ref(), outcome);
+    // Flux's kstatus takes the first of Reconciling and Stalled that is true, so they exclude each other.
+    let is_reconciling = progressing.0 && stall.is_none() && !is_rebalance_paused(plan);
+    let reconciling = is_reconciling.then(|| progressing.clone());
     for (kind, verdict) in [
         ("Ready", Some(ready)),
         ("Healthy", Some(healthy(status, observed, outcome, trouble))),
-        ("Progressing", Some(progressing(status, plan, stall.as_ref()))),
+        ("Progressing", Some(progressing)),
         ("ConfigurationApplied", Some(unless_stalled(applied(plan)))),
+        ("Reconciling", reconciling),
         ("Stalled", stall.as_ref().map(|stall| (true, stall.reason.as_str(), stall.message.clone()))),
         ("VolumesAtRisk", plan.deleted_claims.clone().map(|message| (true, "ClaimDeleted", message))),
-        ("Quiesced", quiesced(observed)),
+        ("Quiesced", quiesced(observed, plan)),
         ("CleanupPaused", cleanup_paused(observed)),
         ("FeaturesHeldBack", plan.features.as_ref().and_then(features::held_back)),
         ("RollbackPossible", plan.features.as_ref().and_then(|it| features::rollback(it, observed))),
@@ -71,8 +76,7 @@ fn stall(plan: &Plan, outcome: &PlanOutcome) -> Option<Refusal> {
     all.reduce(|first, next| first.reason.with(format!("{}; {}", first.message, next.message)))
 }
 
-/// Clients are served. Neither a rolling restart nor brokers that are still joining make a ready cluster
-/// unready.
+/// Clients are served. A cluster that starts needs all its brokers, and later only enough for every partition.
 fn ready(status: &ClusterStatus, observed: &Observed<'_>) -> Verdict {
     let spec = &observed.cluster.spec;
     if spec.hibernate && observed.set.as_ref().is_none_or(|set| set.replicas == 0) {
@@ -131,7 +135,10 @@ fn has_enough_brokers(status: &ClusterStatus, observed: &Observed<'_>, view: &Br
     let is_restarting = view.brokers.values().any(|broker| broker.permit.is_some())
         || observed.pods.values().any(|pod| pod.is_terminating);
     let missing: Vec<i32> = observed.members().wanted().map(|member| member.id).filter(is_missing).collect();
-    missing.is_empty() || was_ready && is_restarting && may_restart_together(observed, view, &missing)
+    let is_planned = was_ready && is_restarting && may_restart_together(observed, view, &missing);
+    // A start is an operation until its last broker is available. Scripts wait for that, and then create topics.
+    let has_started = was_ready || status.step.is_none();
+    missing.is_empty() || is_planned || has_started && view.under_min_isr == 0
 }
 
 fn may_restart_together(observed: &Observed<'_>, view: &BrokersView, brokers: &[i32]) -> bool {
@@ -175,13 +182,27 @@ fn healthy(
 }
 
 /// False only when nothing is left to do, so that `kubectl wait` cannot mistake a refusal for completion.
-fn progressing(status: &ClusterStatus, plan: &Plan, stall: Option<&Refusal>) -> Verdict {
+fn progressing(
+    status: &ClusterStatus,
+    plan: &Plan,
+    stall: Option<&Refusal>,
+    outcome: &PlanOutcome,
+) -> Verdict {
     match (plan.operation.as_ref().zip(status.step.as_ref()), stall) {
         (Some((operation, step)), _) => (true, operation.kind.as_str(), step.message.clone()),
         (None, Some(stall)) => (true, "Stalled", stall.message.clone()),
-        (None, None) if plan.is_idle() => (false, "Done", String::new()),
-        (None, None) => (true, "Changing", String::new()),
+        (None, None) => match &plan.held_back {
+            Some(change) => (true, "Paused", change.clone()),
+            None if plan.is_idle() && outcome.errors.is_empty() => (false, "Done", String::new()),
+            None => (true, "Changing", outcome.errors.join("; ")),
+        },
     }
+}
+
+/// A paused rebalancing is what was asked for, although it stays an operation.
+fn is_rebalance_paused(plan: &Plan) -> bool {
+    let operation = plan.operation.as_ref().map(|operation| (operation.kind, operation.wait));
+    operation == Some((OperationKind::Rebalance, Some(WaitReason::Paused)))
 }
 
 fn applied(plan: &Plan) -> Verdict {
@@ -193,14 +214,18 @@ fn applied(plan: &Plan) -> Verdict {
         Some(operation) if !matches!(operation.kind, OperationKind::Spread | OperationKind::Rebalance) => {
             (false, operation.kind.as_str(), operation.message.clone())
         }
-        _ => (true, "Applied", String::new()),
+        _ => match &plan.held_back {
+            Some(change) => (false, "Paused", change.clone()),
+            None => (true, "Applied", String::new()),
+        },
     }
 }
 
-fn quiesced(observed: &Observed<'_>) -> Option<Verdict> {
+fn quiesced(observed: &Observed<'_>, plan: &Plan) -> Option<Verdict> {
     let spec = &observed.cluster.spec;
     if spec.hibernate && observed.pods.is_empty() {
-        return Some((true, "Hibernating", "all brokers are stopped and their volumes are kept".to_owned()));
+        let volumes = plan.deleted_claims.as_deref().unwrap_or("their volumes are kept");
+        return Some((true, "Hibernating", format!("all brokers are stopped and {volumes}")));
     }
     spec.paused.then(|| (true, "Paused", "the operator changes nothing while spec.paused is set".to_owned()))
 }

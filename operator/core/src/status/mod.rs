@@ -2,6 +2,7 @@
 
 mod conditions;
 mod features;
+mod overdue;
 mod tolerance;
 
 use crate::certificates::{self, CaKind};
@@ -75,7 +76,8 @@ pub enum RefusalReason {
     ClaimDeleted,
     /// The spec needs racks, but a pod's zone is not known.
     RackUnknown,
-    /// A scale-down would break a topic's placement, or `spec.rollout.keepZoneTolerance` forbids it.
+    /// A scale-down would break a topic's placement or replication factor, or `spec.rollout.keepZoneTolerance`
+    /// forbids it.
     ScaleDownRefused,
     /// A single replica has to leave its broker, but no other broker is in its allowed racks.
     NoPlacement,
@@ -83,6 +85,10 @@ pub enum RefusalReason {
     CaLost,
     /// A broker would get no node after a stop, or that cannot be checked.
     Unschedulable,
+    /// A pod has not run for minutes.
+    BrokerDown,
+    /// An operation has waited for the same thing for too long.
+    NoProgress,
 }
 
 impl RefusalReason {
@@ -112,6 +118,8 @@ impl RefusalReason {
             Self::NoPlacement => "NoPlacement",
             Self::CaLost => "CaLost",
             Self::Unschedulable => "Unschedulable",
+            Self::BrokerDown => "BrokerDown",
+            Self::NoProgress => "NoProgress",
         }
     }
 
@@ -288,10 +296,18 @@ fn step(
             now.checked_add(SignedDuration::from_secs(left)).ok().map(Time)
         })
         .flatten();
+    let waiting_for = operation.wait.map(|wait| wait.as_str().to_owned());
+    let same_wait = same.filter(|before| {
+        before.waiting_for == waiting_for
+            && before.broker == operation.broker
+            && before.remaining == operation.remaining
+    });
+    let waiting_since = same_wait.and_then(|before| before.waiting_since.clone()).unwrap_or(Time(now));
     StepStatus {
         kind: kind.to_owned(),
         broker: operation.broker,
-        waiting_for: operation.wait.map(|wait| wait.as_str().to_owned()),
+        waiting_for,
+        waiting_since: operation.wait.map(|_| waiting_since),
         message: operation.message.clone(),
         since: Some(since),
         remaining: operation.remaining,

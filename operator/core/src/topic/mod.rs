@@ -168,6 +168,6 @@ impl Dependent for Topic {
     }
 
     fn has_status(&self) -> bool {
-        self.status.is_some()
+        self.status.as_ref().is_some_and(|status| !status.conditions.is_empty())
     }
 }

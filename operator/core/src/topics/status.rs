@@ -32,6 +32,22 @@ pub enum Reason {
 }
 
 impl Reason {
+    /// True if only an administrator can end the state.
+    const fn is_stalled(self) -> bool {
+        matches!(
+            self,
+            Self::Conflict
+                | Self::Exists
+                | Self::Missing
+                | Self::Replaced
+                | Self::PartitionsCannotShrink
+                | Self::InvalidConfig
+                | Self::Invalid
+                | Self::NotAllowed
+                | Self::LimitExceeded
+        )
+    }
+
     /// The reason as it appears in conditions.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
@@ -86,6 +102,14 @@ pub(super) fn with(
 fn set(status: &mut TopicStatus, generation: Option<i64>, reason: Reason, message: &str) {
     let is_ready = reason == Reason::Ready;
     conditions::set(&mut status.conditions, "Ready", is_ready, reason.as_str(), message, generation);
+    conditions::set_or_remove(
+        &mut status.conditions,
+        "Stalled",
+        reason.is_stalled(),
+        reason.as_str(),
+        message,
+        generation,
+    );
     let progress = if reason.is_progress() { reason.as_str() } else { "Done" };
     let message = if reason.is_progress() { message } else { "" };
     conditions::set(

@@ -33,6 +33,20 @@ pub(super) struct UserState {
 }
 
 impl Reason {
+    /// True if only an administrator can end the state.
+    const fn is_stalled(self) -> bool {
+        matches!(
+            self,
+            Self::Invalid
+                | Self::Conflict
+                | Self::ReservedPrincipal
+                | Self::SecretConflict
+                | Self::Exists
+                | Self::NotAllowed
+                | Self::LimitExceeded
+        )
+    }
+
     pub(super) fn is_in(self, status: &UserStatus) -> bool {
         status.conditions.iter().any(|condition| condition.reason == format!("{self:?}"))
     }
@@ -49,6 +63,15 @@ impl UserState {
         status.observed_generation = generation;
         let is_ready = self.reason == Reason::Ready;
         conditions::set(&mut status.conditions, "Ready", is_ready, &reason, &self.message, generation);
+        let is_stalled = self.reason.is_stalled();
+        conditions::set_or_remove(
+            &mut status.conditions,
+            "Stalled",
+            is_stalled,
+            &reason,
+            &self.message,
+            generation,
+        );
         status
     }
 }

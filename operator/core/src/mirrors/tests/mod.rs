@@ -144,7 +144,7 @@ fn deleting_the_resource_pauses_the_mirror_unless_all_topics_are_writable() {
 fn a_mirror_that_was_deleted_by_hand_is_not_created_again() {
     let mut world = World::running();
     world.view.mirrors = Some(Vec::new());
-    world.rests_at(&["Missing", "NotStarted"]);
+    world.rests_at(&["Missing", "NotStarted", "Missing"]);
 }
 
 #[test]
@@ -152,7 +152,10 @@ fn a_team_can_neither_steer_nor_see_a_mirror_of_the_same_name() {
     let mut world = World::running();
     (world.mirror.metadata.namespace, world.mirror.status) = (Some("team".to_owned()), None);
     world.set("promote", json!([{"topics": [".*"], "force": true}]));
-    assert_eq!(world.rests_at(&["NotAllowed", "NotStarted", "Waiting"]).source_cluster_id, None);
+    assert_eq!(
+        world.rests_at(&["NotAllowed", "NotStarted", "Waiting", "NotAllowed"]).source_cluster_id,
+        None
+    );
     assert!(secret_names(&[&world.mirror]).is_empty());
     assert_eq!(MirroredTopics::new([].into(), &[world.mirror]).wait_message("a", false), None);
 }
@@ -166,7 +169,7 @@ fn failures_and_late_records_are_reported_once() {
     world.partition(0).failure =
         from_value(json!({"cause": "diverged", "message": "", "truncate_to": 5})).unwrap();
     world.partition(1).stop_offset = Some(6);
-    let after = world.rests_at(&["PartitionsFailed", "Behind"]);
+    let after = world.rests_at(&["PartitionsFailed", "Behind", "PartitionsFailed"]);
     assert!(after.failures[0].remedy.contains("recover old --topics a --truncate"));
     assert_eq!(
         json!([after.topics, after.late_records, after.lag_records]),
@@ -200,6 +203,6 @@ fn a_new_topic_waits_only_until_its_selection_has_started() {
         world.set("topics", json!({"include": [include], "exclude": ["tmp-.*"]}));
         assert_eq!(waits(&world), [true, false, true, false]);
     }
-    world.rests_at(&["Invalid", "NotStarted"]);
+    world.rests_at(&["Invalid", "NotStarted", "Invalid"]);
     assert_eq!(waits(&World::running()), [true, false, false, false]);
 }

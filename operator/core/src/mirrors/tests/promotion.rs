@@ -18,7 +18,7 @@ fn a_failover_needs_neither_the_source_nor_its_secret_and_happens_once() {
 fn a_new_mirror_cannot_fail_over() {
     let mut world = World::new();
     world.set("promote", json!([{"topics": [".*"], "force": true}]));
-    world.rests_at(&["Invalid", "NotStarted", "Waiting"]);
+    world.rests_at(&["Invalid", "NotStarted", "Waiting", "Invalid"]);
 }
 
 #[test]
@@ -27,7 +27,7 @@ fn the_source_is_fenced_only_after_the_topics_have_caught_up() {
     world.set("promote", json!([{"topics": ["a"], "fenceSource": true, "quietPeriodSeconds": 1}]));
     world.partition(0).lag_ms = Some(60_000);
     assert_eq!(
-        world.rests_at(&["Mirroring", "Behind", "Waiting"]).conditions[2].message,
+        world.rests_at(&["Mirroring", "Behind", "Waiting", "Promoting"]).conditions[2].message,
         "a-0 is 60 s behind"
     );
     world.states("MIRRORING", "PAUSED");
@@ -41,12 +41,12 @@ fn a_fence_that_is_added_during_the_drain_is_retried_and_a_removal_undoes_nothin
     world.set("promote", json!([{"topics": ["a"]}]));
     assert_eq!((world.plan().fence, world.step()["promote"].is_object()), (None, true));
     world.states("DRAINING", "MIRRORING");
-    world.rests_at(&["Mirroring", "CaughtUp", "Draining"]);
+    world.rests_at(&["Mirroring", "CaughtUp", "Draining", "Promoting"]);
     world.set("promote", json!([{"topics": ["a"], "fenceSource": true}]));
     world.fail();
     assert!(world.plan().fence.is_some());
     world.step();
-    world.rests_at(&["Mirroring", "CaughtUp", "Draining"]);
+    world.rests_at(&["Mirroring", "CaughtUp", "Draining", "Promoting"]);
     world.set("promote", json!([]));
     assert_eq!(world.rests_at(&["Mirroring", "CaughtUp"]).promotions, []);
 }
@@ -55,8 +55,12 @@ fn a_fence_that_is_added_during_the_drain_is_retried_and_a_removal_undoes_nothin
 fn a_misspelled_topic_holds_up_a_promotion_but_not_a_failover() {
     let mut world = World::running();
     world.set("promote", json!([{"topics": ["a", "bb"]}]));
-    assert!(world.rests_at(&["Mirroring", "CaughtUp", "Waiting"]).conditions[2].message.contains("bb"));
+    assert!(
+        world.rests_at(&["Mirroring", "CaughtUp", "Waiting", "Promoting"]).conditions[2]
+            .message
+            .contains("bb")
+    );
     world.set("promote", json!([{"topics": ["a", "bb", "b("], "force": true}]));
     assert_eq!(world.step(), json!({"stop": {"topics": ["a"]}}));
-    world.rests_at(&["Invalid", "CaughtUp", "Waiting"]);
+    world.rests_at(&["Invalid", "CaughtUp", "Waiting", "Invalid"]);
 }

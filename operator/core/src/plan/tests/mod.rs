@@ -12,6 +12,7 @@ mod model_security;
 mod model_volumes;
 mod model_zones;
 mod moves;
+mod outside_world;
 mod placement;
 mod racks;
 mod recovery;

@@ -581,6 +581,7 @@ impl Model {
                     name: crate::names::pod("prod", id),
                     uid: self.uids.to_string(),
                     created_at: self.security.now,
+                    unready_since: Some(self.security.now),
                     requirements: self.nodes.template.clone(),
                     hash: Some(set.hash.clone()),
                     image: set.image.clone(),
@@ -639,7 +640,10 @@ impl Model {
             return;
         }
         match pod.starts_in {
-            0 => pod.view.is_ready = true,
+            0 => {
+                pod.view.is_ready = true;
+                pod.view.unready_since = None;
+            }
             1 => {
                 pod.starts_in = 0;
                 pod.view.is_running = true;
