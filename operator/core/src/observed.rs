@@ -4,7 +4,7 @@ use crate::certificates::CertificatesView;
 use crate::cluster::{Cluster, FeatureLevel, ListenerType, VolumeReport};
 use crate::config::Properties;
 use crate::listeners::{InterBroker, RouteState};
-use crate::objects::{ClaimMetadata, ClaimTemplate, RecoveryTask};
+use crate::objects::{ClaimTemplate, ManagedMetadata, RecoveryTask};
 use crate::scheduling::Requirements;
 use k8s_openapi::jiff::Timestamp;
 use ottla_core::diagnostics::Replication;
@@ -158,6 +158,8 @@ pub struct PodView {
     /// The reason why that node would refuse the broker's next pod, if the operator may read nodes.
     pub node_obstacle: Option<String>,
     pub requirements: Requirements,
+    /// The annotations that the pod has from `spec.podAnnotations`.
+    pub metadata: ManagedMetadata,
     pub inter_broker: InterBroker,
     /// The value of the annotation [`crate::names::CERTIFICATES_HASH`].
     pub certificates_hash: Option<String>,
@@ -212,7 +214,7 @@ pub struct ClaimView {
     pub node_lost_seconds: Option<i64>,
     /// The claim is garbage-collected when the Cluster is deleted.
     pub is_owned: bool,
-    pub metadata: ClaimMetadata,
+    pub metadata: ManagedMetadata,
     pub is_terminating: bool,
 }
 

@@ -196,6 +196,9 @@ async fn apply_step(
         Step::ReleasePermit { broker, epoch } => {
             context.write("release", admin()?.release_permit(*broker, *epoch)).await
         }
+        Step::AnnotatePod { pod, patch } => {
+            context.merge(&context.api::<Pod>(cluster), pod, patch.clone()).await
+        }
         Step::LabelRack { pod, uid, rack } => racks::label_pod(context, cluster, pod, uid, rack).await,
         Step::DeleteService { name, uid } => services::delete(context, cluster, name, uid).await,
         Step::AdvanceCa(kind) => secrets()?.advance_ca(context, cluster, *kind, observation.now).await,

@@ -12,7 +12,7 @@ use kube::ResourceExt;
 use kube::api::ListParams;
 use ottla_operator_core::cluster::{Cluster, TlsMode, UpdateStrategy, VolumeReport};
 use ottla_operator_core::listeners::InterBroker;
-use ottla_operator_core::objects::{self, ClaimMetadata, ClaimTemplate};
+use ottla_operator_core::objects::{self, ClaimTemplate, ManagedMetadata};
 use ottla_operator_core::observed::{
     BrokersView, ClaimView, ImageCheckView, PodView, SchedulingCheckView, ServiceView, StatefulSetView,
 };
@@ -237,7 +237,7 @@ fn set_view(set: &StatefulSet) -> StatefulSetView {
             Some(ClaimTemplate {
                 size: size(claim)?,
                 class: class(claim),
-                metadata: ClaimMetadata::observed(&claim.metadata),
+                metadata: ManagedMetadata::observed(&claim.metadata),
             })
         }),
         inter_broker: InterBroker::from_annotation(annotation(names::INTER_BROKER).as_deref()),
@@ -283,7 +283,7 @@ fn claim_view(claim: &PersistentVolumeClaim, cluster: &Cluster, set: Option<&Sta
             spec.volume_name.is_some() || spec.selector.is_some() || spec.data_source_ref.is_some()
         }),
         node_lost_seconds: None,
-        metadata: ClaimMetadata::observed(&claim.metadata),
+        metadata: ManagedMetadata::observed(&claim.metadata),
         is_owned: objects::is_owned(&claim.metadata, cluster),
         is_terminating: claim.metadata.deletion_timestamp.is_some(),
     }
@@ -329,6 +329,7 @@ pub(super) fn pod_view(pod: &Pod, topology: Option<&str>) -> PodView {
             .filter(|rack| !rack.is_empty()),
         node_rack: None,
         node_obstacle: None,
+        metadata: ManagedMetadata::observed(&pod.metadata),
         requirements: pod.spec.as_ref().map(Requirements::observed).unwrap_or_default(),
     }
 }

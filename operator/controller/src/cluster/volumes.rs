@@ -8,7 +8,7 @@ use kube::ResourceExt;
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::names::VOLUME_FINALIZER;
-use ottla_operator_core::objects::{ClaimMetadata, owner};
+use ottla_operator_core::objects::{ManagedMetadata, owner};
 use ottla_operator_core::observed::ClaimView;
 use serde_json::json;
 
@@ -31,7 +31,7 @@ pub(super) async fn set_metadata(
     context: &Context,
     cluster: &Cluster,
     claim: &ClaimView,
-    metadata: &ClaimMetadata,
+    metadata: &ManagedMetadata,
 ) -> Result<(), ReconcileError> {
     context
         .merge(&context.api::<PersistentVolumeClaim>(cluster), &claim.name, metadata.patch(&claim.metadata))

@@ -190,6 +190,12 @@ pub struct ClusterSpec {
     #[serde(default)]
     pub pod_template: PodTemplate,
 
+    /// Annotations of new and running broker pods, such as `karpenter.sh/do-not-disrupt`. A change restarts no
+    /// broker. Annotations that are read only when a pod is created belong in `podTemplate`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 100))]
+    pub pod_annotations: BTreeMap<String, String>,
+
     /// Labels, annotations and IP families of the Services.
     #[serde(default)]
     pub services: Services,

@@ -5,9 +5,9 @@
 //! that builds pods differently restarts no broker.
 
 mod certificates;
-mod claim_metadata;
 mod external;
 mod image_check;
+mod managed_metadata;
 mod network;
 mod ownership;
 mod pod;
@@ -19,9 +19,9 @@ mod stateful_set;
 mod tests;
 
 pub use certificates::{Certificate, ca_bundle, listener_bundle, listener_certificate, secret};
-pub use claim_metadata::ClaimMetadata;
 pub use external::{ExternalObjects, TlsRoute, listener_type};
 pub use image_check::{checked_levels, image_check};
+pub use managed_metadata::ManagedMetadata;
 pub use network::{console_service, disruption_budget, network_policy, services};
 pub use ownership::{is_managed, is_owned, volume_owner};
 pub use pod::restart_hash;

@@ -1,6 +1,6 @@
 //! Builds the broker pod template and its restart hash.
 
-use super::{RecoveryTask, StatefulSetShape};
+use super::{ManagedMetadata, RecoveryTask, StatefulSetShape};
 use crate::certificates::CA_CERTIFICATE;
 use crate::cluster::{Cluster, ClusterSpec, PodTemplate, Rack, TlsMode};
 use crate::config::{ClusterConfig, Properties};
@@ -61,6 +61,7 @@ pub(super) fn template(cluster: &Cluster, shape: &StatefulSetShape) -> PodTempla
     let mut labels = extra.labels.clone();
     labels.extend(names::labels(&name));
     let mut annotations = extra.annotations.clone();
+    annotations.extend(ManagedMetadata::of_pods(&cluster.spec).stored_annotations());
     annotations
         .entry("kubectl.kubernetes.io/default-container".to_owned())
         .or_insert(names::CONTAINER.to_owned());

@@ -1,6 +1,6 @@
 //! Builds the StatefulSet. The update strategy is `OnDelete`, because the operator restarts brokers itself.
 
-use super::{ClaimMetadata, RecoveryTask, meta, pod};
+use super::{ManagedMetadata, RecoveryTask, meta, pod};
 use crate::cluster::{Cluster, Storage};
 use crate::listeners::InterBroker;
 use crate::names;
@@ -35,7 +35,7 @@ pub struct ClaimTemplate {
     pub size: String,
     /// The storage class, or `None` for the default class.
     pub class: Option<String>,
-    pub metadata: ClaimMetadata,
+    pub metadata: ManagedMetadata,
 }
 
 impl ClaimTemplate {
@@ -45,7 +45,7 @@ impl ClaimTemplate {
         Self {
             size: storage.size.clone(),
             class: storage.class.clone(),
-            metadata: ClaimMetadata::wanted(storage),
+            metadata: ManagedMetadata::of_claims(storage),
         }
     }
 }

@@ -14,7 +14,7 @@ fn shape() -> StatefulSetShape {
         replicas: 3,
         image: "ottla:1".into(),
         hash: "h".into(),
-        claim: ClaimTemplate { size: "10Gi".into(), class: None, metadata: ClaimMetadata::default() },
+        claim: ClaimTemplate { size: "10Gi".into(), class: None, metadata: ManagedMetadata::default() },
         inter_broker: Default::default(),
         recovery: None,
     }

@@ -7,7 +7,7 @@
 use super::{Operation, OperationKind, Plan, Step, WaitReason};
 use crate::cluster::{RetentionPolicy, Storage, UpdateStrategy};
 use crate::names;
-use crate::objects::{ClaimMetadata, ClaimTemplate};
+use crate::objects::{ClaimTemplate, ManagedMetadata};
 use crate::observed::{ClaimView, Observed, PodView};
 use crate::quantity::{is_equal, is_larger};
 use k8s_openapi::jiff::SignedDuration;
@@ -30,7 +30,7 @@ pub(super) fn is_template_current(observed: &Observed<'_>) -> bool {
     observed.set.as_ref().is_some_and(|set| set.is_active())
         && is_equal(&template.size, &storage.size)
         && template.class == storage.class
-        && template.metadata == ClaimMetadata::wanted(storage)
+        && template.metadata == ManagedMetadata::of_claims(storage)
 }
 
 /// The claims of remaining brokers whose size or class does not satisfy the spec.
@@ -99,7 +99,7 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     for claim in observed.claims.values().filter(|claim| !claim.is_terminating && claim.is_owned != owned) {
         plan.steps.push(Step::SetClaimOwner { name: claim.name.clone(), owned });
     }
-    let metadata = ClaimMetadata::wanted(&spec.storage);
+    let metadata = ManagedMetadata::of_claims(&spec.storage);
     for claim in observed.claims.values().filter(|claim| !claim.is_terminating && claim.metadata != metadata)
     {
         plan.steps.push(Step::SetClaimMetadata { claim: claim.clone(), metadata: metadata.clone() });

@@ -18,6 +18,7 @@ mod move_plans;
 mod moves;
 mod operation;
 mod paused;
+mod pod_annotations;
 mod racks;
 mod rebalance;
 mod recovery;
@@ -127,7 +128,7 @@ pub enum Step {
     /// Adds or removes the owner reference through which a claim is deleted with its Cluster.
     SetClaimOwner { name: String, owned: bool },
     /// Replaces the labels and annotations that a claim has from the spec.
-    SetClaimMetadata { claim: ClaimView, metadata: objects::ClaimMetadata },
+    SetClaimMetadata { claim: ClaimView, metadata: objects::ManagedMetadata },
     /// Sets or removes one of the operator's annotations on a claim.
     AnnotateClaim { claim: ClaimView, key: &'static str, value: Option<String> },
     /// Changes the size that a claim requests.
@@ -178,6 +179,8 @@ pub enum Step {
     ElectPreferred(Vec<(String, i32)>),
     /// Unregisters a drained broker that no longer has a pod.
     Unregister { broker: i32 },
+    /// Applies `spec.podAnnotations` with this JSON merge patch.
+    AnnotatePod { pod: String, patch: serde_json::Value },
     /// Copies the rack label from a node to its pod.
     LabelRack {
         pod: String,
@@ -301,6 +304,7 @@ fn run_planners(observed: &Observed<'_>) -> Plan {
         comeback::review_template(observed, &mut plan);
         recovery::plan(observed, size.replicas, &mut plan);
         founding::plan(observed, &size, &mut plan);
+        pod_annotations::plan(observed, &mut plan);
         racks::plan(observed, &mut plan);
         zone_restarts::plan(observed, &mut plan);
         settings::plan(observed, &mut plan);

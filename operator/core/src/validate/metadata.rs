@@ -1,4 +1,4 @@
-//! Checks the labels and annotations of claims and of the disruption budget.
+//! Checks the labels and annotations of claims, of running pods and of the disruption budget.
 //!
 //! Kubernetes accepts a claim template with an invalid label, and refuses only the claim of the next broker.
 
@@ -25,13 +25,33 @@ pub(super) fn check(spec: &ClusterSpec) -> Vec<FieldError> {
     if let Some(budget) = &spec.disruption_budget {
         invalid.extend(object("spec.disruptionBudget", &budget.labels, &budget.annotations));
     }
+    invalid.extend(pod_annotations(spec));
     invalid
 }
 
-fn object(path: &str, labels: &Entries, annotations: &Entries) -> Vec<FieldError> {
+fn pod_annotations(spec: &ClusterSpec) -> Vec<FieldError> {
+    let error = |key: &String| {
+        let reason = if spec.pod_template.annotations.contains_key(key) {
+            "spec.podTemplate.annotations has this key too"
+        } else if key == names::RESTARTED_AT {
+            "this key is reserved for kubectl rollout restart"
+        } else {
+            key_error(key)?
+        };
+        Some(FieldError { field: format!("spec.podAnnotations[{key}]"), reason: reason.to_owned() })
+    };
+    let size = size_error(&spec.pod_annotations)
+        .map(|reason| FieldError { field: "spec.podAnnotations".to_owned(), reason: reason.to_owned() });
+    spec.pod_annotations.keys().filter_map(error).chain(size).collect()
+}
+
+fn size_error(annotations: &Entries) -> Option<&'static str> {
     let bytes: usize = annotations.iter().map(|(key, value)| key.len() + value.len()).sum();
-    let size =
-        ("annotations".to_owned(), (bytes > MAX_ANNOTATION_BYTES).then_some("must not exceed 128 KiB"));
+    (bytes > MAX_ANNOTATION_BYTES).then_some("must not exceed 128 KiB")
+}
+
+fn object(path: &str, labels: &Entries, annotations: &Entries) -> Vec<FieldError> {
+    let size = ("annotations".to_owned(), size_error(annotations));
     let labels = labels.iter().map(|(key, value)| (format!("labels[{key}]"), label_error(key, value)));
     let annotations = annotations.keys().map(|key| (format!("annotations[{key}]"), key_error(key)));
     let all = labels.chain(annotations).chain([size]);
@@ -77,6 +97,19 @@ fn is_domain(text: &str) -> bool {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_pod_annotation_must_not_be_set_by_anything_else() {
+        for (key, errors) in [
+            ("karpenter.sh/do-not-disrupt", 0),
+            ("both", 1),
+            (names::RESTART_HASH, 1),
+            (names::RESTARTED_AT, 1),
+        ] {
+            let spec = json!({"podAnnotations": {key: "true"}, "podTemplate": {"annotations": {"both": ""}}});
+            assert_eq!(check(&serde_json::from_value(spec).unwrap()).len(), errors, "{key}");
+        }
+    }
 
     #[test]
     fn metadata_that_would_block_or_rebind_a_claim_is_refused() {

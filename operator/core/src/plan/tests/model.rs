@@ -248,7 +248,7 @@ impl Model {
             );
             let view = self.pod(choice.broker).clone();
             if view.node.is_some() {
-                self.nodes.assert_comes_back(&self.claims[&choice.broker], choice.replaces_volume);
+                self.nodes.assert_can_return(&self.claims[&choice.broker], choice.replaces_volume);
             }
             self.stop(choice.broker, choice.broker_epoch.is_some(), &together);
             together.push(choice.broker);
@@ -368,6 +368,30 @@ impl Model {
                 self.pods.remove(&id);
             }
             Step::ReleasePermit { broker, .. } => self.registered.get_mut(broker).unwrap().set_permit(None),
+            Step::SetClaimOwner { .. }
+            | Step::SetClaimMetadata { .. }
+            | Step::AnnotateClaim { .. }
+            | Step::ResizeClaim { .. } => self.patch_claim(step),
+            Step::PermitAll => {
+                self.registered.values_mut().for_each(|broker| broker.set_permit(Some(PermitScope::Cluster)));
+            }
+            Step::AdvanceCa(_) | Step::SetCaOwner(_) | Step::IssueBrokerCertificate { .. } => {
+                self.security.step(&self.cluster, step)
+            }
+            Step::RefreshVolumes { pod, hash } => {
+                let id = crate::names::broker_of(pod).unwrap();
+                self.pods.get_mut(&id).unwrap().view.certificates_hash = Some(hash.clone());
+            }
+            Step::LabelRack { pod, rack, .. } => {
+                let id = crate::names::broker_of(pod).unwrap();
+                self.pods.get_mut(&id).unwrap().view.rack = Some(rack.clone());
+            }
+            Step::RetryPodCreation | Step::AnnotatePod { .. } | Step::DeleteService { .. } => {}
+        }
+    }
+
+    fn patch_claim(&mut self, step: &Step) {
+        match step {
             Step::SetClaimOwner { name, owned } => {
                 self.claims
                     .values_mut()
@@ -396,21 +420,7 @@ impl Model {
                     claim.capacity = Some(size.clone());
                 }
             }
-            Step::PermitAll => {
-                self.registered.values_mut().for_each(|broker| broker.set_permit(Some(PermitScope::Cluster)));
-            }
-            Step::AdvanceCa(_) | Step::SetCaOwner(_) | Step::IssueBrokerCertificate { .. } => {
-                self.security.step(&self.cluster, step)
-            }
-            Step::RefreshVolumes { pod, hash } => {
-                let id = crate::names::broker_of(pod).unwrap();
-                self.pods.get_mut(&id).unwrap().view.certificates_hash = Some(hash.clone());
-            }
-            Step::LabelRack { pod, rack, .. } => {
-                let id = crate::names::broker_of(pod).unwrap();
-                self.pods.get_mut(&id).unwrap().view.rack = Some(rack.clone());
-            }
-            Step::RetryPodCreation | Step::DeleteService { .. } => {}
+            other => panic!("{other:?} patches no claim"),
         }
     }
 
