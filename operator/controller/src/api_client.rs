@@ -1,28 +1,58 @@
-//! Wrappers around the Kubernetes client that apply to every request, including those that kube repeats.
+//! Wrappers around the Kubernetes client. From the outside in, a request gets a deadline, retries, and a fence.
 
 use crate::health::Health;
 use crate::lease::Leadership;
+use futures::FutureExt;
 use hyper::{Method, Request, Response};
-use kube::Client;
 use kube::client::Body;
+use kube::client::retry::RetryPolicy;
+use kube::{Client, Config};
 use std::sync::Arc;
 use std::time::Duration;
-use tower::BoxError;
+use tower::retry::Retry;
+use tower::{BoxError, ServiceExt};
 
 /// Bounds a request with its retries and its response. A connection can die without a reset.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A client for the kubeconfig or the in-cluster configuration, [`with_deadlines`].
+/// Marks a request whose sender has a backoff of its own.
+#[derive(Debug, Clone, Copy)]
+struct SingleAttempt;
+
+/// A client for the kubeconfig or the in-cluster configuration, which is not [`resilient`] yet.
 ///
 /// # Errors
 /// If there is no usable configuration.
 pub async fn connect() -> kube::Result<Client> {
-    Client::try_default().await.map(with_deadlines)
+    let mut config = Config::infer().await.map_err(kube::Error::InferConfig)?;
+    // The built-in retries would run inside the fence, and repeat a write with the time limit of its first attempt.
+    config.default_retry = false;
+    Client::try_from(config)
+}
+
+/// Adds retries and deadlines.
+#[must_use]
+pub fn resilient(client: Client) -> Client {
+    with_deadlines(with_retries(client))
+}
+
+/// Repeats a request after the statuses 429, 503 and 504.
+fn with_retries(client: Client) -> Client {
+    wrap(client, |client, request| {
+        let attempt = tower::service_fn(move |request: Request<Body>| {
+            let client = client.clone();
+            async move { client.send(request).await.map_err(BoxError::from) }.boxed()
+        });
+        if request.extensions().get::<SingleAttempt>().is_some() {
+            attempt.oneshot(request).boxed()
+        } else {
+            Retry::new(RetryPolicy::server_retry(), attempt).oneshot(request).boxed()
+        }
+    })
 }
 
 /// Fails requests that take too long. A watch must only begin in time, because kube ends one that is idle.
-#[must_use]
-pub fn with_deadlines(client: Client) -> Client {
+fn with_deadlines(client: Client) -> Client {
     wrap(client, |client, request| async move {
         let (what, is_watch) = (format!("{} {}", request.method(), request.uri().path()), is_watch(&request));
         let exchange = async {
@@ -52,7 +82,8 @@ pub(crate) fn fenced(client: Client, leadership: Arc<Leadership>) -> Client {
 
 /// Reports each watch that begins to `health`. The stream of a watcher shows its failures, but not its recovery.
 pub(crate) fn reporting_watches(client: Client, health: Arc<Health>, source: String) -> Client {
-    wrap(client, move |client, request| {
+    wrap(client, move |client, mut request| {
+        request.extensions_mut().insert(SingleAttempt);
         let (health, source, is_watch) = (health.clone(), source.clone(), is_watch(&request));
         async move {
             let response = client.send(request).await?;

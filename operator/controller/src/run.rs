@@ -67,6 +67,7 @@ pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
     let client =
         api_client::connect().await.context("cannot load a kubeconfig or the in-cluster configuration")?;
     let context = context(&args, client.clone(), Arc::new(KafkaConnector::default()))?;
+    let client = api_client::resilient(client);
     if let Some(address) = args.http() {
         let listener = bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
         tokio::spawn(http::serve(listener, context.clone()));
@@ -80,14 +81,15 @@ pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
     lead(&args, client, context, stop).await
 }
 
-/// Creates the state of the process, whose writes depend on the election in [`lead`].
+/// Creates the state of the process, whose writes depend on the election in [`lead`]. `client` must not repeat
+/// requests.
 ///
 /// # Errors
 /// If the metrics cannot be registered.
 pub fn context(args: &Args, client: Client, connector: Arc<dyn Connector>) -> anyhow::Result<Arc<Context>> {
     let default_image = args.broker_image.clone().unwrap_or_default();
     let leadership = Arc::new(Leadership::default());
-    let client = api_client::fenced(client, leadership.clone());
+    let client = api_client::resilient(api_client::fenced(client, leadership.clone()));
     Ok(Arc::new(Context {
         connector,
         credentials: CredentialCache::default(),

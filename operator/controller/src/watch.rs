@@ -5,15 +5,19 @@ use crate::context::{Context, Object, is_optional_kind_missing, kube_message};
 use futures::{Stream, StreamExt, stream};
 use kube::runtime::reflector::{self, ObjectRef, Store};
 use kube::runtime::watcher::{self, Event, watcher};
-use kube::runtime::{Predicate, WatchStreamExt, predicates};
+use kube::runtime::{Predicate, predicates};
 use kube::{Api, Resource};
 use ottla_operator_core::decoding::Lenient;
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
-/// The interval at which a missing optional kind is listed again.
-const MISSING_KIND_RETRY: Duration = Duration::from_secs(30);
+/// The delays after failures in a row double from the first of these to the second, as in client-go.
+const MIN_RETRY: Duration = Duration::from_millis(800);
+const MAX_RETRY: Duration = Duration::from_secs(30);
+/// A watch without events shows no success, so failures that are this far apart are not in a row.
+const RETRY_RESET: Duration = Duration::from_secs(120);
 
 /// Yields each object that is listed, changes or is deleted, in one namespace or in all. Nothing is cached.
 pub(crate) fn touched<K: Object + Send + 'static>(
@@ -84,7 +88,7 @@ fn events<K: Object + Send + 'static>(
         None => Api::all(client),
     };
     let mut has_warned = false;
-    pace_missing_kind(watcher(api, config).default_backoff()).filter_map(move |event| {
+    with_backoff(watcher(api, config)).filter_map(move |event| {
         match &event {
             Ok(Event::Apply(_) | Event::Delete(_)) => health.works(&source),
             // An optional kind counts as empty while the watcher keeps trying.
@@ -115,19 +119,23 @@ fn is_missing<K: Object>(error: &watcher::Error) -> bool {
     matches!(error, watcher::Error::InitialListFailed(cause) if is_optional_kind_missing(&K::kind(&()), cause))
 }
 
-/// The watcher's own backoff starts again with each list, so it would ask for a missing kind every second.
-fn pace_missing_kind<K: Object>(
+/// Waits after each failure before the watcher is polled again. The backoff of kube does not do, because the
+/// event `Init` before each list resets it.
+fn with_backoff<K: Object>(
     events: impl Stream<Item = watcher::Result<Event<K>>>,
 ) -> impl Stream<Item = watcher::Result<Event<K>>> {
-    let mut was_missing = false;
-    events.then(move |event| {
-        let must_wait = std::mem::replace(&mut was_missing, event.as_ref().is_err_and(is_missing::<K>));
-        async move {
-            if must_wait {
-                tokio::time::sleep(MISSING_KIND_RETRY).await;
-            }
-            event
+    let mut last_failure: Option<(Instant, Duration)> = None;
+    events.flat_map(move |event| {
+        let delay = event.as_ref().err().map(|error| match last_failure {
+            _ if is_missing::<K>(error) => MAX_RETRY,
+            Some((at, delay)) if at.elapsed() < RETRY_RESET => MAX_RETRY.min(delay * 2),
+            _ => MIN_RETRY,
+        });
+        if !matches!(event, Ok(Event::Init | Event::InitApply(_))) {
+            last_failure = delay.map(|delay| (Instant::now(), delay));
         }
+        let pause = stream::iter(delay).then(tokio::time::sleep).filter_map(|()| ready(None));
+        stream::iter([event]).chain(pause)
     })
 }
 

@@ -2,6 +2,7 @@
 
 use clap::{CommandFactory, FromArgMatches};
 use ottla_observability::{build_info, log_targets};
+use ottla_operator::api_client;
 use ottla_operator::args::{Cli, Command, LogFormat};
 use ottla_operator::{release, run};
 use tracing_subscriber::EnvFilter;
@@ -32,7 +33,7 @@ fn main() -> anyhow::Result<()> {
 }
 
 async fn run_command(command: Command) -> anyhow::Result<()> {
-    let client = ottla_operator::api_client::connect;
+    let client = async || api_client::connect().await.map(api_client::resilient);
     let result = match command {
         Command::Apply(hook) => release::apply(client().await?, &hook).await,
         Command::Remove(hook) => release::uninstall(client().await?, &hook).await,

@@ -65,6 +65,23 @@ async fn a_throttled_write_is_not_repeated_after_the_lease_has_ended() {
         operator.requests().into_iter().filter(|(_, line)| !line.starts_with("GET")).collect();
     assert!(writes.iter().filter(|(_, line)| line.contains("topics/t/status")).count() > 3);
     assert!(writes.iter().all(|(at, _)| *at - acquired <= Duration::from_secs(10)), "{writes:?}");
+    for (at, line) in writes.iter().filter(|(_, line)| line.contains("topics/t/status")) {
+        let timeout_ms = line.split_once("timeout=").unwrap().1.trim_end_matches("ms").parse().unwrap();
+        assert!(*at - acquired + Duration::from_millis(timeout_ms) <= Duration::from_secs(15), "{writes:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_list_is_repeated_every_thirty_seconds() {
+    for code in [403, 429, 500, 503] {
+        let (_fixture, operator) = started().await;
+        operator.set_faults(move |line| line.contains("/team/topics").then_some(Fault::Status(code)));
+        let lists = || operator.requests().iter().filter(|(_, line)| line.contains("/team/topics")).count();
+        seconds(60).await;
+        let early = lists();
+        seconds(120).await;
+        assert_eq!((early, lists() - early), (7, 4), "{code}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-//! Runs the whole operator, with kube's retries, against an API server whose requests can fail.
+//! Runs the whole operator against an API server whose requests can fail.
 //!
 //! A watch reports the operator's own writes to Ottla's resources. It ends with 410 Gone when the test asks for a new list.
 
@@ -11,7 +11,6 @@ use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Bytes, Frame};
 use kube::client::Body;
-use kube::client::retry::RetryPolicy;
 use ottla_operator::args::Cli;
 use ottla_operator::context::Context;
 use ottla_operator::{api_client, run};
@@ -66,11 +65,11 @@ impl Operator {
         let serving = server.clone();
         let service =
             tower::service_fn(move |request| serving.clone().respond(request).map(Ok::<_, tower::BoxError>));
-        let service = tower::retry::Retry::new(RetryPolicy::server_retry(), service);
-        let client = api_client::with_deadlines(kube::Client::new(service, "shop"));
+        let client = kube::Client::new(service, "shop");
         let line = "x --broker-image=ottla:1 --watch-namespaces=shop,team --lease-namespace=shop --resync-seconds=3600";
         let args = Cli::parse_from(line.split(' ')).args;
         let context = run::context(&args, client.clone(), fixture.brokers.clone()).unwrap();
+        let client = api_client::resilient(client);
         let leading = context.clone();
         let task =
             tokio::spawn(async move { run::lead(&args, client, leading, pending().boxed().shared()).await });
