@@ -53,6 +53,9 @@ operator:
   priorityClassName: ""
 
 jobs:
+  # Seconds for which an install or upgrade waits until the Cluster and the other resources of the values are ready.
+  # With 0, it does not wait. Helm's --timeout must be longer.
+  waitSeconds: 0
   # Merged over those of the operator for the pods of the Jobs and the test, for example to opt out of a sidecar.
   podAnnotations: {}
   # Merged over operator.podLabels in the same way.

@@ -156,8 +156,9 @@ annotations: {{- toYaml . | nindent 2 }}
 {{- /* The spec of a hook Job that runs `ottla-operator VERB` on the resources in the ConfigMap `name`. */ -}}
 {{- define "ottla.resourcesJob" -}}
 {{- $values := .root.Values -}}
-backoffLimit: 0
-activeDeadlineSeconds: 120
+{{- /* A failed rollback Job locks the release, so it must last until the operator deletes it. */ -}}
+backoffLimit: {{ if .isRollback }}6{{ else }}0{{ end }}
+activeDeadlineSeconds: {{ if .isRollback }}280{{ else }}{{ add 120 (.waitSeconds | default 0) }}{{ end }}
 ttlSecondsAfterFinished: 3600
 template:
   metadata: {{- include "ottla.jobMetadata" . | nindent 4 }}
@@ -172,7 +173,7 @@ template:
       - name: {{ .verb }}
         image: {{ .image }}
         imagePullPolicy: {{ $values.image.pullPolicy }}
-        command: [/ottla-operator, {{ .verb }}, --namespace, {{ .root.Release.Namespace }}, --configmap, {{ .name }}{{ if .isRollback }}, --rollback{{ end }}]
+        command: [/ottla-operator, {{ .verb }}, --namespace, {{ .root.Release.Namespace }}, --configmap, {{ .name }}{{ if .isRollback }}, --rollback{{ end }}{{ with .waitSeconds }}, --wait-seconds={{ . }}{{ end }}]
         env:
           - name: JOB_NAME
             valueFrom: {fieldRef: {fieldPath: "metadata.labels['batch.kubernetes.io/job-name']"}}

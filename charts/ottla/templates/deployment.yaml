@@ -66,6 +66,7 @@ spec:
             - {name: OTTLA_OPERATOR_WATCH_NAMESPACES, value: {{ include "ottla.namespaces" . | quote }}}
             - {name: OTTLA_OPERATOR_BROKER_IMAGE, value: {{ include "ottla.image" . | quote }}}
             - {name: OTTLA_OPERATOR_LEASE_NAME, value: {{ include "ottla.operator" . | quote }}}
+            - {name: OTTLA_OPERATOR_RELEASE, value: {{ .Release.Name | quote }}}
             - {name: OTTLA_OPERATOR_READ_NODES, value: {{ .Values.operator.readNodes | quote }}}
             - {name: OTTLA_OPERATOR_LOG_FORMAT, value: {{ .Values.operator.logFormat | quote }}}
             - {name: OTTLA_OPERATOR_LOG_LEVEL, value: {{ .Values.operator.logLevel | quote }}}

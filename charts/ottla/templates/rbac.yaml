@@ -50,6 +50,13 @@
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, create, update, patch]
+{{- /* The operator deletes a rollback Job that cannot run, and says so in an Event. */}}
+- apiGroups: [batch]
+  resources: [jobs]
+  verbs: [list, delete]
+- apiGroups: [events.k8s.io]
+  resources: [events]
+  verbs: [create]
 {{- end -}}
 
 {{- define "ottla.subject" -}}

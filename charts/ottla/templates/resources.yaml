@@ -112,7 +112,7 @@ metadata:
     helm.sh/hook: post-install,post-upgrade{{ if not $hasHistory }},post-rollback{{ end }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-failed
-spec: {{- include "ottla.resourcesJob" (dict "root" . "name" $name "labels" $labels "image" $image "verb" "apply") | nindent 2 }}
+spec: {{- include "ottla.resourcesJob" (dict "root" . "name" $name "labels" $labels "image" $image "verb" "apply" "waitSeconds" (int (.Values.jobs).waitSeconds)) | nindent 2 }}
 {{- if $hasHistory }}
 ---
 {{- /* This Job always succeeds, and stays for an hour because its log names what it did not roll back. */}}
@@ -122,6 +122,8 @@ metadata:
   name: {{ $job }}-rollback
   namespace: {{ .Release.Namespace }}
   labels: {{- toYaml $labels | nindent 4 }}
+    ottla.dev/release: {{ .Release.Name | quote }}
+    ottla.dev/hook: rollback
   annotations:
     helm.sh/hook: post-rollback
     helm.sh/hook-delete-policy: before-hook-creation

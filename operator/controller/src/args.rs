@@ -74,6 +74,9 @@ pub struct Args {
     /// Namespace of the leader election Lease.
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
     pub lease_namespace: String,
+    /// The Helm release in the Lease's namespace whose rollback Job is deleted if it cannot run.
+    #[arg(long, env = "OTTLA_OPERATOR_RELEASE")]
+    pub release: Option<String>,
     /// Identity of this replica in the Lease and in Events. Defaults to the host name.
     #[arg(long, env = "POD_NAME")]
     pub identity: Option<String>,

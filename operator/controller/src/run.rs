@@ -128,6 +128,13 @@ pub async fn lead(args: &Args, client: Client, context: Arc<Context>, stop: Stop
     }
     context.metrics.leader.set(1);
     tracing::info!(identity, namespaces = ?args.namespaces(), "starting controllers");
+    if let Some(release) = args.release.clone() {
+        tokio::spawn(crate::release::stuck_hooks::watch(
+            context.clone(),
+            args.lease_namespace.clone(),
+            release,
+        ));
+    }
     let namespaces = args.namespaces();
     let run_controllers = run_controllers(&context, &namespaces, &stop);
     let lost = async {

@@ -2,7 +2,7 @@
 
 use super::change::Change;
 use super::rollback::rollback;
-use super::{Hook, RELEASE_LABEL, kinds, release_name, with_retries};
+use super::{Hook, RELEASE_LABEL, kinds, release_name, wait, with_retries};
 use crate::context::ReconcileError;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -10,6 +10,7 @@ use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams
 use kube::{Client, ResourceExt};
 use ottla_operator_core::release::retain_omitted;
 use serde_json::json;
+use std::time::Duration;
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct ApplyHook {
@@ -18,21 +19,28 @@ pub struct ApplyHook {
     /// The values are those of an earlier revision: skip what cannot be rolled back safely, and never fail.
     #[arg(long)]
     pub rollback: bool,
+    /// Wait this long for the resources to be ready, and fail if they are not.
+    #[arg(long, conflicts_with = "rollback")]
+    pub wait_seconds: Option<u64>,
 }
 
 /// Applies all resources, or none if the API server refuses one.
 ///
 /// # Errors
-/// If a resource is refused or belongs to another release, or the API server cannot be reached.
+/// If a resource is refused, belongs to another release or is not ready in time, or
+/// the API server cannot be reached.
 pub async fn apply(client: Client, args: &ApplyHook) -> anyhow::Result<()> {
     if args.rollback {
         rollback(client, &args.hook).await;
         return Ok(());
     }
-    with_retries(|| attempt(&client, &args.hook)).await
+    let values = with_retries(|| attempt(&client, &args.hook)).await?;
+    let Some(seconds) = args.wait_seconds else { return Ok(()) };
+    wait::until_done(&Change::all(&client, &values)?, &values, Duration::from_secs(seconds)).await
 }
 
-async fn attempt(client: &Client, hook: &Hook) -> anyhow::Result<()> {
+/// Returns the values that were applied.
+async fn attempt(client: &Client, hook: &Hook) -> anyhow::Result<ConfigMap> {
     let values = hook.values(client).await?;
     let mut changes = Change::all(client, &values)?;
     for change in &mut changes {
@@ -51,7 +59,8 @@ async fn attempt(client: &Client, hook: &Hook) -> anyhow::Result<()> {
         println!("{change} {}", if change.is_removal { "deleted" } else { "applied" });
     }
     disown(client, &values).await?;
-    Ok(delete_earlier_jobs(client, hook, &values).await?)
+    delete_earlier_jobs(client, hook, &values).await?;
+    Ok(values)
 }
 
 /// Replaces the owner reference of earlier charts with the label, on resources that are no longer in the

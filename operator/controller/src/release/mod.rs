@@ -8,7 +8,9 @@ mod apply;
 mod change;
 pub(crate) mod guard;
 mod rollback;
+pub(crate) mod stuck_hooks;
 mod uninstall;
+mod wait;
 
 pub use apply::{ApplyHook, apply};
 pub use uninstall::uninstall;
@@ -60,9 +62,9 @@ fn kinds() -> [ApiResource; 5] {
     ]
 }
 
-async fn with_retries<F: Future<Output = anyhow::Result<()>>>(
+async fn with_retries<T, F: Future<Output = anyhow::Result<T>>>(
     attempt: impl FnMut() -> F,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<T> {
     attempt.retry(BACKOFF).when(is_transient).await
 }
 

@@ -11,7 +11,7 @@ use ottla_operator_core::release::Chart;
 use std::time::Duration;
 
 /// Shorter than the Job's `activeDeadlineSeconds`, at which it would fail.
-const TIMEOUT: Duration = Duration::from_secs(90);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(90);
 /// The number of resources whose dry runs are in flight at a time.
 const CONCURRENCY: usize = 16;
 

@@ -5,12 +5,14 @@
 
 mod access;
 mod definitions;
+mod readiness;
 mod retain;
 mod rollback;
 #[cfg(test)]
 mod tests;
 
 pub use definitions::Definitions;
+pub use readiness::Readiness;
 pub use retain::retain_omitted;
 pub use rollback::{Chart, Restore};
 
