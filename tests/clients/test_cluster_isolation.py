@@ -355,3 +355,14 @@ def test_until_its_session_expires_a_replaced_coordinator_answers_with_an_old_of
 def offset_commit(group, offset):
     topics = [{"Name": "t", "Partitions": [{"PartitionIndex": 0, "CommittedOffset": offset}]}]
     return "OffsetCommit", {"GroupId": group, "Topics": topics}, 9
+
+
+def test_a_broker_that_loses_its_network_at_the_stop_signal_does_not_wait_for_a_permit():
+    settings = {**SETTINGS, "ottla.shutdown.permit.timeout.ms": 600_000, "ottla.shutdown.together": "false"}
+    with RelayedCluster(settings=settings) as cluster:
+        number = roles(cluster)[-1]
+        cluster.isolated.add(number)
+        broker = cluster.brokers[number]
+        broker.signal(signal.SIGTERM)
+        assert broker.wait_exit() == 0
+        assert "no other broker responds" in broker.output()

@@ -3,19 +3,23 @@
 use super::joint_stop::all_are_stopping;
 use super::lifecycle::{HEARTBEAT_TIMEOUT, Lifecycle, RETRY_BACKOFF};
 use super::shutdown_clearance::ShutdownClearance;
-use crate::rpc::Peers;
+use crate::config::NodeRole;
+use crate::rpc::wire::Handshake;
+use crate::rpc::{Peers, handshake};
 use ottla_core::controller::{AcquirePermit, PermitReply, Reply, Request};
-use ottla_types::broker_key;
+use ottla_types::{BrokerId, broker_key};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// How long the other brokers have to take over the leaderships.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The interval and the timeout of the handshakes with which an isolated broker looks for the others.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Lifecycle {
     /// Returns when the broker may stop: after the handover, with a `clearance`, when all brokers are stopping,
-    /// or when `abort` resolves.
+    /// when it is cut off, or when `abort` resolves.
     pub async fn leave(&self, peers: &Peers, clearance: &ShutdownClearance, abort: impl Future<Output = ()>) {
         let is_alone = self.metadata.image().brokers().len() <= 1;
         if is_alone || self.registration.epoch().is_none() {
@@ -29,7 +33,33 @@ impl Lifecycle {
             () = all_are_stopping(&self.config, &self.metadata, peers), if self.config.stops_together => {
                 tracing::info!("all brokers are stopping, so no restart permit is needed");
             }
+            () = self.cut_off(peers), if self.config.role() != NodeRole::Controller => {
+                tracing::warn!("the session has expired and no other broker responds: stopping without a permit");
+            }
             () = abort => tracing::warn!("second stop signal: shutting down immediately"),
+        }
+    }
+
+    /// Resolves when this broker has lost its network, as when the proxy of a service mesh exits first. No permit
+    /// can then arrive, and the controller has already moved the leaderships.
+    async fn cut_off(&self, peers: &Peers) {
+        let own = self.config.node_id;
+        let request = Handshake::new(own, peers.cluster_id());
+        loop {
+            tokio::time::sleep(PROBE_INTERVAL).await;
+            let image = self.metadata.image();
+            // The silence may be that of the only other broker, which restarts and relies on this one.
+            let is_restarting = |id: &BrokerId| image.permits().contains_key(id);
+            let others: Vec<BrokerId> = image.brokers().keys().copied().filter(|id| *id != own).collect();
+            if !self.registration.isolation.is_isolated() || others.iter().all(is_restarting) {
+                continue;
+            }
+            let addresses: Vec<_> =
+                others.iter().filter_map(|id| peers.data.addresses().address(*id)).collect();
+            let responses = handshake::all(&peers.data, &addresses, &request, PROBE_INTERVAL).await;
+            if !addresses.is_empty() && responses.is_empty() {
+                return;
+            }
         }
     }
 
@@ -103,7 +133,8 @@ impl Lifecycle {
                 _ => {}
             }
             if Instant::now() >= deadline {
-                tracing::error!("STOPPING WITHOUT A PERMIT: it was refused for {timeout_ms} ms");
+                let cause = if has_warned { "it was refused" } else { "no controller granted one" };
+                tracing::error!("STOPPING WITHOUT A PERMIT: {cause} for {timeout_ms} ms");
                 return;
             }
             tokio::time::sleep(RETRY_BACKOFF * 4).await;
