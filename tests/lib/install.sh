@@ -81,6 +81,13 @@ install_go_programs() {
   (cd "$ROOT/tests/clients/go" && retry go mod download && go vet ./... && go build -o "$OTTLA_TEST_GO/" ./...)
 }
 
+# The program that judges resources as Flux does; sets OTTLA_TEST_KSTATUS.
+install_kstatus() {
+  need go || return
+  export OTTLA_TEST_KSTATUS=$CACHE/tools/kstatus
+  (cd "$ROOT/tests/kubernetes/kstatus" && retry go build -buildvcs=false -o "$OTTLA_TEST_KSTATUS" . && go vet .)
+}
+
 # The Java programs; sets OTTLA_TEST_JAVA. Wants install_kafka.
 install_java_programs() {
   [ -z "${OTTLA_TEST_JAVA:-}" ] || return 0

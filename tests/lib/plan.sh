@@ -27,7 +27,7 @@ prerequisites_of() { # step
     console*) echo "$clients chromium" ;;
     chaos | chaos-tls) echo "$clients go" ;;
     chaos-all | alerts) echo "$clients go prometheus" ;;
-    kubernetes* | image | release) echo "$clients busybox prometheus" ;;
+    kubernetes* | image | release) echo "$clients busybox go prometheus" ;;
     *) echo "$clients go jq kcat openssl" ;;
   esac
 }

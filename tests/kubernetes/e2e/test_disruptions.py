@@ -96,7 +96,6 @@ def test_a_broker_rejoins_after_its_node_is_drained_and_uncordoned(brokers, make
 
 
 @pytest.mark.nodes
-@pytest.mark.long
 def test_a_node_fails_and_recovers(brokers, make_load, nodes):
     dead, alive = node_of(brokers, 1), node_of(brokers, 0)
     with make_load(brokers, node=alive) as load:
@@ -109,7 +108,6 @@ def test_a_node_fails_and_recovers(brokers, make_load, nodes):
         load.more()
 
 
-@pytest.mark.long
 def test_a_lost_volume_is_replicated_again(brokers, make_load):
     broker = f"{brokers.name}-2"
     claim = f"data-{broker}"

@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from harness import kstatus
 from harness.cluster import Cluster, Topic
 from harness.kafka import running_kafka
 from harness.kubectl import Refused, condition, is_ready
@@ -79,8 +80,11 @@ def test_topics_are_copied_promoted_with_a_fence_and_failed_over(source, other_c
         put_secret(namespace, name, {"password": PASSWORDS[1]})
         eventually(lambda: secret(namespace, source.name)["password"] == PASSWORDS[1])
         planned = {"topics": [moved.name], "fenceSource": True, "quietPeriodSeconds": 1}
+        before = mirror()
         namespace.patch(KIND, name, {"spec": {"promote": [planned]}})
         expect("Promoted", "Promoted")
+        eventually(lambda: is_ready(mirror()))
+        kstatus.assert_current_only_when(before, lambda status: status["promotions"][0]["done"])
         assert mirror()["status"]["secretVersion"] != version
         with pytest.raises(Refused, match="POLICY_VIOLATION"):
             source.ottla("produce", moved.name, "late")

@@ -13,7 +13,7 @@ from harness.security import SCRAM, add_user, scram_client, send, trusted
 from harness.waiting import eventually
 
 # A test runs up to two clusters of its own, and several such tests at once starve a small machine.
-pytestmark = [pytest.mark.operator, pytest.mark.long, pytest.mark.timeout(900), pytest.mark.xdist_group("recovery")]
+pytestmark = [pytest.mark.operator, pytest.mark.timeout(900), pytest.mark.xdist_group("recovery")]
 
 RECORDS = sorted(f"record-{number}" for number in range(30))
 
@@ -67,6 +67,14 @@ def copy(other_namespace, image):
     return Cluster(other_namespace, "copy")
 
 
+def test_two_lost_volumes_are_recovered_from_the_survivor(other_cluster):
+    cluster = filled(other_cluster)
+    volumes.lose(cluster, 0, 2)
+    accept(cluster, inspect(cluster))
+    assert_serves(cluster, RECORDS, "new")
+
+
+@pytest.mark.long
 def test_two_lost_volumes_are_recovered_and_the_request_does_not_act_again(other_cluster):
     cluster = filled(other_cluster)
     cluster_id = cluster.status()["clusterId"]
@@ -93,6 +101,7 @@ def test_two_lost_volumes_are_recovered_and_the_request_does_not_act_again(other
     assert cluster.status()["clusterId"] == cluster_id
 
 
+@pytest.mark.long
 def test_one_copied_volume_of_a_secure_cluster_is_recovered_although_it_starts_last(other_cluster, copy):
     secure = {"listeners": [{"name": "outside", "port": 9094, "type": "NodePort", "authentication": SCRAM}],
               "authorization": {}}
@@ -113,6 +122,7 @@ def test_one_copied_volume_of_a_secure_cluster_is_recovered_although_it_starts_l
     assert original.read("kept") == RECORDS
 
 
+@pytest.mark.long
 def test_copies_of_all_volumes_start_without_a_request_and_leave_the_original_alone(other_cluster, copy, make_load):
     original = filled(other_cluster)
     for broker in range(3):
@@ -128,6 +138,7 @@ def test_copies_of_all_volumes_start_without_a_request_and_leave_the_original_al
 
 
 @pytest.mark.exits("a broker whose metadata has another history refuses to start")
+@pytest.mark.long
 def test_a_newer_copy_that_starts_last_rejoins(other_cluster, copy):
     original = filled(other_cluster)
     for broker in (0, 1):
@@ -148,6 +159,7 @@ def test_a_newer_copy_that_starts_last_rejoins(other_cluster, copy):
 
 
 @pytest.mark.exits("a broker without its metadata log refuses to start")
+@pytest.mark.long
 def test_a_metadata_backup_that_is_older_than_the_logs_is_restored(other_cluster, tmp_path):
     cluster, backup = filled(other_cluster, replicas=1), tmp_path / "metadata.backup"
     add_user(cluster, "alice")
@@ -175,6 +187,7 @@ def test_a_metadata_backup_that_is_older_than_the_logs_is_restored(other_cluster
     assert "ottla.cleanup.paused" not in cluster.ottla("config", "get", "brokers")
 
 
+@pytest.mark.long
 def test_a_job_keeps_the_intact_prefix_of_a_last_replica(other_cluster, image, tmp_path):
     cluster = filled(other_cluster, replicas=1)
     cluster.ottla("produce", "kept", "--partition=0", "intact")

@@ -5,6 +5,8 @@ import time
 
 import pytest
 
+from harness import kstatus
+from harness.nodes import Nodes
 from harness.waiting import eventually
 
 pytestmark = pytest.mark.operator
@@ -63,20 +65,36 @@ def test_a_roll_halts_at_a_broken_broker_and_resumes_when_the_spec_is_fixed(clus
     load.more()
 
 
-@pytest.mark.long
 def test_a_new_image_is_rolled_out_broker_by_broker(cluster, load, image):
     before = cluster.uids()
     repository, _, tag = image.rpartition(":")
     other = f"{repository}:{tag}-next"
-    if other not in " ".join(name for node in cluster.namespace.get("nodes") for entry in node["status"]["images"] for name in entry.get("names") or []):
+    images = " ".join(name for node in cluster.namespace.get("nodes") for entry in node["status"].get("images", []) for name in entry.get("names") or [])
+    if other not in images and not Nodes.available():
         pytest.skip(f"the nodes have no image {other}")
+    resource = cluster.get()
     cluster.change(image=other)
     eventually(lambda: len(replaced(before, cluster.uids())) == 3, 120)
     cluster.wait_settled(3)
-    assert cluster.status()["image"] == other
-    cluster.change(image=image)
+
+    def is_rolled_out(status):
+        is_due = any("restartReason" in broker for broker in status["brokers"])
+        return status["image"] == other and status["readyBrokers"] == "3/3" and not is_due
+
+    kstatus.assert_current_only_when(resource, is_rolled_out)
+    cluster.change(image=None)
     cluster.wait_settled(3, 180)
     load.more()
+
+
+def test_pod_annotations_are_added_and_removed_without_a_restart(cluster):
+    before = cluster.uids()
+    key = "karpenter.sh/do-not-disrupt"
+    for value in ("true", None):
+        cluster.change(podAnnotations={key: value})
+        cluster.wait_settled(3)
+        assert [pod["metadata"]["annotations"].get(key) for pod in cluster.pods().values()] == [value] * 3
+    assert cluster.uids() == before
 
 
 @pytest.mark.long

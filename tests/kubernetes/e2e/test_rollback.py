@@ -85,3 +85,16 @@ def test_an_operator_that_is_not_ready_still_refuses_a_rollback(mine):
 
     eventually(is_only_running)
     assert "Cluster mine: it was deleted" in release.refused_rollback(1)
+
+
+@pytest.mark.long
+def test_a_rollback_whose_job_cannot_start_does_not_lock_the_release(mine):
+    release, cluster = mine
+    release.install("--wait", **values(False))
+    release.upgrade(**values(False, size="2Gi"))
+    quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "full"}, "spec": {"hard": {"pods": "1"}}}
+    with release.namespace.having(quota):
+        release.rollback(1)
+    assert "RollbackSkipped" in release.namespace.run("get", "events")
+    release.upgrade(**values(False, size="3Gi"))
+    assert cluster.get()["spec"]["storage"]["size"] == "3Gi"

@@ -37,6 +37,7 @@ def test_fewer_brokers_than_replicas_is_refused_with_a_reason(cluster, load):
     try:
         eventually(lambda: cluster.status()["step"]["waitingFor"] == "ReplicationFactor", 60)
         assert "has 3 replicas; lower its replication factor" in cluster.condition("Progressing")[2]
+        cluster.wait_stalled("ScaleDownRefused")
         load.more()
         assert len(cluster.ready_pods()) == 3, "no broker may be removed"
     finally:

@@ -1,0 +1,57 @@
+"""A broker stops only if it will get a node again. The operator has the chart's default rights."""
+
+import pytest
+from test_recovery import RECORDS, filled
+
+from harness.cluster import Cluster
+from harness.release import Release
+from harness.waiting import eventually
+
+pytestmark = [pytest.mark.operator, pytest.mark.long, pytest.mark.timeout(900)]
+
+HOSTNAME = "kubernetes.io/hostname"
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+
+
+@pytest.fixture
+def demo(other_namespace, image):
+    Release(other_namespace, image).install(crds={"install": False})
+    return Cluster(other_namespace, "demo")
+
+
+def nodes_of(cluster):
+    return [pod["spec"]["nodeName"] for _, pod in sorted(cluster.pods().items())]
+
+
+def wait_unschedulable(cluster, words):
+    eventually(lambda: cluster.condition("Stalled")[0] == "True", 120)
+    cluster.wait_stalled("Unschedulable", words)
+
+
+def test_a_broker_leaves_the_node_of_its_volume_only_if_it_may_get_a_new_one(demo):
+    filled(demo)
+    pods = demo.uids()
+    claims = demo.claims().keys()
+    nodes = nodes_of(demo)
+    rule = {"key": HOSTNAME, "operator": "NotIn", "values": [nodes[1]]}
+    elsewhere = {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [{"matchExpressions": [rule]}]}}}
+    demo.change(podTemplate={"affinity": elsewhere})
+    wait_unschedulable(demo, "updateStrategy")
+    assert demo.uids() == pods
+    demo.change(storage={"updateStrategy": "Replace"})
+    demo.wait_settled(3, 240)
+    assert nodes[1] not in nodes_of(demo) and len(claims - demo.claims().keys()) == nodes.count(nodes[1])
+    assert demo.read("kept") == RECORDS
+    assert demo.namespace.get("pods", selector="ottla.dev/scheduling-check") == []
+
+
+def test_brokers_with_a_node_each_get_more_memory_only_if_it_fits(demo):
+    apart = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"ottla.dev/cluster": "demo"}}}
+    filled(demo, podTemplate={"affinity": {"podAntiAffinity": {REQUIRED: [apart]}}})
+    pods = demo.uids()
+    demo.change(resources={"requests": {"memory": "9Ti"}, "limits": {"memory": "9Ti"}})
+    wait_unschedulable(demo, "Insufficient memory")
+    assert demo.uids() == pods
+    demo.change(resources={"requests": {"memory": "65Mi"}, "limits": {"memory": "512Mi"}})
+    demo.wait_settled(3, 240)
+    assert demo.uids().items().isdisjoint(pods.items())
