@@ -55,11 +55,14 @@ pub fn image_check(cluster: &Cluster, shape: &StatefulSetShape, node: Option<Str
         automount_service_account_token: Some(false),
         restart_policy: Some("Never".to_owned()),
         termination_grace_period_seconds: Some(0),
-        node_name: node,
+        // The same change of the spec may move the brokers away from `node`.
+        node_selector: spec.node_selector.filter(|_| node.is_none()),
         affinity: spec
             .affinity
+            .filter(|_| node.is_none())
             .map(|all| Affinity { node_affinity: all.node_affinity, ..Affinity::default() }),
         topology_spread_constraints: None,
+        node_name: node,
         ..spec
     };
     Pod { metadata, spec: Some(spec), status: None }

@@ -207,7 +207,17 @@ fn recover_stranded(observed: &Observed<'_>, broker: i32, claim: &ClaimView, pla
     if !is_pending || !comeback::is_left_behind(observed, broker) || observed.cluster.spec.rollout.paused {
         return;
     }
-    match check_releasable(observed, broker) {
+    if !roll::is_settled(observed, plan) || !claims::is_template_current(observed) {
+        return;
+    }
+    // A stopped broker cannot report the size of its replicas.
+    let size = &observed.cluster.spec.storage.size;
+    let checked = if claim.size.as_ref().is_some_and(|present| quantity::is_larger(present, size)) {
+        Err(format!("its replicas may not fit into {size}"))
+    } else {
+        check_releasable(observed, broker)
+    };
+    match checked {
         Ok(()) => plan.steps.push(Step::DeleteClaim { claim: claim.clone(), reason: MOVED_REASON }),
         Err(cause) => {
             plan.storage_blocked = Some(format!(

@@ -39,7 +39,10 @@ pub(super) fn ask(
     let Some(shape) = &plan.shape else { return Answer::Pending };
     let kept =
         observed.claims.get(&broker).filter(|claim| target == Target::OwnVolume && !claim.is_terminating);
-    let inputs = format!("{} {} {} {:?}", shape.hash, pod.uid, kept.is_some(), pod.node_obstacle);
+    // A volume cannot be brought back, so the answer for a new one must know where the other brokers have moved.
+    let neighbours = observed.pods.values().filter(|_| target == Target::NewVolume);
+    let nodes: Vec<&String> = neighbours.filter_map(|neighbour| neighbour.node.as_ref()).collect();
+    let inputs = format!("{} {} {} {:?} {nodes:?}", shape.hash, pod.uid, kept.is_some(), pod.node_obstacle);
     let question = SchedulingQuestion {
         name: match target {
             Target::OwnVolume => format!("{}-restart-check", pod.name),

@@ -100,3 +100,30 @@ fn hibernation_also_waits_while_the_stateful_set_is_being_recreated() {
     let observed = Observed { set: None, ..model.observe() };
     assert_eq!(next(&observed).shape.unwrap().replicas, 3);
 }
+
+#[test]
+fn a_move_halts_before_the_broker_for_which_no_room_is_left() {
+    let mut model = replaceable();
+    choose_pool(&mut model, "new");
+    let has_moved = (0..100).any(|_| {
+        model.run(1);
+        model.pod(1).node.as_deref() == Some("n3")
+    });
+    assert!(has_moved);
+    (3..6).for_each(|node| model.nodes.cordon(node, true));
+    run_with_status(&mut model, 80);
+    assert_eq!(model.restarted, [[1]]);
+    assert_condition(&model, "Stalled", &["True/Unschedulable", "add a node"]);
+}
+
+#[test]
+fn the_image_check_runs_on_a_node_that_the_brokers_are_leaving() {
+    let mut model = replaceable();
+    choose_pool(&mut model, "new");
+    model.cluster.spec.image = Some("ottla:2".to_owned());
+    let check = next(&model.observe()).steps.into_iter().find_map(|step| match step {
+        Step::CheckImage(pod) => pod.spec,
+        _ => None,
+    });
+    assert_eq!(check.map(|pod| (pod.node_name.is_some(), pod.node_selector)), Some((true, None)));
+}
