@@ -5,6 +5,7 @@ import json
 import pytest
 from test_recovery import RECORDS, filled
 
+from harness.cluster import Topic
 from harness.kubectl import kubectl
 from harness.waiting import eventually
 
@@ -58,6 +59,9 @@ def test_a_deleted_ca_is_restored_or_replaced_on_request(other_cluster):
     cluster.wait_settled(3)
     assert trusted() == before
     lose()
+    namespace.delete_all("pods", "app.kubernetes.io/component=operator")
+    Topic(cluster, cluster.name).create().wait_ready(120)
+    Topic(cluster, cluster.name).delete()
     cluster.change(tls={"clusterCa": {"generation": 1}})
     cluster.wait_settled(3, 240)
     assert trusted() != before and cluster.uids() == pods

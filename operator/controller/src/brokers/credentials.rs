@@ -7,7 +7,7 @@ use crate::context::{Context, key, kube_message};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt};
-use ottla_operator_core::certificates::{Authority, IssuedCertificate};
+use ottla_operator_core::certificates::{Authority, IssuedCertificate, SecretView};
 use ottla_operator_core::cluster::{Cluster, TlsMode};
 use ottla_operator_core::names;
 use ottla_security::tls::{ClientTls, TlsSettings};
@@ -20,7 +20,7 @@ const BOOTSTRAP_BROKERS: usize = 10;
 /// A client certificate and the CAs that verify the brokers.
 #[derive(Debug, Clone)]
 pub struct Credentials {
-    /// The [`Authority::version`] that issued them.
+    /// The [`Authority::version`] that issued them, or else the brokers' certificate.
     version: String,
     pub(super) tls: ClientTls,
 }
@@ -38,12 +38,30 @@ impl Credentials {
         authority: &Authority,
         issued: &IssuedCertificate,
     ) -> Result<Self, String> {
+        let tls = Self::client_tls(namespace, cluster, &authority.bundle(), issued)?;
+        Ok(Self { version: authority.version(), tls })
+    }
+
+    /// The brokers' own certificate, which has the same rights as the operator's.
+    fn of_brokers(namespace: &str, cluster: &str, secret: &Secret) -> Result<Self, String> {
+        let SecretView { identity, ca_pem, .. } = SecretView::new(secret);
+        let issued = identity.ok_or("neither the cluster CA nor the brokers' certificate is usable")?;
+        let tls = Self::client_tls(namespace, cluster, &ca_pem, &issued)?;
+        Ok(Self { version: issued.certificate_pem, tls })
+    }
+
+    fn client_tls(
+        namespace: &str,
+        cluster: &str,
+        trusted_pem: &str,
+        issued: &IssuedCertificate,
+    ) -> Result<ClientTls, String> {
         let identity = (issued.certificate_pem.as_bytes(), issued.key_pem.as_bytes());
         // The brokers of a deleted Cluster have no DNS names, and are reached at the addresses of their pods.
         let name = names::service_host(&names::headless(cluster), namespace);
-        let settings = TlsSettings::from_pem(authority.bundle().as_bytes(), Some(identity));
+        let settings = TlsSettings::from_pem(trusted_pem.as_bytes(), Some(identity));
         let tls = settings.and_then(|settings| ClientTls::load(&settings.with_name_for_addresses(&name)));
-        Ok(Self { version: authority.version(), tls: tls.map_err(|error| error.to_string())? })
+        tls.map_err(|error| error.to_string())
     }
 }
 
@@ -83,7 +101,8 @@ impl CredentialCache {
     }
 }
 
-/// Reads the cluster CA and returns credentials from it, or else the latest ones.
+/// Reads the cluster CA and returns credentials from it, or else the latest ones. An operator that has started
+/// after the loss of the CA uses those of the brokers.
 pub(crate) async fn load(context: &Context, namespace: &str, cluster: &str) -> Result<Credentials, String> {
     let secrets: Api<Secret> = Api::namespaced(context.client.clone(), namespace);
     let secret = match secrets.get_opt(&names::cluster_ca(cluster)).await {
@@ -94,7 +113,14 @@ pub(crate) async fn load(context: &Context, namespace: &str, cluster: &str) -> R
         }
     };
     let authority = secret.and_then(|secret| Authority::from_secret(&secret).ok());
-    context.credentials.get(namespace, cluster, authority.as_ref())
+    match context.credentials.get(namespace, cluster, authority.as_ref()) {
+        Err(missing) if authority.is_none() => {
+            let found = secrets.get_opt(&names::broker_tls(cluster)).await;
+            let secret = found.map_err(|error| kube_message(&error))?.ok_or(missing)?;
+            Credentials::of_brokers(namespace, cluster, &secret)
+        }
+        result => result,
+    }
 }
 
 /// Connects to the brokers in a Cluster's status. The client is cached under `<cluster key>/<purpose>`.

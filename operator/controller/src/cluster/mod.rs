@@ -5,6 +5,7 @@ mod certificates;
 mod diagnose;
 mod image_check;
 mod lost_node;
+mod nodes;
 mod objects;
 mod observe;
 mod racks;

@@ -2,8 +2,8 @@
 
 use super::certificates::{self, Secrets};
 use super::objects::name_conflict;
-use super::{diagnose, image_check, lost_node, racks, scheduling, services, tolerance};
-use crate::brokers::{Brokers, Target};
+use super::{diagnose, image_check, lost_node, nodes, scheduling, services, tolerance};
+use crate::brokers::{Brokers, Target, credentials};
 use crate::context::{Context, ReconcileError, key};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod, PodSpec};
@@ -95,8 +95,7 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
     for result in [
         services::read_routes(context, cluster, &mut observation.services).await,
         diagnose::read_events(context, cluster, &mut observation).await,
-        racks::read_nodes(context, cluster, &mut observation).await,
-        scheduling::read_obstacles(context, cluster, &mut observation).await,
+        nodes::observe(context, cluster, &mut observation).await,
         lost_node::detect(context, cluster, &claims, &mut observation).await,
     ] {
         match result {
@@ -175,8 +174,11 @@ async fn query_brokers(context: &Context, cluster: &Cluster, observation: &mut O
     let query = async {
         let authority = observation.secrets.as_ref().and_then(|secrets| secrets.view.cluster_ca.as_ref());
         let uses_tls = tls_modes(observation).all(|mode| mode != TlsMode::Disabled);
-        let credentials =
-            uses_tls.then(|| context.credentials.get(&namespace, &name, authority)).transpose()?;
+        let credentials = match authority {
+            _ if !uses_tls => None,
+            Some(_) => Some(context.credentials.get(&namespace, &name, authority)?),
+            None => Some(credentials::load(context, &namespace, &name).await?),
+        };
         let admin =
             context.connector.connect(&key, Target { cluster: key.clone(), addresses, credentials }).await?;
         Ok((describe(&*admin, cluster, &observation.pods).await?, admin))

@@ -1,15 +1,12 @@
-//! Reads what decides whether a broker would get a node again: the nodes, and the pods that ask the scheduler.
+//! Reads the pods that ask the scheduler whether a broker would get a node again.
 
 use super::diagnose;
-use super::observe::Observation;
 use crate::context::{Context, ReconcileError};
-use futures::future::try_join_all;
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use kube::api::{Api, ListParams};
+use kube::api::ListParams;
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::observed::SchedulingCheckView;
-use ottla_operator_core::scheduling::Requirements;
 use ottla_operator_core::{names, objects};
 use std::collections::BTreeMap;
 
@@ -31,27 +28,4 @@ fn view(pod: &Pod) -> Option<SchedulingCheckView> {
         is_scheduled: pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()),
         problem: diagnose::pod_problem(pod),
     })
-}
-
-/// Sets `node_obstacle` of the pods, if the operator may read nodes.
-pub(super) async fn read_obstacles(
-    context: &Context,
-    cluster: &Cluster,
-    observation: &mut Observation,
-) -> Result<(), ReconcileError> {
-    if !context.read_nodes {
-        return Ok(());
-    }
-    let nodes = &Api::<Node>::all(context.client.clone());
-    let wanted = &Requirements::wanted(&cluster.spec);
-    let mut reads = Vec::new();
-    for pod in observation.pods.values_mut() {
-        let Some(name) = pod.node.clone() else { continue };
-        reads.push(async move {
-            // Kubernetes deletes the pods of a deleted node.
-            pod.node_obstacle = nodes.get_opt(&name).await?.and_then(|node| wanted.obstacle_on(&node));
-            Ok(())
-        });
-    }
-    try_join_all(reads).await.map(drop)
 }
