@@ -4,7 +4,7 @@ use crate::args::Args;
 use crate::brokers::{Connector, CredentialCache, KafkaConnector};
 use crate::cluster;
 use crate::context::{Context, Object, ReconcileError, key};
-use crate::dependents::{DependentContext, cluster_of};
+use crate::dependents::{Deletions, DependentContext, cluster_of};
 use crate::events::Events;
 use crate::groups::{self, GroupContext};
 use crate::http;
@@ -197,7 +197,7 @@ async fn run_controllers(context: &Arc<Context>, namespaces: &[String], stop: &S
         scopes.push(None);
     }
     let clusters = futures::future::join_all(scopes.iter().map(|scope| clusters(context, *scope, stop)));
-    let (known_users, changed_users) = watch_dependents::<User>(context, &scopes);
+    let (known_users, changed_users) = watch_dependents::<User>(context, &scopes, |_, _| {});
     let all = futures::future::join5(
         clusters,
         topics(context, &scopes, stop),
@@ -217,7 +217,7 @@ async fn run_controllers(context: &Arc<Context>, namespaces: &[String], stop: &S
 
 /// A controller that is triggered by Clusters that are deleted or whose spec changes.
 fn controller(context: &Context, scope: Scope<'_>, purpose: &str, stop: &Stop) -> Controller<Cluster> {
-    let (store, changed) = watch::cached::<Cluster>(context, scope, purpose);
+    let (store, changed) = watch::cached::<Cluster>(context, scope, purpose, Box::new(|_| {}));
     Controller::for_stream(changed.map(|cluster| Ok(Arc::unwrap_or_clone(cluster))), store)
         .with_config(ControllerConfig::default().debounce(DEBOUNCE).concurrency(CONCURRENCY))
         .graceful_shutdown_on(stop.clone())
@@ -266,7 +266,7 @@ fn watch_children<K: Object + Send + 'static>(
 type Triggers = BoxStream<'static, ObjectRef<Cluster>>;
 
 async fn topics(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
-    let (shared, changed) = watch_dependents::<Topic>(context, scopes);
+    let (shared, changed) = watch_dependents::<Topic>(context, scopes, Deletions::note);
     let reconcile = |shared: Arc<TopicContext>, namespace: String, name: String| {
         async move { topics::reconcile_all(&shared, &namespace, &name).await }.boxed()
     };
@@ -274,7 +274,7 @@ async fn topics(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
 }
 
 async fn groups(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
-    let (shared, changed) = watch_dependents::<Group>(context, scopes);
+    let (shared, changed) = watch_dependents::<Group>(context, scopes, Deletions::note);
     let reconcile = |shared: Arc<GroupContext>, namespace: String, name: String| {
         async move { groups::reconcile_all(&shared, &namespace, &name).await }.boxed()
     };
@@ -282,7 +282,7 @@ async fn groups(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
 }
 
 async fn mirrors(users: Arc<UserContext>, scopes: &[Scope<'_>], stop: &Stop) {
-    let (shared, changed) = watch_dependents::<Mirror>(&users.context, scopes);
+    let (shared, changed) = watch_dependents::<Mirror>(&users.context, scopes, |_, _| {});
     let reconcile = move |shared: Arc<MirrorContext>, namespace: String, name: String| {
         let users = users.clone();
         async move { mirrors::reconcile_all(&shared, &users, &namespace, &name).await }.boxed()
@@ -312,13 +312,17 @@ async fn users(shared: Arc<UserContext>, mut changed: Vec<Triggers>, scopes: &[S
 fn watch_dependents<K: Object + Dependent + Send + Sync + 'static>(
     context: &Arc<Context>,
     scopes: &[Scope<'_>],
+    on_delete: fn(&Deletions<K>, &K),
 ) -> (Arc<DependentContext<K>>, Vec<Triggers>) {
+    let deletions: Arc<Deletions<K>> = Arc::default();
     let each = scopes.iter().map(|scope| {
-        let (store, changed) = watch::cached::<K>(context, *scope, "");
+        let deletions = deletions.clone();
+        let on_delete = Box::new(move |resource: &K| on_delete(&deletions, resource));
+        let (store, changed) = watch::cached::<K>(context, *scope, "", on_delete);
         ((scope.map(str::to_owned), store), changed.map(|resource| cluster_of(&*resource)).boxed())
     });
     let (stores, triggers) = each.unzip();
-    (Arc::new(DependentContext::with_namespaces(context.clone(), stores)), triggers)
+    (Arc::new(DependentContext::with_namespaces(context.clone(), stores, deletions)), triggers)
 }
 
 /// Reconciles the resources of the Cluster with the given namespace and name.

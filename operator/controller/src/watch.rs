@@ -34,11 +34,13 @@ pub(crate) fn touched<K: Object + Send + 'static>(
 }
 
 /// Returns a store of all objects, and a stream of those that are deleted or whose spec changes. The store has
-/// a change before the stream yields it. `purpose` tells watches of the same kind apart.
+/// a change before the stream yields it. `purpose` tells watches of the same kind apart. `on_delete` gets the last
+/// version of an object before the store drops it, unless the watch has missed the deletion.
 pub(crate) fn cached<K: Object + Send + Sync + 'static>(
     context: &Context,
     namespace: Option<&str>,
     purpose: &str,
+    on_delete: Box<dyn Fn(&K) + Send>,
 ) -> (Store<K>, impl Stream<Item = Arc<K>> + Send + use<K>) {
     let (store, mut writer) = reflector::store::<K>();
     let known = store.clone();
@@ -49,6 +51,9 @@ pub(crate) fn cached<K: Object + Send + Sync + 'static>(
             Event::InitDone => known.state(),
             _ => Vec::new(),
         };
+        if let Event::Delete(object) = &event {
+            on_delete(object);
+        }
         writer.apply_watcher_event(&event);
         match event {
             Event::Apply(object)

@@ -1,6 +1,6 @@
 //! The Topics, Users, Groups or Mirrors of all watched namespaces.
 
-use super::{concurrently, set_finalizer};
+use super::{Deletions, concurrently, set_finalizer};
 use crate::cluster::terminating_namespaces;
 use crate::context::{Context, Object, ReconcileError};
 use futures::future::{BoxFuture, FutureExt, Shared};
@@ -18,6 +18,7 @@ const LIST_WAIT: Duration = Duration::from_secs(10);
 pub struct DependentContext<K: Object + 'static> {
     pub context: Arc<Context>,
     caches: Vec<Cache<K>>,
+    pub(super) deletions: Arc<Deletions<K>>,
     started: Instant,
 }
 
@@ -34,10 +35,16 @@ struct Cache<K: Object + 'static> {
 pub(crate) struct Snapshot<K> {
     /// The oldest comes first.
     pub resources: Vec<Arc<K>>,
+    /// These are not planned until the cleanup for a deleted resource of their name is done.
+    pub waiting: Vec<Arc<K>>,
     listed: Vec<Option<String>>,
 }
 
 impl<K> Snapshot<K> {
+    pub(super) fn is_cluster_wide(&self) -> bool {
+        self.listed.contains(&None)
+    }
+
     /// True if no resource of this namespace is missing.
     pub(crate) fn is_complete(&self, namespace: &str) -> bool {
         self.listed.iter().any(|listed| covers(listed.as_deref(), namespace))
@@ -51,16 +58,20 @@ fn covers(scope: Option<&str>, namespace: &str) -> bool {
 impl<K: Object + Dependent + Send + Sync + 'static> DependentContext<K> {
     /// Creates the context for all namespaces. `store` may still be waiting for its initial list.
     pub fn new(context: Arc<Context>, store: Store<K>) -> Self {
-        Self::with_namespaces(context, vec![(None, store)])
+        Self::with_namespaces(context, vec![(None, store)], Arc::default())
     }
 
-    pub(crate) fn with_namespaces(context: Arc<Context>, stores: Vec<(Option<String>, Store<K>)>) -> Self {
+    pub(crate) fn with_namespaces(
+        context: Arc<Context>,
+        stores: Vec<(Option<String>, Store<K>)>,
+        deletions: Arc<Deletions<K>>,
+    ) -> Self {
         let caches = stores.into_iter().map(|(namespace, store)| {
             let reader = store.clone();
             let synced = async move { reader.wait_until_ready().await.map_err(|error| error.to_string()) };
             Cache { namespace, store, synced: synced.boxed().shared() }
         });
-        Self { context, caches: caches.collect(), started: Instant::now() }
+        Self { context, caches: caches.collect(), deletions, started: Instant::now() }
     }
 
     pub(crate) fn filter(&self, is_wanted: impl Fn(&K) -> bool) -> Vec<Arc<K>> {
@@ -89,7 +100,7 @@ impl<K: Object + Dependent + Send + Sync + 'static> DependentContext<K> {
         let mut resources =
             self.filter(|it| it.refers_to(namespace, cluster) && (is_watched || !it.has_status()));
         resources.sort_by_cached_key(|it| (it.creation_timestamp(), it.name_any(), it.namespace()));
-        Ok(Snapshot { resources, listed })
+        Ok(Snapshot { resources, waiting: Vec::new(), listed })
     }
 
     /// Removes the finalizers of resources whose Cluster is in a terminating namespace, before the operator exits.

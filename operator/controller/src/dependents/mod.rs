@@ -2,9 +2,13 @@
 //! Each handles all resources of a Cluster at once.
 
 mod cache;
+mod deletions;
+mod finalizers;
 
 pub use cache::DependentContext;
 pub(crate) use cache::Snapshot;
+pub(crate) use deletions::Deletions;
+pub(crate) use finalizers::Finalizers;
 
 use crate::cluster::is_namespace_terminating;
 use crate::context::{Context, Object, ReconcileError, ignore_not_found, is_optional_kind_missing};

@@ -3,8 +3,8 @@
 //! A Group whose write fails is skipped, so that it holds up no other.
 
 use crate::brokers::{Brokers, ConfigChange, Refusals};
-use crate::context::{Context, ReconcileError};
-use crate::dependents::{Failures, concurrently, set_finalizer, write_status};
+use crate::context::ReconcileError;
+use crate::dependents::{Failures, Finalizers, concurrently};
 use k8s_openapi::jiff::Timestamp;
 use ottla_operator_core::conditions;
 use ottla_operator_core::dependent::Dependent;
@@ -22,13 +22,13 @@ struct Prepared<'a> {
 
 /// Returns the number of Groups that are ready afterwards.
 pub(super) async fn apply(
-    context: &Context,
+    finalizers: &Finalizers<'_, Group>,
     admin: Option<&dyn Brokers>,
     resources: &[&Group],
     plans: Vec<GroupPlan>,
     failures: &mut Failures,
 ) -> Result<usize, ReconcileError> {
-    let writes = resources.iter().zip(plans).map(|(group, plan)| prepare(context, group, plan)).collect();
+    let writes = resources.iter().zip(plans).map(|(group, plan)| prepare(finalizers, group, plan)).collect();
     let prepared: Vec<_> =
         concurrently(writes).await.into_iter().filter_map(|it| failures.keep(it)?).collect();
     let mut changes = BTreeMap::new();
@@ -38,55 +38,55 @@ pub(super) async fn apply(
     }
     let mut refusals = Refusals::new();
     if let Some(admin) = admin.filter(|_| !changes.is_empty()) {
-        refusals = context.write("alter groups", admin.alter_groups(changes)).await?;
+        refusals = finalizers.context.write("alter groups", admin.alter_groups(changes)).await?;
     }
-    let writes = prepared.into_iter().map(|it| finish(context, it, &refusals)).collect();
+    let writes = prepared.into_iter().map(|it| finish(finalizers, it, &refusals)).collect();
     Ok(concurrently(writes).await.into_iter().filter_map(|it| failures.keep(it)).map(usize::from).sum())
 }
 
 /// Returns `None` if the Group no longer exists.
 async fn prepare<'a>(
-    context: &Context,
+    finalizers: &Finalizers<'_, Group>,
     planned: &'a Group,
     plan: GroupPlan,
 ) -> Result<Option<Prepared<'a>>, ReconcileError> {
     let mut stored = Some(planned.clone());
     if plan.needs_finalizer && !planned.has_finalizer() {
-        stored = set_finalizer(context, planned, true).await?;
+        stored = finalizers.set(planned, true).await?;
     }
     // This is written even if it is unchanged, because it fails if the plan is based on an outdated Group.
     if let Some(group) = stored.take_if(|_| plan.alters_config()) {
-        stored = write_status(context, &Group { status: Some(plan.intent(planned)), ..group }).await?;
+        stored = finalizers.write_status(&Group { status: Some(plan.intent(planned)), ..group }).await?;
     }
     Ok(stored.map(|stored| Prepared { planned, stored, plan }))
 }
 
 /// Stores the outcome, and returns whether the Group is ready.
 async fn finish(
-    context: &Context,
+    finalizers: &Finalizers<'_, Group>,
     prepared: Prepared<'_>,
     refusals: &Refusals,
 ) -> Result<bool, ReconcileError> {
     let Prepared { planned, mut stored, plan } = prepared;
     if plan.alters_config() {
         if let Some(message) = refusals.get(planned.group_id()) {
-            return report(context, stored, groups::refused(planned, message)).await;
+            return report(finalizers, stored, groups::refused(planned, message)).await;
         }
         let set = plan.set.iter().map(|(key, value)| format!("set {key}={value}"));
         let changes: Vec<_> = set.chain(plan.delete.iter().map(|key| format!("deleted {key}"))).collect();
-        context.events.normal(&stored, "ConfigChanged", &changes.join(", ")).await;
+        finalizers.context.events.normal(&stored, "ConfigChanged", &changes.join(", ")).await;
     }
-    if !plan.needs_finalizer && stored.has_finalizer() {
-        let updated = set_finalizer(context, &stored, false).await?;
+    if !plan.needs_finalizer && planned.has_finalizer() {
+        let updated = finalizers.set(&stored, false).await?;
         let Some(updated) = updated.filter(|updated| !updated.is_deleted()) else { return Ok(false) };
         stored = updated;
     }
-    report(context, stored, plan.status).await
+    report(finalizers, stored, plan.status).await
 }
 
 /// Writes a changed status, and warns once of each problem in the spec. The Cluster reports its own problems.
 async fn report(
-    context: &Context,
+    finalizers: &Finalizers<'_, Group>,
     mut group: Group,
     mut status: GroupStatus,
 ) -> Result<bool, ReconcileError> {
@@ -94,13 +94,13 @@ async fn report(
     conditions::stamp(&mut status.conditions, Timestamp::now());
     let before = group.status.replace(status.clone()).unwrap_or_default();
     if before != status {
-        write_status(context, &group).await?;
+        finalizers.write_status(&group).await?;
     }
     if let Some(ready) = conditions::find(&status.conditions, "Ready")
         && WARNINGS.contains(&ready.reason.as_str())
         && !before.conditions.contains(ready)
     {
-        context.events.warning(&group, &ready.reason, &ready.message).await;
+        finalizers.context.events.warning(&group, &ready.reason, &ready.message).await;
     }
     Ok(conditions::is_true(&status.conditions, "Ready"))
 }

@@ -4,7 +4,9 @@ mod apply;
 
 use crate::brokers::{self, Brokers};
 use crate::context::{Context, ReconcileError, key};
-use crate::dependents::{BLOCKED_REQUEUE, DependentContext, Failures, Observed, UNREACHABLE_REQUEUE};
+use crate::dependents::{
+    BLOCKED_REQUEUE, DependentContext, Failures, Finalizers, Observed, UNREACHABLE_REQUEUE,
+};
 use kube::runtime::controller::Action;
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::group::Group;
@@ -36,18 +38,18 @@ async fn reconcile_inner(
     name: &str,
 ) -> Result<Action, ReconcileError> {
     let (context, key) = (&*shared.context, key(namespace, name));
-    let snapshot = shared.of_cluster(namespace, name).await?;
+    let (finalizers, snapshot) = Finalizers::read(shared, namespace, name).await?;
     let resources: Vec<&Group> = snapshot.resources.iter().map(AsRef::as_ref).collect();
     if resources.is_empty() {
         context.metrics.groups.set(&key, 0, 0);
-        return Ok(Action::await_change());
+        return Ok(finalizers.idle());
     }
     let query = |cluster| observe(context, cluster, &resources);
     let observed = Observed::read(context, &snapshot, namespace, name, PURPOSE, query).await?;
     let plans = groups::plan(&resources, observed.state(|observation| &observation.view));
     let admin = observed.response().map(|observation| &*observation.admin);
     let mut failures = Failures::default();
-    let ready = apply::apply(context, admin, &resources, plans, &mut failures).await?;
+    let ready = apply::apply(&finalizers, admin, &resources, plans, &mut failures).await?;
     match observed {
         // Groups of a hibernating or paused cluster must not raise an alert.
         Observed::Paused(_) => context.metrics.groups.set(&key, 0, 0),
@@ -58,7 +60,7 @@ async fn reconcile_inner(
         _ if ready < resources.len() => BLOCKED_REQUEUE,
         _ => context.resync,
     };
-    failures.requeue(context, "Group", &observed, delay)
+    failures.requeue(context, "Group", &observed, finalizers.shorten(delay))
 }
 
 struct Observation {

@@ -2,7 +2,7 @@
 
 use crate::brokers::{Brokers, ConfigChange, NewPartitions, NewTopic, Refusals};
 use crate::context::{Context, ReconcileError};
-use crate::dependents::{self, Failures, concurrently, set_finalizer};
+use crate::dependents::{Failures, Finalizers, concurrently};
 use k8s_openapi::jiff::Timestamp;
 use ottla_operator_core::conditions;
 use ottla_operator_core::plan::Move;
@@ -35,13 +35,13 @@ struct Requests {
 }
 
 pub(super) async fn apply(
-    context: &Context,
+    finalizers: &Finalizers<'_, Topic>,
     admin: Option<&Arc<dyn Brokers>>,
     resources: &[&Topic],
     plans: &[TopicPlan],
 ) -> Result<ApplySummary, ReconcileError> {
     // Finalizers and `status.creating` are stored first, so that a crash cannot orphan a new topic.
-    let writes = resources.iter().zip(plans).map(|(topic, plan)| prepare(context, topic, plan));
+    let writes = resources.iter().zip(plans).map(|(topic, plan)| prepare(finalizers, topic, plan));
     let (mut summary, mut ready, mut refusals) = (ApplySummary::default(), BTreeSet::new(), BTreeMap::new());
     for (resource, result) in concurrently(writes.collect()).await.into_iter().enumerate() {
         match result {
@@ -50,7 +50,7 @@ pub(super) async fn apply(
         }
     }
     if let Some(admin) = admin {
-        let refused = send(context, admin, collect(resources, plans, &ready)).await?;
+        let refused = send(finalizers.context, admin, collect(resources, plans, &ready)).await?;
         let is_request = |action: &Action| !matches!(action, Action::AddFinalizer | Action::RemoveFinalizer);
         let is_sent =
             |plan: &TopicPlan| ready.contains(&plan.resource) && plan.actions.iter().any(is_request);
@@ -62,21 +62,25 @@ pub(super) async fn apply(
         }
     }
     let statuses = plans.iter().filter_map(|plan| status(resources, plan, refusals.get(&plan.resource)));
-    let writes = statuses.map(|(topic, status)| write_status(context, topic, status));
+    let writes = statuses.map(|(topic, status)| write_status(finalizers, topic, status));
     for result in concurrently(writes.collect()).await {
         summary.failures.keep(result);
     }
     Ok(ApplySummary { refused: !refusals.is_empty(), ..summary })
 }
 
-async fn prepare(context: &Context, topic: &Topic, plan: &TopicPlan) -> Result<(), ReconcileError> {
+async fn prepare(
+    finalizers: &Finalizers<'_, Topic>,
+    topic: &Topic,
+    plan: &TopicPlan,
+) -> Result<(), ReconcileError> {
     for action in &plan.actions {
         match action {
-            Action::AddFinalizer => _ = set_finalizer(context, topic, true).await?,
-            Action::RemoveFinalizer => _ = set_finalizer(context, topic, false).await?,
+            Action::AddFinalizer => _ = finalizers.set(topic, true).await?,
+            Action::RemoveFinalizer => _ = finalizers.set(topic, false).await?,
             Action::RecordCreating => {
                 let status = TopicStatus { creating: true, ..topic.status.clone().unwrap_or_default() };
-                write_status(context, topic, status).await?;
+                write_status(finalizers, topic, status).await?;
             }
             _ => {}
         }
@@ -193,8 +197,12 @@ fn status<'a>(
     (topic.status.as_ref() != Some(&status)).then_some((topic, status))
 }
 
-async fn write_status(context: &Context, topic: &Topic, status: TopicStatus) -> Result<(), ReconcileError> {
+async fn write_status(
+    finalizers: &Finalizers<'_, Topic>,
+    topic: &Topic,
+    status: TopicStatus,
+) -> Result<(), ReconcileError> {
     let mut changed = topic.clone();
     changed.status = Some(status);
-    dependents::write_status(context, &changed).await.map(drop)
+    finalizers.write_status(&changed).await.map(drop)
 }

@@ -5,7 +5,7 @@ mod apply;
 use crate::brokers::{self, Brokers, ClusterMetadata};
 use crate::context::{Context, ReconcileError, key};
 use crate::dependents::{
-    BLOCKED_REQUEUE, BUSY_REQUEUE, CHANGED_REQUEUE, DependentContext, Observed, Snapshot,
+    BLOCKED_REQUEUE, BUSY_REQUEUE, CHANGED_REQUEUE, DependentContext, Finalizers, Observed, Snapshot,
     UNREACHABLE_REQUEUE, list,
 };
 use k8s_openapi::jiff::Timestamp;
@@ -56,13 +56,13 @@ async fn reconcile_inner(
     name: &str,
 ) -> Result<Action, ReconcileError> {
     let context = &topics.context;
-    let snapshot = topics.of_cluster(namespace, name).await?;
+    let (finalizers, snapshot) = Finalizers::read(topics, namespace, name).await?;
     let resources = &snapshot.resources;
     let key = key(namespace, name);
     if resources.is_empty() {
         context.metrics.topics.set(&key, 0, 0);
         context.mark(&key, ManagedKind::Topic, ManagedResources::new());
-        return Ok(Action::await_change());
+        return Ok(finalizers.idle());
     }
     let refs: Vec<&Topic> = resources.iter().map(AsRef::as_ref).collect();
     let check_drift = context.with_cache(&key, |cache| {
@@ -89,7 +89,7 @@ async fn reconcile_inner(
         context.mark(&key, ManagedKind::Topic, managed(&refs, &plans, &observation.metadata));
     }
     let admin = observed.response().map(|observation| &observation.admin);
-    let summary = apply::apply(context, admin, &refs, &plans).await?;
+    let summary = apply::apply(&finalizers, admin, &refs, &plans).await?;
     if check_drift && admin.is_some() {
         context.with_cache(&key, |cache| cache.drift_checked_at = Some(Instant::now()));
     }
@@ -109,7 +109,7 @@ async fn reconcile_inner(
     } else {
         context.resync
     };
-    summary.failures.requeue(context, "Topic", &observed, delay)
+    summary.failures.requeue(context, "Topic", &observed, finalizers.shorten(delay))
 }
 
 /// True if the API server has a Topic that is not in `known` and may claim a topic that the plans delete.
@@ -123,7 +123,8 @@ async fn has_new_claimant(
         known.resources.iter().zip(plans).filter(|(_, plan)| plan.actions.contains(&topics::Action::Delete));
     let names: HashSet<_> = deleting.map(|(topic, _)| topic.topic_name()).collect();
     let Some(first) = known.resources.first().filter(|_| !names.is_empty()) else { return Ok(false) };
-    let uids: HashSet<_> = known.resources.iter().map(|topic| &topic.metadata.uid).collect();
+    let uids: HashSet<_> =
+        known.resources.iter().chain(&known.waiting).map(|topic| &topic.metadata.uid).collect();
     let mut namespaces: Vec<&str> = teams.iter().map(|team| team.namespace.as_str()).collect();
     namespaces.retain(|namespace| {
         let owns_any = |admission: Admission<'_>| names.iter().any(|name| admission.owns_topic(name));

@@ -85,6 +85,15 @@ impl Operator {
         self.server.events.send_modify(|events| events.push((String::new(), event)));
     }
 
+    /// Deletes a resource without finalizers, and tells the watches.
+    pub fn delete(&self, path: &str) {
+        let object = self.server.objects.get(path).unwrap();
+        assert!(object["metadata"]["finalizers"][0].is_null(), "{path} has a finalizer");
+        self.server.objects.remove(path);
+        let event = json!({"type": "DELETED", "object": object});
+        self.server.events.send_modify(|events| events.push((path.to_owned(), event)));
+    }
+
     pub fn requests(&self) -> Vec<(Instant, String)> {
         self.server.requests.lock().unwrap().clone()
     }

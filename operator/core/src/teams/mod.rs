@@ -1,5 +1,6 @@
 //! Decides which names and rights the Topics, Users and Groups of other namespaces may claim on a Cluster.
 
+pub mod cleanup;
 mod spec;
 
 pub use spec::{Grant, Team};
