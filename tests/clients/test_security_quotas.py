@@ -197,6 +197,21 @@ def test_librdkafka_passes_batches_that_exceed_a_tiny_quota(bootstrap, wire, top
     assert throttled
 
 
+@pytest.mark.ottla_only("Kafka withholds the records for as long as the quota is in use")
+@pytest.mark.parametrize("quota", [{"consumer_byte_rate": 100_000}, {"request_percentage": 0.000001}])
+def test_a_backlog_is_read_beside_another_consumer(connect, wire, topic, quota):
+    for size in (999_000, 10_000):
+        produce(wire, topic, batch([bytes(size)]))
+    backlog, live = connect(**quota), connect()
+    answers = []
+    for _ in range(3):
+        live.call("Fetch", fetch_request(topic, 1), 12)
+        answers += backlog.call("Fetch", fetch_request(topic), 12)["Responses"]
+        if answers:
+            break
+    assert len(answers[0]["Partitions"][0]["Records"]) > 999_000
+
+
 def test_request_time_is_throttled_in_every_api_for_at_most_a_second(connect, topic):
     connect(request_percentage=0.000001)
     requests = {

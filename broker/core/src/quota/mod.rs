@@ -1,13 +1,16 @@
 //! Client quotas: which limit applies to a client, and for how long a client that exceeds it must pause.
 //!
 //! [`ClientQuotas`] holds the configured limits and is part of the metadata image. A [`UsageTable`] holds the
-//! recent usage for one quota key, measured by a [`Rate`] or a [`TokenBucket`].
+//! recent usage for one quota key, measured by a [`Rate`], a [`FetchAllowance`] or a [`TokenBucket`].
 //!
 //! Invariants:
 //! - Usage is recorded only for clients to which a limit applies.
 //! - The size of a usage table depends neither on the number nor on the length of the client ids.
 
 mod alteration;
+mod fetch_allowance;
+#[cfg(test)]
+mod fetch_tests;
 mod filter;
 mod limits;
 mod rate;
@@ -17,9 +20,10 @@ mod token_bucket;
 mod usage;
 
 pub use alteration::{QuotaAlteration, QuotaValue};
+pub use fetch_allowance::{Consumer, FetchAllowance, FetchDecision};
 pub use filter::{FilterComponent, QuotaFilter};
 pub use limits::{ClientQuotas, Limit, Limits, QuotaValues};
-pub use rate::{FetchDecision, Rate, Window};
+pub use rate::{Rate, Window};
 pub use token_bucket::TokenBucket;
 pub use usage::{Meter, UsageTable};
 

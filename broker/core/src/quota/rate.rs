@@ -27,12 +27,6 @@ impl Window {
     const fn shortest_ms(self) -> u64 {
         self.total_ms() - self.sample_ms
     }
-
-    /// The amount that an idle client can use at once without being throttled.
-    #[must_use]
-    pub fn burst(self, per_second: f64) -> f64 {
-        per_second * self.shortest_ms() as f64 / 1_000.0
-    }
 }
 
 /// The recent usage of the clients that share a limit.
@@ -47,13 +41,6 @@ struct Sample {
     start_ms: u64,
     last_ms: u64,
     amount: f64,
-}
-
-/// Whether a Fetch response may carry its records, and the pause that follows it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FetchDecision {
-    pub sends_records: bool,
-    pub throttle_ms: u64,
 }
 
 impl Rate {
@@ -76,27 +63,6 @@ impl Rate {
             0 => self.record(now_ms, window, per_second, amount),
             throttle_ms => throttle_ms,
         }
-    }
-
-    /// Decides on a Fetch response with `bytes` of records. A response that exceeds the limit is sent empty.
-    ///
-    /// A batch that is larger than the whole window allows would be withheld forever, as it is by Kafka. Such a
-    /// batch is sent to a client that `has_waited` before and is otherwise within its limit.
-    pub fn record_fetch(
-        &mut self,
-        now_ms: u64,
-        window: Window,
-        per_second: f64,
-        bytes: f64,
-        has_waited: bool,
-    ) -> FetchDecision {
-        let never_fits = bytes > window.burst(per_second);
-        if never_fits && has_waited && self.throttle_ms(now_ms, window, per_second, 0.0) == 0 {
-            let throttle_ms = self.record(now_ms, window, per_second, bytes);
-            return FetchDecision { sends_records: true, throttle_ms };
-        }
-        let throttle_ms = self.try_record(now_ms, window, per_second, bytes);
-        FetchDecision { sends_records: throttle_ms == 0, throttle_ms }
     }
 
     /// The time that the usage plus `more` takes at the allowed rate, less the time over which it was measured.

@@ -99,24 +99,6 @@ fn a_client_that_observes_its_throttle_times_averages_its_quota() {
 }
 
 #[test]
-fn a_withheld_fetch_is_not_counted() {
-    let mut rate = Rate::default();
-    let mut fetch = |bytes| rate.record_fetch(0, WINDOW, 1_000.0, bytes, true);
-    assert_eq!(fetch(8_000.0), FetchDecision { sends_records: true, throttle_ms: 0 });
-    assert_eq!(fetch(8_000.0), FetchDecision { sends_records: false, throttle_ms: 6_000 });
-    assert_eq!(fetch(2_000.0), FetchDecision { sends_records: true, throttle_ms: 0 });
-}
-
-#[test]
-fn a_batch_larger_than_the_window_is_delivered_after_a_wait() {
-    let mut rate = Rate::default();
-    let mut fetch = |now_ms, has_waited| rate.record_fetch(now_ms, WINDOW, 1_000.0, 50_000.0, has_waited);
-    assert_eq!(fetch(0, false), FetchDecision { sends_records: false, throttle_ms: 40_000 });
-    assert_eq!(fetch(40_000, true), FetchDecision { sends_records: true, throttle_ms: 40_000 });
-    assert!(!fetch(41_000, true).sends_records);
-}
-
-#[test]
 fn a_token_bucket_is_overdrawn_and_refills_at_the_current_rate() {
     let mut bucket = TokenBucket::default();
     assert_eq!(bucket.take(0, WINDOW, 2.0, 22.0), 0);

@@ -1,4 +1,4 @@
-//! The token bucket of the controller mutation quota (KIP-599).
+//! The token bucket of the controller mutation quota (KIP-599), and of the quota of consumers.
 
 use super::{Meter, Window};
 
@@ -19,6 +19,12 @@ impl TokenBucket {
         self.updated_ms = now_ms;
         // The cast saturates, so a bucket that has tokens left yields zero.
         (self.used / per_second * 1_000.0 - window.total_ms() as f64).round() as u64
+    }
+
+    /// The tokens in the bucket, which are negative while it is overdrawn.
+    pub(super) fn left(&mut self, now_ms: u64, window: Window, per_second: f64) -> f64 {
+        self.take(now_ms, window, per_second, 0.0);
+        per_second * window.total_ms() as f64 / 1_000.0 - self.used
     }
 
     fn used_at(&self, now_ms: u64) -> f64 {

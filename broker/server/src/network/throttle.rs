@@ -28,6 +28,7 @@ pub struct Throttle {
 #[derive(Debug, Default)]
 struct State {
     muted_until: Option<Instant>,
+    withheld_since_ms: Option<u64>,
     /// The time that the connection's task has run since the last [`Throttle::take_busy_time`].
     busy: Duration,
     running_since: Option<Instant>,
@@ -43,6 +44,15 @@ impl Throttle {
 
     pub fn was_ever_muted(&self) -> bool {
         self.state.lock().muted_until.is_some()
+    }
+
+    /// The time since which the records of all Fetch responses have been withheld.
+    pub fn withheld_since_ms(&self) -> Option<u64> {
+        self.state.lock().withheld_since_ms
+    }
+
+    pub fn set_withheld_since_ms(&self, since_ms: Option<u64>) {
+        self.state.lock().withheld_since_ms = since_ms;
     }
 
     /// Starts or stops measuring the connection's task, and returns whether it was being measured.

@@ -9,10 +9,11 @@ mod metrics;
 use crate::config::BrokerConfig;
 use crate::metadata::Metadata;
 use crate::metrics::Metrics;
+use crate::network::ConnectionInfo;
 use crate::process::clock::Clock;
 use connections::ListenerRates;
 use metrics::ThrottleMetrics;
-use ottla_core::quota::{FetchDecision, Limit, Rate, UsageTable, Window};
+use ottla_core::quota::{Consumer, FetchAllowance, FetchDecision, Limit, Rate, UsageTable, Window};
 use ottla_types::broker_key;
 use ottla_types::quota::QuotaKey;
 use parking_lot::Mutex;
@@ -28,6 +29,8 @@ pub struct ClientUsage {
     window: Window,
     /// One entry per [`QuotaKey`], indexed by its discriminant.
     tables: [Mutex<UsageTable<Rate>>; QuotaKey::ALL.len()],
+    /// Takes the place of the table of `consumer_byte_rate`.
+    fetches: Mutex<UsageTable<FetchAllowance>>,
     listeners: Mutex<ListenerRates>,
     metrics: ThrottleMetrics,
 }
@@ -49,6 +52,7 @@ impl ClientUsage {
             clock,
             window,
             tables: QuotaKey::ALL.map(|_| Mutex::new(UsageTable::new(window, rand::random()))),
+            fetches: Mutex::new(UsageTable::new(window, rand::random())),
             listeners: Mutex::default(),
             metrics: ThrottleMetrics::default(),
         });
@@ -57,21 +61,45 @@ impl ClientUsage {
         usage
     }
 
-    /// Records bytes that cannot be held back, and returns the throttle time.
-    pub fn record_bytes(&self, key: QuotaKey, limit: &Limit, bytes: usize) -> u64 {
-        self.measure(key, limit, |rate, now_ms| rate.record(now_ms, self.window, limit.value, bytes as f64))
-    }
-
-    /// The size beyond which a Fetch response would be throttled even for an idle client.
-    pub fn max_fetch_bytes(&self, limit: &Limit) -> u64 {
-        self.window.burst(limit.value) as u64
-    }
-
-    /// Records a Fetch response unless it has to be sent empty; see [`Rate::record_fetch`].
-    pub fn record_fetch(&self, limit: &Limit, bytes: u64, has_waited: bool) -> FetchDecision {
-        self.measure(QuotaKey::ConsumerByteRate, limit, |rate, now_ms| {
-            rate.record_fetch(now_ms, self.window, limit.value, bytes as f64, has_waited)
+    /// Records a Produce request, and returns the throttle time.
+    pub fn record_produce(&self, limit: &Limit, bytes: usize) -> u64 {
+        self.measure(QuotaKey::ProducerByteRate, limit, |rate, now_ms| {
+            rate.record(now_ms, self.window, limit.value, bytes as f64)
         })
+    }
+
+    /// The size to which a consumer's read is limited.
+    pub fn max_fetch_bytes(&self, limit: &Limit) -> u64 {
+        self.measure_fetch(limit, |allowance, now_ms| allowance.read_bytes(now_ms, self.window, limit.value))
+    }
+
+    /// Records a Fetch response, unless it has to be sent empty.
+    pub fn record_fetch(&self, limit: &Limit, bytes: u64, connection: &ConnectionInfo) -> FetchDecision {
+        let throttle = &connection.throttle;
+        let consumer = Consumer {
+            connection: connection.id,
+            waits_since_ms: throttle.withheld_since_ms(),
+            was_throttled: throttle.was_ever_muted(),
+        };
+        self.measure_fetch(limit, |allowance, now_ms| {
+            let decision = allowance.decide(now_ms, self.window, limit.value, bytes as f64, consumer);
+            let since_ms = consumer.waits_since_ms.unwrap_or(now_ms);
+            throttle.set_withheld_since_ms((!decision.sends_records).then_some(since_ms));
+            decision
+        })
+    }
+
+    /// Records acquired records, which cannot be withheld, and returns the throttle time.
+    pub fn record_share_fetch(&self, limit: &Limit, bytes: usize) -> u64 {
+        self.measure_fetch(limit, |allowance, now_ms| {
+            allowance.record(now_ms, self.window, limit.value, bytes as f64)
+        })
+    }
+
+    fn measure_fetch<T>(&self, limit: &Limit, record: impl FnOnce(&mut FetchAllowance, u64) -> T) -> T {
+        let mut table = self.fetches.lock();
+        let now_ms = self.clock.now_ms();
+        record(table.meter(now_ms, limit), now_ms)
     }
 
     /// Records the time that a thread spent on a client, and returns the throttle time. That is at most one

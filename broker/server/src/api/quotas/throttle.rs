@@ -52,10 +52,7 @@ impl Context {
     /// Charges a Produce request. This precedes any wait, so that pipelined requests cannot outrun the quota.
     pub fn charge_produce(&self, bytes: usize) {
         if let Some(limit) = self.limit(QuotaKey::ProducerByteRate) {
-            self.throttle(
-                QuotaKey::ProducerByteRate,
-                self.broker.usage.record_bytes(QuotaKey::ProducerByteRate, limit, bytes),
-            );
+            self.throttle(QuotaKey::ProducerByteRate, self.broker.usage.record_produce(limit, bytes));
         }
     }
 
@@ -74,12 +71,16 @@ impl Context {
 
     /// Charges a Fetch response. Returns `false` if it is throttled and must be sent without its records.
     pub fn charge_fetch(&self, bytes: impl FnOnce() -> u64) -> bool {
-        if self.throttle_time_ms() > 0 {
+        if self.quotas.limits.is_none() {
+            return true;
+        }
+        // Other clients can keep `request_percentage` exceeded, so it withholds records only before the first pause.
+        let has_paused = self.connection.throttle.was_ever_muted();
+        if self.throttle_time_ms() > 0 && !has_paused {
             return false;
         }
         let Some(limit) = self.limit(QuotaKey::ConsumerByteRate) else { return true };
-        let decision =
-            self.broker.usage.record_fetch(limit, bytes(), self.connection.throttle.was_ever_muted());
+        let decision = self.broker.usage.record_fetch(limit, bytes(), &self.connection);
         self.throttle(QuotaKey::ConsumerByteRate, decision.throttle_ms);
         decision.sends_records
     }
@@ -88,7 +89,7 @@ impl Context {
     pub fn charge_share_fetch(&self, bytes: usize) -> bool {
         let key = QuotaKey::ConsumerByteRate;
         let throttle_ms =
-            self.limit(key).map_or(0, |limit| self.broker.usage.record_bytes(key, limit, bytes));
+            self.limit(key).map_or(0, |limit| self.broker.usage.record_share_fetch(limit, bytes));
         self.throttle(key, throttle_ms);
         throttle_ms == 0
     }
