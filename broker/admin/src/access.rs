@@ -2,8 +2,9 @@
 
 use ottla_client::{Admin, ClientError, ConfigResource, ResourceKind};
 use ottla_core::authorizer::{Authorizer, Requester, Rule};
-use ottla_core::metadata::Acls;
-use ottla_types::acl::{AclFilter, Operation, Resource};
+use ottla_core::metadata::{Acls, feature};
+use ottla_types::ErrorCode;
+use ottla_types::acl::{Acl, AclFilter, Operation, Resource};
 use ottla_types::security::Principal;
 use std::net::IpAddr;
 
@@ -17,7 +18,7 @@ impl Policy {
     /// Reads the ACLs, and the static settings of one broker.
     pub async fn read(admin: &Admin) -> Result<Self, ClientError> {
         let unusable = |reason: &str| ClientError::Misuse(reason.to_owned());
-        let acls = admin.describe_acls(&AclFilter::default()).await?.into_iter().collect();
+        let acls = read_acls(admin, metadata_version(admin).await?).await?;
         let cluster = admin.describe_cluster().await?;
         let broker = cluster.brokers.first().ok_or_else(|| unusable("the cluster has no brokers"))?;
         let resource = ConfigResource { kind: ResourceKind::Broker, name: broker.id.to_string() };
@@ -43,5 +44,30 @@ impl Policy {
         resource: Resource<'_>,
     ) -> Rule<'_> {
         self.authorizer.authorize(Some(&self.acls), Requester { principal, host }, operation, resource)
+    }
+}
+
+/// Kafka has no such feature, and counts as level 0.
+async fn metadata_version(admin: &Admin) -> Result<i32, ClientError> {
+    let features = admin.describe_features().await?;
+    let found = features.iter().find(|known| known.name == feature::METADATA_VERSION);
+    Ok(found.map_or(0, |known| known.finalized.into()))
+}
+
+async fn read_acls(admin: &Admin, metadata_version: i32) -> Result<Acls, ClientError> {
+    let mut acls: Acls = admin.describe_acls(&AclFilter::default()).await?.into_iter().collect();
+    acls.set_metadata_version(metadata_version);
+    Ok(acls)
+}
+
+/// The stored ACLs for networks, which take effect when the feature level is raised.
+pub async fn dormant_acls(admin: &Admin) -> Result<Vec<Acl>, ClientError> {
+    let level = metadata_version(admin).await?;
+    if !(feature::SECURITY_RECORDS..feature::NETWORK_ACLS).contains(&level) {
+        return Ok(Vec::new());
+    }
+    match read_acls(admin, level).await {
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(Vec::new()),
+        read => Ok(read?.dormant().into_iter().cloned().collect()),
     }
 }

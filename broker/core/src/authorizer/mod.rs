@@ -99,7 +99,7 @@ impl Authorizer {
         let (mut has_acls, mut allowing) = (false, None);
         for pattern in acls.covering(resource) {
             has_acls = true;
-            for acl in requester.applicable(pattern) {
+            for acl in requester.applicable(acls, pattern) {
                 match acl.permission {
                     Permission::Deny if names(acl, operation) => return Rule::Acl(acl),
                     Permission::Allow if implies(acl, operation) => allowing = Some(acl),
@@ -134,7 +134,7 @@ impl Authorizer {
             acl.permission == Permission::Allow
                 && acl.resource_type == resource_type
                 && names(acl, operation)
-                && acl.covers_host(requester.host)
+                && acls.applies_to_host(acl, requester.host)
         });
         let effective = allowing.find(|acl| !is_overridden(acls, requester, operation, acl));
         effective.map_or(Rule::DefaultDeny, |acl| Rule::Acl(acl))
@@ -144,7 +144,9 @@ impl Authorizer {
 /// True if a single Deny covers every resource that `allow` covers.
 fn is_overridden(acls: &Acls, requester: Requester<'_>, operation: Operation, allow: &Acl) -> bool {
     let denies = |pattern| {
-        requester.applicable(pattern).any(|acl| acl.permission == Permission::Deny && names(acl, operation))
+        requester
+            .applicable(acls, pattern)
+            .any(|acl| acl.permission == Permission::Deny && names(acl, operation))
     };
     let resource = Resource { resource_type: allow.resource_type, name: &allow.resource_name };
     let wildcard = acls.of_pattern(PatternType::Literal, Resource { name: WILDCARD, ..resource });
@@ -162,12 +164,12 @@ impl<'r> Requester<'r> {
     }
 
     /// Selects this requester's ACLs from a list that is sorted by principal.
-    fn applicable(self, acls: &[Arc<Acl>]) -> impl Iterator<Item = &Acl> {
+    fn applicable<'a>(self, all: &'a Acls, acls: &'a [Arc<Acl>]) -> impl Iterator<Item = &'a Acl> {
         let own = self.names().into_iter().flat_map(move |principal| {
             let first = acls.partition_point(|acl| acl.principal.as_str() < principal);
             acls[first..].iter().take_while(move |acl| acl.principal == principal)
         });
-        own.map(|acl| &**acl).filter(move |acl| acl.covers_host(self.host))
+        own.map(|acl| &**acl).filter(move |acl| all.applies_to_host(acl, self.host))
     }
 }
 

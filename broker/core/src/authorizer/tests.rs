@@ -180,3 +180,26 @@ proptest! {
         prop_assert_eq!(index, others.into_iter().collect::<Acls>());
     }
 }
+
+#[test]
+fn a_stored_network_applies_only_from_its_feature_level() {
+    use crate::metadata::feature::NETWORK_ACLS;
+    let topic = Resource::topic("t");
+    let allow = Acl::allow("User:a", Operation::Read, topic);
+    let deny = |host: &str| Acl { host: host.to_owned(), permission: Permission::Deny, ..allow.clone() };
+    let mut acls: Acls =
+        [deny("10.1.2.3/16"), deny("2001:db8::/32"), deny("db.test"), allow.clone()].into_iter().collect();
+    let denied = |acls: &Acls| {
+        ["10.1.0.0", "::ffff:10.1.255.255", "2001:db8::1", "10.2.0.0", "2001:db9::1"].map(|host| {
+            let requester = Requester { principal: &Principal::user("a"), host: host.parse().unwrap() };
+            !Authorizer::default().authorize(Some(acls), requester, Operation::Read, topic).allows()
+        })
+    };
+    acls.set_metadata_version(NETWORK_ACLS - 1);
+    assert_eq!(denied(&acls), [false; 5]);
+    assert_eq!(acls.dormant(), [&deny("10.1.2.3/16"), &deny("2001:db8::/32")]);
+    acls.set_metadata_version(NETWORK_ACLS);
+    assert_eq!(denied(&acls), [true, true, true, false, false]);
+    assert!(acls.dormant().is_empty());
+    assert_eq!(acls.ineffective(), [&deny("db.test")]);
+}

@@ -6,7 +6,7 @@ use super::{Controller, ControllerResult, Reply};
 use crate::metadata::record::{AccessControlEntry, RemoveAccessControlEntry};
 use crate::metadata::{Acls, feature};
 use ottla_types::ErrorCode;
-use ottla_types::acl::{Acl, AclFilter};
+use ottla_types::acl::{Acl, AclFilter, HostPattern};
 use ottla_types::limits::ACLS_CHANGED_PER_REQUEST;
 use std::collections::BTreeSet;
 
@@ -30,6 +30,11 @@ impl Controller {
         let existing = draft.image.acls();
         if existing.contains(acl) {
             return Ok(false);
+        }
+        if acl.names_network() {
+            let invalid = |error| ApiError::new(ErrorCode::InvalidRequest, format!("The host {error}."));
+            acl.host.parse::<HostPattern>().map_err(invalid)?;
+            self.require_metadata_version(feature::NETWORK_ACLS, "an ACL for a network")?;
         }
         if draft.records.len() >= ACLS_CHANGED_PER_REQUEST {
             let message = format!("Cannot create more than {ACLS_CHANGED_PER_REQUEST} ACLs in one request.");

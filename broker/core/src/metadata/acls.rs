@@ -4,9 +4,13 @@
 //!
 //! Invariant: both indexes hold the same ACLs, and have no empty lists.
 
+use super::feature;
 use imbl::HashMap;
-use ottla_types::acl::{Acl, AclFilter, PatternFilter, PatternType, Resource, ResourceType, WILDCARD};
+use ottla_types::acl::{
+    Acl, AclFilter, HostPattern, PatternFilter, PatternType, Resource, ResourceType, WILDCARD,
+};
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// A set of ACLs. Cloning it is cheap.
@@ -16,6 +20,7 @@ pub struct Acls {
     by_principal: Index,
     count: usize,
     memory_bytes: usize,
+    matches_networks: bool,
 }
 
 /// Sorted lists of ACLs by a name. A list is copied when an image that shares it changes it.
@@ -89,6 +94,35 @@ impl Acls {
     #[must_use]
     pub fn contains(&self, acl: &Acl) -> bool {
         position(self.of_principal(&acl.principal), acl).is_some()
+    }
+
+    /// Takes the cluster's level of [`feature::METADATA_VERSION`].
+    pub const fn set_metadata_version(&mut self, level: i32) {
+        self.matches_networks = level >= feature::NETWORK_ACLS;
+    }
+
+    #[must_use]
+    pub fn applies_to_host(&self, acl: &Acl, host: IpAddr) -> bool {
+        acl.covers_host(host) && (self.matches_networks || !acl.names_network())
+    }
+
+    /// The ACLs that begin to match clients when the level reaches [`feature::NETWORK_ACLS`].
+    #[must_use]
+    pub fn dormant(&self) -> Vec<&Acl> {
+        self.select(|acl| !self.matches_networks && matches!(acl.host.parse(), Ok(HostPattern::Network(_))))
+    }
+
+    /// The ACLs whose host matches no client at any level. Kafka accepts a host name, for example.
+    #[must_use]
+    pub fn ineffective(&self) -> Vec<&Acl> {
+        self.select(|acl| acl.host.parse::<HostPattern>().is_err())
+    }
+
+    /// The selected ACLs in ascending order.
+    fn select(&self, is_selected: impl Fn(&&Acl) -> bool) -> Vec<&Acl> {
+        let mut selected: Vec<&Acl> = self.candidates(&AclFilter::default()).filter(is_selected).collect();
+        selected.sort_unstable();
+        selected
     }
 
     /// Adds `acl`, unless it is present.

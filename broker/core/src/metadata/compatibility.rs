@@ -18,6 +18,8 @@ const LEVELS: [&[u8]; METADATA_VERSION_MAX as usize] = [
     include_bytes!("fixtures/level-4.bin"),
     include_bytes!("fixtures/level-5.bin"),
     include_bytes!("fixtures/level-6.bin"),
+    // Level 7 changes the meaning of ACLs, and has no record of its own.
+    &[],
 ];
 
 fn level_3() -> Vec<MetadataRecord> {
@@ -163,7 +165,10 @@ fn the_bytes_of_level_6_are_still_read_and_written() {
 
 #[test]
 fn every_kind_of_record_is_in_the_fixture_of_a_level() {
-    let stored = LEVELS.into_iter().flat_map(|bytes| decode(Bytes::from_static(bytes)).unwrap());
+    let stored = LEVELS
+        .into_iter()
+        .filter(|bytes| !bytes.is_empty())
+        .flat_map(|bytes| decode(Bytes::from_static(bytes)).unwrap());
     let stored: HashSet<_> = stored.map(|record| discriminant(&record.kind.unwrap())).collect();
     for tag in 1..1000 {
         let mut empty_record = Vec::new();

@@ -11,8 +11,12 @@ pub const METADATA_VERSION_MIN: i32 = 1;
 
 /// The highest supported level of [`METADATA_VERSION`]. Level 1 has the records with tags 1 to 13; level 2
 /// adds [`super::record::VotePreference`]; level 3 adds the records of [`SECURITY_RECORDS`], level 4
-/// those of [`MOVE_PLANS`], level 5 those of [`MIRRORS`], and level 6 those of [`PLACEMENT`].
-pub const METADATA_VERSION_MAX: i32 = 6;
+/// those of [`MOVE_PLANS`], level 5 those of [`MIRRORS`], and level 6 those of [`PLACEMENT`]. Level 7 gives
+/// ACLs the meaning of [`NETWORK_ACLS`].
+pub const METADATA_VERSION_MAX: i32 = 7;
+
+/// The first level at which the host of an ACL can be a network (KIP-1276). Before it, such a host matches no client.
+pub const NETWORK_ACLS: i32 = 7;
 
 /// The first level that stores the intended replicas of displaced partitions, and the racks of a topic.
 pub const PLACEMENT: i32 = 6;

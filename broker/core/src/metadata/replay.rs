@@ -87,6 +87,7 @@ impl Image {
             }
             Kind::FeatureLevel(feature) => {
                 self.features.insert(feature.name.as_str().into(), feature.level);
+                self.acls.set_metadata_version(self.feature(super::feature::METADATA_VERSION));
             }
             Kind::UserScramCredential(record) => self.set_scram_credential(record)?,
             Kind::RemoveUserScramCredential(record) => self.remove_scram_credential(record)?,

@@ -11,8 +11,9 @@ use crate::metrics::Metrics;
 use crate::network::ConnectionInfo;
 use ottla_core::authorizer::{Authorizer, Requester, Rule};
 use ottla_core::metadata::Acls;
+use ottla_core::metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
 use ottla_protocol::ApiKey;
-use ottla_types::acl::{Operation, Resource, ResourceType, WILDCARD};
+use ottla_types::acl::{Acl, Operation, Resource, ResourceType, WILDCARD};
 use ottla_types::broker_key;
 use prometheus::{IntCounterVec, Opts};
 use std::sync::Arc;
@@ -102,4 +103,25 @@ impl Authorization {
         self.audit.decision(caller, action, rule);
         rule.allows()
     }
+}
+
+/// Names the ACLs that match no client. Every upgrade restarts the brokers, so this precedes a raise of the level.
+pub fn warn_of_idle_acls(acls: &Acls) {
+    const LOGGED_ACLS: usize = 100;
+    for acl in acls.dormant().iter().take(LOGGED_ACLS) {
+        tracing::warn!(
+            acl = acl.to_string(),
+            "an ACL for a network takes effect at {METADATA_VERSION} {NETWORK_ACLS}"
+        );
+    }
+    for acl in acls.ineffective().iter().take(LOGGED_ACLS) {
+        warn_of_ineffective_acl(acl);
+    }
+}
+
+pub fn warn_of_ineffective_acl(acl: &Acl) {
+    tracing::warn!(
+        acl = acl.to_string(),
+        "an ACL has no effect, because its host is no IP address or network"
+    );
 }

@@ -2,9 +2,11 @@
 
 mod codes;
 mod filter;
+mod host;
 
 pub use codes::{Operation, PatternType, Permission, ResourceType, UnknownName};
 pub use filter::{AclFilter, PatternFilter};
+pub use host::{HostPattern, InvalidHost};
 
 use crate::ErrorCode;
 use std::fmt;
@@ -61,7 +63,7 @@ pub struct Acl {
     pub pattern_type: PatternType,
     /// A name or a prefix. The literal name [`WILDCARD`] matches every resource of the type.
     pub resource_name: String,
-    /// The client's IP address, or [`WILDCARD`]. As in Kafka, a host name never matches.
+    /// The client's IP address, its network, or [`WILDCARD`]. As in Kafka, a host name never matches.
     pub host: String,
     pub operation: Operation,
     pub permission: Permission,
@@ -128,11 +130,16 @@ impl Acl {
         }
     }
 
-    /// Compares addresses rather than text, because an IPv6 address has many spellings.
+    /// True if the host covers this client, in a cluster whose feature level allows networks.
     #[must_use]
     pub fn covers_host(&self, host: IpAddr) -> bool {
-        self.host == WILDCARD
-            || self.host.parse().is_ok_and(|own: IpAddr| own.to_canonical() == host.to_canonical())
+        self.host.parse().is_ok_and(|pattern: HostPattern| pattern.contains(host))
+    }
+
+    /// True if the host is meant as a network, even if it is malformed.
+    #[must_use]
+    pub fn names_network(&self) -> bool {
+        self.host.contains('/')
     }
 }
 

@@ -12,7 +12,11 @@ const CAPABILITIES: &[(&str, i32, &str)] = &[
     (METADATA_VERSION, feature::MOVE_PLANS, "throttled moves and spec.rebalance"),
     (METADATA_VERSION, feature::MIRRORS, "Mirrors"),
     (METADATA_VERSION, feature::PLACEMENT, "the repair of placement and stored racks of topics"),
-    (METADATA_VERSION, feature::PLACEMENT, "the repair of replica placement after an outage"),
+    (
+        METADATA_VERSION,
+        feature::NETWORK_ACLS,
+        "ACLs for networks, including the stored ones that `ottla cluster features` lists",
+    ),
     (SHARE_VERSION, feature::SHARE_GROUPS, "share groups"),
     (SHARE_VERSION, feature::DEAD_LETTERS, "dead-letter topics"),
     (TRANSACTION_VERSION, 2, "the transaction protocol of KIP-890"),

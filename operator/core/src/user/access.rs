@@ -29,7 +29,7 @@ pub struct AclRule {
         extend("items" = {"type": "string", "enum": Operation::VALUES})
     )]
     pub operations: Vec<Operation>,
-    /// The IP address of the client as brokers see it, or `*` for any.
+    /// The IP address of the client as brokers see it, its network such as `10.0.0.0/8`, or `*` for any.
     #[serde(default = "any_host")]
     #[schemars(length(min = 1, max = 45))]
     pub host: String,

@@ -5,9 +5,8 @@ use super::status::{Reason, UserState};
 use crate::cluster::Cluster;
 use crate::user::{AclRule, Method, User};
 use crate::{decoding, names};
-use ottla_types::acl::{Operation, WILDCARD, WILDCARD_PRINCIPAL};
+use ottla_types::acl::{HostPattern, Operation, WILDCARD_PRINCIPAL};
 use ottla_types::security::Principal;
-use std::net::IpAddr;
 
 /// The longest common name that X.509 allows.
 const COMMON_NAME_BYTES: usize = 64;
@@ -74,9 +73,7 @@ fn check_name(user: &User) -> Result<(), String> {
 }
 
 fn check_rule(rule: &AclRule, principal: &Principal) -> Result<(), String> {
-    if rule.host != WILDCARD && rule.host.parse::<IpAddr>().is_err() {
-        return Err("host must be an IP address or *".to_owned());
-    }
+    rule.host.parse::<HostPattern>().map_err(|error| format!("host {error}"))?;
     rule.acls(principal).try_for_each(|acl| {
         if acl.operation != Operation::All && !acl.resource_type.operations().contains(&acl.operation) {
             return Err(format!("{} is not an operation on a {}", acl.operation, acl.resource_type));

@@ -2,7 +2,8 @@
 
 use clap::Args;
 use ottla_types::acl::{
-    Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, Resource, ResourceType, WILDCARD,
+    Acl, AclFilter, HostPattern, InvalidHost, Operation, PatternFilter, PatternType, Permission, Resource,
+    ResourceType, WILDCARD,
 };
 use ottla_types::security::Principal;
 
@@ -67,16 +68,13 @@ pub(super) struct EntryArgs {
     /// Deny the operations instead of allowing them.
     #[arg(long)]
     deny: bool,
-    /// The IP address of the client. Repeatable.
+    /// The IP address of the client, or its network, such as 10.0.0.0/8. Repeatable.
     #[arg(long, default_value = WILDCARD, value_name = "IP", value_parser = host)]
     host: Vec<String>,
 }
 
-fn host(text: &str) -> Result<String, String> {
-    if text == WILDCARD || text.parse::<std::net::IpAddr>().is_ok() {
-        return Ok(text.to_owned());
-    }
-    Err("must be an IP address or `*`; ACLs never match a host name".to_owned())
+fn host(text: &str) -> Result<String, InvalidHost> {
+    text.parse::<HostPattern>().map(|_| text.to_owned())
 }
 
 impl EntryArgs {

@@ -8,12 +8,19 @@ use kafka_protocol::messages::{CreateAclsRequest, CreateAclsResponse};
 use ottla_core::controller::{ApiError, Reply, Request};
 use ottla_core::diagnostics::quote;
 use ottla_protocol::acl::Carries;
-use ottla_types::acl::{Acl, Resource};
+use ottla_types::acl::{Acl, HostPattern, Resource};
 
 /// Responds once this broker enforces the ACLs.
 pub async fn handle(context: &Context, request: CreateAclsRequest) -> CreateAclsResponse {
     let acls: Vec<_> = request.creations.iter().map(Carries::to_value).collect();
     warn_of_lockout(context, acls.iter().flatten());
+    // Kafka accepts a host name, and scripts rely on that. The controller refuses a malformed network.
+    let names_host = |acl: &&Acl| {
+        acl.validate().is_ok() && !acl.names_network() && acl.host.parse::<HostPattern>().is_err()
+    };
+    if let Some(acl) = acls.iter().flatten().find(names_host) {
+        crate::authorization::warn_of_ineffective_acl(acl);
+    }
     let results = |reply| if let Reply::CreateAcls(results) = reply { Some(results) } else { None };
     match super::submit_valid(context, acls, |acls| Request::CreateAcls { acls }, results).await {
         Ok(results) => {
