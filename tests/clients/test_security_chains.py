@@ -36,8 +36,7 @@ BY_DNS, BY_ADDRESS = constrained("permitted;DNS:example.com"), constrained("perm
 
 
 def named(name):
-    """`CA:TRUE` makes the rules of the public web refuse a leaf, so that those of Java decide."""
-    return Link(f"{IS_CA}\nsubjectAltName={name}")
+    return Link(f"subjectAltName={name}")
 
 
 # The first certificate of each chain is trusted, and the client sends the others.
@@ -67,6 +66,7 @@ REFUSED = {
     "issuer-is-trusted-leaf": ([LEAF, LEAF], "not a CA"),
     "issuer-may-not-sign": ([CA, Link(f"{IS_CA}\nkeyUsage=digitalSignature"), LEAF], "keyCertSign"),
     "leaf-may-not-sign": ([CA, Link(f"{IS_CA}\nkeyUsage=keyCertSign")], "digitalSignature"),
+    "only-encrypts": ([CA, Link("keyUsage=keyEncipherment")], "digitalSignature"),
     "server-only": ([CA, Link("extendedKeyUsage=serverAuth")], "clientAuth"),
     "issuer-for-servers": ([CA, Link(f"{IS_CA}\nextendedKeyUsage=serverAuth"), LEAF], "clientAuth"),
     "unknown-extension": ([CA, Link("1.2.3.4=critical,ASN1:NULL")], "critical extension 1.2.3.4"),

@@ -310,19 +310,24 @@ SHOWN_ELSEWHERE = {
     "max.connection.creation.rate": "test_security_quotas.py",
     "ottla.console.listener": "../console/test_startup.py",
     "ottla.console.tls": "../console/test_login.py",
+    "ottla.oauthbearer.jwks.proxy.credentials": "test_security_provider.py",
+    "ottla.oauthbearer.jwks.proxy.url": "test_security_provider.py",
     "ottla.quorum.listener": "test_cluster_kafka_setups.py",
     "ottla.sasl.inter.broker.users": "test_cluster_security_revocation.py",
     "ottla.sasl.require.current.metadata": "test_cluster_security_revocation.py",
+    "ottla.tls.crl.location": "test_security_crl.py",
     "ottla.tls.reload.interval.ms": "test_security_tls.py",
     "sasl.mechanism.controller.protocol": "test_cluster_kafka_setups.py",
     "sasl.mechanism.inter.broker.protocol": "test_cluster_security_sasl.py",
     "sasl.oauthbearer.jwks.endpoint.refresh.ms": "test_security_revocation.py",
+    "ssl.allow.dn.changes": "test_cluster_security_renewal.py",
+    "ssl.allow.san.changes": "test_cluster_security_renewal.py",
 }
 
-# These admit nobody. They tune what is refused itself (Kerberos, delegation tokens, a broker's own OAuth login and
-# dynamic key stores), or what Ottla does not have (a JVM and tiered storage).
+# These admit nobody. They tune what is refused itself (Kerberos, delegation tokens and a broker's own OAuth
+# login), or what Ottla does not have (a JVM and tiered storage).
 PROTECTS_NOTHING = re.compile(
-    r"sasl\.(kerberos|login|client)\.|delegation\.token\.(expiry|max)|ssl\.allow\.|ssl\.secure\.random"
+    r"sasl\.(kerberos|login|client)\.|delegation\.token\.(expiry|max)|ssl\.secure\.random"
     r"|sasl\.oauthbearer\.(assertion|client|jwt\.retriever|scope$|token)"
     r"|early\.start\.listeners|remote\.log\."
 )

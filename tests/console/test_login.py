@@ -1,5 +1,6 @@
 """Passwords, certificates and sessions."""
 
+import http.client
 import ssl
 
 import pytest
@@ -98,6 +99,20 @@ def test_a_trusted_certificate_logs_its_holder_in(tmp_path, client_auth):
             with pytest.raises((ssl.SSLError, ConnectionError)):
                 refused.get("/")
         assert client_auth == "required" or not bare.is_admitted()
+
+
+def test_a_revoked_certificate_loses_its_open_connection(tmp_path):
+    authority = Authority(tmp_path)
+    alice = authority.issue("alice")
+    lists = tmp_path / "ca.crl"
+    lists.write_text(authority.revocation_list())
+    with with_tls(authority, "required", {"listener.name.console.ottla.tls.crl.location": lists}) as node:
+        connection = http.client.HTTPSConnection(node.url.split("/")[2], context=authority.context(alice), timeout=30)
+        connection.request("GET", "/")
+        assert connection.getresponse().read()
+        lists.write_text(authority.revocation_list(alice))
+        assert connection.sock.recv(1) == b""
+        eventually(lambda: "the certificate was revoked" in str(node.audit()))
 
 
 def test_a_session_lasts_for_eight_hours(tmp_path):

@@ -4,7 +4,7 @@ use anyhow::{Context, anyhow, bail};
 use ottla_client::{ClientOptions, ClientTls, Login, Mechanism, Password, TlsSettings};
 use ottla_security::sasl::jaas::JaasConfig;
 use ottla_security::sasl::oauth;
-use ottla_server::config::{JaasFile, Providers, Sources, parse_properties, read_text};
+use ottla_server::config::{JaasFile, JavaOptions, Providers, Sources, parse_properties, read_text};
 use ottla_types::security::SecurityProtocol;
 use ottla_types::settings::broker;
 use std::collections::BTreeMap;
@@ -39,17 +39,21 @@ fn options(text: &str) -> anyhow::Result<ClientOptions> {
     let protocol = properties.get("security.protocol").map_or("PLAINTEXT", |name| name.trim());
     let protocol = SecurityProtocol::from_name(protocol)
         .ok_or_else(|| anyhow!("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"))?;
-    let tls = protocol.uses_tls().then(|| tls(&properties)).transpose()?;
+    let tls = protocol.uses_tls().then(|| tls(&properties, &providers)).transpose()?;
     let sasl = protocol.uses_sasl().then(|| login(&properties, &providers)).transpose()?;
     Ok(ClientOptions { tls, sasl, ..ClientOptions::default() })
 }
 
-fn tls(properties: &Properties) -> anyhow::Result<ClientTls> {
+fn tls(properties: &Properties, providers: &Providers) -> anyhow::Result<ClientTls> {
     if let Some(key) = properties.keys().find(|key| key.starts_with("ssl.") && broker::lookup(key).is_none())
     {
         bail!("{key} is not a property of Kafka's Java client; see docs/security/tls.md");
     }
-    Ok(ClientTls::load(&TlsSettings::parse(&|key| properties.get(key).cloned())?)?)
+    let settings = TlsSettings::parse(&|key| properties.get(key).cloned())?;
+    for warning in JavaOptions::read(providers).client_warnings(settings.has_truststore()) {
+        crate::output::message(&format!("warning: {warning}"));
+    }
+    Ok(ClientTls::load(&settings)?)
 }
 
 fn login(properties: &Properties, providers: &Providers) -> anyhow::Result<Login> {

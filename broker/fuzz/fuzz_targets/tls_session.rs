@@ -10,7 +10,7 @@ extern crate self as ottla_runtime;
 
 use libfuzzer_sys::fuzz_target;
 use ottla_security::certificates::{CertificateAuthority, LeafRequest, Usage, Validity};
-use ottla_security::tls::{ClientAuth, ClientTls, Stores, TlsSettings, server_config};
+use ottla_security::tls::{ClientAuth, ClientTls, Stores, TlsSettings, client_verifier, server_config};
 use rustls::{ClientConfig, ClientConnection, ServerConfig};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -46,7 +46,8 @@ fn configs(version: &str) -> (Arc<ServerConfig>, Arc<ClientConfig>) {
     };
     let server = settings(Usage::Server);
     let stores = Stores::decode(&server, &server.read().unwrap()).unwrap();
-    let server = server_config(&server, &stores, ClientAuth::Required).unwrap();
+    let verifier = client_verifier(&server, &stores, ClientAuth::Required, None).unwrap();
+    let server = server_config(&server, &stores, verifier).unwrap();
     (Arc::new(server), ClientTls::load(&settings(Usage::Client)).unwrap().config())
 }
 

@@ -163,3 +163,20 @@ fn malformed_rules_are_rejected() {
         assert!(PrincipalMapper::parse(rules).is_err(), "{rules}");
     }
 }
+
+#[test]
+fn wildcards_match_within_any_label_but_the_last() {
+    let ca = authority("ca");
+    for (pattern, host, matches) in [
+        ("*.brokers", "node-0.brokers", true),
+        ("broker*.corp.test", "broker.corp.test", true),
+        ("*.*.svc", "node-0.brokers.svc", true),
+        ("*.svc", "node-0.brokers.svc", false),
+        ("ab*ba.test", "aba.test", false),
+        ("node.*", "node.test", false),
+        ("*", "node", false),
+    ] {
+        let own = settings(ca.certificate_pem(), &issue(&ca, &[pattern], Usage::ServerAndClient));
+        assert_eq!(verify(&own, host, now()).is_ok(), matches, "{pattern} for {host}");
+    }
+}

@@ -79,6 +79,24 @@ class Authority:
         keystore.write_text(key.read_text() + certificate.read_text())
         return Certificate(certificate, key, keystore)
 
+    def intermediate(self, name: str) -> "Authority":
+        issuing = Authority(self.directory, name)
+        signed = openssl("req", "-x509", "-key", issuing.key, "-CA", self.certificate, "-CAkey", self.key,
+                         "-subj", f"/CN={name}", "-addext", "keyUsage=keyCertSign")
+        issuing.certificate.write_text(signed)
+        return issuing
+
+    def revocation_list(self, *revoked: "Certificate | Authority", issued_days=0.0, days=2.0) -> str:
+        """A list in PEM format. Both times are in days from now."""
+        config, index = (self.directory / f"{next(_serials)}.{suffix}" for suffix in ("cnf", "index"))
+        index.touch()
+        config.write_text(f"[signing]\ndatabase={index}\ndefault_md=sha256\nunique_subject=no\n")
+        command = ["ca", "-config", config, "-name", "signing", "-cert", self.certificate, "-keyfile", self.key]
+        for item in revoked:
+            openssl(*command, "-revoke", item.certificate)
+        start, end = (time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() + 86_400 * day)) for day in (issued_days, days))
+        return openssl(*command, "-gencrl", "-crl_lastupdate", start, "-crl_nextupdate", end)
+
     def broker_settings(self, own: Certificate, client_auth: str = "none") -> dict[str, str]:
         return {**self._stores(own), "ssl.client.auth": client_auth}
 

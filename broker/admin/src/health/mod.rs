@@ -3,6 +3,7 @@
 mod groups;
 mod hidden;
 mod placement;
+mod security;
 mod storage;
 
 use crate::text::{count, ids, shell_word};
@@ -119,6 +120,7 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
             .filter_map(|(id, report)| broken_links(*id, report, |peer| reports.contains_key(&peer))),
     );
     problems.extend(reports.iter().find_map(|(id, report)| rival_cluster(*id, report)));
+    problems.extend(reports.iter().flat_map(|(id, report)| security::tls_problems(*id, report)));
     problems.extend(partitions(&status));
     problems.extend(reports.iter().flat_map(|(id, report)| unserved(*id, report, &status)));
     problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));
@@ -203,7 +205,7 @@ fn notices(reports: &BTreeMap<i32, BrokerReport>) -> Vec<Problem> {
         let next = "they may hold the only copy of some records; see docs/recovery.md#stray-logs";
         problem(format!("broker {id} has stray logs"), &report.stray_logs, next)
     });
-    paused.into_iter().chain(strays).collect()
+    paused.into_iter().chain(strays).chain(security::acl_notices(reports)).collect()
 }
 
 /// The reports of the unfenced brokers. Those that may be in the middle of a change are asked again.

@@ -55,27 +55,32 @@ async fn accept(app: Rc<App>, stream: TcpStream, peer: SocketAddr) -> std::io::R
     stream.set_nodelay(true)?;
     let mut connection =
         Connection { peer, local: stream.local_addr()?.ip().to_canonical(), certified: None };
-    let stream: Box<dyn Stream> = match app.gateway.tls_config() {
-        None => Box::new(stream),
-        Some(config) => {
-            let stream = timeout(RECEIVE_TIMEOUT, TlsAcceptor::from(config).accept(stream))
-                .await?
-                .inspect_err(|error| {
-                    let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
-                    if let Some(
-                        rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented,
-                    ) = cause
-                    {
-                        app.gateway.certificate_refused(peer, &error.to_string());
-                    }
-                })?;
-            connection.certified = app.gateway.principal_of_certificate(stream.get_ref().1, peer);
-            Box::new(stream)
-        }
+    let Some(config) = app.gateway.tls_config() else {
+        respond(&app, &connection, Box::new(stream)).await;
+        return Ok(());
     };
-    let service = service_fn(|request| async {
-        Ok::<_, Infallible>(router::respond(&app, &connection, request).await)
-    });
+    let stream =
+        timeout(RECEIVE_TIMEOUT, TlsAcceptor::from(config).accept(stream)).await?.inspect_err(|error| {
+            let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+            if let Some(rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented) = cause
+            {
+                app.gateway.certificate_refused(peer, &error.to_string());
+            }
+        })?;
+    let (_, session) = stream.get_ref();
+    let revocation = app.gateway.revocation(session)?;
+    connection.certified = app.gateway.principal_of_certificate(session, peer);
+    tokio::select! {
+        biased;
+        () = revocation => app.gateway.certificate_refused(peer, "the certificate was revoked"),
+        () = respond(&app, &connection, Box::new(stream)) => {}
+    }
+    Ok(())
+}
+
+async fn respond(app: &Rc<App>, connection: &Connection, stream: Box<dyn Stream>) {
+    let service =
+        service_fn(|request| async { Ok::<_, Infallible>(router::respond(app, connection, request).await) });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).max_buf_size(MAX_HEADER_BYTES).header_read_timeout(RECEIVE_TIMEOUT);
     let mut serving = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
@@ -83,7 +88,6 @@ async fn accept(app: Rc<App>, stream: TcpStream, peer: SocketAddr) -> std::io::R
         serving.as_mut().graceful_shutdown();
         _ = timeout(Duration::from_millis(SESSION_LIFETIME_MS.unsigned_abs()), serving).await;
     }
-    Ok(())
 }
 
 trait Stream: AsyncRead + AsyncWrite + Unpin {}

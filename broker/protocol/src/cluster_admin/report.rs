@@ -66,6 +66,12 @@ pub struct BrokerReport {
     pub unreachable_brokers: Vec<i32>,
     /// The id and the cluster id of a controller of another cluster that keeps calling it as a seed.
     pub rival_controller: Option<(i32, String)>,
+    /// A listener and a cause, for each changed TLS file that it cannot use and each one in use that is not valid.
+    pub tls_problems: Vec<(String, String)>,
+    /// Some of the ACLs for networks that the feature level keeps from applying; empty if there are none.
+    pub dormant_acls: String,
+    /// Some of the ACLs whose host matches no client; empty if there are none.
+    pub ineffective_acls: String,
     /// The findings that the other fields leave out, because the client may not describe their groups or topics.
     pub hidden: HiddenFindings,
 }

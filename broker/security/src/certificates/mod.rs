@@ -4,7 +4,7 @@ mod authority;
 mod distinguished_name;
 
 pub use authority::{CertificateAuthority, IssuedCertificate, LeafRequest, Usage};
-pub(crate) use distinguished_name::rfc2253;
+pub(crate) use distinguished_name::{rfc2253, text};
 
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;

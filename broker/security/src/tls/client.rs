@@ -5,7 +5,6 @@ use super::{Stores, TlsError, TlsSettings};
 use arc_swap::ArcSwap;
 use rustls::ClientConfig;
 use rustls::client::Resumption;
-use rustls::sign::SingleCertAndKey;
 use std::fmt;
 use std::sync::Arc;
 
@@ -30,14 +29,14 @@ impl Eq for ClientTls {}
 
 impl ClientTls {
     pub fn new(settings: &TlsSettings, stores: &Stores) -> Result<Self, TlsError> {
-        let verifier = Verifier::new(stores.trusted_or_system()?, settings);
+        let verifier = Verifier::new(stores.trusted_or_system()?, stores.revoked.clone(), settings);
         let builder = ClientConfig::builder_with_provider(settings.provider.clone())
             .with_protocol_versions(&settings.versions)
             .map_err(|error| TlsError::new("ssl.enabled.protocols", error))?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
-        let mut config = match stores.identity.clone() {
-            Some(identity) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))),
+        let mut config = match stores.keys.clone() {
+            Some(keys) => builder.with_client_cert_resolver(keys),
             None => builder.with_no_client_auth(),
         };
         // A resumed session would skip the verification of the server's certificate.

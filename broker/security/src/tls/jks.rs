@@ -38,7 +38,7 @@ impl<'a> Reader<'a> {
                         (0..self.number(4)?).map(|_| self.certificate()).collect::<Option<_>>()?;
                     entries.trusted.extend(chain.first().cloned());
                     entries.has_locked_key |= key.is_none();
-                    entries.key = entries.key.or(key.map(|key| KeyEntry { key, chain }));
+                    entries.keys.extend(key.map(|key| KeyEntry { key, chain }));
                 }
                 _ => return None,
             }

@@ -9,24 +9,41 @@ mod client;
 mod inline;
 mod java_pattern;
 mod jks;
+mod keys;
 mod name_constraints;
+mod names;
 mod path;
 mod pem;
 mod pkcs12;
+mod policies;
 mod principal;
 mod refusal;
+mod renewal;
+mod revocation;
 mod server;
 mod settings;
+mod signature;
 mod stores;
+mod trusted;
+mod usage;
 mod verifier;
 
 pub use client::ClientTls;
 pub use inline::inline_stores;
+pub use keys::Keys;
+pub use names::matches_wildcards;
 pub use principal::PrincipalMapper;
 pub use refusal::explain;
+pub use renewal::{Demands, Link};
+pub use revocation::{CertificateId, RevocationLists};
 pub use server::{ClientAuth, ClientVerifier, client_verifier, server_config};
-pub use settings::{StoreContents, TlsSettings};
+pub use settings::{FileContent, REVOCATION_LISTS, StoreContents, TlsSettings};
 pub use stores::Stores;
+pub use trusted::Trusted;
+pub use verifier::{Fingerprint, KnownPeers, Verifier};
+
+use rustls::pki_types::UnixTime;
+use std::time::SystemTime;
 
 /// A setting, or a file that it names, is unusable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -42,4 +59,8 @@ impl TlsError {
     fn new(key: &'static str, reason: impl ToString) -> Self {
         Self { key, reason: reason.to_string() }
     }
+}
+
+fn unix_time(time: SystemTime) -> UnixTime {
+    UnixTime::since_unix_epoch(time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default())
 }

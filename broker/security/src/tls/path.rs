@@ -1,61 +1,55 @@
-//! Validates a certification path by RFC 5280, section 6, where the stricter rules of the public web refuse it.
+//! Builds and validates a certification path by RFC 5280, section 6.
 //!
-//! As in Java, a leaf may have version 1 or be marked as a CA, and a chain may have `anyExtendedKeyUsage`,
-//! critical certificate policies and constraints on directory names. Any policy is acceptable, so the extensions
-//! that demand a particular one are refused if they are critical.
+//! The answers are Java's, which differ from those for the public web: a leaf may have version 1, be marked as a CA,
+//! or be in the trust store itself. `docs/security/tls.md` lists the deliberate differences from Java.
 
-use super::ber::Value;
-use super::name_constraints;
-use super::refusal::{Refusal, SUPPORTED_KEYS, quote};
+use super::names::{Name, is_self_issued};
+use super::refusal::{Refusal, quote, require};
+use super::usage::{self, Role};
+use super::{CertificateId, RevocationLists, Trusted, name_constraints, policies, signature};
 use crate::certificates;
-use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime};
-use x509_parser::oid_registry as oid;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use x509_parser::prelude::{ParsedExtension, X509Certificate, X509Version};
-use x509_parser::public_key::PublicKey;
 
 /// Bound the work for a chain from a peer that has not authenticated.
 const MAX_PATH_LENGTH: usize = 8;
 const MAX_ISSUERS_TRIED: usize = 24;
 
-pub(super) type Algorithm = &'static dyn SignatureVerificationAlgorithm;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
-    Server,
-    Client,
-}
-
 /// The inputs of the search for a path from one leaf to a trusted CA.
 pub(super) struct Search<'a> {
-    /// Each trusted certificate, after its encoded subject.
-    pub trusted: &'a [(Vec<u8>, CertificateDer<'static>)],
+    pub trusted: &'a Trusted,
+    pub revoked: &'a RevocationLists,
     pub intermediates: &'a [CertificateDer<'a>],
-    pub algorithms: &'a [Algorithm],
     pub role: Role,
     pub now: UnixTime,
 }
 
+/// The certificates of a valid path that can be revoked, leaf first.
+type Found = Result<Vec<CertificateId>, Refusal>;
+
 impl Search<'_> {
-    pub fn verify(&self, leaf: &X509Certificate<'_>) -> Result<(), Refusal> {
+    pub fn verify(&self, leaf: &X509Certificate<'_>) -> Found {
+        if self.trusted.all().any(|trusted| **trusted == *leaf.as_raw()) {
+            check_validity(leaf, self.now)?;
+            self.revoked.check(leaf)?;
+            return Ok(vec![CertificateId::of(leaf)]);
+        }
         self.check(leaf)?;
-        let may_sign =
-            leaf.key_usage().is_ok_and(|usage| usage.is_none_or(|it| it.value.digital_signature()));
-        require(may_sign, leaf, "lacks the key usage digitalSignature")?;
+        usage::check_leaf(leaf, self.role)?;
         self.extend(&[leaf], &mut 0)
     }
 
-    /// Succeeds if `path`, which begins with the leaf, can be continued to a trusted CA.
-    fn extend(&self, path: &[&X509Certificate<'_>], tried: &mut usize) -> Result<(), Refusal> {
+    /// Continues `path`, which begins with the leaf, to a trusted CA.
+    fn extend(&self, path: &[&X509Certificate<'_>], tried: &mut usize) -> Found {
         let last = path[path.len() - 1];
-        let wanted = last.issuer().as_raw();
-        let trusted =
-            self.trusted.iter().filter(|(subject, _)| subject == wanted).map(|(_, der)| (der, true));
+        let wanted = Name::of(last.issuer());
+        let trusted = self.trusted.named(&wanted).map(|issuer| (issuer, true));
+        let sent = self.intermediates.iter().filter_map(|der| certificates::parse(der).ok());
+        let sent = sent.filter(|issuer| Name::of(issuer.subject()) == wanted).map(|issuer| (issuer, false));
+        let mut wrong_key = None;
         let mut refusal = None;
-        for (der, is_trusted) in trusted.chain(self.intermediates.iter().map(|der| (der, false))) {
-            let Ok(issuer) = certificates::parse(der) else { continue };
-            if issuer.subject().as_raw() != wanted
-                || path.iter().any(|known| known.as_raw() == issuer.as_raw())
-            {
+        for (issuer, is_trusted) in trusted.chain(sent) {
+            if path.iter().any(|known| known.as_raw() == issuer.as_raw()) {
                 continue;
             }
             *tried += 1;
@@ -64,17 +58,17 @@ impl Search<'_> {
                 path[0],
                 "has too long a chain",
             )?;
-            let mut checked =
-                self.check_signature(last, &issuer).and_then(|()| check_issuer(&issuer, is_trusted, path));
-            if checked.is_ok() && !is_trusted {
-                checked = self.check(&issuer).and_then(|()| self.extend(&[path, &[&issuer]].concat(), tried));
+            if let Err(cause) = signature::check(last, &issuer) {
+                wrong_key = wrong_key.or(Some(cause));
+                continue;
             }
-            match checked {
-                Ok(()) => return Ok(()),
+            let found = if is_trusted { self.end_at(&issuer, path) } else { self.pass(&issuer, path, tried) };
+            match found {
+                Ok(found) => return Ok(found),
                 Err(cause) => refusal = refusal.or(Some(cause)),
             }
         }
-        Err(refusal.unwrap_or_else(|| {
+        Err(refusal.or(wrong_key).unwrap_or_else(|| {
             let issuer = quote(last.issuer());
             Refusal::of(
                 path[0],
@@ -83,115 +77,101 @@ impl Search<'_> {
         }))
     }
 
+    /// As in Java, the dates and the path length of a trusted CA do not matter.
+    fn end_at(&self, trusted: &X509Certificate<'_>, below: &[&X509Certificate<'_>]) -> Found {
+        // A certificate of version 1 cannot declare that it is a CA.
+        let is_old_root = trusted.version() == X509Version::V1 && is_self_issued(trusted);
+        vouch(trusted.is_ca() || is_old_root, trusted, below, "it is not a CA")?;
+        check_issuer(trusted, below, false)?;
+        policies::check(below)?;
+        let mut ids: Vec<CertificateId> =
+            below.iter().map(|certificate| CertificateId::of(certificate)).collect();
+        // A trust store often has an intermediate CA beside the root that can revoke it.
+        if !is_self_issued(trusted) {
+            self.revoked.check(trusted)?;
+            ids.push(CertificateId::of(trusted));
+        }
+        Ok(ids)
+    }
+
+    fn pass(&self, issuer: &X509Certificate<'_>, below: &[&X509Certificate<'_>], tried: &mut usize) -> Found {
+        vouch(issuer.is_ca(), issuer, below, "it is not a CA")?;
+        check_issuer(issuer, below, true)?;
+        let constraints = issuer.basic_constraints().ok().flatten();
+        let limit = constraints.and_then(|constraints| constraints.value.path_len_constraint);
+        let length = below[1..].iter().filter(|certificate| !is_self_issued(certificate)).count();
+        vouch(
+            limit.is_none_or(|limit| length <= limit as usize),
+            issuer,
+            below,
+            "the chain exceeds its path length",
+        )?;
+        self.check(issuer)?;
+        usage::check_extended(issuer, self.role)?;
+        self.extend(&[below, &[issuer]].concat(), tried)
+    }
+
     /// Checks what must hold for every certificate below the trusted one.
     fn check(&self, certificate: &X509Certificate<'_>) -> Result<(), Refusal> {
-        use ParsedExtension as Extension;
         check_validity(certificate, self.now)?;
         let is_well_formed = certificate.extensions_map().is_ok()
             && (certificate.version() == X509Version::V3 || certificate.extensions().is_empty())
             && certificate.signature_algorithm == certificate.tbs_certificate.signature
-            && certificate.extended_key_usage().is_ok()
             && certificate.subject_alternative_name().is_ok();
         require(is_well_formed, certificate, "is malformed")?;
-        certificate.extensions().iter().try_for_each(|extension| {
-            match (extension.parsed_extension(), self.role) {
-                (Extension::ExtendedKeyUsage(usage), Role::Server) => require(
-                    usage.any || usage.server_auth,
-                    certificate,
-                    "lacks the extended key usage serverAuth",
-                ),
-                (Extension::ExtendedKeyUsage(usage), Role::Client) => require(
-                    usage.any || usage.client_auth,
-                    certificate,
-                    "lacks the extended key usage clientAuth",
-                ),
-                (
-                    Extension::BasicConstraints(_)
-                    | Extension::KeyUsage(_)
-                    | Extension::SubjectAlternativeName(_)
-                    | Extension::NameConstraints(_)
-                    | Extension::CertificatePolicies(_),
-                    _,
-                ) => Ok(()),
-                _ => require(
-                    !extension.critical,
-                    certificate,
-                    &format!("has the unsupported critical extension {}", extension.oid),
-                ),
-            }
-        })
-    }
-
-    fn check_signature(
-        &self,
-        certificate: &X509Certificate<'_>,
-        issuer: &X509Certificate<'_>,
-    ) -> Result<(), Refusal> {
-        check_key(issuer)?;
-        let used = &certificate.signature_algorithm.algorithm;
-        let is_used = |algorithm: &&Algorithm| {
-            Value::parse(&algorithm.signature_alg_id()).is_some_and(|id| id.content == used.as_bytes())
-        };
-        let algorithms: Vec<_> = self.algorithms.iter().filter(is_used).copied().collect();
-        if has_signed(
-            issuer,
-            &algorithms,
-            certificate.tbs_certificate.as_ref(),
-            &certificate.signature_value.data,
-        ) {
-            return Ok(());
+        let mut critical = certificate.extensions().iter().filter(|extension| extension.critical);
+        if let Some(unknown) = critical.find(|extension| !is_enforced(extension.parsed_extension())) {
+            return Err(Refusal::of(
+                certificate,
+                format!("has the unsupported critical extension {}", unknown.oid),
+            ));
         }
-        let issuer = quote(issuer.subject());
-        let predicate = match &*used.to_id_string() {
-            "1.2.840.113549.1.1.5" | "1.2.840.10045.4.1" | "1.3.14.3.2.29" => {
-                "is signed with SHA-1, which can be forged".to_owned()
-            }
-            other if algorithms.is_empty() => format!("is signed with the unsupported algorithm {other}"),
-            _ if *used == oid::OID_PKCS1_RSASSAPSS => {
-                format!(
-                    "has an RSA-PSS signature whose salt is not as long as its digest, or that is not from {issuer}"
-                )
-            }
-            _ => format!(
-                "was not signed by the key of {issuer}; check ssl.truststore.location for another CA of that name"
-            ),
-        };
-        Err(Refusal::of(certificate, predicate))
+        self.revoked.check(certificate)
     }
+}
+
+const fn is_enforced(extension: &ParsedExtension<'_>) -> bool {
+    matches!(
+        extension,
+        ParsedExtension::BasicConstraints(_)
+            | ParsedExtension::KeyUsage(_)
+            | ParsedExtension::ExtendedKeyUsage(_)
+            | ParsedExtension::SubjectAlternativeName(_)
+            | ParsedExtension::NameConstraints(_)
+            | ParsedExtension::CertificatePolicies(_)
+            | ParsedExtension::PolicyConstraints(_)
+            | ParsedExtension::PolicyMappings(_)
+            | ParsedExtension::InhibitAnyPolicy(_)
+    )
 }
 
 /// Checks that `issuer` may vouch for the certificates `below` it, of which the first is the leaf.
 fn check_issuer(
     issuer: &X509Certificate<'_>,
-    is_trusted: bool,
     below: &[&X509Certificate<'_>],
+    constrains_common_names: bool,
 ) -> Result<(), Refusal> {
-    let leaf = quote(below[0].subject());
-    let allow =
-        |holds, cause: &str| require(holds, issuer, &format!("cannot vouch for {leaf}, because {cause}"));
-    allow(if is_trusted { is_authority(issuer) } else { issuer.is_ca() }, "it is not a CA")?;
-    allow(is_trusted || may_sign_certificates(issuer), "it lacks the key usage keyCertSign")?;
-    let limit = issuer.basic_constraints().ok().flatten().and_then(|it| it.value.path_len_constraint);
-    allow(limit.is_none_or(|limit| below.len() - 1 <= limit as usize), "the chain exceeds its path length")?;
-    let are_permitted = issuer.name_constraints().is_ok_and(|constraints| {
-        constraints
-            .is_none_or(|it| below.iter().all(|certificate| name_constraints::permit(it.value, certificate)))
+    vouch(usage::may_sign_certificates(issuer), issuer, below, "it lacks the key usage keyCertSign")?;
+    let constraints = issuer.name_constraints().map_err(|_| Refusal::of(issuer, "is malformed"))?;
+    let Some(constraints) = constraints.map(|extension| extension.value) else { return Ok(()) };
+    let authorities = below[1..].iter().filter(|certificate| !is_self_issued(certificate));
+    let are_permitted = authorities.chain(&below[..1]).all(|certificate| {
+        name_constraints::permit(constraints, certificate)
+            && (!constrains_common_names || name_constraints::permit_common_name(constraints, certificate))
     });
-    allow(are_permitted, "of its name constraints")
+    vouch(are_permitted, issuer, below, "of its name constraints")
 }
 
-fn require(holds: bool, certificate: &X509Certificate<'_>, otherwise: &str) -> Result<(), Refusal> {
-    if holds { Ok(()) } else { Err(Refusal::of(certificate, otherwise)) }
-}
-
-/// As in Java, a trusted self-signed certificate of version 1 is a CA, because it cannot declare that it is one.
-pub(super) fn is_authority(trusted: &X509Certificate<'_>) -> bool {
-    let is_self_signed = trusted.subject().as_raw() == trusted.issuer().as_raw();
-    trusted.is_ca() || (trusted.version() == X509Version::V1 && is_self_signed)
-}
-
-pub(super) fn may_sign_certificates(certificate: &X509Certificate<'_>) -> bool {
-    certificate.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()))
+fn vouch(
+    holds: bool,
+    issuer: &X509Certificate<'_>,
+    below: &[&X509Certificate<'_>],
+    cause: &str,
+) -> Result<(), Refusal> {
+    if holds {
+        return Ok(());
+    }
+    Err(Refusal::of(issuer, format!("cannot vouch for {}, because {cause}", quote(below[0].subject()))))
 }
 
 pub(super) fn check_validity(certificate: &X509Certificate<'_>, now: UnixTime) -> Result<(), Refusal> {
@@ -201,27 +181,4 @@ pub(super) fn check_validity(certificate: &X509Certificate<'_>, now: UnixTime) -
         now if now > until.timestamp() => Err(Refusal::of(certificate, format!("expired on {until}"))),
         _ => Ok(()),
     }
-}
-
-/// Names an unsupported key as the cause, which would otherwise appear as a wrong signature.
-pub(super) fn check_key(certificate: &X509Certificate<'_>) -> Result<(), Refusal> {
-    let key = certificate.public_key();
-    let curve = key.algorithm.parameters.as_ref().and_then(|parameters| parameters.as_oid().ok());
-    let is_supported = match key.parsed() {
-        Ok(PublicKey::RSA(key)) => (256..=1025).contains(&key.modulus.len()),
-        Ok(PublicKey::EC(_)) => curve
-            .is_some_and(|it| [oid::OID_EC_P256, oid::OID_NIST_EC_P384, oid::OID_NIST_EC_P521].contains(&it)),
-        _ => key.algorithm.algorithm == oid::OID_SIG_ED25519,
-    };
-    require(is_supported, certificate, &format!("has a key that is not {SUPPORTED_KEYS}"))
-}
-
-pub(super) fn has_signed(
-    signer: &X509Certificate<'_>,
-    algorithms: &[Algorithm],
-    message: &[u8],
-    signature: &[u8],
-) -> bool {
-    webpki::RawPublicKeyEntity::try_from(&signer.public_key().raw.into())
-        .is_ok_and(|key| algorithms.iter().any(|it| key.verify_signature(*it, message, signature).is_ok()))
 }

@@ -1,4 +1,4 @@
-//! Reads certificates and private keys in PEM format.
+//! Reads certificates, revocation lists and private keys in PEM format.
 //!
 //! The parser of rustls needs line breaks, which a properties file drops from its values, and skips encrypted keys.
 
@@ -49,6 +49,15 @@ impl Pem {
             _ => None,
         };
         self.0.into_iter().filter_map(certificate).collect()
+    }
+
+    /// The encoded lists, one after the other.
+    pub(super) fn into_revocation_lists(self) -> Vec<u8> {
+        self.0
+            .into_iter()
+            .filter(|section| section.label == "X509 CRL")
+            .flat_map(|section| section.der)
+            .collect()
     }
 
     /// The only private key, decrypted if necessary.

@@ -4,7 +4,10 @@
 //! it, or one whose key has a password of its own, is passed to it part by part.
 
 use super::ber::{FIELD_0, OCTETS, SEQUENCE, Value, der};
+use super::names::{Name, is_self_issued};
+use super::signature;
 use super::stores::{Entries, KeyEntry};
+use crate::certificates;
 use p12_keystore::error::Error;
 use p12_keystore::{CertificateBag, Pkcs12Archive, PrivateKeyBag};
 use rustls::pki_types::CertificateDer;
@@ -33,12 +36,12 @@ pub(super) fn read(bytes: &[u8], password: &str, key_password: Option<&str>) -> 
         }
     };
     archive.keys.sort_by(|a, b| a.friendly_name.cmp(&b.friendly_name));
-    let key = archive.keys.iter().find_map(|key| key_entry(key, &archive.certs));
+    let keys = archive.keys.iter().filter_map(|key| key_entry(key, &archive.certs)).collect();
     // Java trusts the marked certificates and the leaf of each key. OpenSSL before 3.2 marks none.
     let is_marked = |bag: &CertificateBag| bag.trusted || bag.local_key_id.is_some();
     let has_marks = archive.certs.iter().any(is_marked);
     let trusted = archive.certs.iter().filter(|bag| !has_marks || is_marked(bag)).map(certificate).collect();
-    Ok(Entries { key, has_locked_key, trusted })
+    Ok(Entries { keys, has_locked_key, trusted })
 }
 
 /// Also returns whether there is a key that neither password decrypts.
@@ -92,15 +95,34 @@ fn key_entry(key: &PrivateKeyBag, bags: &[CertificateBag]) -> Option<KeyEntry> {
     let by_id = bags.iter().find(|bag| id.is_some() && bag.local_key_id.as_deref() == id);
     let mut last = by_id.or_else(|| bags.iter().find(|bag| bag.friendly_name == key.friendly_name))?;
     let mut chain = vec![certificate(last)];
-    while last.cert.issuer() != last.cert.subject()
-        && let Some(issuer) =
-            bags.iter().filter(|bag| bag.cert.subject() == last.cert.issuer()).min_by_key(|bag| bag.trusted)
+    while let Some(issuer) = issuer_of(last, bags)
         && !chain.contains(&certificate(issuer))
     {
         chain.push(certificate(issuer));
         last = issuer;
     }
     Some(KeyEntry { key: key.key.as_der().to_vec(), chain })
+}
+
+/// The format does not order its certificates, and a renewed CA has the name of its predecessor. One whose signature
+/// cannot be verified here is still sent if there is no other, because the peer may support its algorithm.
+fn issuer_of<'a>(bag: &CertificateBag, bags: &'a [CertificateBag]) -> Option<&'a CertificateBag> {
+    let issued = certificates::parse(bag.cert.as_der()).ok()?;
+    if is_self_issued(&issued) && signature::check(&issued, &issued).is_ok() {
+        return None;
+    }
+    let wanted = Name::of(issued.issuer());
+    let candidates = bags.iter().filter_map(|candidate| {
+        let issuer = certificates::parse(candidate.cert.as_der()).ok()?;
+        if Name::of(issuer.subject()) != wanted {
+            return None;
+        }
+        let has_signed = signature::check(&issued, &issuer).is_ok();
+        // A cross-signed certificate also leads to the root that it stands for.
+        let is_cross_signed = !is_self_issued(&issuer);
+        Some(((has_signed, !candidate.trusted, is_cross_signed, issuer.validity().not_after), candidate))
+    });
+    candidates.max_by_key(|(merits, _)| *merits).map(|(_, candidate)| candidate)
 }
 
 fn certificate(bag: &CertificateBag) -> CertificateDer<'static> {

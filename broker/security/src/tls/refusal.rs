@@ -34,6 +34,14 @@ impl From<Refusal> for Error {
     }
 }
 
+pub(super) fn require(
+    holds: bool,
+    certificate: &X509Certificate<'_>,
+    otherwise: &str,
+) -> Result<(), Refusal> {
+    if holds { Ok(()) } else { Err(Refusal::of(certificate, otherwise)) }
+}
+
 pub(super) fn quote(name: &X509Name<'_>) -> String {
     let name = rfc2253(name).replace(char::is_control, "?");
     format!("'{}'", &name[..name.floor_char_boundary(NAME_BYTES)])

@@ -14,9 +14,13 @@ pub(super) const TRUSTSTORE: &str = "ssl.truststore.location";
 pub(super) const INLINE_KEY: &str = "ssl.keystore.key";
 pub(super) const INLINE_CHAIN: &str = "ssl.keystore.certificate.chain";
 pub(super) const INLINE_TRUSTED: &str = "ssl.truststore.certificates";
+/// The setting with the path of a listener's revocation lists.
+pub const REVOCATION_LISTS: &str = "ottla.tls.crl.location";
 
 /// The largest store that is read. A bundle of all public CAs has 200 KiB.
 const STORE_BYTES_MAX: u64 = 16 << 20;
+/// The largest file of revocation lists, which has about 100,000 entries. Decoding takes ten times as much memory.
+const LISTS_BYTES_MAX: u64 = 4 << 20;
 
 #[derive(Clone)]
 enum Source {
@@ -37,6 +41,7 @@ pub(super) struct Store {
 pub struct TlsSettings {
     pub(super) keystore: Option<Store>,
     pub(super) truststore: Option<Store>,
+    revocation_lists: Option<Store>,
     pub(super) key_password: Option<String>,
     pub(super) versions: Vec<&'static SupportedProtocolVersion>,
     pub(super) provider: Arc<CryptoProvider>,
@@ -78,6 +83,7 @@ impl TlsSettings {
                 inline_truststore,
                 get("ssl.truststore.password"),
             )?,
+            revocation_lists: None,
             key_password: get("ssl.key.password"),
             provider: Arc::new(provider(get("ssl.cipher.suites"), &versions)?),
             versions,
@@ -105,20 +111,52 @@ impl TlsSettings {
         Self { name_for_addresses: ServerName::try_from(host.to_owned()).ok(), ..self }
     }
 
-    /// Reads the stores. A directory is read as a mounted Kubernetes TLS Secret.
+    /// Adds the value of [`REVOCATION_LISTS`], which only brokers have.
+    pub fn with_revocation_lists(self, path: Option<&str>) -> Result<Self, TlsError> {
+        let path = path.filter(|path| !path.is_empty()).map(str::to_owned);
+        Ok(Self { revocation_lists: store(REVOCATION_LISTS, path, None, None)?, ..self })
+    }
+
+    #[must_use]
+    pub const fn has_revocation_lists(&self) -> bool {
+        self.revocation_lists.is_some()
+    }
+
+    #[must_use]
+    pub const fn has_truststore(&self) -> bool {
+        self.truststore.is_some()
+    }
+
+    #[must_use]
+    pub const fn verifies_host_name(&self) -> bool {
+        self.verifies_host_name
+    }
+
+    /// Reads both stores. A directory is read as a mounted Kubernetes TLS Secret.
     pub fn read(&self) -> Result<StoreContents, TlsError> {
-        let read = |store: &Option<Store>, files| store.as_ref().map(|store| store.read(files)).transpose();
-        Ok(StoreContents {
-            keystore: read(&self.keystore, &["tls.key", "tls.crt"])?,
-            truststore: read(&self.truststore, &["ca.crt"])?,
-        })
+        Ok(StoreContents { keystore: self.read_keystore()?, truststore: self.read_truststore()? })
+    }
+
+    pub fn read_keystore(&self) -> FileContent {
+        self.keystore.as_ref().map(|store| store.read(&["tls.key", "tls.crt"], STORE_BYTES_MAX)).transpose()
+    }
+
+    pub fn read_truststore(&self) -> FileContent {
+        self.truststore.as_ref().map(|store| store.read(&["ca.crt"], STORE_BYTES_MAX)).transpose()
+    }
+
+    pub fn read_revocation_lists(&self) -> FileContent {
+        self.revocation_lists.as_ref().map(|store| store.read(&["ca.crl"], LISTS_BYTES_MAX)).transpose()
     }
 }
 
+/// The result of reading one store; `None` if it is not configured.
+pub type FileContent = Result<Option<Vec<u8>>, TlsError>;
+
 impl Store {
-    fn read(&self, files_in_directory: &[&str]) -> Result<Vec<u8>, TlsError> {
+    fn read(&self, files_in_directory: &[&str], max_bytes: u64) -> Result<Vec<u8>, TlsError> {
         let read = |path: &Path| {
-            read_file(path)
+            read_file(path, max_bytes)
                 .map_err(|error| TlsError::new(self.key, format!("cannot read {}: {error}", path.display())))
         };
         match &self.source {
@@ -132,10 +170,10 @@ impl Store {
     }
 }
 
-fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+fn read_file(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    std::fs::File::open(path)?.take(STORE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > STORE_BYTES_MAX { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(bytes) }
+    std::fs::File::open(path)?.take(max_bytes + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > max_bytes { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(bytes) }
 }
 
 fn store(

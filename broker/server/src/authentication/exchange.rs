@@ -138,7 +138,7 @@ impl SaslRequest {
             caught_up.await.map_err(|_| FailureReason::StaleMetadata)?;
         }
         if let Some((jwks, key_id)) = listener.jwks.as_ref().zip(key_id) {
-            jwks.fetch_if_unknown(key_id).await;
+            jwks.fetch_if_unknown(key_id).await?;
         }
         // These are read before the image, which can only be newer than they imply.
         let (is_provisional, may_be_stale) =

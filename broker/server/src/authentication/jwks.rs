@@ -12,8 +12,10 @@ use http_body_util::{BodyExt, Empty, Limited};
 use hyper::Request;
 use hyper::header::{ACCEPT, AUTHORIZATION, HeaderValue, USER_AGENT};
 use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::proxy::Tunnel;
 use hyper_util::client::legacy::connect::{Connect, HttpConnector};
 use hyper_util::rt::TokioExecutor;
+use ottla_security::sasl::FailureReason;
 use ottla_security::sasl::oauth::{JwtValidator, KeySet, UnknownKeys};
 use ottla_security::tls::ClientTls;
 use std::error::Error;
@@ -22,7 +24,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 const DOCUMENT_BYTES: usize = 1 << 20;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,6 +41,8 @@ pub(super) struct Jwks {
     keys: ArcSwapOption<KeySet>,
     /// Held during a fetch, so that clients with the same new key wait for one request.
     fetching: Mutex<UnknownKeys>,
+    /// True from a failed fetch until the next successful one.
+    is_failing: watch::Sender<bool>,
     failures: AtomicU64,
 }
 
@@ -46,7 +50,7 @@ impl Jwks {
     pub fn new(listener: &str, config: OAuthConfig, clock: Clock) -> io::Result<Arc<Self>> {
         let keys = match &config.endpoint {
             JwksEndpoint::File(path) => read_key_set(path).map(Some),
-            JwksEndpoint::Https(_, tls) => ClientTls::load(tls).map(|_| None).map_err(Into::into),
+            JwksEndpoint::Https { tls, .. } => ClientTls::load(tls).map(|_| None).map_err(Into::into),
             JwksEndpoint::Loopback(_) => Ok(None),
         };
         let keys = config.token_file.as_deref().map(read_token).transpose().and(keys).map_err(|error| {
@@ -64,6 +68,7 @@ impl Jwks {
             clock,
             keys: ArcSwapOption::from_pointee(keys),
             fetching: Mutex::default(),
+            is_failing: watch::Sender::new(false),
             failures: AtomicU64::new(0),
         }))
     }
@@ -86,22 +91,34 @@ impl Jwks {
         let interval = if is_file { refresh_interval.min(FILE_INTERVAL) } else { refresh_interval };
         let first_backoff = first_backoff.min(max_backoff);
         let mut backoff = first_backoff;
+        let mut failing = self.is_failing.subscribe();
         loop {
-            let succeeded = self.refresh_now().await;
-            tokio::time::sleep(if succeeded { interval } else { backoff }).await;
-            backoff = if succeeded { first_backoff } else { backoff.saturating_mul(2).min(max_backoff) };
+            if self.refresh_now().await {
+                backoff = first_backoff;
+                // A fetch for an unknown key that fails is repeated like a periodic one.
+                let has_failed =
+                    tokio::time::timeout(interval, failing.wait_for(|is_failing| *is_failing)).await.is_ok();
+                if !has_failed {
+                    continue;
+                }
+            }
+            tokio::time::sleep(backoff).await;
+            backoff = backoff.saturating_mul(2).min(max_backoff);
         }
     }
 
-    /// Fetches the keys if the provider may have begun to sign with a new one.
-    pub async fn fetch_if_unknown(&self, key_id: String) {
-        if self.has_key(&key_id) {
-            return;
+    /// Fetches the keys if the provider may have begun to sign with a new one. Fails if the provider cannot tell,
+    /// because clients give up after a refusal. No login waits for a provider that is known to fail.
+    pub async fn fetch_if_unknown(&self, key_id: String) -> Result<(), FailureReason> {
+        let is_worth_asking = || !self.has_key(&key_id) && !*self.is_failing.borrow();
+        if is_worth_asking() {
+            let mut fetching = self.fetching.lock().await;
+            if is_worth_asking() && fetching.should_fetch(&key_id, self.clock.now_ms()) {
+                self.refresh().await;
+            }
         }
-        let mut fetching = self.fetching.lock().await;
-        if !self.has_key(&key_id) && fetching.should_fetch(&key_id, self.clock.now_ms()) {
-            self.refresh().await;
-        }
+        let is_failing = *self.is_failing.borrow();
+        if is_failing && !self.has_key(&key_id) { Err(FailureReason::NoKeySet) } else { Ok(()) }
     }
 
     pub async fn refresh_now(&self) -> bool {
@@ -121,10 +138,12 @@ impl Jwks {
                     );
                 }
                 self.keys.store(Some(Arc::new(keys)));
+                self.is_failing.send_replace(false);
                 return true;
             }
             Err(error) => error,
         };
+        self.is_failing.send_replace(true);
         self.failures.fetch_add(1, Relaxed);
         if let Some(suppressed) = LIMIT.pass(&self.listener) {
             let (listener, error) = (&self.listener, &*error as &(dyn Error + 'static));
@@ -151,12 +170,18 @@ async fn fetch(config: OAuthConfig) -> Result<KeySet, FetchError> {
     match config.endpoint {
         JwksEndpoint::File(path) => ottla_runtime::spawn_blocking(move || read_key_set(&path)).await?,
         JwksEndpoint::Loopback(uri) => get(HttpConnector::new(), request.uri(uri)).await,
-        JwksEndpoint::Https(uri, tls) => {
+        JwksEndpoint::Https { uri, tls, proxy } => {
             // The trust store is read each time, so that it can change without a restart.
             let tls = ottla_runtime::spawn_blocking(move || ClientTls::load(&tls)).await??;
             let connector =
                 hyper_rustls::HttpsConnectorBuilder::new().with_tls_config((*tls.config()).clone());
-            get(connector.https_only().enable_http1().build(), request.uri(uri)).await
+            let connector = connector.https_only().enable_http1();
+            let Some(proxy) = proxy else { return get(connector.build(), request.uri(uri)).await };
+            let mut tunnel = Tunnel::new(proxy.address, HttpConnector::new());
+            if let Some(authorization) = proxy.authorization {
+                tunnel = tunnel.with_auth(authorization);
+            }
+            get(connector.wrap_connector(tunnel), request.uri(uri)).await
         }
     }
 }

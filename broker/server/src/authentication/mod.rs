@@ -133,6 +133,11 @@ impl Authenticator {
             || self.image().is_none_or(|image| self.registration.lease.check(&image).is_err())
     }
 
+    /// The listeners whose certificates need attention, each with a cause.
+    pub fn tls_problems(&self) -> Vec<(String, String)> {
+        self.tls.problems()
+    }
+
     /// Reads all key sets and trust stores, so that a key or a CA that was just withdrawn admits no one again.
     /// Returns whether all could be used.
     pub async fn refresh_trusted_keys(&self) -> bool {

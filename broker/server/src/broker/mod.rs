@@ -148,7 +148,7 @@ impl Broker {
         let state = HttpState { metrics: metrics.clone(), health: gate.clone(), levels: levels.clone() };
         let http = http.map(|http| HttpServer::start(http, state)).transpose()?;
 
-        tasks.spawn(pooled(tls.watch()));
+        tasks.spawn(pooled(tls.watch(server.connections())));
         tasks.spawn(pooled(config.quorum.clone().report_unresolved()));
         let mode = discovery::discover(&config, &host.disk, &peers, &founding).await?;
         let dirs = Arc::new(open_dirs(&config, partition_dirs, &host, &mode)?);
@@ -198,6 +198,7 @@ impl Broker {
             error = node.failure.wait() => return Err(error),
         }
         bootstrap_users::create(&services.config.sasl.bootstrap_users, &services.metadata).await;
+        crate::authorization::warn_of_idle_acls(services.metadata.image().acls());
         gate.open(services.clone(), health);
         services.dir_mover.resume();
         Ok(Self { services, lifecycle, peers: base.peers, fetchers, background, node, server, http })

@@ -156,14 +156,14 @@ impl BrokerConfig {
             sasl,
             usage_hint: None,
             inter_broker_listener: topology.inter_broker,
-            controller_listener: topology.controller,
+            controller_listener: topology.controller.clone(),
             quorum: topology.seeds,
             log_dirs,
             metadata_log_dir,
             cluster_id: non_empty(settings.explicit_value("ottla.cluster.id")),
             http,
             console: None,
-            tls: TlsConfig::parse(&settings, &topology.protocols, errors),
+            tls: TlsConfig::parse(&settings, &topology.protocols, topology.controller.as_ref(), errors),
             memory,
             authorizer,
             audit: AuditConfig::parse(&settings),
@@ -205,6 +205,7 @@ impl BrokerConfig {
         };
         config.console = errors.note(super::ConsoleConfig::parse(&config)).flatten();
         config.check_protections(errors);
+        config.check_java_options(errors);
         Some(config)
     }
 

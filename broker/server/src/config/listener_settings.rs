@@ -1,12 +1,12 @@
 //! Settings for a single listener: `listener.name.<name>.<key>` overrides `<key>` (KIP-103).
 
 use ottla_types::settings::broker::{LISTENER_PREFIX, lookup_prefixed};
-use ottla_types::settings::{BrokerKey, Value};
+use ottla_types::settings::{BrokerKey, Value, ottla};
 
 use super::error::ConfigError;
 use super::settings::RawSettings;
 
-/// The beginnings of the keys that can differ between listeners.
+/// The beginnings of Kafka's keys that can differ between listeners.
 const PER_LISTENER: [&str; 5] =
     ["max.connection.creation.rate", "ssl.", "sasl.", "connections.max.reauth.ms", "principal.builder.class"];
 
@@ -64,8 +64,10 @@ pub(super) fn is_same_name(left: &str, right: &str) -> bool {
 
 /// True if `key` has a listener prefix, but Ottla applies that setting only to the whole broker.
 pub(super) fn has_ignored_prefix(key: &str) -> bool {
-    lookup_prefixed(key)
-        .is_some_and(|(_, setting)| !PER_LISTENER.iter().any(|start| setting.key.starts_with(start)))
+    lookup_prefixed(key).is_some_and(|(_, setting)| {
+        ottla::per_listener(setting.key).is_none()
+            && !PER_LISTENER.iter().any(|start| setting.key.starts_with(start))
+    })
 }
 
 /// True for [`super::CONSOLE_MECHANISMS`], which is the console's only prefixed setting that needs no TLS.
@@ -77,7 +79,8 @@ pub(super) fn is_console_mechanisms(key: &str) -> bool {
 pub(super) fn check_prefixes(settings: &RawSettings, listeners: &[&str]) -> Result<(), ConfigError> {
     for (key, ..) in settings.explicit() {
         let Some((scope, setting)) = lookup_prefixed(key) else { continue };
-        let may_have_mechanism = !setting.key.starts_with("ssl.");
+        let may_have_mechanism =
+            !["ssl.", "ottla.tls.crl."].iter().any(|start| setting.key.starts_with(start));
         let mut names = scope.match_indices('.').filter(|_| may_have_mechanism).map(|(dot, _)| &scope[..dot]);
         let is_listener = |name: &str| listeners.iter().any(|listener| is_same_name(listener, name));
         if !is_listener(scope) && !names.any(is_listener) && !is_console_mechanisms(key) {

@@ -4,7 +4,7 @@ use super::environment::{EnvironmentName, setting_of_variable};
 use super::error::{ConfigErrors, ConfigProblem, HIDDEN, Origin};
 use super::properties::parse_each;
 use super::providers::{Providers, is_provider_key};
-use super::{RawSettings, Sources, former, images, keys, read_text};
+use super::{RawSettings, Sources, former, images, java_options, keys, read_text};
 use ottla_types::settings::broker::LISTENER_PREFIX;
 use std::path::Path;
 
@@ -80,7 +80,7 @@ impl Loader {
                 }
                 EnvironmentName::Setting(key) => self.set(&key, value, origin),
                 EnvironmentName::Unknown(key) => self.errors.push(unknown(&key).at(&origin)),
-                EnvironmentName::Ignored if !value.contains("java.security.auth.login.config") => {
+                EnvironmentName::Ignored if !java_options::VARIABLES.contains(&name.as_str()) => {
                     self.settings.notes.push(format!("{origin} names no setting, and has no effect"));
                 }
                 EnvironmentName::Ignored | EnvironmentName::Unrelated => {}

@@ -15,8 +15,15 @@ use super::error::ConfigError;
 use super::listener_settings::ListenerSettings;
 use super::sasl::JAAS;
 use super::settings::RawSettings;
+use super::{JavaOptions, JwksProxy, jwks_proxy};
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
+/// The options of the login module, and the system properties that Java takes if it has none of them.
+const JAVA_TRUSTSTORE: [(&str, &str); 3] = [
+    ("ssl.truststore.location", "javax.net.ssl.trustStore"),
+    ("ssl.truststore.password", "javax.net.ssl.trustStorePassword"),
+    ("ssl.truststore.type", "javax.net.ssl.trustStoreType"),
+];
 
 #[derive(Debug, Clone)]
 pub struct OAuthConfig {
@@ -28,6 +35,8 @@ pub struct OAuthConfig {
     /// The pause after a failed fetch, which doubles up to `max_backoff`.
     pub backoff: Duration,
     pub max_backoff: Duration,
+    /// The system properties of Java that take the place of missing settings.
+    pub(super) java_properties: Vec<&'static str>,
 }
 
 /// The location of the identity provider's public keys.
@@ -35,7 +44,11 @@ pub struct OAuthConfig {
 pub enum JwksEndpoint {
     File(PathBuf),
     /// The trust store is in the `ssl.*` options of `sasl.jaas.config`, as in Kafka.
-    Https(Uri, Box<TlsSettings>),
+    Https {
+        uri: Uri,
+        tls: Box<TlsSettings>,
+        proxy: Option<Box<JwksProxy>>,
+    },
     /// Plain HTTP is safe only on the loopback interface, as to a sidecar.
     Loopback(Uri),
 }
@@ -46,7 +59,8 @@ impl OAuthConfig {
         settings: &ListenerSettings<'_>,
         jaas: &JaasConfig,
     ) -> Result<Self, ConfigError> {
-        let endpoint = endpoint(settings, jaas)?;
+        let mut java_properties = Vec::new();
+        let endpoint = endpoint(settings, jaas, &JavaOptions::read(&all.providers), &mut java_properties)?;
         if jaas
             .option_names()
             .any(|name| name.starts_with("oauth.") || name.starts_with("unsecuredValidator"))
@@ -74,6 +88,7 @@ impl OAuthConfig {
         Ok(Self {
             rules: Arc::new(rules),
             endpoint,
+            java_properties,
             token_file: jaas.option("jwks.bearer.token.location").map(PathBuf::from),
             refresh_interval: pause(broker_key!("sasl.oauthbearer.jwks.endpoint.refresh.ms")),
             backoff: pause(broker_key!("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms")),
@@ -82,7 +97,13 @@ impl OAuthConfig {
     }
 }
 
-fn endpoint(settings: &ListenerSettings<'_>, jaas: &JaasConfig) -> Result<JwksEndpoint, ConfigError> {
+/// Adds the system properties that apply to `java_properties`.
+fn endpoint(
+    settings: &ListenerSettings<'_>,
+    jaas: &JaasConfig,
+    java: &JavaOptions,
+    java_properties: &mut Vec<&'static str>,
+) -> Result<JwksEndpoint, ConfigError> {
     let url = settings.explicit_value(URL).unwrap_or_default();
     if url.is_empty() {
         return Err(settings.problem(URL, "must be set for OAUTHBEARER; unsigned tokens are not supported"));
@@ -92,9 +113,20 @@ fn endpoint(settings: &ListenerSettings<'_>, jaas: &JaasConfig) -> Result<JwksEn
     }
     match url.parse::<Uri>() {
         Ok(uri) if uri.scheme_str() == Some("https") => {
-            let tls = TlsSettings::parse(&|key| jaas.option(key).map(str::to_owned))
+            let has_truststore = jaas.option_names().any(|name| name.starts_with("ssl.truststore."));
+            let of_java: &[_] = if has_truststore { &[] } else { &JAVA_TRUSTSTORE };
+            java_properties.extend(of_java.iter().map(|(_, property)| property));
+            let value = |key| match of_java.iter().find(|(option, _)| *option == key) {
+                Some((_, property)) => java.property(property),
+                None => jaas.option(key),
+            };
+            let tls = TlsSettings::parse(&|key| value(key).map(str::to_owned))
                 .map_err(|error| settings.problem(JAAS, error.to_string()))?;
-            Ok(JwksEndpoint::Https(uri, Box::new(tls)))
+            if settings.explicit_value(jwks_proxy::URL).is_none() {
+                java_properties.extend(jwks_proxy::JAVA_PROPERTIES);
+            }
+            let proxy = JwksProxy::parse(settings, java, &uri)?.map(Box::new);
+            Ok(JwksEndpoint::Https { uri, tls: Box::new(tls), proxy })
         }
         Ok(uri) if uri.scheme_str() == Some("http") && uri.host().is_some_and(is_loopback) => {
             Ok(JwksEndpoint::Loopback(uri))

@@ -2,14 +2,15 @@
 
 use super::listener_settings::is_console_mechanisms;
 use super::listener_settings::{has_ignored_prefix, is_same_name};
-use super::{BrokerConfig, ConfigErrors, NodeRole};
+use super::{BrokerConfig, ConfigErrors, JwksEndpoint, NodeRole};
 use crate::network::delegation::CONSOLE;
+use ottla_security::tls::REVOCATION_LISTS;
 use ottla_types::security::SecurityProtocol;
 use ottla_types::settings::Effect;
 use ottla_types::settings::broker::lookup_prefixed;
 
 /// The settings without which a broker admits more than its administrator intends.
-const RESTRICTIONS: [&str; 16] = [
+const RESTRICTIONS: [&str; 17] = [
     "allow.everyone.if.no.acl.found",
     "authorizer.class.name",
     "connections.max.reauth.ms",
@@ -17,6 +18,7 @@ const RESTRICTIONS: [&str; 16] = [
     "inter.broker.listener.name",
     "listener.security.protocol.map",
     "listeners",
+    REVOCATION_LISTS,
     "sasl.enabled.mechanisms",
     "sasl.oauthbearer.expected.audience",
     "sasl.oauthbearer.expected.issuer",
@@ -38,8 +40,16 @@ const PLUGINS: [&str; 4] = [
 
 /// True for an unknown key that misspells a restriction or its listener prefix, or that abbreviates it.
 pub(super) fn resembles_restriction(key: &str) -> bool {
-    const STEMS: [&str; 6] =
-        ["allow.everyone", "authoris", "authoriz", "ssl.client.auth", "super.user", "tls.client.auth"];
+    const STEMS: [&str; 8] = [
+        "allow.everyone",
+        "authoris",
+        "authoriz",
+        "ssl.client.auth",
+        "super.user",
+        "tls.client.auth",
+        "ssl.crl",
+        "tls.crl",
+    ];
     let after_prefix =
         key.match_indices('.').map(|(at, _)| &key[at + 1..]).filter(|_| key.starts_with("list"));
     after_prefix.chain([key]).any(|name| {
@@ -96,6 +106,9 @@ impl BrokerConfig {
             _ if PLUGINS.contains(&name) && setting.default != Some(value) => {
                 Some("Ottla cannot load Java classes; remove the setting")
             }
+            REVOCATION_LISTS if !self.verifies_certificates(scope) => {
+                Some("no listener that it applies to verifies certificates; see ssl.client.auth")
+            }
             "ssl.client.auth" if value == "none" => None,
             "ssl.client.auth" | "sasl.enabled.mechanisms" | "sasl.jaas.config" | "ottla.sasl.jaas.file" => {
                 // A dedicated controller often shares the settings of the brokers' listeners.
@@ -111,6 +124,16 @@ impl BrokerConfig {
             ),
             _ => None,
         }
+    }
+
+    /// The listeners that this node lacks count as verifying, because nodes often share their settings.
+    fn verifies_certificates(&self, scope: Option<&str>) -> bool {
+        let is_of_other_nodes = match scope {
+            Some(scope) => self.listener_of(scope).is_none() && scope != CONSOLE,
+            None => self.role() == NodeRole::Controller,
+        };
+        is_of_other_nodes
+            || self.verifying_uses().any(|(name, _)| scope.is_none_or(|scope| is_same_name(scope, name)))
     }
 
     /// The longest name of a listener with which `scope` begins.
@@ -148,9 +171,16 @@ impl BrokerConfig {
             Some("no listener that it applies to uses TLS; see listeners and listener.security.protocol.map")
         } else if is_sasl && !protocols.iter().any(|protocol| protocol.uses_sasl()) {
             Some("no listener that it applies to uses SASL; see listeners and listener.security.protocol.map")
+        } else if name.starts_with("ottla.oauthbearer.jwks.proxy.") && !self.has_jwks_proxy() {
+            Some("no listener fetches the keys of an https: JWKS endpoint through a proxy")
         } else {
             None
         }
+    }
+
+    fn has_jwks_proxy(&self) -> bool {
+        let mut providers = self.sasl.listeners.values().flat_map(|listener| &listener.oauth);
+        providers.any(|provider| matches!(provider.endpoint, JwksEndpoint::Https { proxy: Some(_), .. }))
     }
 
     fn is_quorum_weaker_than_asked(&self) -> bool {

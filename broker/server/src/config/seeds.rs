@@ -52,6 +52,14 @@ impl Seeds {
         Some(name.rsplit_once(':')?.0)
     }
 
+    /// The hosts among the seeds at which other nodes may connect to `me`.
+    pub fn hosts_that_may_reach(&self, me: BrokerId) -> impl Iterator<Item = &str> {
+        let own = self.voters.iter().filter(move |(id, _)| *id == me).map(|(_, address)| address);
+        // If one of several servers is the advertised address of this node, the others belong to other nodes.
+        let servers = self.servers.iter().filter(|_| !self.names_self);
+        own.chain(servers).filter_map(|address| Some(address.rsplit_once(':')?.0.trim_matches(['[', ']'])))
+    }
+
     /// The current addresses of all seeds, without duplicates.
     pub async fn addresses(&self) -> Vec<String> {
         let mut addresses: BTreeSet<String> = self.voters.iter().map(|(_, at)| at.clone()).collect();

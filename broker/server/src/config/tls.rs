@@ -4,11 +4,11 @@ use crate::network::delegation::CONSOLE;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_security::tls::{ClientAuth, PrincipalMapper, TlsError, TlsSettings};
+use ottla_security::tls::{ClientAuth, PrincipalMapper, REVOCATION_LISTS, TlsError, TlsSettings};
 use ottla_types::broker_key;
 use ottla_types::security::SecurityProtocol;
 
-use super::{ConfigErrors, ListenerSettings, RawSettings};
+use super::{BrokerConfig, ConfigErrors, ControllerListener, ListenerSettings, RawSettings};
 use crate::network::HandshakeLimits;
 
 /// The steps by which rolling restarts move the inter-broker listener to TLS (`ottla.inter.broker.tls.mode`).
@@ -25,6 +25,8 @@ pub enum InterBrokerTlsMode {
 pub struct TlsConfig {
     /// The SSL and SASL_SSL listeners and the console, by name.
     pub listeners: BTreeMap<String, ListenerTlsConfig>,
+    /// The controller listener with its name, if it uses TLS and this node only connects to it.
+    to_controllers: Option<(String, ListenerTlsConfig)>,
     pub inter_broker_mode: InterBrokerTlsMode,
     pub handshakes: HandshakeLimits,
     pub reload_interval: Duration,
@@ -42,18 +44,22 @@ impl TlsConfig {
     pub(super) fn parse(
         settings: &RawSettings,
         protocols: &BTreeMap<String, SecurityProtocol>,
+        controller: Option<&ControllerListener>,
         errors: &mut ConfigErrors,
     ) -> Self {
-        let mut listeners = BTreeMap::new();
-        let console = has_console_tls(settings).then_some((CONSOLE, SecurityProtocol::Ssl));
-        let all = protocols.iter().map(|(name, protocol)| (name.as_str(), *protocol)).chain(console);
-        for (name, protocol) in all.filter(|(_, protocol)| protocol.uses_tls()) {
-            let settings = settings.for_listener(name);
-            let listener = listener(&settings, name, protocol)
+        let mut parse = |(name, protocol): (&str, SecurityProtocol)| {
+            let settings = protocol.uses_tls().then(|| settings.for_listener(name))?;
+            let parsed = listener(&settings, name, protocol)
                 .map_err(|error| settings.problem(error.key, error.reason));
-            listeners.extend(errors.note(listener).map(|listener| (name.to_owned(), listener)));
-        }
+            Some((name.to_owned(), errors.note(parsed)?))
+        };
+        let console = has_console_tls(settings).then_some((CONSOLE, SecurityProtocol::Ssl));
+        let own = protocols.iter().map(|(name, protocol)| (name.as_str(), *protocol)).chain(console);
+        let listeners: BTreeMap<_, _> = own.filter_map(&mut parse).collect();
+        let remote = controller
+            .filter(|listener| listener.advertised.is_none() && !listeners.contains_key(&listener.name));
         Self {
+            to_controllers: remote.and_then(|listener| parse((&listener.name, listener.protocol))),
             listeners,
             inter_broker_mode: match settings.text("ottla.inter.broker.tls.mode") {
                 "allow" => InterBrokerTlsMode::Allow,
@@ -66,6 +72,35 @@ impl TlsConfig {
             },
             reload_interval: settings.get(broker_key!("ottla.tls.reload.interval.ms")),
         }
+    }
+
+    /// All listeners whose stores this node needs, each with its name.
+    pub fn uses(&self) -> impl Iterator<Item = (&str, &ListenerTlsConfig)> {
+        let remote = self.to_controllers.iter().map(|(name, config)| (name, config));
+        self.listeners.iter().chain(remote).map(|(name, config)| (name.as_str(), config))
+    }
+}
+
+impl BrokerConfig {
+    /// True if this node connects to the listener of this name on other nodes.
+    pub fn connects_to(&self, listener: &str) -> bool {
+        let is_remote = self.tls.to_controllers.as_ref().is_some_and(|(name, _)| name == listener);
+        is_remote || (self.serves_peers(listener) && self.endpoint(listener).is_some())
+    }
+
+    pub fn tls_mode_of(&self, listener: &str) -> InterBrokerTlsMode {
+        if listener == self.inter_broker_listener {
+            self.tls.inter_broker_mode
+        } else {
+            InterBrokerTlsMode::Require
+        }
+    }
+
+    /// Those of [`TlsConfig::uses`] that verify the certificates of clients or of other nodes.
+    pub(super) fn verifying_uses(&self) -> impl Iterator<Item = (&str, &ListenerTlsConfig)> {
+        self.tls
+            .uses()
+            .filter(|(name, config)| config.client_auth != ClientAuth::None || self.connects_to(name))
     }
 }
 
@@ -93,7 +128,8 @@ fn listener(
         Some(settings.get(key))
     };
     Ok(ListenerTlsConfig {
-        settings: TlsSettings::parse(&|key| settings.explicit_value(key).map(str::to_owned))?,
+        settings: TlsSettings::parse(&|key| settings.explicit_value(key).map(str::to_owned))?
+            .with_revocation_lists(settings.explicit_value(REVOCATION_LISTS))?,
         client_auth: match client_auth.as_deref() {
             Some("required") => ClientAuth::Required,
             Some("requested") => ClientAuth::Requested,

@@ -89,6 +89,20 @@ impl Gateway {
             .ok()?
     }
 
+    /// Returns a future that resolves once the certificate of this connection is revoked.
+    pub fn revocation(&self, tls: &rustls::CommonState) -> std::io::Result<impl Future<Output = ()> + use<>> {
+        const INTERVAL: std::time::Duration = std::time::Duration::from_millis(250);
+        let certificate =
+            self.tls.as_ref().map(|listener| listener.certificate_of(tls)).transpose()?.flatten();
+        let watched = self.tls.clone().zip(certificate);
+        Ok(async move {
+            let Some((listener, certificate)) = watched else { return std::future::pending().await };
+            while !listener.is_revoked(&certificate) {
+                tokio::time::sleep(INTERVAL).await;
+            }
+        })
+    }
+
     pub fn certificate_refused(&self, peer: SocketAddr, reason: &str) {
         self.authenticator.certificate_refused(&ConnectionInfo::new(0, peer, CONSOLE.into()), reason);
     }

@@ -48,7 +48,7 @@ pub use request::{BoxFuture, ConnectionInfo, Handler, Part, Request, Response, R
 pub use sasl::SaslLimits;
 pub(crate) use stuck::STUCK_WRITE;
 pub use throttle::{Acceptance, Throttle};
-pub use tls::{HandshakeLimits, TlsListener};
+pub use tls::{ClientCertificate, HandshakeLimits, TlsListener};
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

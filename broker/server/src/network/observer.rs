@@ -53,11 +53,13 @@ pub enum CloseReason {
     Administrator,
     /// A transactional producer may be waiting for a former group coordinator, until it reconnects.
     StalledTransaction,
+    /// A revocation list has named the client's certificate, or one of its CAs.
+    CertificateRevoked,
 }
 
 impl CloseReason {
     /// Every reason, in the order of their discriminants.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Peer,
         Self::Idle,
         Self::SlowSender,
@@ -72,6 +74,7 @@ impl CloseReason {
         Self::Shutdown,
         Self::Administrator,
         Self::StalledTransaction,
+        Self::CertificateRevoked,
     ];
 
     /// The label used in metrics and logs.
@@ -91,6 +94,7 @@ impl CloseReason {
             Self::Shutdown => "shutdown",
             Self::Administrator => "administrator",
             Self::StalledTransaction => "stalled_transaction",
+            Self::CertificateRevoked => "certificate_revoked",
         }
     }
 }

@@ -88,6 +88,16 @@ struct Entries {
 pub struct Connections(pub(super) Weak<Registry>);
 
 impl Connections {
+    pub fn select(&self, is_selected: impl Fn(&ConnectionInfo) -> bool) -> Vec<Arc<ConnectionInfo>> {
+        let Some(registry) = self.0.upgrade() else { return Vec::new() };
+        let entries: Vec<_> = registry.entries.lock().by_id.values().cloned().collect();
+        entries
+            .iter()
+            .filter_map(|entry| entry.info.lock().upgrade())
+            .filter(|info| is_selected(info))
+            .collect()
+    }
+
     /// Closes the selected connections without answering their pending requests, and returns their number.
     pub fn close(&self, reason: CloseReason, is_selected: impl Fn(&ConnectionInfo) -> bool) -> usize {
         let Some(registry) = self.0.upgrade() else { return 0 };

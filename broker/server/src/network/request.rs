@@ -65,6 +65,7 @@ pub struct ConnectionInfo {
     pub(crate) grants: Grants,
     /// A write or a fetch was refused because the broker is cut off from the controller.
     pub(crate) was_turned_away: AtomicBool,
+    pub(crate) certificate: OnceLock<Box<super::ClientCertificate>>,
     principal: OnceLock<Principal>,
     pub(super) sasl: OnceLock<Box<SaslState>>,
     is_broker: AtomicBool,
@@ -90,6 +91,7 @@ impl ConnectionInfo {
             throttle: Throttle::default(),
             grants: Grants::default(),
             was_turned_away: AtomicBool::new(false),
+            certificate: OnceLock::new(),
             principal: OnceLock::new(),
             sasl: OnceLock::new(),
             is_broker: AtomicBool::new(false),

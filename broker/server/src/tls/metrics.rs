@@ -1,41 +1,56 @@
 //! The validity of the certificates in use, and the state of reloading.
 
-use super::Listener;
+use super::reload::Reloader;
 use crate::metrics::Exposition;
 use ottla_security::certificates::Validity;
+use ottla_security::tls::Trusted;
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 /// The certificates of one store that have series. A bundle of public CAs has more.
 const CERTIFICATES_MAX: usize = 32;
 
-pub(super) fn write(listeners: &[Listener], out: &mut Exposition) {
+pub(super) fn write(listeners: &[Reloader], now: SystemTime, out: &mut Exposition) {
     const EXPIRATION: &str = "ottla_tls_certificate_expiration_timestamp_seconds";
     const NOT_BEFORE: &str = "ottla_tls_certificate_not_before_timestamp_seconds";
     const RELOADS: &str = "ottla_tls_reloads_total";
+    const LISTS: &str = "ottla_tls_crl_expiration_timestamp_seconds";
     const FAILED: &str = "ottla_tls_reload_failed";
     out.family(EXPIRATION, "gauge", "The time at which a certificate in use expires.");
-    write_certificates(listeners, out, EXPIRATION, |validity| validity.not_after);
+    write_certificates(listeners, now, out, EXPIRATION, |validity| validity.not_after);
     out.family(NOT_BEFORE, "gauge", "The time from which a certificate in use is valid.");
-    write_certificates(listeners, out, NOT_BEFORE, |validity| validity.not_before);
+    write_certificates(listeners, now, out, NOT_BEFORE, |validity| validity.not_before);
     out.family(RELOADS, "counter", "Changes of a listener's key store or trust store that were applied.");
-    for Listener { name, reloader, .. } in listeners {
-        out.sample(RELOADS, &[("listener", name)], reloader.lock().reloads());
+    for reloader @ Reloader { name, .. } in listeners {
+        out.sample(RELOADS, &[("listener", name)], reloader.reloads);
     }
-    out.family(FAILED, "gauge", "1 while a listener's changed key store or trust store is unusable.");
-    for Listener { name, reloader, .. } in listeners {
-        out.sample(FAILED, &[("listener", name)], u8::from(reloader.lock().failure().is_some()));
+    out.family(
+        FAILED,
+        "gauge",
+        "1 while a listener's changed key store, trust store or revocation list is unusable.",
+    );
+    for reloader @ Reloader { name, .. } in listeners {
+        out.sample(FAILED, &[("listener", name)], u8::from(!reloader.failures().is_empty()));
+    }
+    out.family(LISTS, "gauge", "The time at which the first of a listener's revocation lists expires.");
+    for Reloader { name, stores, .. } in listeners {
+        if let Some(seconds) = stores.revoked.next_update_seconds() {
+            out.sample(LISTS, &[("listener", name)], seconds);
+        }
     }
 }
 
 fn write_certificates(
-    listeners: &[Listener],
+    listeners: &[Reloader],
+    now: SystemTime,
     out: &mut Exposition,
     family: &str,
     time: fn(Validity) -> SystemTime,
 ) {
-    for Listener { name, reloader, .. } in listeners {
-        for (store, certificates) in reloader.lock().stores() {
+    for reloader @ Reloader { name, .. } in listeners {
+        let chain = reloader.stores.keys.as_ref().map(|keys| keys.served_chain(now)).unwrap_or_default();
+        let trusted = reloader.stores.trusted.as_ref().map(Trusted::describe).unwrap_or_default();
+        for (store, certificates) in [("keystore", chain.as_slice()), ("truststore", trusted)] {
             // A bundle may list a certificate twice, but a series must be unique.
             let unique: BTreeMap<_, _> =
                 certificates.iter().take(CERTIFICATES_MAX).map(|info| (&*info.fingerprint, info)).collect();

@@ -1,134 +1,188 @@
 //! Decides whether changed stores replace the ones in use. This module reads neither files nor clocks.
 //!
 //! Invariants:
-//! - Content is used only after two consecutive polls have seen it, so a file that is being written is not.
-//! - An unusable store never replaces a usable one.
-//! - An unusable key store does not delay a change of the trust store, which may revoke a CA.
+//! - A key store that one of its uses refuses is taken by none.
+//! - A readable trust store or revocation list applies to clients, whatever is wrong with the other files.
+//! - The connections between nodes keep their trust store while the new one would break them.
 
-use crate::config::ListenerTlsConfig;
-use ottla_security::certificates::CertificateInfo;
-use ottla_security::tls::{
-    ClientAuth, ClientTls, ClientVerifier, StoreContents, Stores, TlsError, client_verifier, server_config,
-};
-use rustls::ServerConfig;
+use super::watched::{Files, Watched};
+use ottla_security::tls::{Demands, Keys, RevocationLists, Stores, TlsError, Trusted};
+use std::sync::Arc;
 use std::time::SystemTime;
 
-/// Builds the configurations of one listener from the contents of its stores.
-pub(super) struct Loader {
-    pub(super) config: ListenerTlsConfig,
-    /// The host at which other brokers connect to this listener, if they do.
-    pub(super) inter_broker_host: Option<String>,
-}
-
-pub(super) struct Loaded {
-    pub(super) server: ServerConfig,
-    pub(super) verifier: ClientVerifier,
-    /// Set if other nodes connect to this listener.
-    pub(super) client: Option<ClientTls>,
-}
-
-struct InUse {
-    contents: StoreContents,
-    /// Leaf first; never empty.
-    chain: Vec<CertificateInfo>,
-    trusted: Vec<CertificateInfo>,
-}
-
-impl Loader {
-    fn load(&self, contents: &StoreContents, now: SystemTime) -> Result<(InUse, Loaded), TlsError> {
-        let ListenerTlsConfig { settings, client_auth, .. } = &self.config;
-        let stores = Stores::decode(settings, contents)?;
-        let server = server_config(settings, &stores, *client_auth)?;
-        let client = self.inter_broker_host.as_ref().map(|host| {
-            stores.verify_for_inter_broker(settings, *client_auth, host, now)?;
-            ClientTls::new(settings, &stores)
-        });
-        for reason in stores.unusable_trusted().take(10) {
-            tracing::warn!(reason, "a certificate of the trust store cannot be used");
-        }
-        let in_use = InUse { contents: contents.clone(), chain: stores.chain(), trusted: stores.trusted() };
-        let verifier = client_verifier(settings, &stores, *client_auth)?;
-        Ok((in_use, Loaded { server, verifier, client: client.transpose()? }))
-    }
-}
-
+/// The stores of one use: a listener, the connections to that listener of other nodes, or both.
 pub(super) struct Reloader {
-    loader: Loader,
-    in_use: InUse,
-    last_seen: Result<StoreContents, TlsError>,
-    failure: Option<TlsError>,
-    reloads: u64,
+    pub name: String,
+    demands: Demands,
+    keystore: Watched<Arc<Keys>>,
+    truststore: Watched<Trusted>,
+    revocation_lists: Watched<RevocationLists>,
+    /// The stores in use for clients.
+    pub stores: Stores,
+    /// The trust store in use between nodes; `None` if this node connects to no other.
+    pub peer_trust: Option<Trusted>,
+    refusals: Refusals,
+    pub reloads: u64,
+}
+
+/// The reasons why well-formed files are not in use.
+#[derive(Default)]
+struct Refusals {
+    keys: Option<TlsError>,
+    peer_trust: Option<TlsError>,
+    revocation_lists: Option<TlsError>,
+}
+
+/// Takes one poll of the files of each use. The uses whose stores change count a reload.
+pub(super) fn observe(uses: &mut [Reloader], files: Vec<Files>, now: SystemTime) {
+    assert_eq!(uses.len(), files.len(), "each use has its files");
+    let mut changes: Vec<bool> =
+        uses.iter_mut().zip(files).map(|(one, files)| one.take_files(files, now)).collect();
+    let verdicts: Vec<Result<(), TlsError>> = uses.iter().map(|one| one.judge_keys(now)).collect();
+    for index in 0..uses.len() {
+        let shares_file = |other: &usize| uses[*other].keystore.has_content_of(&uses[index].keystore);
+        let sharing: Vec<usize> = (0..uses.len()).filter(shares_file).collect();
+        // The file may have changed between the reads of two uses, of which one has then not judged it yet.
+        if sharing.iter().all(|other| uses[*other].keystore.is_settled()) {
+            let of_other_use = sharing.iter().find_map(|other| {
+                let TlsError { key, reason } = verdicts[*other].clone().err()?;
+                Some(TlsError { key, reason: format!("on listener {}, {reason}", uses[*other].name) })
+            });
+            changes[index] |= uses[index].take_keys(verdicts[index].clone().err().or(of_other_use));
+        }
+        changes[index] |= uses[index].take_peer_trust(now);
+        uses[index].reloads += u64::from(changes[index]);
+    }
 }
 
 impl Reloader {
-    /// Loads the stores for the first time. As in Kafka, only the inter-broker certificate must be valid now.
-    pub(super) fn start(
-        loader: Loader,
-        contents: StoreContents,
-        now: SystemTime,
-    ) -> Result<(Self, Loaded), TlsError> {
-        let (in_use, loaded) = loader.load(&contents, now)?;
-        Ok((Self { loader, in_use, last_seen: Ok(contents), failure: None, reloads: 0 }, loaded))
+    /// Fails if a file is unusable.
+    pub fn start(name: &str, demands: Demands, files: Files) -> Result<Self, TlsError> {
+        let keystore = Watched::new(files.keystore, |bytes| Keys::decode(&demands.settings, bytes));
+        let keys = keystore.value()?.cloned();
+        let truststore = Watched::new(files.truststore, |bytes| Trusted::decode(&demands.settings, bytes));
+        let trusted = truststore.value()?.cloned();
+        let revocation_lists =
+            Watched::new(files.revocation_lists, |bytes| RevocationLists::decode(bytes, trusted.as_ref()));
+        let revoked = revocation_lists.value()?.cloned().unwrap_or_default();
+        let stores = Stores { keys, trusted, revoked };
+        Ok(Self {
+            name: name.to_owned(),
+            peer_trust: demands.link.as_ref().map(|_| stores.trusted_or_system()).transpose()?,
+            demands,
+            keystore,
+            truststore,
+            revocation_lists,
+            stores,
+            refusals: Refusals::default(),
+            reloads: 0,
+        })
     }
 
-    /// Takes the result of a poll, and returns the configurations to switch to.
-    pub(super) fn observe(
-        &mut self,
-        seen: Result<StoreContents, TlsError>,
-        now: SystemTime,
-    ) -> Option<Loaded> {
-        if self.last_seen != seen {
-            self.last_seen = seen;
-            return None;
+    /// The stores in use between nodes.
+    pub fn peer_stores(&self) -> Stores {
+        Stores { trusted: self.peer_trust.clone(), ..self.stores.clone() }
+    }
+
+    /// The stores that the connections between nodes would have with the clients' trust store.
+    fn with_newest_trust(&self) -> Stores {
+        Stores {
+            trusted: self.stores.trusted.clone().or_else(|| self.peer_trust.clone()),
+            ..self.stores.clone()
         }
-        match seen.clone().and_then(|contents| self.switch_to(&contents, now)) {
-            Ok(loaded) => {
-                self.failure = None;
-                loaded
-            }
-            Err(error) => {
-                self.failure = Some(error);
-                let keystore = self.in_use.contents.keystore.clone();
-                self.switch_to(&StoreContents { keystore, ..seen.ok()? }, now).ok()?
-            }
+    }
+
+    /// Applies the trust store and the revocation lists to clients. Returns true if either has changed.
+    fn take_files(&mut self, files: Files, now: SystemTime) -> bool {
+        // The settings of a broker need not say that the controllers ask for its certificate.
+        if let Some(link) = &mut self.demands.link {
+            link.asks_for_certificate |= self.stores.keys.as_ref().is_some_and(|keys| keys.was_requested());
         }
-    }
-
-    fn switch_to(&mut self, contents: &StoreContents, now: SystemTime) -> Result<Option<Loaded>, TlsError> {
-        if *contents == self.in_use.contents {
-            return Ok(None);
+        let settings = &self.demands.settings;
+        self.keystore.observe(files.keystore, |bytes| Keys::decode(settings, bytes));
+        self.truststore.observe(files.truststore, |bytes| Trusted::decode(settings, bytes));
+        let offered = self.truststore.value().ok().flatten();
+        let has_new_trust = offered.is_some() && offered != self.stores.trusted.as_ref();
+        if has_new_trust {
+            self.stores.trusted = offered.cloned();
         }
-        let (new, loaded) = self.loader.load(contents, now)?;
-        if new.chain[0] != *self.certificate() && !new.chain[0].validity.contains(now) {
-            let reason = "the new certificate has expired or is not valid yet".to_owned();
-            return Err(TlsError { key: "ssl.keystore.location", reason });
+        let trusted = self.stores.trusted.as_ref();
+        let decode = |bytes: &[u8]| RevocationLists::decode(bytes, trusted);
+        let is_decoded = self.revocation_lists.observe(files.revocation_lists, decode);
+        if has_new_trust && !is_decoded {
+            self.revocation_lists.decode_again(decode);
         }
-        self.in_use = new;
-        self.reloads += 1;
-        Ok(Some(loaded))
+        let Ok(Some(offered)) = self.revocation_lists.value() else { return has_new_trust };
+        let (revoked, refusal) = self.stores.revoked.updated(offered, trusted, now);
+        let has_new_lists = revoked != self.stores.revoked;
+        self.stores.revoked = revoked;
+        self.refusals.revocation_lists = refusal;
+        has_new_trust || has_new_lists
     }
 
-    pub(super) fn certificate(&self) -> &CertificateInfo {
-        &self.in_use.chain[0]
+    fn new_keys(&self) -> Option<Arc<Keys>> {
+        self.keystore.value().ok()?.filter(|keys| Some(*keys) != self.stores.keys.as_ref()).cloned()
     }
 
-    /// The certificates in use, with the name of their store.
-    pub(super) fn stores(&self) -> [(&'static str, &[CertificateInfo]); 2] {
-        [("keystore", &self.in_use.chain), ("truststore", &self.in_use.trusted)]
+    /// New keys are judged with the newest trust store. Only if that suits neither them nor the keys in use are they
+    /// judged with the former one.
+    fn judge_keys(&self, now: SystemTime) -> Result<(), TlsError> {
+        let keys @ Some(_) = self.new_keys() else { return Ok(()) };
+        let current = self.peer_stores();
+        let judge = |renewed: Stores| self.demands.judge(&current, &renewed, now);
+        let as_pair = judge(Stores { keys: keys.clone(), ..self.with_newest_trust() });
+        if as_pair.is_ok() || judge(self.with_newest_trust()).is_ok() {
+            return as_pair;
+        }
+        judge(Stores { keys, ..current.clone() }).or(as_pair)
     }
 
-    /// The reason why the files differ from what is in use.
-    pub(super) fn failure(&self) -> Option<&TlsError> {
-        self.failure.as_ref()
+    fn take_keys(&mut self, refusal: Option<TlsError>) -> bool {
+        let keys = self.new_keys();
+        self.refusals.keys = refusal.filter(|_| keys.is_some());
+        let is_taken = keys.is_some() && self.refusals.keys.is_none();
+        if is_taken {
+            self.stores.keys = keys;
+        }
+        is_taken
     }
 
-    /// False if clients are verified with another trust store than the last poll has seen.
-    pub(super) fn has_current_trust(&self) -> bool {
-        self.loader.config.client_auth == ClientAuth::None
-            || self.last_seen.as_ref().is_ok_and(|seen| seen.truststore == self.in_use.contents.truststore)
+    fn take_peer_trust(&mut self, now: SystemTime) -> bool {
+        self.refusals.peer_trust = None;
+        let renewed = self.with_newest_trust();
+        if self.peer_trust.is_none() || self.peer_trust == renewed.trusted {
+            return false;
+        }
+        if let Err(TlsError { reason, .. }) = self.demands.judge(&self.peer_stores(), &renewed, now) {
+            let reason = format!("the new content applies only to clients, because {reason}");
+            self.refusals.peer_trust = Some(TlsError { key: "ssl.truststore.location", reason });
+            return false;
+        }
+        self.peer_trust = renewed.trusted;
+        true
     }
 
-    pub(super) fn reloads(&self) -> u64 {
-        self.reloads
+    /// The reasons why the files differ from what is in use.
+    pub fn failures(&self) -> Vec<TlsError> {
+        let Refusals { keys, peer_trust, revocation_lists } = &self.refusals;
+        let each = [
+            self.keystore.value().err().or_else(|| keys.clone()),
+            self.truststore.value().err().or_else(|| peer_trust.clone()),
+            self.revocation_lists.value().err().or_else(|| revocation_lists.clone()),
+        ];
+        each.into_iter().flatten().collect()
+    }
+
+    /// The faults of what is in use.
+    pub fn faults(&self, now: SystemTime) -> Vec<TlsError> {
+        let each = [self.demands.certain_fault(&self.peer_stores(), now), self.stores.revoked.expiry(now)];
+        each.into_iter().flatten().collect()
+    }
+
+    /// False if clients are verified with another trust store or other lists than the last poll has seen.
+    pub fn has_current_trust(&self) -> bool {
+        let has_truststore = self.truststore.is_settled() && self.truststore.value().is_ok();
+        let has_lists = self.revocation_lists.is_settled() && self.revocation_lists.value().is_ok();
+        has_truststore && has_lists && self.refusals.revocation_lists.is_none()
     }
 }

@@ -29,7 +29,8 @@ pub const LISTENER_PREFIX: &str = "listener.name.";
 #[must_use]
 pub fn lookup_prefixed(key: &str) -> Option<(&str, &'static Setting)> {
     let rest = key.strip_prefix(LISTENER_PREFIX)?;
-    rest.match_indices('.').find_map(|(dot, _)| Some((&rest[..dot], lookup(&rest[dot + 1..])?)))
+    let find = |key| lookup(key).or_else(|| super::ottla::per_listener(key));
+    rest.match_indices('.').find_map(|(dot, _)| Some((&rest[..dot], find(&rest[dot + 1..])?)))
 }
 
 /// Checks that `key` is a broker setting and that `value` is valid for it.

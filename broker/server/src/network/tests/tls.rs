@@ -2,7 +2,7 @@
 
 use super::*;
 use ottla_security::certificates::{CertificateAuthority, LeafRequest, Usage, Validity};
-use ottla_security::tls::{ClientAuth, ClientTls, Stores, TlsSettings, server_config};
+use ottla_security::tls::{ClientTls, Stores, TlsSettings, server_config};
 use rustls::{ClientConnection, StreamOwned};
 
 type TlsClient = Client<StreamOwned<ClientConnection, TcpStream>>;
@@ -24,8 +24,7 @@ fn secure(config: NetConfig, limits: HandshakeLimits) -> (NetConfig, ClientTls) 
     let identity = (own.certificate_pem.as_bytes(), own.key_pem.as_bytes());
     let settings = TlsSettings::from_pem(ca.certificate_pem().as_bytes(), Some(identity)).unwrap();
     let stores = Stores::decode(&settings, &settings.read().unwrap()).unwrap();
-    let listener =
-        TlsListener::new(server_config(&settings, &stores, ClientAuth::None).unwrap(), None, limits);
+    let listener = TlsListener::new(server_config(&settings, &stores, None).unwrap(), None, None, limits);
     let tls = [("TEST".to_owned(), Arc::new(listener))].into();
     (NetConfig { tls, ..config }, ClientTls::new(&settings, &stores).unwrap())
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use ottla_runtime::TcpStream;
 use ottla_security::certificates::{CertificateError, CertificateInfo};
-use ottla_security::tls::{ClientVerifier, PrincipalMapper, explain};
+use ottla_security::tls::{CertificateId, ClientVerifier, Fingerprint, PrincipalMapper, explain};
 use ottla_types::security::{AUDIT_TARGET, Principal};
 use rustls::ServerConfig;
 use rustls::pki_types::UnixTime;
@@ -40,14 +40,22 @@ pub struct HandshakeLimits {
 #[derive(Debug)]
 pub struct TlsListener {
     config: ArcSwap<ServerConfig>,
-    /// The verifier of the latest reload, for the handshakes that began before it.
-    reloaded_verifier: ArcSwap<ClientVerifier>,
+    /// The verifier of `config`, for the handshakes that began before a reload and for open connections.
+    verifier: ArcSwap<ClientVerifier>,
     /// `None` if SASL determines the principal.
     principals: Option<PrincipalMapper>,
     accepts_plaintext: bool,
     serves_brokers: bool,
     timeout: Duration,
     slots: Semaphore,
+}
+
+/// The certificate with which a client has connected.
+#[derive(Debug)]
+pub struct ClientCertificate {
+    pub(crate) fingerprint: Fingerprint,
+    /// The certificate and its CAs; empty if the listener has no revocation lists.
+    path: Vec<CertificateId>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -76,10 +84,15 @@ pub(crate) enum HandshakeError {
 }
 
 impl TlsListener {
-    pub fn new(config: ServerConfig, principals: Option<PrincipalMapper>, limits: HandshakeLimits) -> Self {
+    pub fn new(
+        config: ServerConfig,
+        verifier: ClientVerifier,
+        principals: Option<PrincipalMapper>,
+        limits: HandshakeLimits,
+    ) -> Self {
         Self {
             config: ArcSwap::from_pointee(config),
-            reloaded_verifier: ArcSwap::default(),
+            verifier: ArcSwap::from_pointee(verifier),
             principals,
             accepts_plaintext: false,
             serves_brokers: false,
@@ -103,7 +116,7 @@ impl TlsListener {
     /// Uses `config` for new connections. Established ones are not affected.
     pub fn replace_config(&self, config: ServerConfig, verifier: ClientVerifier) {
         self.config.store(Arc::new(config));
-        self.reloaded_verifier.store(Arc::new(verifier));
+        self.verifier.store(Arc::new(verifier));
     }
 
     /// Secures `transport`, unless the registry closes or drains the connection first.
@@ -126,10 +139,14 @@ impl TlsListener {
             if self.accepts_plaintext && !begins_with_handshake(transport.socket()).await? {
                 return Ok(());
             }
-            let before = self.reloaded_verifier.load_full();
+            let before = self.verifier.load_full();
             let session = timeout(self.timeout, self.handshake(transport.socket(), registration));
             let session = transport.encrypt_with(session.await.map_err(|_| HandshakeError::TimedOut)??);
-            // The principal is set first, so that a revocation either fails the check or finds the connection.
+            // Certificate and principal are set first, so that a revocation either fails the check or finds the
+            // connection.
+            if let Some(certificate) = self.certificate_of(session.state())? {
+                info.certificate.get_or_init(|| Box::new(certificate));
+            }
             self.authenticate(session, info)?;
             self.verify_if_reloaded(session, &before)
         };
@@ -173,14 +190,34 @@ impl TlsListener {
         session: &Session,
         before: &Arc<ClientVerifier>,
     ) -> Result<(), HandshakeError> {
-        let current = self.reloaded_verifier.load_full();
+        let current = self.verifier.load_full();
         if !Arc::ptr_eq(before, &current)
             && let Some(verifier) = &*current
             && let Some([leaf, issuers @ ..]) = session.state().peer_certificates()
         {
-            verifier.verify_client_cert(leaf, issuers, UnixTime::now()).map_err(io::Error::other)?;
+            verifier.verify_client(leaf, issuers, UnixTime::now()).map_err(io::Error::other)?;
         }
         Ok(())
+    }
+
+    /// rustls keeps no result of its verification, so a listener with revocation lists finds the path once more.
+    pub(crate) fn certificate_of(
+        &self,
+        state: &rustls::CommonState,
+    ) -> io::Result<Option<ClientCertificate>> {
+        let Some([leaf, issuers @ ..]) = state.peer_certificates() else { return Ok(None) };
+        let path = match &**self.verifier.load() {
+            Some(verifier) if !verifier.revocation_lists().is_empty() => {
+                verifier.verify_client(leaf, issuers, UnixTime::now()).map_err(io::Error::other)?
+            }
+            _ => Vec::new(),
+        };
+        Ok(Some(ClientCertificate { fingerprint: Fingerprint::of(leaf), path }))
+    }
+
+    pub(crate) fn is_revoked(&self, certificate: &ClientCertificate) -> bool {
+        let Some(verifier) = &**self.verifier.load() else { return false };
+        certificate.path.iter().any(|id| verifier.revocation_lists().contains(id))
     }
 
     /// The configuration for a new connection.

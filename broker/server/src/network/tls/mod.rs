@@ -4,7 +4,7 @@ mod handshake;
 mod session;
 
 pub(super) use handshake::HandshakeError;
-pub use handshake::{HandshakeLimits, TlsListener};
+pub use handshake::{ClientCertificate, HandshakeLimits, TlsListener};
 pub(super) use session::{Session, WRITE_BYTES};
 
 /// The first byte of a TLS connection. As the start of a frame's length it would announce more than 350 MB.

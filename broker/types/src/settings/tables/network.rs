@@ -5,7 +5,6 @@ use crate::settings::Importance::{High, Low, Medium};
 use crate::settings::UpdateMode::{ClusterWide, PerBroker, ReadOnly};
 use crate::settings::{Kind, Setting, Valid};
 
-const RELOAD: &str = "Permits a certificate with other names; Ottla always reloads it, with a warning.";
 const JAVA_TLS: &str = "Selects a part of Java's TLS implementation; only Java's own values are accepted.";
 const STORE_TYPE: &str = "PEM, PKCS12 or JKS; the actual format is detected.";
 
@@ -111,8 +110,11 @@ pub const ROWS: &[Setting] = &[
         .applied("Maximum size of a request."),
     row("socket.send.buffer.bytes", Kind::Int, "102400", ANY, High, ReadOnly)
         .applied("Socket send buffer size; -1 lets the kernel choose."),
-    row("ssl.allow.dn.changes", Kind::Boolean, "false", ANY, Low, ReadOnly).ignored(RELOAD),
-    row("ssl.allow.san.changes", Kind::Boolean, "false", ANY, Low, ReadOnly).ignored(RELOAD),
+    row("ssl.allow.dn.changes", Kind::Boolean, "false", ANY, Low, ReadOnly)
+        .applied("Whether a renewed certificate may change a broker's principal that is not in super.users."),
+    row("ssl.allow.san.changes", Kind::Boolean, "false", ANY, Low, ReadOnly).applied(
+        "Whether a renewed certificate may lack the advertised host, unless other brokers verify it.",
+    ),
     row("ssl.cipher.suites", Kind::List, "", ANY, Medium, PerBroker)
         .applied("Allowed cipher suites in order of preference; empty allows all."),
     row(

@@ -73,6 +73,10 @@ pub const ROWS: &[Setting] = &[
         .applied("Time without progress after which a partly received request times out."),
     row("ottla.oauthbearer.any.audience", Kind::Boolean, "false", ANY, Medium, ReadOnly)
         .applied("Whether OAUTHBEARER may run without sasl.oauthbearer.expected.audience."),
+    row("ottla.oauthbearer.jwks.proxy.credentials", Kind::Password, "", ANY, Medium, ReadOnly)
+        .applied("USER:PASSWORD for the proxy of the JWKS endpoint."),
+    row("ottla.oauthbearer.jwks.proxy.url", Kind::String, "", ANY, Medium, ReadOnly)
+        .applied("HTTP proxy for the JWKS endpoint, as http://HOST:PORT; by default https.proxyHost in KAFKA_OPTS."),
     row("ottla.permit.same.rack", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .applied("Whether brokers of one rack may hold restart permits at the same time, if that is safe."),
     row(
@@ -147,12 +151,14 @@ pub const ROWS: &[Setting] = &[
     .applied(
         "Whether brokers that are all stopping skip their restart permits; auto means except on Kubernetes.",
     ),
+    row("ottla.tls.crl.location", Kind::String, "", ANY, Medium, ReadOnly)
+        .applied("File with certificate revocation lists in PEM or DER format, or a directory with ca.crl."),
     row("ottla.tls.handshake.timeout.ms", Kind::Long, "10000", between(100, 600_000), Medium, ReadOnly)
         .applied("Time within which a new connection must complete its TLS handshake."),
     row("ottla.tls.handshakes.max", Kind::Long, "1024", between(1, 1_000_000), Medium, ReadOnly)
         .applied("Maximum number of concurrent TLS handshakes on each listener; further ones wait."),
     row("ottla.tls.reload.interval.ms", Kind::Long, "1000", between(10, 86_400_000), Medium, ReadOnly)
-        .applied("Interval at which key stores and trust stores are checked for changes."),
+        .applied("Interval at which key stores, trust stores and revocation lists are checked for changes."),
     row("ottla.unclean.recovery.timeout.ms", Kind::Long, "5000", at_least(0), Medium, ReadOnly).applied(
         "Time a majority of a partition's last ISR waits for the other replicas after a power loss.",
     ),

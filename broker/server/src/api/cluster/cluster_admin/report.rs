@@ -6,7 +6,7 @@ use crate::process::blocking;
 use crate::replicas::topic_settings::is_cleanup_paused;
 use ottla_core::diagnostics::Examples;
 use ottla_protocol::cluster_admin::{BrokerReport, MetadataState};
-use ottla_types::acl::{Operation, Resource};
+use ottla_types::acl::{Acl, Operation, Resource};
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
 
@@ -51,6 +51,10 @@ pub(super) async fn describe_broker(context: &Context) -> BrokerReport {
     let rival = broker.quorum_monitor.peers.rival.lasting(tokio::time::Instant::now());
     report.rival_controller = rival.map(|(controller, cluster_id)| (controller.0, cluster_id));
     report.is_cleanup_paused = is_cleanup_paused(&context.image(), &broker.config);
+    report.tls_problems = broker.authenticator.tls_problems();
+    let examples = |acls: Vec<&Acl>| acls.iter().map(ToString::to_string).collect::<Examples>().to_string();
+    report.dormant_acls = examples(context.image().acls().dormant());
+    report.ineffective_acls = examples(context.image().acls().ineffective());
     let name_if_visible = |topic: &str, name: &dyn Display| {
         if context.may_describe_topic(topic) { name.to_string() } else { "a hidden partition".to_owned() }
     };

@@ -1,0 +1,145 @@
+"""Revocation lists: what they refuse and close, and what a broker does with a bad one."""
+
+import base64
+
+import pytest
+from test_groups_metrics import scrape
+
+from harness.certificates import Authority, mount_secret
+from harness.logins import SOURCES, Gate, is_open, serves
+from harness.waiting import eventually
+from harness.wire import Wire
+
+pytestmark = pytest.mark.ottla_only("Kafka has no setting for revocation lists")
+
+SETTING = "ottla.tls.crl.location"
+FAILED = 'ottla_tls_reload_failed{listener="SSL"}'
+
+
+@pytest.fixture
+def ca(tmp_path):
+    return Authority(tmp_path)
+
+
+@pytest.fixture
+def lists(tmp_path, ca):
+    path = tmp_path / "lists"
+    path.write_text(ca.revocation_list())
+    return path
+
+
+def checking(ca, lists, *others, **options):
+    trusted = ca.directory / "trusted.pem"
+    trusted.write_text("".join(authority.pem for authority in (ca, *others)))
+    settings = ca.broker_settings(ca.issue("broker"), "required")
+    settings |= {SETTING: lists, "ssl.truststore.location": trusted, "ottla.tls.reload.interval.ms": 20}
+    return Gate(settings, {"SSL": "SSL"}, **options)
+
+
+def admits(broker, ca, certificate):
+    return serves(broker.addresses["SSL"], ca.context(certificate))
+
+
+def await_problem(broker, words):
+    def is_reported():
+        done = broker.ottla("cluster", "health")
+        return done.returncode == 1 and words in done.stdout + done.stderr
+
+    eventually(is_reported)
+
+
+def der(pem):
+    return base64.b64decode("".join(pem.splitlines()[1:-1]))
+
+
+def test_a_revocation_closes_only_the_connections_of_that_certificate(ca, tmp_path):
+    stolen, replacement = ca.issue("alice"), ca.issue("alice")
+    secret = tmp_path / "secret"
+    mount_secret(secret, {"ca.crl": ca.revocation_list()})
+    with checking(ca, secret) as broker:
+        address = broker.addresses["SSL"]
+        with Wire(address, tls=ca.context(stolen)) as first, Wire(address, tls=ca.context(replacement)) as second:
+            assert is_open(first) and is_open(second)
+            mount_secret(secret, {"ca.crl": ca.revocation_list(stolen)})
+            eventually(lambda: not is_open(first))
+            assert is_open(second)
+        assert not admits(broker, ca, stolen)
+        eventually(lambda: "was revoked by 'CN=test-ca'" in str(broker.audit("failed")))
+        assert [line["principal"] for line in broker.audit("connection closed")] == ["User:CN=alice"]
+        mount_secret(secret, {"ca.crl": ca.revocation_list()})
+        eventually(lambda: admits(broker, ca, stolen))
+
+
+@pytest.mark.parametrize("is_trusted", [False, True])
+def test_an_intermediate_ca_revokes_and_is_revoked(ca, lists, is_trusted):
+    issuing = ca.intermediate("issuing")
+    alice, bob = issuing.issue("alice"), issuing.issue("bob")
+    for own in (alice, bob):
+        own.keystore.write_text(own.keystore.read_text() + issuing.pem)
+    of_issuing = der(issuing.revocation_list(alice))
+    lists.write_bytes(of_issuing)
+    with checking(ca, lists, *[issuing] * is_trusted) as broker:
+        assert "a trusted CA has no revocation list" in broker.log_path.read_text()
+        assert not admits(broker, ca, alice)
+        with Wire(broker.addresses["SSL"], tls=ca.context(bob)) as wire:
+            assert is_open(wire)
+            lists.write_bytes(of_issuing + der(ca.revocation_list(issuing)))
+            eventually(lambda: not is_open(wire))
+        assert not admits(broker, ca, bob)
+
+
+def test_the_last_good_list_outlasts_a_bad_one(ca, lists, tmp_path):
+    leaver, stayer = ca.issue("leaver"), ca.issue("stayer")
+    older = ca.revocation_list(issued_days=-3)
+    good = ca.revocation_list(leaver, issued_days=-2)
+    lists.write_text(good)
+    with checking(ca, lists) as broker:
+        for content, cause in [
+            (None, "cannot read"),
+            ("", "has no revocation list"),
+            (good[:150], "malformed or incomplete"),
+            (older, "older than the one in force"),
+            (ca.revocation_list(issued_days=-1, days=-0.5), "expired on"),
+            (Authority(tmp_path / "impostor").revocation_list(), "is not signed by that CA"),
+            (Authority(tmp_path, "other").revocation_list(), "no longer has the revocation list of 'CN=test-ca'"),
+        ]:
+            lists.unlink()
+            if content is not None:
+                lists.write_text(content)
+            await_problem(broker, cause)
+            assert scrape(broker)[FAILED] == "1"
+            assert [admits(broker, ca, own) for own in (leaver, stayer)] == [False, True], cause
+            lists.write_text(good)
+            eventually(lambda: scrape(broker)[FAILED] == "0")
+
+
+def test_the_expired_list_of_one_ca_applies_and_holds_up_no_other(ca, lists, tmp_path):
+    partner = Authority(tmp_path, "partner")
+    visitor, guest, alice = partner.issue("visitor"), partner.issue("guest"), ca.issue("alice")
+    expired = partner.revocation_list(visitor, issued_days=-2, days=-1)
+    lists.write_text(expired + ca.revocation_list())
+    with checking(ca, lists, partner) as broker:
+        await_problem(broker, "the revocation list of 'CN=partner' expired")
+        assert int(scrape(broker)['ottla_tls_crl_expiration_timestamp_seconds{listener="SSL"}']) > 0
+        assert [admits(broker, ca, own) for own in (visitor, guest, alice)] == [False, True, True]
+        lists.write_text(expired + ca.revocation_list(alice))
+        eventually(lambda: not admits(broker, ca, alice))
+
+
+@pytest.mark.parametrize("source", SOURCES)
+def test_a_list_that_cannot_apply_stops_the_start(ca, lists, source):
+    assert "cannot read" in checking(ca, lists).set(source, SETTING, f"{lists}.missing").refusal()
+    idle = checking(ca, "").set(source, f"listener.name.plaintext.{SETTING}", lists)
+    assert "verifies certificates" in idle.refusal()
+
+
+@pytest.mark.parametrize("variable", ["KAFKA_OPTS", "KAFKA_JMX_OPTS", "_JAVA_OPTIONS", "JDK_JAVA_OPTIONS"])
+def test_a_request_for_revocation_checks_needs_a_list(ca, lists, variable, tmp_path):
+    options = "-Xmx1g -Dcom.sun.net.ssl.checkRevocation=TRUE -Djavax.net.ssl.keyStorePassword='top secret'"
+    (tmp_path / "options").write_text(f"# For the brokers\n{options}\n")
+    environment = {variable: f"@{tmp_path}/options" if variable == "JDK_JAVA_OPTIONS" else options}
+    assert "listener SSL would admit revoked certificates" in checking(ca, "", environment=environment).refusal()
+    with checking(ca, lists, environment=environment) as broker:
+        log = broker.log_path.read_text()
+    assert f"keyStorePassword is set (environment variable {variable}) and has no effect; set ssl.keystore" in log
+    assert "checkRevocation" not in log and "secret" not in log
