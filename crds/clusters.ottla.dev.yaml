@@ -321,6 +321,12 @@ spec:
                           nullable: true
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                           type: string
+                        crlSecretName:
+                          description: "For `tls`: a Secret whose `ca.crl` has certificate revocation lists, in PEM or DER format. Brokers reload it, and close the connections of revoked certificates."
+                          maxLength: 253
+                          nullable: true
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                          type: string
                         oauth:
                           description: "For `oauth`: how tokens are validated."
                           nullable: true

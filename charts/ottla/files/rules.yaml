@@ -405,6 +405,13 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlacertificatereloadfails
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} cannot use the new certificate of listener {{ $labels.listener }}'
+      - alert: OttlaRevocationListExpired
+        expr: min by (namespace, cluster, listener) (ottla_tls_crl_expiration_timestamp_seconds) < time()
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlarevocationlistexpired
+          summary: 'A revocation list of listener {{ $labels.listener }} in cluster {{ $labels.cluster }} has expired'
   - name: ottla-operator
     rules:
       - alert: OttlaOperatorAway

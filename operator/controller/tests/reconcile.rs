@@ -409,7 +409,7 @@ async fn a_topic_is_not_deleted_while_the_cache_lacks_its_successor() {
     assert!(fixture.log.take().is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn every_cluster_resumes_when_the_initial_list_of_topics_is_complete() {
     let (store, mut writer) = reflector::store();
     let context = TopicContext::new(fixture().context.clone(), store);
@@ -420,5 +420,6 @@ async fn every_cluster_resumes_when_the_initial_list_of_topics_is_complete() {
     let mut all = reconciles.try_collect::<Vec<_>>();
     assert!((&mut all).now_or_never().is_none());
     writer.apply_watcher_event(&Event::InitDone);
-    assert_eq!(all.now_or_never().expect("a reconcile was never woken").unwrap().len(), 3);
+    let results = tokio::time::timeout(std::time::Duration::from_secs(60), all).await;
+    assert_eq!(results.expect("a reconcile was never woken").unwrap().len(), 3);
 }

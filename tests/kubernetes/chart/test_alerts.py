@@ -50,6 +50,7 @@ def certificate(days_ago, days_left, subject="CN=broker"):
 
 
 RELOAD_FAILED = series("ottla_tls_reload_failed", broker=1, listener="TLS")
+LIST_EXPIRY = series("ottla_tls_crl_expiration_timestamp_seconds", broker=1, listener="TLS")
 FREE = series("ottla_data_dir_free_bytes", broker=1, dir="/d")
 DAMAGED, OFFLINE = (series(name, broker=1) for name in ("ottla_damaged_logs_total", "ottla_offline_replicas"))
 QUEUE = {"group": "workers", "topic": "jobs"}
@@ -127,6 +128,7 @@ HEALTHY = {
     series("process_max_fds", broker=1): 1000,
     **certificate(300, 30),
     **certificate(1, 2, "CN=short-lived"),
+    LIST_EXPIRY: 7 * 86_400,
     RELOAD_FAILED: lambda minute: minute == 70,
     series("ottla_operator_leader"): lambda minute: minute != 50,
     series("ottla_operator_restarts_total"): restarts,
@@ -230,6 +232,8 @@ INCIDENTS = [
      "Certificate CN=broker of listener TLS in cluster prod expires in 9d 23h 50m 0s"),
     ("CertificateReloadFails", 10, {RELOAD_FAILED: 1}, {"broker": "1", "listener": "TLS"},
      "Broker 1 of cluster prod cannot use the new certificate of listener TLS"),
+    ("RevocationListExpired", 10, {LIST_EXPIRY: -1}, {"listener": "TLS"},
+     "A revocation list of listener TLS in cluster prod has expired"),
     ("OperatorAway", 5, {series("ottla_operator_leader"): 0}, {"namespace": None, "cluster": None}, "No Ottla operator is active"),
     ("OperatorNotReady", 5, {series("ottla_operator_ready"): 0}, {"cluster": None}, "The operator cannot watch its resources or its Lease"),
     ("OperatorErrors", 15, {series("ottla_operator_reconcile_errors_total", kind="Cluster", reason="forbidden"): counter},

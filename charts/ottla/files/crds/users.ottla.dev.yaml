@@ -56,7 +56,9 @@ spec:
                   properties:
                     host:
                       default: "*"
-                      description: The IP address of the client as brokers see it, or `*` for any.
+                      description: >-
+                        The IP address of the client as brokers see it, its network such as
+                        `10.0.0.0/8`, or `*` for any.
                       maxLength: 45
                       minLength: 1
                       type: string
@@ -366,7 +368,9 @@ spec:
                       properties:
                         host:
                           default: "*"
-                          description: The IP address of the client as brokers see it, or `*` for any.
+                          description: >-
+                            The IP address of the client as brokers see it, its network such as
+                            `10.0.0.0/8`, or `*` for any.
                           maxLength: 45
                           minLength: 1
                           type: string

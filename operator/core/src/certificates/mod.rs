@@ -28,6 +28,8 @@ pub const CERTIFICATE: &str = "tls.crt";
 pub const PRIVATE_KEY: &str = "tls.key";
 /// The key of the CAs that verify [`CERTIFICATE`].
 pub const CA_CERTIFICATE: &str = "ca.crt";
+/// The key of certificate revocation lists.
+pub const REVOCATION_LISTS: &str = "ca.crl";
 /// The key of the clients CAs in the brokers' Secret.
 pub const CLIENTS_CA_CERTIFICATE: &str = "clients-ca.crt";
 
@@ -129,6 +131,8 @@ pub struct SecretView {
     pub certificate_pem: String,
     pub ca_pem: String,
     pub clients_ca_pem: String,
+    /// The value of `ca.crl`, in PEM or DER format.
+    pub revocation_lists: Vec<u8>,
 }
 
 impl SecretView {
@@ -136,6 +140,7 @@ impl SecretView {
     pub fn new(secret: &Secret) -> Self {
         // A PEM file may also hold a key, which must never reach the ConfigMap of trusted CAs.
         let public = |key| text(secret, key).filter(|pem| !pem.contains("PRIVATE KEY")).unwrap_or_default();
+        let lists = secret.data.as_ref().and_then(|data| data.get(REVOCATION_LISTS));
         let chain = text(secret, CERTIFICATE).filter(|_| text(secret, PRIVATE_KEY).is_some());
         Self {
             certificate: chain.and_then(|pem| CertificateInfo::from_pem(pem.as_bytes()).ok()),
@@ -146,6 +151,7 @@ impl SecretView {
             certificate_pem: public(CERTIFICATE).to_owned(),
             ca_pem: public(CA_CERTIFICATE).to_owned(),
             clients_ca_pem: public(CLIENTS_CA_CERTIFICATE).to_owned(),
+            revocation_lists: lists.map(|lists| lists.0.clone()).unwrap_or_default(),
         }
     }
 }

@@ -4,7 +4,7 @@ use super::signer::certificates;
 use super::{SecretView, not_after};
 use k8s_openapi::jiff::Timestamp;
 use ottla_security::certificates::{CertificateInfo, IssuedCertificate};
-use ottla_security::tls::{ClientAuth, Stores, TlsError, TlsSettings};
+use ottla_security::tls::{ClientAuth, RevocationLists, Stores, TlsError, TlsSettings, Trusted};
 
 /// A certificate chain with its key, and the CAs that its clients trust.
 pub(crate) struct Server {
@@ -67,6 +67,15 @@ impl SecretView {
         let checked = all
             .and_then(|all| all.iter().map(|ca| check_dates(ca, now)).reduce(Result::or).unwrap_or(Ok(())));
         checked.map_err(|cause| format!("ca.crt: {cause}"))
+    }
+
+    /// Fails if a broker that trusts `trusted_pem` could not start with `ca.crl`. One can with an expired list.
+    pub(crate) fn check_revocation_lists(&self, trusted_pem: &str) -> Result<(), String> {
+        // An unusable trust store is a fault of its own.
+        let settings = TlsSettings::from_pem(trusted_pem.as_bytes(), None);
+        let trusted = settings.and_then(|settings| Trusted::decode(&settings, trusted_pem.as_bytes())).ok();
+        let lists = RevocationLists::decode(&self.revocation_lists, trusted.as_ref());
+        lists.map(drop).map_err(|error| format!("ca.crl: {}", error.reason))
     }
 
     /// True if `tls.key` belongs to `tls.crt`.

@@ -246,6 +246,11 @@ pub struct Authentication {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253), regex(pattern = super::DNS_SUBDOMAIN))]
     pub ca_secret_name: Option<String>,
+    /// For `tls`: a Secret whose `ca.crl` has certificate revocation lists, in PEM or DER format. Brokers reload it,
+    /// and close the connections of revoked certificates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253), regex(pattern = super::DNS_SUBDOMAIN))]
+    pub crl_secret_name: Option<String>,
     /// For `oauth`: how tokens are validated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oauth: Option<OAuth>,

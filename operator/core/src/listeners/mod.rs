@@ -15,7 +15,7 @@ pub(crate) use addresses::ROUTED_PORT;
 pub use addresses::{Address, Host, ListenerAddresses};
 pub use inter_broker::InterBroker;
 pub use routes::RouteState;
-pub use settings::{SecretMount, secret_mounts};
+pub use settings::{MountedContent, SecretMount, secret_mounts};
 
 use crate::cluster::{Cluster, Listener, TlsMode};
 use crate::names;

@@ -1,7 +1,7 @@
 //! The broker settings and the Secret mounts that the listeners need. No setting contains a secret.
 
 use super::{InterBroker, Listeners, console, pod_host};
-use crate::certificates::{CA_CERTIFICATE, CLIENTS_CA_CERTIFICATE};
+use crate::certificates::{CA_CERTIFICATE, CLIENTS_CA_CERTIFICATE, REVOCATION_LISTS};
 use crate::cluster::{AuthenticationType, Cluster, Listener, OAuth, TlsMode};
 use crate::config::Properties;
 use crate::names;
@@ -16,18 +16,50 @@ const ENVIRONMENT_PROVIDER: &str = "org.apache.kafka.common.config.provider.EnvV
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 pub struct SecretMount {
     pub secret: String,
-    /// Only `ca.crt` is mounted, because the Secret may also hold the key of the CA.
-    pub is_ca: bool,
+    #[serde(rename = "is_ca")]
+    pub content: MountedContent,
+}
+
+/// The part of a Secret that brokers read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MountedContent {
+    Keys,
+    Ca,
+    RevocationLists,
+}
+
+/// This form is part of the restart hash, which must not change when the operator is upgraded.
+impl serde::Serialize for MountedContent {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Keys | Self::Ca => serializer.serialize_bool(*self == Self::Ca),
+            Self::RevocationLists => serializer.serialize_str(REVOCATION_LISTS),
+        }
+    }
 }
 
 impl SecretMount {
     #[must_use]
     pub fn path(&self) -> String {
-        format!("{}/{}/{}", names::TLS_PATH, if self.is_ca { "trust" } else { "keys" }, self.secret)
+        let folder = match self.content {
+            MountedContent::Keys => "keys",
+            MountedContent::Ca => "trust",
+            MountedContent::RevocationLists => "revoked",
+        };
+        format!("{}/{folder}/{}", names::TLS_PATH, self.secret)
+    }
+
+    /// The only key that is mounted, because the Secret may also hold the private key of a CA.
+    pub(crate) const fn only_key(&self) -> Option<&'static str> {
+        match self.content {
+            MountedContent::Keys => None,
+            MountedContent::Ca => Some(CA_CERTIFICATE),
+            MountedContent::RevocationLists => Some(REVOCATION_LISTS),
+        }
     }
 
     pub(super) fn of_brokers(cluster: &Cluster) -> Self {
-        Self { secret: names::broker_tls(&cluster.name_any()), is_ca: false }
+        Self { secret: names::broker_tls(&cluster.name_any()), content: MountedContent::Keys }
     }
 
     /// The certificate that a listener presents.
@@ -35,11 +67,16 @@ impl SecretMount {
         let has_issuer = cluster.spec.tls.as_ref().is_some_and(|tls| tls.issuer_ref.is_some());
         let managed = if has_issuer { names::listener_tls } else { names::broker_tls };
         let secret = listener.certificate_secret_name.clone().unwrap_or_else(|| managed(&cluster.name_any()));
-        listener.tls.then_some(Self { secret, is_ca: false })
+        listener.tls.then_some(Self { secret, content: MountedContent::Keys })
     }
 
     fn ca(secret: Option<&String>) -> Option<Self> {
-        secret.map(|secret| Self { secret: secret.clone(), is_ca: true })
+        secret.map(|secret| Self { secret: secret.clone(), content: MountedContent::Ca })
+    }
+
+    fn revocation_lists(listener: &Listener) -> Option<Self> {
+        let secret = listener.authentication.crl_secret_name.clone()?;
+        Some(Self { secret, content: MountedContent::RevocationLists })
     }
 
     fn file(&self, key: &str) -> String {
@@ -57,6 +94,7 @@ pub fn secret_mounts(cluster: &Cluster, mode: TlsMode) -> Vec<SecretMount> {
         let authentication = &listener.authentication;
         [
             SecretMount::keystore(cluster, listener),
+            SecretMount::revocation_lists(listener),
             SecretMount::ca(authentication.ca_secret_name.as_ref()),
             SecretMount::ca(authentication.oauth.as_ref().and_then(|oauth| oauth.ca_secret_name.as_ref())),
         ]
@@ -159,6 +197,9 @@ fn client_settings(cluster: &Cluster, listener: &Listener) -> Settings {
         };
         settings
             .extend([("ssl.client.auth", "required".to_owned()), ("ssl.truststore.location", truststore)]);
+    }
+    if let Some(mount) = SecretMount::revocation_lists(listener) {
+        settings.push((ottla_security::tls::REVOCATION_LISTS, mount.file(REVOCATION_LISTS)));
     }
     let mechanisms = authentication.kind.sasl_mechanisms();
     if !mechanisms.is_empty() {

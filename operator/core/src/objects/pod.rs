@@ -1,7 +1,6 @@
 //! Builds the broker pod template and its restart hash.
 
 use super::{ManagedMetadata, RecoveryTask, StatefulSetShape};
-use crate::certificates::CA_CERTIFICATE;
 use crate::cluster::{Cluster, ClusterSpec, PodTemplate, Rack, TlsMode};
 use crate::config::{ClusterConfig, Properties};
 use crate::listeners::{self, InterBroker, SecretMount};
@@ -327,11 +326,12 @@ fn volumes(cluster: &Cluster) -> Vec<Volume> {
 fn secret_volumes(cluster: &Cluster, mode: TlsMode) -> (Vec<Volume>, Vec<VolumeMount>) {
     let volume = |(index, secret): (usize, SecretMount)| {
         let name = format!("{}{index}", names::TLS_VOLUME_PREFIX);
-        let ca = KeyToPath { key: CA_CERTIFICATE.to_owned(), path: CA_CERTIFICATE.to_owned(), mode: None };
+        let only =
+            secret.only_key().map(|key| KeyToPath { key: key.to_owned(), path: key.to_owned(), mode: None });
         let mount = mount(&name, &secret.path(), true);
         let source = SecretVolumeSource {
             secret_name: Some(secret.secret),
-            items: secret.is_ca.then(|| vec![ca]),
+            items: only.map(|only| vec![only]),
             ..SecretVolumeSource::default()
         };
         (Volume { name, secret: Some(source), ..Volume::default() }, mount)

@@ -7,7 +7,7 @@
 use super::{Operation, OperationKind, Plan, Step, WaitReason};
 use crate::certificates::{Authority, CaKind, CertificatesView};
 use crate::cluster::TlsMode;
-use crate::listeners::{self, ListenerAddresses, SecretMount};
+use crate::listeners::{self, ListenerAddresses, MountedContent, SecretMount};
 use crate::members::ids_of_set;
 use crate::observed::Observed;
 use crate::status::RefusalReason;
@@ -131,9 +131,12 @@ fn missing(
     mount: &SecretMount,
 ) -> Option<String> {
     let (name, secret) = (&mount.secret, view.mounted.get(&mount.secret));
-    if mount.is_ca {
-        let is_empty = secret.is_none_or(|secret| secret.ca_pem.is_empty());
-        return is_empty.then(|| format!("waiting for ca.crt in Secret {name}"));
+    if let Some(key) = mount.only_key() {
+        let is_empty = secret.is_none_or(|secret| match mount.content {
+            MountedContent::RevocationLists => secret.revocation_lists.is_empty(),
+            MountedContent::Keys | MountedContent::Ca => secret.ca_pem.is_empty(),
+        });
+        return is_empty.then(|| format!("waiting for {key} in Secret {name}"));
     }
     let Some(leaf) = secret.and_then(|secret| secret.certificate.as_ref()) else {
         return Some(format!("waiting for tls.crt and tls.key in Secret {name}"));
@@ -172,8 +175,10 @@ fn client_bundles(observed: &Observed<'_>, view: &CertificatesView, plan: &Plan)
 
 /// The kubelet updates a volume when its pod changes, and otherwise only about once a minute.
 fn refresh_volumes(observed: &Observed<'_>, view: &CertificatesView, plan: &mut Plan) {
-    let contents = view.mounted.values().flat_map(|secret| [&*secret.certificate_pem, &secret.ca_pem]);
-    let hash = objects::stable_hash(contents.collect::<String>().as_bytes());
+    let contents = view.mounted.values().flat_map(|secret| {
+        [secret.certificate_pem.as_bytes(), secret.ca_pem.as_bytes(), &secret.revocation_lists]
+    });
+    let hash = objects::stable_hash(&contents.collect::<Vec<_>>().concat());
     for pod in observed.pods.values().filter(|pod| pod.inter_broker.mode != TlsMode::Disabled) {
         if pod.is_running && !pod.is_terminating && pod.certificates_hash.as_ref() != Some(&hash) {
             plan.steps.push(Step::RefreshVolumes { pod: pod.name.clone(), hash: hash.clone() });

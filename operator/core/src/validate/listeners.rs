@@ -91,6 +91,11 @@ fn unused_field(listener: &Listener) -> Option<String> {
             authentication.kind == AuthenticationType::Tls,
         ),
         (
+            "authentication.crlSecretName",
+            authentication.crl_secret_name.is_some(),
+            authentication.kind == AuthenticationType::Tls,
+        ),
+        (
             "authentication.oauth",
             authentication.oauth.is_some(),
             authentication.kind == AuthenticationType::OAuth,

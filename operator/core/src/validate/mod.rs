@@ -47,12 +47,13 @@ pub fn cluster(cluster: &Cluster) -> Vec<FieldError> {
 }
 
 fn forbidden_setting(spec: &ClusterSpec, key: &str) -> Option<&'static str> {
-    const MANAGED: [&str; 13] = [
+    const MANAGED: [&str; 14] = [
         "allow.everyone.if.no.acl.found",
         "authorizer.",
         "config.providers",
         "listener.security.protocol.map",
         "ottla.inter.broker.",
+        "ottla.tls.crl.",
         "sasl.enabled.mechanisms",
         "sasl.mechanism.",
         "security.inter.broker.protocol",
@@ -68,7 +69,11 @@ fn forbidden_setting(spec: &ClusterSpec, key: &str) -> Option<&'static str> {
     // The mechanism may follow the name of the listener, as in `listener.name.a.plain.sasl.jaas.config`.
     let unprefixed = key.strip_prefix("listener.name.").unwrap_or(key);
     let mut keys = std::iter::successors(Some(unprefixed), |key| Some(key.split_once('.')?.1));
-    if keys.clone().any(|key| broker::lookup(key).is_some_and(|setting| setting.is_sensitive())) {
+    if keys.clone().any(|key| {
+        broker::lookup(key)
+            .or(ottla_types::settings::ottla::lookup(key))
+            .is_some_and(|setting| setting.is_sensitive())
+    }) {
         return Some("secrets cannot be set here, because the settings are stored in a ConfigMap");
     }
     let is_managed = keys.any(|key| MANAGED.iter().any(|managed| key.starts_with(managed)));

@@ -137,3 +137,19 @@ fn load_balancers_with_one_address_are_reported() {
     expose(&mut model, ListenerType::LoadBalancer, &["bootstrap", "0", "1", "2"], &RouteState::Pending);
     assert_condition(&model, "Ready", &["False/SharedAddress", "lb.example:9094"]);
 }
+
+#[test]
+fn no_broker_starts_with_missing_or_unreadable_revocation_lists() {
+    let mutual =
+        json!({"name": "mutual", "port": 9094, "authentication": {"type": "tls", "crlSecretName": "edge"}});
+    let mut model = Model::new(spec(json!({"replicas": 1, "listeners": [mutual]})));
+    run_with_status(&mut model, 10);
+    assert_condition(&model, "Progressing", &["waiting for ca.crl in Secret edge"]);
+    store(&mut model, [("ca.crl", "<html>Not Found</html>".to_owned())].into());
+    assert_condition(
+        &model,
+        "Stalled",
+        &["True/InvalidCertificate", "ca.crl: the content is not a complete"],
+    );
+    assert!(model.pods().is_empty());
+}
