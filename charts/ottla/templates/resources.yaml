@@ -55,6 +55,8 @@ metadata:
   labels: {{- toYaml $labels | nindent 4 }}
   annotations:
     ottla.dev/image: {{ $image | quote }}
+    {{- /* Helm never removes a key that a failed upgrade has added, so the Job needs to know the current ones. */}}
+    ottla.dev/keys: {{ keys $data | sortAlpha | join "," | quote }}
 data: {{- toYaml $data | nindent 2 }}
 ---
 apiVersion: v1
@@ -78,7 +80,7 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [{{ $name }}]
-    verbs: [get]
+    verbs: [get, patch]
   - apiGroups: [""]
     resources: [pods]
     verbs: [list]

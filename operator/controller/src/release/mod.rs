@@ -18,6 +18,7 @@ pub use uninstall::uninstall;
 use crate::context::ReconcileError;
 use backon::{ConstantBuilder, Retryable};
 use k8s_openapi::api::core::v1::ConfigMap;
+use kube::api::{Patch, PatchParams};
 use kube::core::ApiResource;
 use kube::{Api, Client, Resource, ResourceExt};
 use ottla_operator_core::cluster::Cluster;
@@ -25,10 +26,14 @@ use ottla_operator_core::group::Group;
 use ottla_operator_core::mirror::Mirror;
 use ottla_operator_core::topic::Topic;
 use ottla_operator_core::user::User;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The label whose value is the name of the release.
 const RELEASE_LABEL: &str = "ottla.dev/release";
+/// The annotation that lists the keys of the current revision, separated by commas.
+const KEYS_ANNOTATION: &str = "ottla.dev/keys";
 /// New CRDs and RoleBindings take a moment to become effective.
 const BACKOFF: ConstantBuilder = ConstantBuilder::new().with_delay(Duration::from_secs(1)).with_max_times(9);
 
@@ -47,8 +52,20 @@ pub struct Hook {
 }
 
 impl Hook {
+    /// Reads the values without the keys that failed upgrades have left, of which one may delete a topic. Those keys
+    /// are also removed from the ConfigMap, because the Job of an older chart would apply them.
     async fn values(&self, client: &Client) -> Result<ConfigMap, ReconcileError> {
-        Ok(Api::namespaced(client.clone(), &self.namespace).get(&self.configmap).await?)
+        let api: Api<ConfigMap> = Api::namespaced(client.clone(), &self.namespace);
+        let values = api.get(&self.configmap).await?;
+        let Some(listed) = values.annotations().get(KEYS_ANNOTATION) else { return Ok(values) };
+        let current: BTreeSet<&str> = listed.split(',').collect();
+        let stale = values.data.iter().flat_map(BTreeMap::keys).filter(|key| !current.contains(key.as_str()));
+        let removals: BTreeMap<&String, Value> = stale.map(|key| (key, Value::Null)).collect();
+        if removals.is_empty() {
+            return Ok(values);
+        }
+        let patch = json!({"metadata": {"resourceVersion": values.resource_version()}, "data": removals});
+        Ok(api.patch(&self.configmap, &PatchParams::default(), &Patch::Merge(patch)).await?)
     }
 }
 
