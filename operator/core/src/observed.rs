@@ -33,6 +33,8 @@ pub struct Observed<'a> {
     pub image_check: Option<ImageCheckView>,
     /// The pods that ask the scheduler, by name.
     pub scheduling_checks: BTreeMap<String, SchedulingCheckView>,
+    /// The remedy, if a new pod would not be admitted or would lack a Secret or a ConfigMap.
+    pub template_fault: Option<String>,
     /// The rules of the topics, or the error. They are costly to read, so this is `None` until a plan sets
     /// [`crate::plan::Plan::needs_topic_rules`].
     pub topic_rules: Option<Result<TopicRulesView, String>>,

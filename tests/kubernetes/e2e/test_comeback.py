@@ -55,3 +55,31 @@ def test_brokers_with_a_node_each_get_more_memory_only_if_it_fits(demo):
     demo.change(resources={"requests": {"memory": "65Mi"}, "limits": {"memory": "512Mi"}})
     demo.wait_settled(3, 240)
     assert demo.uids().items().isdisjoint(pods.items())
+
+
+def test_no_broker_stops_for_a_template_whose_secret_is_missing(other_cluster):
+    cluster = other_cluster.create(**other_cluster.spec, replicas=1)
+    cluster.wait_settled(1)
+    pods = cluster.uids()
+    source = {"secretKeyRef": {"name": cluster.name, "key": "token"}}
+    cluster.change(podTemplate={"env": [{"name": "TOKEN", "valueFrom": source}]})
+    cluster.wait_stalled("Unschedulable", f"create Secret {cluster.name}")
+    cluster.namespace.run("create", "secret", "generic", cluster.name, "--from-literal=other=1")
+    cluster.wait_stalled("Unschedulable", "the key token")
+    assert cluster.uids() == pods
+    cluster.namespace.patch("secret", cluster.name, {"stringData": {"token": "1"}})
+    cluster.wait_settled(1)
+    assert cluster.uids() != pods
+
+
+def test_no_broker_stops_for_a_pod_that_admission_would_refuse(other_cluster):
+    cluster = other_cluster.create(**other_cluster.spec, replicas=1)
+    cluster.wait_settled(1)
+    pods = cluster.uids()
+    spec = {"limits": [{"type": "Container", "max": {"memory": "2Gi"}}]}
+    with cluster.namespace.having({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "a"}, "spec": spec}):
+        cluster.change(resources={"limits": {"memory": "4Gi"}})
+        cluster.wait_stalled("Unschedulable", "maximum memory usage")
+        assert cluster.uids() == pods
+    cluster.wait_settled(1)
+    assert cluster.uids() != pods

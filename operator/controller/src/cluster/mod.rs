@@ -12,6 +12,7 @@ mod racks;
 mod restart;
 mod scheduling;
 mod services;
+mod template_check;
 mod termination;
 mod tolerance;
 mod volumes;
@@ -83,6 +84,10 @@ async fn reconcile_inner(cached: &Cluster, context: &Context) -> Result<Action, 
     let mut plan = plan::next(&observed);
     if plan.needs_topic_rules {
         observed.topic_rules = Some(tolerance::read_topic_rules(context, &resource, &observation).await);
+        plan = plan::next(&observed);
+    }
+    observed.template_fault = template_check::find_fault(context, &resource, &observation, &plan).await?;
+    if observed.template_fault.is_some() {
         plan = plan::next(&observed);
     }
     tracing::debug!(cluster = key, operation = ?plan.operation, steps = plan.steps.len(), disruption = ?plan.disruption, "planned");
@@ -217,6 +222,7 @@ impl Observation {
             services: self.services.clone(),
             certificates: self.secrets.as_ref().map(|secrets| secrets.view.clone()),
             image_check: self.image_check.clone(),
+            template_fault: None,
             scheduling_checks: self.scheduling_checks.clone(),
             topic_rules: None,
             now: self.now,

@@ -7,6 +7,7 @@ mod listeners;
 mod pods;
 mod rebalance;
 mod recovery;
+mod references;
 mod rollout;
 mod security;
 mod services;
@@ -24,6 +25,7 @@ pub use listeners::{
 pub use pods::{DisruptionBudget, EvictionPolicy, NetworkPolicySpec, PodTemplate};
 pub use rebalance::{Rebalance, RebalancePhase, RebalanceState, RebalanceStatus};
 pub use recovery::{Recovery, RecoveryAction, RecoveryPhase, RecoveryPlan, RecoveryStatus, VolumeReport};
+pub use references::{ReferenceKind, References};
 pub use rollout::{RestartUnit, Rollout, SingleReplica};
 pub use security::{Authorization, CaSpec, IssuerRef, Tls};
 pub use services::{IpFamily, IpFamilyPolicy, ServiceTemplate, Services};

@@ -24,6 +24,7 @@ fn observed(cluster: &Cluster) -> Observed<'_> {
         services: Default::default(),
         certificates: None,
         image_check: None,
+        template_fault: None,
         scheduling_checks: [].into(),
         topic_rules: None,
         now: Default::default(),

@@ -28,7 +28,7 @@ pub use pod::restart_hash;
 pub use pull_secrets::PullSecrets;
 pub use recovery::RecoveryTask;
 pub use scheduling_check::{SchedulingQuestion, scheduling_check};
-pub use stateful_set::{ClaimTemplate, StatefulSetShape, stateful_set};
+pub use stateful_set::{ClaimTemplate, StatefulSetShape, first_pod, stateful_set};
 
 use crate::cluster::Cluster;
 use crate::config::{self, ClusterConfig};

@@ -8,10 +8,11 @@ use k8s_openapi::api::apps::v1::{
     StatefulSet, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec, StatefulSetUpdateStrategy,
 };
 use k8s_openapi::api::core::v1::{
-    PersistentVolumeClaim, PersistentVolumeClaimSpec, VolumeResourceRequirements,
+    PersistentVolumeClaim, PersistentVolumeClaimSpec, PersistentVolumeClaimVolumeSource, Pod, Volume,
+    VolumeResourceRequirements,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
 use kube::ResourceExt;
 
 /// The parameters of the StatefulSet that the planner decides.
@@ -78,6 +79,37 @@ pub fn stateful_set(cluster: &Cluster, shape: &StatefulSetShape) -> StatefulSet 
         }),
         status: None,
     }
+}
+
+/// The pod of broker 0 as the StatefulSet would create it, for a dry run.
+#[must_use]
+pub fn first_pod(cluster: &Cluster, shape: &StatefulSetShape, set_uid: &str) -> Pod {
+    let name = cluster.name_any();
+    let template = pod::template(cluster, shape);
+    let mut spec = template.spec.unwrap_or_default();
+    if !cluster.spec.storage.ephemeral {
+        let claim = PersistentVolumeClaimVolumeSource { claim_name: names::claim(&name, 0), read_only: None };
+        let volume = Volume {
+            name: names::DATA_VOLUME.to_owned(),
+            persistent_volume_claim: Some(claim),
+            ..Volume::default()
+        };
+        spec.volumes.get_or_insert_default().push(volume);
+    }
+    let owner = OwnerReference {
+        api_version: "apps/v1".to_owned(),
+        kind: "StatefulSet".to_owned(),
+        name: names::stateful_set(&name),
+        uid: set_uid.to_owned(),
+        controller: Some(true),
+        block_owner_deletion: None,
+    };
+    let metadata = ObjectMeta {
+        name: Some(names::pod(&name, 0)),
+        owner_references: Some(vec![owner]),
+        ..template.metadata.unwrap_or_default()
+    };
+    Pod { metadata, spec: Some(spec), status: None }
 }
 
 fn claims(cluster: &Cluster, template: &ClaimTemplate) -> Option<Vec<PersistentVolumeClaim>> {

@@ -42,6 +42,9 @@ fn decide(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Comeback {
     let Some(pod) = placed_pod(observed, broker) else {
         return if is_left_behind(observed, broker) { Comeback::OnNewVolume } else { in_place };
     };
+    if let Some(remedy) = observed.template_fault.as_ref().filter(|_| pod.is_running) {
+        return Comeback::Never(format!("broker {broker} would not come back: {remedy}"));
+    }
     let is_stricter = has_stricter_template(observed, broker, plan);
     // Nodes are often cordoned for the very maintenance for which a cluster hibernates.
     let has_obstacle = pod.node_obstacle.is_some() && !spec.hibernate;
@@ -104,11 +107,14 @@ pub(super) fn is_left_behind(observed: &Observed<'_>, broker: i32) -> bool {
 /// Keeps a stricter template out of the StatefulSet until all brokers can follow it. An evicted pod would
 /// otherwise be stranded by it.
 pub(super) fn review_template(observed: &Observed<'_>, plan: &mut Plan) {
+    let templates = observed.set.as_ref().zip(plan.shape.as_ref());
+    let has_new_template = templates.is_some_and(|(set, shape)| set.hash != shape.hash);
     let mut can_follow = true;
     for member in observed.members().wanted() {
         let is_recorded = is_left_behind(observed, member.id);
-        let is_concerned =
-            has_stricter_template(observed, member.id, plan) || placed_pod(observed, member.id).is_none();
+        let is_concerned = has_stricter_template(observed, member.id, plan)
+            || placed_pod(observed, member.id).is_none()
+            || (has_new_template && observed.template_fault.is_some());
         let comeback = if is_concerned { ask(observed, member.id, plan) } else { Comeback::WithData };
         let (follows, needs_record) = match comeback {
             Comeback::WithData | Comeback::WithoutClaim => (true, false),
@@ -128,8 +134,7 @@ pub(super) fn review_template(observed: &Observed<'_>, plan: &mut Plan) {
             });
         }
     }
-    let templates = observed.set.as_ref().zip(plan.shape.as_ref());
-    if !can_follow && templates.is_some_and(|(set, shape)| set.hash != shape.hash) {
+    if !can_follow && has_new_template {
         plan.holds_pods = true;
         report_wait(None, plan);
     }
@@ -152,7 +157,7 @@ pub(super) fn report(plan: &mut Plan) {
 }
 
 fn report_wait(broker: Option<i32>, plan: &mut Plan) {
-    let message = "waiting for the scheduler to find a node for each broker that has to stop".to_owned();
+    let message = "waiting until each broker that has to stop would get a node and start".to_owned();
     let wait = Some(WaitReason::Scheduling);
     plan.report(Operation::new(OperationKind::Roll, broker, wait, message, plan.restarts.len()));
 }

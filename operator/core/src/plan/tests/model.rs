@@ -144,6 +144,7 @@ impl Model {
                 .security
                 .view(&self.cluster, self.pods.iter().map(|(id, pod)| (*id, &pod.view))),
             image_check: self.features.check.clone(),
+            template_fault: None,
             scheduling_checks: self.nodes.checks(),
             topic_rules: Some(Ok(self.zones.rules(&self.partitions, self.features.level))),
             now: self.security.now,

@@ -93,6 +93,7 @@ impl Volumes {
             services: BTreeMap::new(),
             certificates: None,
             image_check: None,
+            template_fault: None,
             scheduling_checks: BTreeMap::new(),
             topic_rules: None,
             now: self.now,
