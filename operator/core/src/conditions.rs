@@ -1,10 +1,24 @@
 //! Reads and updates lists of Kubernetes status conditions.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 /// Messages are truncated to this length, well below the Kubernetes limit of 32768 bytes.
 const MESSAGE_CHARS: usize = 1000;
+
+/// The reasons of `Ready` that another object of the same commit may resolve, and that otherwise need a person.
+const OBSTACLES: [&str; 9] = [
+    "AuthorizationDisabled",
+    "CertificateUnavailable",
+    "ClusterMissing",
+    "NoListener",
+    "NoPlacement",
+    "PasswordUnavailable",
+    "Refused",
+    "SecretUnavailable",
+    "SourceUnreachable",
+];
+const OBSTACLE_TIMEOUT: SignedDuration = SignedDuration::from_mins(3);
 
 /// Adds or replaces a condition. If its status changes, [`stamp`] must then set its `lastTransitionTime`.
 pub fn set(
@@ -71,6 +85,31 @@ pub fn stamp(conditions: &mut [Condition], now: Timestamp) {
     }
 }
 
+/// Like [`stamp`], for a Topic, User, Group or Mirror that had the conditions `before`. An obstacle that has lasted
+/// makes it `Stalled`. The time of `Ready` counts from the start of the obstacle, or from a later change of the spec.
+pub fn stamp_dependent(conditions: &mut Vec<Condition>, before: &[Condition], now: Timestamp) {
+    stamp(conditions, now);
+    let is_hindered =
+        |ready: &&mut Condition| ready.type_ == "Ready" && OBSTACLES.contains(&ready.reason.as_str());
+    let Some(ready) = conditions.iter_mut().find(is_hindered) else { return };
+    let is_same = |known: &&Condition| {
+        known.reason == ready.reason && known.observed_generation == ready.observed_generation
+    };
+    let since = find(before, "Ready").filter(is_same).map_or(now, |known| known.last_transition_time.0);
+    ready.last_transition_time = Time(since);
+    if now.duration_since(since) < OBSTACLE_TIMEOUT {
+        return;
+    }
+    let stalled = Condition {
+        type_: "Stalled".to_owned(),
+        status: "True".to_owned(),
+        last_transition_time: Time(since + OBSTACLE_TIMEOUT),
+        ..ready.clone()
+    };
+    conditions.retain(|condition| !["Stalled", "Reconciling"].contains(&condition.type_.as_str()));
+    conditions.push(stalled);
+}
+
 /// True if the condition is present and has the status `True`.
 #[must_use]
 pub fn is_true(conditions: &[Condition], kind: &str) -> bool {
@@ -90,6 +129,27 @@ fn unset() -> Time {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_obstacle_stalls_a_resource_only_after_its_own_three_minutes() {
+        let mut stored = Vec::new();
+        for (seconds, reason, generation, is_stalled) in [
+            (1, "ClusterUnreachable", 1, false),
+            (1_000, "ClusterUnreachable", 1, false),
+            (1_001, "Refused", 1, false),
+            (1_180, "Refused", 1, false),
+            (1_181, "Refused", 1, true),
+            (1_182, "Refused", 1, true),
+            (1_183, "Refused", 2, false),
+        ] {
+            let before = stored.clone();
+            set(&mut stored, "Ready", false, reason, "", Some(generation));
+            set_or_remove(&mut stored, "Stalled", false, reason, "", Some(generation));
+            stamp_dependent(&mut stored, &before, Timestamp::from_second(seconds).unwrap());
+            assert_eq!(is_true(&stored, "Stalled"), is_stalled, "at {seconds} s");
+            assert!(seconds != 1_182 || stored == before, "a lasting stall causes no write");
+        }
+    }
 
     #[test]
     fn the_transition_time_changes_only_with_the_status() {

@@ -1,5 +1,6 @@
 //! The behaviour that Topics, Users, Groups and Mirrors share: all are applied to the brokers of a Cluster.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{KubeSchema, Resource, ResourceExt};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -35,8 +36,12 @@ pub trait Dependent: Resource + Sized {
 
     fn cluster_ref(&self) -> &ClusterRef;
 
+    fn conditions(&self) -> &[Condition];
+
     /// True once an operator has reported on the resource. The API server gives it a default status before that.
-    fn has_status(&self) -> bool;
+    fn has_status(&self) -> bool {
+        !self.conditions().is_empty()
+    }
 
     fn cluster_name(&self) -> &str {
         &self.cluster_ref().name

@@ -102,7 +102,7 @@ impl Dependent for Group {
         &self.spec.cluster_ref
     }
 
-    fn has_status(&self) -> bool {
-        self.status.as_ref().is_some_and(|status| !status.conditions.is_empty())
+    fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |status| &status.conditions)
     }
 }

@@ -22,6 +22,8 @@ def test_the_volume_of_a_deleted_claim_is_kept(other_cluster):
     namespace.delete("pvc", metadata["name"], wait=False)
     cluster.change(hibernate=True)
     cluster.wait_stalled("ClaimDeleted")
+    Topic(cluster, cluster.name).create().wait_ready()
+    Topic(cluster, cluster.name).delete()
 
     kubectl("patch", "pv", volume, "-p", json.dumps({"spec": {"persistentVolumeReclaimPolicy": "Retain"}}))
     cluster.change(paused=True, hibernate=False)
@@ -59,7 +61,7 @@ def test_a_deleted_ca_is_restored_or_replaced_on_request(other_cluster):
     cluster.wait_settled(3)
     assert trusted() == before
     lose()
-    namespace.delete_all("pods", "app.kubernetes.io/component=operator")
+    namespace.run("delete", "pod", "-l", "app.kubernetes.io/component=operator")
     Topic(cluster, cluster.name).create().wait_ready(120)
     Topic(cluster, cluster.name).delete()
     cluster.change(tls={"clusterCa": {"generation": 1}})

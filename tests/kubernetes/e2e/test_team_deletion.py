@@ -1,7 +1,7 @@
 """A team's namespace can be deleted at any time, and its topics and settings follow."""
 
 import pytest
-from test_teams import Team
+from test_teams import LISTENERS, Team
 
 from conftest import SPEC
 from harness.cluster import Cluster
@@ -30,12 +30,15 @@ def team(request, release, other_namespace, image):
 
 def test_a_namespace_is_deleted_while_its_cluster_hibernates(team, other_namespace):
     cluster = Cluster(other_namespace, "shared")
-    cluster.create(**SPEC, replicas=1, teams=[{**team.entry, "groupPrefixes": ["shop"]}])
+    entry = {**team.entry, "groupPrefixes": ["shop"]}
+    cluster.create(**SPEC, replicas=1, listeners=LISTENERS, authorization={}, teams=[entry])
+    team.writer("shop-app", "shop.orders")
     team.put("Topic", "shop.scratch", deletionPolicy="Delete")
     team.put("Topic", "shop.orders", deletionPolicy="Delete")
     team.put("Group", "shop.workers", config={SETTING: "3"})
     team.expect("topics", {"shop.scratch": "Ready", "shop.orders": "Ready"})
     team.expect("groups.ottla.dev", {"shop.workers": "Ready"})
+    team.expect("users", {"shop-app": "Ready"})
 
     def has_setting():
         return "DYNAMIC_GROUP_CONFIG" in cluster.ottla("config", "get", "group/shop.workers", "-o", "json")
@@ -46,7 +49,7 @@ def test_a_namespace_is_deleted_while_its_cluster_hibernates(team, other_namespa
     team.put("Topic", "shop.orders", deletionPolicy="Retain")
     team.destroy()
 
-    other_namespace.delete_all("pods", "app.kubernetes.io/component=operator")
+    other_namespace.run("delete", "pod", "-l", "app.kubernetes.io/component=operator")
     cluster.change(hibernate=False)
     cluster.wait_settled(1)
     eventually(lambda: "-cleanup-" not in other_namespace.run("get", "configmaps"), 90)
@@ -54,3 +57,4 @@ def test_a_namespace_is_deleted_while_its_cluster_hibernates(team, other_namespa
     assert "shop.orders" in topics
     assert "shop.scratch" not in topics
     eventually(lambda: not has_setting())
+    eventually(lambda: "shop-app" not in cluster.ottla("user", "list"))

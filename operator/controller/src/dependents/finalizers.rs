@@ -207,6 +207,17 @@ impl<'a, K: Object + Cleanup + Send + Sync + 'static> Finalizers<'a, K> {
     /// Stores the status in the resource and in its record. Returns like [`Self::set`].
     pub(crate) async fn write_status(&self, resource: &K) -> Result<Option<K>, ReconcileError> {
         if self.tombstones.contains(&uid(resource)) {
+            if let Some(refusal) =
+                resource.conditions().iter().find(|condition| condition.reason == "Refused")
+            {
+                let resource = resource.qualified_name();
+                tracing::warn!(
+                    kind = &*K::kind(&()),
+                    resource,
+                    error = refusal.message,
+                    "the cleanup was refused, retrying"
+                );
+            }
             return Ok(Some(resource.clone()));
         }
         let stored = write_status(self.context, resource).await?;

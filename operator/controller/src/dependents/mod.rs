@@ -20,7 +20,7 @@ use kube::runtime::reflector::ObjectRef;
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::decoding::{self, Lenient};
 use ottla_operator_core::dependent::{ClusterState, Dependent, is_plain_name};
-use ottla_operator_core::names;
+use ottla_operator_core::{conditions, names};
 use serde_json::json;
 use std::time::Duration;
 
@@ -117,7 +117,7 @@ impl<T> Observed<T> {
                 "the spec of the Cluster cannot be read; see its status".to_owned()
             )));
         }
-        if cluster.spec.hibernate {
+        if cluster.spec.hibernate && !is_serving(&cluster) {
             return Ok(Self::Paused("the cluster is hibernating"));
         }
         if cluster.spec.paused {
@@ -149,6 +149,14 @@ impl<T> Observed<T> {
             Self::Queried(Ok(response)) => ClusterState::Up(view(response)),
         }
     }
+}
+
+/// The operator may postpone a hibernation, and the Cluster then stays ready.
+fn is_serving(cluster: &Cluster) -> bool {
+    cluster.status.as_ref().is_some_and(|status| {
+        status.observed_generation == cluster.metadata.generation
+            && conditions::is_true(&status.conditions, "Ready")
+    })
 }
 
 /// Runs requests to the API server with bounded concurrency, and returns their results in order.

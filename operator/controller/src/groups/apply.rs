@@ -91,7 +91,7 @@ async fn report(
     mut status: GroupStatus,
 ) -> Result<bool, ReconcileError> {
     const WARNINGS: [&str; 5] = ["Conflict", "Invalid", "InvalidConfig", "NotAllowed", "Refused"];
-    conditions::stamp(&mut status.conditions, Timestamp::now());
+    conditions::stamp_dependent(&mut status.conditions, group.conditions(), Timestamp::now());
     let before = group.status.replace(status.clone()).unwrap_or_default();
     if before != status {
         finalizers.write_status(&group).await?;

@@ -74,7 +74,7 @@ async fn report(
     mut mirror: Mirror,
     mut status: MirrorStatus,
 ) -> Result<MirrorStatus, ReconcileError> {
-    conditions::stamp(&mut status.conditions, Timestamp::now());
+    conditions::stamp_dependent(&mut status.conditions, mirror.conditions(), Timestamp::now());
     let before = mirror.status.replace(status.clone()).unwrap_or_default();
     if before != status {
         write_status(context, &mirror).await?;

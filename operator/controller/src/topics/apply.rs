@@ -5,6 +5,7 @@ use crate::context::{Context, ReconcileError};
 use crate::dependents::{Failures, Finalizers, concurrently};
 use k8s_openapi::jiff::Timestamp;
 use ottla_operator_core::conditions;
+use ottla_operator_core::dependent::Dependent;
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::topic::{Topic, TopicStatus};
 use ottla_operator_core::topics::{Action, TopicPlan, failed};
@@ -193,7 +194,7 @@ fn status<'a>(
         _ if is_outdated || is_changing && plan.status.topic_id.is_none() => return None,
         _ => plan.status.clone(),
     };
-    conditions::stamp(&mut status.conditions, Timestamp::now());
+    conditions::stamp_dependent(&mut status.conditions, topic.conditions(), Timestamp::now());
     (topic.status.as_ref() != Some(&status)).then_some((topic, status))
 }
 

@@ -148,6 +148,6 @@ async fn finish(
 }
 
 fn with_status(user: &User, mut status: UserStatus) -> User {
-    conditions::stamp(&mut status.conditions, Timestamp::now());
+    conditions::stamp_dependent(&mut status.conditions, user.conditions(), Timestamp::now());
     User { metadata: user.metadata.clone(), spec: user.spec.clone(), status: Some(status) }
 }

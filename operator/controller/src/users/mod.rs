@@ -66,6 +66,9 @@ async fn reconcile_inner(
     {
         return Ok(Action::requeue(CHANGED_REQUEUE));
     }
+    if matches!(observed, Observed::Paused(_) | Observed::Queried(Err(_))) {
+        store.mark_orphans(&records, &snapshot, &mut summary.failures).await;
+    }
     plan_and_apply(store, &resources, &records, &observed, &mut summary).await?;
     match observed {
         // Users of a hibernating or paused cluster must not raise an alert.

@@ -58,6 +58,28 @@ impl RecordStore<'_> {
         }
     }
 
+    /// Notes in the records of teams whether their Users still exist, for the time when the brokers return.
+    pub(super) async fn mark_orphans(
+        self,
+        records: &Records,
+        users: &Snapshot<User>,
+        failures: &mut Failures,
+    ) {
+        let is_orphaned = orphan_test(users);
+        let mut writes = Vec::new();
+        for record in records.iter().filter(|record| record.namespace != self.namespace) {
+            if is_orphaned(record) != record.is_orphaned {
+                writes.push(self.write(RecordChange::Store(Record {
+                    is_orphaned: !record.is_orphaned,
+                    ..record.clone()
+                })));
+            }
+        }
+        for result in concurrently(writes).await {
+            failures.keep(result);
+        }
+    }
+
     /// Returns true if a record has changed, which outdates `records` and `observation`.
     pub(super) async fn revoke(
         self,
@@ -66,13 +88,7 @@ impl RecordStore<'_> {
         observation: &Observation,
         failures: &mut Failures,
     ) -> Result<bool, ReconcileError> {
-        // A record is written only for a cached User, so the cache cannot lag behind it.
-        let present: HashSet<_> =
-            users.resources.iter().map(|user| (user.own_namespace(), user.metadata.name.as_ref())).collect();
-        let is_gone = |it: &Record| {
-            users.is_complete(&it.namespace) && !present.contains(&(&it.namespace, Some(&it.name)))
-        };
-        let mut revocations = users::revocations(records, &observation.view, is_gone);
+        let mut revocations = users::revocations(records, &observation.view, orphan_test(users));
         let changes: Vec<_> =
             revocations.iter().map(|it| it.changes.clone()).filter(|it| !it.is_empty()).collect();
         if !changes.is_empty() {
@@ -92,5 +108,15 @@ impl RecordStore<'_> {
             writes.push(self.write(revocation.record));
         }
         Ok(concurrently(writes).await.into_iter().filter_map(|result| failures.keep(result)).count() > 0)
+    }
+}
+
+/// Tells whether the User of a record is known not to exist. A record is written only for a cached User, so the
+/// cache cannot lag behind it.
+fn orphan_test(users: &Snapshot<User>) -> impl Fn(&Record) -> bool {
+    let present: HashSet<String> = users.resources.iter().map(|user| user.qualified_name()).collect();
+    move |record| {
+        let is_known = users.is_complete(&record.namespace) || record.is_orphaned;
+        is_known && !present.contains(&format!("{}/{}", record.namespace, record.name))
     }
 }

@@ -147,6 +147,31 @@ async fn a_new_topic_of_the_same_name_cancels_the_deletion_only_with_retain() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_second_topic_with_retain_keeps_the_records_if_both_are_deleted_together() {
+    let (fixture, operator) = started().await;
+    let spec = json!({"clusterRef": {"name": "prod", "namespace": "shop"}, "topicName": "team.orders"});
+    let second = put(&fixture, "Topic", "team", "second", spec);
+    operator.expire_watches();
+    seconds(20).await;
+    operator.delete(&second);
+    operator.delete(TOPIC);
+    seconds(5).await;
+    assert!(!has_deleted_topic(&fixture));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_is_cancelled_for_good_while_the_brokers_are_down() {
+    let (fixture, operator) = started().await;
+    change(&fixture, CLUSTER, "spec", "paused", json!(true));
+    operator.delete(TOPIC);
+    seconds(5).await;
+    put_topic(&fixture, "successor", "Retain");
+    operator.expire_watches();
+    seconds(20).await;
+    assert_eq!(records(&fixture), ["group"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn removing_the_team_cancels_its_cleanup() {
     let (fixture, operator) = started().await;
     delete_while_paused(&fixture, &operator).await;

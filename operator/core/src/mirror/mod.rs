@@ -6,6 +6,7 @@ mod status;
 pub use status::{MirrorStatus, PartitionFailure, PromotionStatus};
 
 use crate::dependent::{ClusterRef, Dependent};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -173,7 +174,7 @@ impl Dependent for Mirror {
         &self.spec.cluster_ref
     }
 
-    fn has_status(&self) -> bool {
-        self.status.as_ref().is_some_and(|status| !status.conditions.is_empty())
+    fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |status| &status.conditions)
     }
 }

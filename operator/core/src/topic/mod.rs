@@ -8,6 +8,7 @@ mod tests;
 pub use status::{TopicPartitions, TopicStatus};
 
 use crate::dependent::{ClusterRef, Dependent};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -167,7 +168,7 @@ impl Dependent for Topic {
         &self.spec.cluster_ref
     }
 
-    fn has_status(&self) -> bool {
-        self.status.as_ref().is_some_and(|status| !status.conditions.is_empty())
+    fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |status| &status.conditions)
     }
 }

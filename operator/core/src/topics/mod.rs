@@ -21,10 +21,10 @@ use crate::mirrors::MirroredTopics;
 use crate::observed::{BrokersView, PartitionView};
 use crate::plan::Move;
 use crate::teams::Team;
-use crate::topic::{Topic, TopicStatus};
+use crate::topic::{DeletionPolicy, Topic, TopicStatus};
 use admission::PartitionBudget;
 use ottla_types::move_plan::{MoveLimits, MovePlanAction, NewMovePlan};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The input of [`plan`] for one cluster.
 #[derive(Debug)]
@@ -115,7 +115,9 @@ pub enum Action {
 pub fn plan(observed: &ObservedTopics<'_>) -> Vec<TopicPlan> {
     let up = if let ClusterState::Up(view) = observed.cluster { Some(view) } else { None };
     let mut executor = up.and_then(|view| moves::Executor::new(view, observed.resources));
-    let owners = owners(observed.resources, up.map(|view| view.teams).unwrap_or_default());
+    let teams = up.map(|view| view.teams).unwrap_or_default();
+    let owners = owners(observed.resources, teams);
+    let retained = retained(observed.resources, teams);
     let partitions = by_topic(observed);
     let mut budget = up.map(|view| PartitionBudget::new(view.teams, &partitions));
     let each = observed.resources.iter().enumerate().map(|(resource, topic)| {
@@ -128,6 +130,9 @@ pub fn plan(observed: &ObservedTopics<'_>) -> Vec<TopicPlan> {
         let view = plan_topic::TopicView {
             topic,
             other_owner: owner.and_then(|owner| observed.resources.get(owner).copied()),
+            is_retained: [None, Some(topic.own_namespace())]
+                .iter()
+                .any(|scope| retained.contains(&(name, *scope))),
             partitions: partitions.get(name).map(Vec::as_slice).unwrap_or_default(),
         };
         let (mut actions, mut status) = plan_topic::plan(&view, observed.cluster);
@@ -168,6 +173,15 @@ fn owners<'a>(resources: &[&'a Topic], teams: &[Team]) -> BTreeMap<&'a str, usiz
     let is_new = |topic: &Topic| topic.status.as_ref().is_none_or(|status| status.topic_id.is_none());
     let claim = |topic: &'a Topic| check_name(topic, teams).is_ok().then(|| topic.topic_name());
     dependent::owners(resources, claim, |topic| (topic.is_deleted(), is_new(topic)))
+}
+
+/// The topics for which a resource has `Retain`, each with the only namespace in which that counts, if there is one.
+/// The teams are unknown while the brokers are down, but resources of one namespace have the same rights.
+fn retained<'a>(resources: &[&'a Topic], teams: &[Team]) -> BTreeSet<(&'a str, Option<&'a str>)> {
+    let retaining = resources.iter().filter(|topic| topic.spec.deletion_policy == DeletionPolicy::Retain);
+    retaining
+        .map(|topic| (topic.topic_name(), check_name(topic, teams).is_err().then(|| topic.own_namespace())))
+        .collect()
 }
 
 fn by_topic<'a>(observed: &ObservedTopics<'a>) -> BTreeMap<&'a str, Vec<&'a PartitionView>> {

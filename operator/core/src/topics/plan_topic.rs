@@ -21,6 +21,8 @@ pub(super) struct TopicView<'a> {
     pub topic: &'a Topic,
     /// Another resource that manages the same Kafka topic and takes precedence.
     pub other_owner: Option<&'a Topic>,
+    /// A resource with `Retain` names the same Kafka topic.
+    pub is_retained: bool,
     pub partitions: &'a [&'a PartitionView],
 }
 
@@ -39,7 +41,7 @@ impl TopicView<'_> {
 
 /// The resource learns nothing about the topic, and deleting it keeps the records.
 pub(super) fn not_allowed(topic: &Topic, why: &str) -> Decision {
-    let view = TopicView { topic, other_owner: None, partitions: &[] };
+    let view = TopicView { topic, other_owner: None, is_retained: false, partitions: &[] };
     let (actions, status) = view.decide(remove_finalizer(&view), Reason::NotAllowed, why);
     (actions, TopicStatus { partitions: None, ..status })
 }
@@ -48,6 +50,7 @@ pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision 
     if view.topic.metadata.deletion_timestamp.is_some() {
         return delete(view, cluster);
     }
+    let release = if view.is_retained { remove_finalizer(view) } else { vec![] };
     let cluster_name = &view.topic.spec.cluster_ref.name;
     let (brokers, ids, configs, mirrored) = match cluster {
         ClusterState::Up(TopicsView { brokers, ids, configs, mirrored, .. }) => {
@@ -64,8 +67,8 @@ pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision 
                 format!("Cluster {cluster_name} is being deleted"),
             );
         }
-        ClusterState::Unreachable(cause) => return view.decide(vec![], Reason::ClusterUnreachable, cause),
-        ClusterState::Paused(cause) => return view.decide(vec![], Reason::Paused, cause),
+        ClusterState::Unreachable(cause) => return view.decide(release, Reason::ClusterUnreachable, cause),
+        ClusterState::Paused(cause) => return view.decide(release, Reason::Paused, cause),
     };
     if let Some(owner) = view.other_owner {
         let (owner, topic) = (owner.name_seen_from(view.topic), view.topic.topic_name());
@@ -120,11 +123,12 @@ pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision 
     }
 }
 
-/// A Topic has the finalizer if and only if its `deletionPolicy` is `Delete`.
+/// A Topic has the finalizer if no resource for its topic has `Retain`. Such a resource disappears at once, so it
+/// could not protect the records if both were deleted together.
 fn sync_finalizer(view: &TopicView<'_>) -> Vec<Action> {
-    match (view.topic.spec.deletion_policy, view.topic.has_finalizer()) {
-        (DeletionPolicy::Delete, false) => vec![Action::AddFinalizer],
-        (DeletionPolicy::Retain, true) => vec![Action::RemoveFinalizer],
+    match (view.is_retained, view.topic.has_finalizer()) {
+        (false, false) => vec![Action::AddFinalizer],
+        (true, true) => vec![Action::RemoveFinalizer],
         _ => vec![],
     }
 }
@@ -144,6 +148,9 @@ fn delete(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision {
             Reason::Deleting,
             "the topic is retained for another Topic",
         );
+    }
+    if view.is_retained {
+        return view.decide(remove_finalizer(view), Reason::Deleting, "");
     }
     let (ids, recorded) = match (cluster, view.recorded_id()) {
         (ClusterState::Up(TopicsView { ids, .. }), Some(recorded)) => (ids, recorded),

@@ -9,6 +9,7 @@ pub use access::{AclRule, Quotas};
 pub use status::{Managed, UserStatus};
 
 use crate::dependent::{ClusterRef, Dependent};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
 use ottla_types::scram::ScramMechanism;
 use ottla_types::security::Principal;
@@ -232,7 +233,7 @@ impl Dependent for User {
         &self.spec.cluster_ref
     }
 
-    fn has_status(&self) -> bool {
-        self.status.as_ref().is_some_and(|status| !status.conditions.is_empty())
+    fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |status| &status.conditions)
     }
 }

@@ -30,6 +30,9 @@ pub struct Record {
     pub uid: String,
     pub deletion_policy: DeletionPolicy,
     pub managed: Managed,
+    /// The User was deleted while the brokers were down. Its namespace may be unreadable when they return.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_orphaned: bool,
     /// The Cluster, if its volumes are deleted with it.
     #[serde(skip)]
     pub owner: Option<OwnerReference>,
@@ -52,6 +55,7 @@ impl Record {
             uid: user.uid().unwrap_or_default(),
             deletion_policy: user.spec.deletion_policy,
             managed,
+            is_orphaned: false,
             owner: objects::volume_owner(cluster),
         }
     }

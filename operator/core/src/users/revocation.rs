@@ -33,7 +33,11 @@ pub fn revocations(
 
 fn revocation(record: &Record, view: &UsersView, is_gone: bool) -> Revocation {
     let cluster = &view.cluster;
-    let record = Record { owner: objects::volume_owner(cluster), ..record.clone() };
+    let record = Record {
+        owner: objects::volume_owner(cluster),
+        is_orphaned: record.is_orphaned && is_gone,
+        ..record.clone()
+    };
     if record::cluster_id(cluster) != Some(&record.cluster_id) {
         return Revocation { changes: AccessChanges::default(), record: RecordChange::Delete(record) };
     }

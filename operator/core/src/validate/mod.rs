@@ -9,7 +9,7 @@ mod text;
 
 use crate::cluster::{Cluster, ClusterSpec, RestartUnit};
 use crate::config::PERMIT_SAME_RACK;
-use ottla_types::settings::{InvalidSetting, broker, group, topic};
+use ottla_types::settings::{InvalidSetting, broker, group, ottla, topic};
 use std::collections::BTreeMap;
 
 /// A validation error in one field.
@@ -35,7 +35,12 @@ pub fn cluster(cluster: &Cluster) -> Vec<FieldError> {
     });
     invalid.extend(settings(&config, |key, value| {
         // The broker validates `ottla.*` settings itself at startup.
-        if key.starts_with("ottla.") { Ok(()) } else { broker::validate(key, value) }
+        let name = broker::lookup_prefixed(key).map_or(key, |(_, setting)| setting.key);
+        if key.starts_with("ottla.") || ottla::per_listener(name).is_some() {
+            Ok(())
+        } else {
+            broker::validate(key, value)
+        }
     }));
     invalid.extend(listeners::check(spec));
     invalid.extend(console::check(spec));
@@ -69,11 +74,10 @@ fn forbidden_setting(spec: &ClusterSpec, key: &str) -> Option<&'static str> {
     // The mechanism may follow the name of the listener, as in `listener.name.a.plain.sasl.jaas.config`.
     let unprefixed = key.strip_prefix("listener.name.").unwrap_or(key);
     let mut keys = std::iter::successors(Some(unprefixed), |key| Some(key.split_once('.')?.1));
-    if keys.clone().any(|key| {
-        broker::lookup(key)
-            .or(ottla_types::settings::ottla::lookup(key))
-            .is_some_and(|setting| setting.is_sensitive())
-    }) {
+    if keys
+        .clone()
+        .any(|key| broker::lookup(key).or(ottla::lookup(key)).is_some_and(|setting| setting.is_sensitive()))
+    {
         return Some("secrets cannot be set here, because the settings are stored in a ConfigMap");
     }
     let is_managed = keys.any(|key| MANAGED.iter().any(|managed| key.starts_with(managed)));
