@@ -1,7 +1,5 @@
 """A renewal that would cut a broker off is refused and reported, and the nodes can still reconnect."""
 
-import shutil
-
 import pytest
 
 from harness import acls, brokers
@@ -14,34 +12,79 @@ from harness.waiting import eventually
 pytestmark = [pytest.mark.ottla_only("Kafka does not reload stores by itself"), pytest.mark.timeout(300)]
 
 
-def test_brokers_reconnect_after_a_wrong_subject_and_after_the_removal_of_their_ca(tmp_path):
-    old, new = Authority(tmp_path, "old"), Authority(tmp_path, "new")
-    admin, visitor = new.issue("admin"), old.issue("admin")
-    super_users = ";".join(f"User:CN={name}" for name in ("admin", "broker-1", "broker-2", "broker-3"))
-    cluster = Cluster(3, {**acls.AUTHORIZER, "super.users": super_users, "ottla.tls.reload.interval.ms": 50})
-    for number, broker in cluster.brokers.items():
-        (tmp_path / f"{number}.crt").write_text(old.pem + new.pem)
-        broker.settings |= old.broker_settings(old.issue(f"broker-{number}"), "required")
-        broker.settings |= dict.fromkeys(["listeners", "advertised.listeners"], f"SSL://{broker.bootstrap}")
-        broker.settings["ssl.truststore.location"] = tmp_path / f"{number}.crt"
-        broker.tls = old.context(admin)
-    first, second, _ = cluster.brokers.values()
-    login = ["-b", first.bootstrap, "--command-config", old.write_properties(tmp_path / "admin", admin)]
+class Secured(Cluster):
+    """Three brokers with one listener, which trust `old` and the administrator's CA. Each has its own files."""
 
-    def await_problem(words):
-        eventually(lambda: words in run([brokers.Ottla.binary(), "cluster", "health", *login], check=False)[1], 60)
+    def __init__(self, folder):
+        super_users = ";".join(f"User:CN={name}" for name in ("admin", "broker-1", "broker-2", "broker-3"))
+        super().__init__(3, {**acls.AUTHORIZER, "super.users": super_users, "ottla.tls.reload.interval.ms": 50})
+        self.folder = folder
+        self.old, self.new, self.staff = (Authority(folder, name) for name in ("old", "new", "staff"))
+        admin = self.staff.issue("admin")
+        (folder / "both.crt").write_text(self.old.pem + self.new.pem)
+        stores = f"ssl.truststore.location={folder}/both.crt\nssl.keystore.location={admin.keystore}"
+        (folder / "admin").write_text(f"security.protocol=SSL\n{stores}")
+        for number, broker in self.brokers.items():
+            self.trust(number, self.old)
+            broker.settings |= self.old.broker_settings(self.old.issue(f"broker-{number}"), "required")
+            broker.settings |= dict.fromkeys(["listeners", "advertised.listeners"], f"SSL://{broker.bootstrap}")
+            broker.settings["ssl.truststore.location"] = folder / f"{number}.crt"
+            broker.tls = self.old.context(admin)
+            broker.tls.load_verify_locations(self.new.certificate)
 
-    with cluster:
-        cluster.create("t", 6)
-        shutil.copy(old.issue("/O=Shop/CN=broker-1").keystore, first.settings["ssl.keystore.location"])
-        await_problem("User:CN=broker-1,O=Shop, which is not in super.users")
-        assert serves(first.bootstrap, old.context(visitor))
-        first.settings["ssl.truststore.location"].write_text(new.pem)
-        await_problem("applies only to clients")
-        assert not serves(first.bootstrap, old.context(visitor))
-        second.stop()
-        second.restart()
-        eventually(lambda: cluster.is_whole("t"), 90)
+    def trust(self, number, *authorities):
+        (self.folder / f"{number}.crt").write_text("".join(ca.pem for ca in (self.staff, *authorities)))
+
+    def renew(self, number, ca, subject=None):
+        ca.issue(subject or f"broker-{number}").keystore.replace(self.brokers[number].settings["ssl.keystore.location"])
+
+    def await_health(self, words, exit_code=1):
+        login = ["-b", self.bootstrap, "--command-config", self.folder / "admin"]
+
+        def is_reported():
+            status, text = run([brokers.Ottla.binary(), "cluster", "health", *login], check=False)
+            assert status == exit_code and words in text, text
+            return True
+
+        eventually(is_reported, 60)
+
+    def reconnect(self, number):
+        self.brokers[number].stop()
+        self.brokers[number].restart()
+        eventually(lambda: self.is_whole("t"), 90)
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    with Secured(tmp_path) as item:
+        item.create("t", 6)
+        yield item
+
+
+def test_brokers_reconnect_after_a_wrong_subject_and_after_the_removal_of_their_ca(cluster):
+    visitor = cluster.old.context(cluster.old.issue("admin"))
+    cluster.renew(1, cluster.old, "/O=Shop/CN=broker-1")
+    cluster.await_health("User:CN=broker-1,O=Shop, which is not in super.users")
+    assert serves(cluster.brokers[1].bootstrap, visitor)
+    cluster.trust(1, cluster.new)
+    cluster.await_health("applies only to clients")
+    assert not serves(cluster.brokers[1].bootstrap, visitor)
+    cluster.reconnect(2)
+
+
+def test_a_broker_that_changes_its_ca_first_waits_for_the_others(cluster):
+    cluster.trust(1, cluster.new)
+    cluster.renew(1, cluster.new)
+    cluster.await_health("ssl.keystore.location: a trial connection to node 2 fails")
+    for number in (2, 3):
+        cluster.trust(number, cluster.old, cluster.new)
+    cluster.await_health("applies only to clients, because a trial connection to node 2 fails")
+    cluster.reconnect(2)
+    for number in (2, 3):
+        cluster.trust(number, cluster.new)
+        cluster.renew(number, cluster.new)
+    cluster.await_health("healthy", 0)
+    cluster.reconnect(3)
 
 
 def test_a_listener_for_clients_keeps_its_host_and_its_intermediate_ca(tmp_path):
@@ -51,6 +94,7 @@ def test_a_listener_for_clients_keeps_its_host_and_its_intermediate_ca(tmp_path)
     store.write_text(issuing.issue("broker").keystore.read_text() + issuing.pem)
     with Gate({"ssl.keystore.location": store, "ottla.tls.reload.interval.ms": 20}, {"SSL": "SSL"}) as broker:
         for content, cause in [
+            (root.intermediate("next").issue("broker").keystore.read_text() + issuing.pem, "CA 'CN=next' that signed"),
             (issuing.issue("broker").keystore.read_text(), "intermediate CA 'CN=issuing'"),
             (issuing.issue("broker", ["DNS:other"]).keystore.read_text() + issuing.pem, "is not valid for name"),
         ]:

@@ -86,6 +86,10 @@ def test_an_intermediate_ca_revokes_and_is_revoked(ca, lists, is_trusted):
             lists.write_bytes(of_issuing + der(ca.revocation_list(issuing)))
             eventually(lambda: not is_open(wire))
         assert not admits(broker, ca, bob)
+        lists.write_text(ca.revocation_list())
+        eventually(lambda: admits(broker, ca, bob))
+        assert not admits(broker, ca, alice)
+        await_problem(broker, "no longer has the revocation list of 'CN=issuing'")
 
 
 def test_the_last_good_list_outlasts_a_bad_one(ca, lists, tmp_path):
@@ -124,6 +128,31 @@ def test_the_expired_list_of_one_ca_applies_and_holds_up_no_other(ca, lists, tmp
         assert [admits(broker, ca, own) for own in (visitor, guest, alice)] == [False, True, True]
         lists.write_text(expired + ca.revocation_list(alice))
         eventually(lambda: not admits(broker, ca, alice))
+
+
+def test_a_list_from_the_future_and_that_of_a_former_namesake_hold_up_no_revocation(ca, lists, tmp_path):
+    alice = ca.issue("alice")
+    of_former = Authority(tmp_path / "former").revocation_list()
+    lists.write_text(of_former + ca.revocation_list(issued_days=1))
+    with checking(ca, lists) as broker:
+        assert admits(broker, ca, alice)
+        lists.write_text(ca.revocation_list(alice) + of_former)
+        eventually(lambda: not admits(broker, ca, alice))
+
+
+def test_the_lists_of_two_intermediate_cas_of_one_name_both_apply(ca, lists):
+    contexts, content = [], ca.revocation_list()
+    for attempt in range(2):
+        issuing = ca.intermediate("issuing")
+        own = issuing.issue("alice")
+        own.keystore.write_text(own.keystore.read_text() + issuing.pem)
+        contexts.append(ca.context(own))
+        content += issuing.revocation_list(own)
+        issuing.directory.rename(ca.directory / f"retired-{attempt}")
+    with checking(ca, lists) as broker:
+        assert all(serves(broker.addresses["SSL"], context) for context in contexts)
+        lists.write_text(content)
+        eventually(lambda: not any(serves(broker.addresses["SSL"], context) for context in contexts))
 
 
 @pytest.mark.parametrize("source", SOURCES)

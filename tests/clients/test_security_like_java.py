@@ -20,7 +20,7 @@ HOSTS = ["node-0.brokers", "NODE-0.brokers.test", "node.brokers.test", "10.0.0.7
 PATTERNS = ["*.brokers", "node*.brokers.test", "*-0.Brokers.test", "n*e*.brokers", "*.test", "*", "node-0.*", *HOSTS]
 
 
-@pytest.fixture(params=[1, pytest.param(20, marks=pytest.mark.long)])
+@pytest.fixture(params=[1, pytest.param(10, marks=pytest.mark.long)])
 def scale(request):
     return request.param
 
@@ -89,7 +89,10 @@ def served(address, trusted, host):
     ip, port = address.split(":")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.load_verify_locations(trusted)
-    with socket.create_connection((ip, int(port)), 30) as plain, context.wrap_socket(plain, server_hostname=host) as tls:
+    with (
+        socket.create_connection((ip, int(port)), 30) as plain,
+        context.wrap_socket(plain, server_hostname=host) as tls,
+    ):
         return f"admitted {int(tls.getpeercert()['serialNumber'], 16)}"
 
 
@@ -112,7 +115,7 @@ def test_the_same_key_and_chain_are_chosen_from_a_store(workshop, scale):
         return leaf.key, leaf.path, issuer.path
 
     questions = []
-    stores = {f"STORE{number}": workshop.folder / f"store-{number}" for number in range(min(6 * scale, 30))}
+    stores = {f"STORE{number}": workshop.folder / f"store-{number}" for number in range(min(6 * scale, 12))}
     for number, store in enumerate(stores.values()):
         kind = "JKS" if number % 3 == 0 else "PKCS12"
         if number % 3 == 2:

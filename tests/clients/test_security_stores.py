@@ -7,6 +7,7 @@ import pytest
 from harness.certificates import Authority, openssl
 from harness.logins import Gate, serves
 from harness.tools import run
+from harness.waiting import eventually
 
 pytestmark = pytest.mark.ottla_only("Ottla detects the format of a store")
 
@@ -87,6 +88,17 @@ def test_a_wrong_password_and_damage_are_refused(ca, kind, tmp_path):
     for damaged in (content[:-40], content.replace(b"own", b"owl").replace(b"\0w\0n", b"\0w\0l")):
         (tmp_path / kind).write_bytes(damaged)
         assert "ssl.keystore.location" in using(tmp_path / kind).refusal()
+
+
+def test_the_last_ca_can_be_removed_from_a_store(ca, tmp_path):
+    store = tmp_path / "trusted.jks"
+    keytool = ["keytool", "-J-XX:TieredStopAtLevel=1", "-keystore", store, "-storetype", "JKS", "-storepass", STORE]
+    run([*keytool, "-importcert", "-noprompt", "-alias", "ca", "-file", ca.certificate])
+    alice = ca.context(ca.issue("alice"))
+    with using(ca.directory / "PEM").set("file", "ssl.truststore.location", store) as broker:
+        assert serves(broker.addresses["SSL"], alice)
+        run([*keytool, "-delete", "-alias", "ca"])
+        eventually(lambda: not serves(broker.addresses["SSL"], alice))
 
 
 def test_jceks_is_refused_with_the_command_that_converts_it(ca):

@@ -8,10 +8,25 @@ from .certificates import openssl
 
 IS_CA = "basicConstraints=critical,CA:TRUE"
 SECTIONS = "[shop]\nO=shop\n[noticed]\npolicyIdentifier=1.2.3.1\nCPS.1=http://shop.test\n"
-SUBTREES = ["DNS:shop.test", "IP:10.0.0.0/255.0.0.0", "email:shop.test", "email:.shop.test", "URI:.shop.test",
-            "dirName:shop"]
-NAMES = ["DNS:a.shop.test", "DNS:SHOP.test", "DNS:myshop.test", "IP:10.1.2.3", "IP:11.1.2.3", "email:a@shop.test",
-         "email:a@eu.shop.test", "URI:spiffe://eu.shop.test/app", "URI:https://a.bank.test:8443/a.shop.test"]
+SUBTREES = [
+    "DNS:shop.test",
+    "IP:10.0.0.0/255.0.0.0",
+    "email:shop.test",
+    "email:.shop.test",
+    "URI:.shop.test",
+    "dirName:shop",
+]
+NAMES = [
+    "DNS:a.shop.test",
+    "DNS:SHOP.test",
+    "DNS:myshop.test",
+    "IP:10.1.2.3",
+    "IP:11.1.2.3",
+    "email:a@shop.test",
+    "email:a@eu.shop.test",
+    "URI:spiffe://eu.shop.test/app",
+    "URI:https://a.bank.test:8443/a.shop.test",
+]
 POLICIES = ["1.2.3.1", "1.2.3.2", "critical,1.2.3.1,1.2.3.2", "2.5.29.32.0", "@noticed", "critical,@noticed"]
 # Each extension has the chance that a certificate has it, and its values.
 OF_ROOT = {
@@ -26,7 +41,10 @@ OF_INTERMEDIATE = {
     "extendedKeyUsage": (0.2, ["serverAuth,clientAuth", "critical,anyExtendedKeyUsage"]),
     "nameConstraints": (0.4, [f"critical,{kind};{tree}" for kind in ("permitted", "excluded") for tree in SUBTREES]),
     "certificatePolicies": (0.6, POLICIES),
-    "policyConstraints": (0.25, ["requireExplicitPolicy:0", "critical,requireExplicitPolicy:2", "inhibitPolicyMapping:0"]),
+    "policyConstraints": (
+        0.25,
+        ["requireExplicitPolicy:0", "critical,requireExplicitPolicy:2", "inhibitPolicyMapping:0"],
+    ),
     "policyMappings": (0.15, ["critical,1.2.3.1:1.2.3.2"]),
     "inhibitAnyPolicy": (0.1, ["critical,0", "1"]),
 }
@@ -56,6 +74,7 @@ class Workshop:
         self.folder = folder
         self.dice = dice
         self.serials = itertools.count(1)
+        self.requests = {}
         self.keys = [folder / f"{number}.key" for number in range(6)]
         kinds = [("EC", "ec_paramgen_curve:P-256")] * 4 + [("EC", "ec_paramgen_curve:P-384"), ("RSA", "bits:2048")]
         for key, (algorithm, option) in zip(self.keys, kinds, strict=True):
@@ -73,7 +92,9 @@ class Workshop:
         path, config, request = (self.folder / f"{serial}.{suffix}" for suffix in ("crt", "cnf", "csr"))
         mask = self.dice.choice(["nombstr", "utf8only"])
         config.write_text(f"{extensions}\n{SECTIONS}[req]\nstring_mask={mask}\ndistinguished_name=shop\n")
-        openssl("req", "-new", "-config", config, "-key", key, "-subj", subject, "-out", request)
+        request = self.requests.setdefault((subject, key, mask), request)
+        if not request.exists():
+            openssl("req", "-new", "-config", config, "-key", key, "-subj", subject, "-out", request)
         options = ["-CA", issuer.path, "-CAkey", issuer.key] if issuer else ["-key", key]
         options += ["-extfile", config] if extensions else []
         openssl("x509", "-req", "-in", request, "-out", path, "-days", days, "-set_serial", serial, *options)
@@ -92,12 +113,18 @@ class Workshop:
         keys = dice.sample(self.keys, len(self.keys))
         root = self.issue(f"/O=Shop/CN=Root {next(self.serials)}", keys.pop(), self.extensions(OF_ROOT))
         chain = [root]
-        for _ in range(dice.choice([0, 1, 1, 2, 3])):
-            subject = f"/O=Shop/CN=Issuing CA {next(self.serials)}"
-            chain.insert(0, self.issue(subject, keys.pop(), self.extensions(OF_INTERMEDIATE), chain[0], self.days()))
+        table = dict(OF_INTERMEDIATE)
+        for depth in range(dice.choice([0, 1, 1, 2, 3])):
+            subject = f"/O=Shop/CN=Issuing CA {depth}"
+            chain.insert(0, self.issue(subject, keys.pop(), self.extensions(table), chain[0], self.days()))
+            # Java can throw an internal error when it merges the name constraints of two CAs.
+            if "nameConstraints" in chain[0].extensions:
+                del table["nameConstraints"]
         names = ",".join(dice.sample(NAMES, dice.choice([0, 1, 3])))
         extensions = self.extensions(OF_LEAF) + (f"subjectAltName={names}\n" if names else "")
-        subject = dice.choice(["/O=Shop/CN=app", "/O=SHOP/CN=a.shop.test", "/O=Bank/CN=Ann Lee/emailAddress=a@shop.test"])
+        subject = dice.choice(
+            ["/O=Shop/CN=app", "/O=SHOP/CN=a.shop.test", "/O=Bank/CN=Ann Lee/emailAddress=a@shop.test"]
+        )
         chain.insert(0, self.issue(subject, keys.pop(), extensions, chain[0], self.days()))
         if dice.random() < 0.7:
             chain.pop()

@@ -45,10 +45,14 @@ impl Search<'_> {
         let wanted = Name::of(last.issuer());
         let trusted = self.trusted.named(&wanted).map(|issuer| (issuer, true));
         let sent = self.intermediates.iter().filter_map(|der| certificates::parse(der).ok());
-        let sent = sent.filter(|issuer| Name::of(issuer.subject()) == wanted).map(|issuer| (issuer, false));
+        // The trusted certificate of a CA takes the place of the one that the peer has sent.
+        let is_replaced = |issuer: &X509Certificate<'_>| {
+            self.trusted.named(&wanted).any(|trusted| trusted.public_key().raw == issuer.public_key().raw)
+        };
+        let sent = sent.filter(|issuer| Name::of(issuer.subject()) == wanted && !is_replaced(issuer));
         let mut wrong_key = None;
         let mut refusal = None;
-        for (issuer, is_trusted) in trusted.chain(sent) {
+        for (issuer, is_trusted) in trusted.chain(sent.map(|issuer| (issuer, false))) {
             if path.iter().any(|known| known.as_raw() == issuer.as_raw()) {
                 continue;
             }
@@ -96,7 +100,6 @@ impl Search<'_> {
 
     fn pass(&self, issuer: &X509Certificate<'_>, below: &[&X509Certificate<'_>], tried: &mut usize) -> Found {
         vouch(issuer.is_ca(), issuer, below, "it is not a CA")?;
-        check_issuer(issuer, below, true)?;
         let constraints = issuer.basic_constraints().ok().flatten();
         let limit = constraints.and_then(|constraints| constraints.value.path_len_constraint);
         let length = below[1..].iter().filter(|certificate| !is_self_issued(certificate)).count();
@@ -108,26 +111,34 @@ impl Search<'_> {
         )?;
         self.check(issuer)?;
         usage::check_extended(issuer, self.role)?;
-        self.extend(&[below, &[issuer]].concat(), tried)
+        let found = self.extend(&[below, &[issuer]].concat(), tried)?;
+        // Name constraints take quadratic time, so they are compared only once a trusted CA vouches for them.
+        check_issuer(issuer, below, true)?;
+        Ok(found)
     }
 
     /// Checks what must hold for every certificate below the trusted one.
     fn check(&self, certificate: &X509Certificate<'_>) -> Result<(), Refusal> {
         check_validity(certificate, self.now)?;
-        let is_well_formed = certificate.extensions_map().is_ok()
-            && (certificate.version() == X509Version::V3 || certificate.extensions().is_empty())
-            && certificate.signature_algorithm == certificate.tbs_certificate.signature
-            && certificate.subject_alternative_name().is_ok();
-        require(is_well_formed, certificate, "is malformed")?;
-        let mut critical = certificate.extensions().iter().filter(|extension| extension.critical);
-        if let Some(unknown) = critical.find(|extension| !is_enforced(extension.parsed_extension())) {
-            return Err(Refusal::of(
-                certificate,
-                format!("has the unsupported critical extension {}", unknown.oid),
-            ));
-        }
+        check_form(certificate)?;
         self.revoked.check(certificate)
     }
+}
+
+pub(super) fn check_form(certificate: &X509Certificate<'_>) -> Result<(), Refusal> {
+    let is_well_formed = certificate.extensions_map().is_ok()
+        && (certificate.version() == X509Version::V3 || certificate.extensions().is_empty())
+        && certificate.signature_algorithm == certificate.tbs_certificate.signature
+        && certificate.subject_alternative_name().is_ok();
+    require(is_well_formed, certificate, "is malformed")?;
+    let mut critical = certificate.extensions().iter().filter(|extension| extension.critical);
+    if let Some(unknown) = critical.find(|extension| !is_enforced(extension.parsed_extension())) {
+        return Err(Refusal::of(
+            certificate,
+            format!("has the unsupported critical extension {}", unknown.oid),
+        ));
+    }
+    Ok(())
 }
 
 const fn is_enforced(extension: &ParsedExtension<'_>) -> bool {

@@ -4,12 +4,12 @@
 //! refused only for a check that the stores in use pass. This module reads neither files nor clocks.
 
 use super::keys::Wishes;
-use super::names::{self, Name};
-use super::refusal::{Refusal, quote};
+use super::names;
+use super::refusal::{Refusal, quote, require};
 use super::settings::KEYSTORE;
 use super::usage::{self, Role};
 use super::verifier::Verifier;
-use super::{PrincipalMapper, Stores, TlsError, TlsSettings, path, server, unix_time};
+use super::{PrincipalMapper, Stores, TlsError, TlsSettings, path, server, signature, unix_time};
 use crate::certificates::{self, rfc2253};
 use ottla_types::security::Principal;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -47,6 +47,8 @@ enum Check {
     CipherSuites,
     Usage(Role),
     Host(String),
+    /// A chain of several certificates has a valid issuer of its leaf.
+    Issuer(Role),
     /// The own trust store accepts the chain.
     Trust(Role),
     Mapping,
@@ -131,10 +133,12 @@ impl Demands {
         role: Role,
         now: UnixTime,
     ) -> Faults {
+        let leaf = leaf_of(chain);
         let trust = if self.link.is_some() { self.check_trust(stores, chain, role, now) } else { Ok(()) };
         let results = [
             (Check::Validity(role), check_validity(stores, chain, now)),
-            (Check::Usage(role), usage::check_leaf(&leaf_of(chain), role)),
+            (Check::Usage(role), usage::check_leaf(&leaf, role).and_then(|()| path::check_form(&leaf))),
+            (Check::Issuer(role), check_sent_issuer(chain, role, now)),
             (Check::Trust(role), trust),
         ];
         results
@@ -160,25 +164,22 @@ impl Demands {
         format!("{peers} would reject the certificate of a {}: {refusal}", role.name())
     }
 
-    /// Clients that trust only a root need the intermediate CA that the listener has sent so far.
+    /// Clients that trust only a root need the intermediate CA. A chain without one is fine if a new root has issued
+    /// it, so it is refused only if its issuer is known to be no root, or if the own trust store no longer accepts it.
     fn lost_issuer(&self, current: &Stores, renewed: &Stores, now: UnixTime) -> Option<String> {
         let served = |stores: &Stores| {
             Some(stores.keys.as_ref()?.choose(Role::Server, &Wishes::default(), now).clone())
         };
         let before = served(current).filter(|_| self.is_listener)?;
-        let after = served(renewed)?;
+        let after = served(renewed).filter(|after| after.cert.len() == 1)?;
         let leaf = leaf_of(&after.cert);
-        let is_issuer = |der: &CertificateDer<'_>| {
-            certificates::parse(der).is_ok_and(|issuer| {
-                Name::of(issuer.subject()) == Name::of(leaf.issuer())
-                    && !names::is_self_issued(&issuer)
-                    && path::check_validity(&issuer, now).is_ok()
-            })
-        };
-        let is_lost = before.cert.iter().any(is_issuer) && !after.cert.iter().any(is_issuer);
-        is_lost.then(|| {
-            format!("the chain lacks a valid certificate of the intermediate CA {}", quote(leaf.issuer()))
-        })
+        let former = before.cert[1..].iter().filter_map(|der| certificates::parse(der).ok());
+        let former: Vec<_> = former.filter(|issuer| !names::is_self_issued(issuer)).collect();
+        let has_same_issuer = former.iter().any(|issuer| signature::check(&leaf, issuer).is_ok());
+        let is_trusted = |chain| self.check_trust(renewed, chain, Role::Server, now).is_ok();
+        let is_lost =
+            has_same_issuer || (!former.is_empty() && is_trusted(&before.cert) && !is_trusted(&after.cert));
+        is_lost.then(|| format!("the chain lacks the intermediate CA {}", quote(leaf.issuer())))
     }
 
     /// If a link presents no certificate, the CA of the own one is the best guess at that of the other nodes.
@@ -211,6 +212,36 @@ fn check_validity(stores: &Stores, chain: &[CertificateDer<'_>], now: UnixTime) 
     let leaf = leaf_of(chain);
     path::check_validity(&leaf, now)?;
     stores.revoked.check(&leaf)
+}
+
+fn check_sent_issuer(chain: &[CertificateDer<'_>], role: Role, now: UnixTime) -> Result<(), Refusal> {
+    let leaf = leaf_of(chain);
+    if chain.len() == 1 || names::is_self_issued(&leaf) {
+        return Ok(());
+    }
+    let sent = chain[1..].iter().filter_map(|der| certificates::parse(der).ok());
+    let issuers = sent.filter(|issuer| signature::check(&leaf, issuer).is_ok());
+    let results = issuers.map(|issuer| {
+        // Peers use their own copy of a root.
+        if names::is_self_issued(&issuer) {
+            return Ok(());
+        }
+        require(
+            issuer.is_ca() && usage::may_sign_certificates(&issuer),
+            &issuer,
+            "may not sign certificates",
+        )?;
+        usage::check_extended(&issuer, role)?;
+        path::check_form(&issuer)?;
+        path::check_validity(&issuer, now)
+    });
+    let missing = || {
+        Refusal::of(
+            &leaf,
+            format!("has a chain without the intermediate CA {} that signed it", quote(leaf.issuer())),
+        )
+    };
+    results.reduce(Result::or).unwrap_or_else(|| Err(missing()))
 }
 
 fn leaf_of<'a>(chain: &'a [CertificateDer<'_>]) -> X509Certificate<'a> {

@@ -11,6 +11,7 @@ use super::{TlsError, Trusted, signature, unix_time};
 use crate::certificates;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::SystemTime;
 use x509_parser::num_bigint::BigUint;
 use x509_parser::oid_registry as oid;
@@ -45,8 +46,8 @@ struct Series {
 struct List {
     /// The quoted name of the CA.
     issuer: String,
-    /// The time of issue and the list's number, by which a later list is greater.
-    version: (ASN1Time, Option<BigUint>),
+    this_update: ASN1Time,
+    number: Option<BigUint>,
     next_update: Option<ASN1Time>,
     /// The public key of the trusted certificate that has signed the list.
     signer: Option<Vec<u8>>,
@@ -54,11 +55,18 @@ struct List {
 }
 
 /// The newest list of each series. The default revokes nothing.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub struct RevocationLists {
     lists: BTreeMap<Series, Arc<List>>,
-    /// The series that only faulty files have had. They are not missed when the right file returns.
-    provisional: BTreeSet<Series>,
+    /// Those of `lists` that have left the file and have no trusted signer. Their CA may be retired, so each is
+    /// missed only after a peer has presented one of its certificates, which sets the flag.
+    retired: BTreeMap<Series, Arc<AtomicBool>>,
+}
+
+impl PartialEq for RevocationLists {
+    fn eq(&self, other: &Self) -> bool {
+        self.lists == other.lists && self.retired.keys().eq(other.retired.keys())
+    }
 }
 
 impl CertificateId {
@@ -72,6 +80,11 @@ impl CertificateId {
 }
 
 impl Issuer {
+    /// A list that names another key belongs to another CA of this name, such as one that was replaced.
+    fn may_be_in(&self, trusted: &Trusted) -> bool {
+        trusted.named(&self.name).any(|known| self.key_id.is_none() || subject_key_id(&known) == self.key_id)
+    }
+
     fn may_be(&self, other: &Self) -> bool {
         let key_ids = self.key_id.as_ref().zip(other.key_id.as_ref());
         self.name == other.name && key_ids.is_none_or(|(own, others)| own == others)
@@ -93,8 +106,15 @@ impl List {
         Some(format!("the revocation list of {} expired on {end}", self.issuer))
     }
 
+    /// A CA may have corrected its clock or restarted its numbers, so neither decides against the other.
+    fn is_older_than(&self, other: &Self) -> bool {
+        let is_later = self.this_update > other.this_update || self.number > other.number;
+        !is_later && (self.this_update < other.this_update || self.number < other.number)
+    }
+
     fn why_not_after(&self, previous: &Self, now: SystemTime) -> Option<String> {
-        if self.version < previous.version {
+        let is_misdated = previous.this_update.timestamp() > unix_time(now).as_secs().cast_signed();
+        if self.is_older_than(previous) && !is_misdated {
             return Some(format!("the revocation list of {} is older than the one in force", self.issuer));
         }
         self.expiry(now).filter(|_| previous.expiry(now).is_none())
@@ -110,22 +130,45 @@ impl RevocationLists {
         } else {
             bytes.to_vec()
         };
-        let mut lists: BTreeMap<Series, Arc<List>> = BTreeMap::new();
+        let mut lists: BTreeMap<Series, List> = BTreeMap::new();
+        let mut unverified = Vec::new();
         let mut remaining = encoded.as_slice();
         while !remaining.is_empty() {
             let (rest, parsed) = CertificateRevocationList::from_der(remaining).map_err(|_| {
                 refuse("the content is not a complete revocation list in PEM or DER format".to_owned())
             })?;
             remaining = rest;
-            let (series, list) = read(&parsed, trusted).map_err(refuse)?;
-            if lists.get(&series).is_none_or(|known| known.version <= list.version) {
-                lists.insert(series, Arc::new(list));
+            let (series, mut list) = read(&parsed, trusted).map_err(refuse)?;
+            if list.signer.is_none() && trusted.is_some_and(|trusted| series.issuer.may_be_in(trusted)) {
+                unverified.push((series, list.issuer));
+                continue;
             }
+            if let Some(mut other) = lists.remove(&series) {
+                if list.is_older_than(&other) {
+                    std::mem::swap(&mut list, &mut other);
+                }
+                // Nothing tells whether these are two lists of one CA, or the lists of two CAs of one name.
+                if series.issuer.key_id.is_none() {
+                    list.serials.append(&mut other.serials);
+                }
+            }
+            lists.insert(series, list);
+        }
+        // Beside a verified list, one that names no key is taken for that of a former CA of the same name.
+        let is_of_former_ca = |series: &Series| {
+            series.issuer.key_id.is_none()
+                && lists.iter().any(|(other, list)| list.signer.is_some() && other.continues(series))
+        };
+        if let Some((_, issuer)) = unverified.iter().find(|(series, _)| !is_of_former_ca(series)) {
+            return Err(refuse(format!(
+                "the revocation list of {issuer} is damaged, or is not signed by that CA with SHA-2"
+            )));
         }
         if lists.is_empty() {
             return Err(refuse("the file has no revocation list".to_owned()));
         }
-        Ok(Self { lists, provisional: BTreeSet::new() })
+        let lists = lists.into_iter().map(|(series, list)| (series, Arc::new(list))).collect();
+        Ok(Self { lists, retired: BTreeMap::new() })
     }
 
     /// The lists to enforce now that the file has `offered`, and the first reason why an earlier one stays in force.
@@ -147,20 +190,31 @@ impl RevocationLists {
                 successor.or_else(|| offered.lists.iter().find(|(other, _)| other.continues(series)));
             let reason = match successor {
                 Some((_, list)) => list.why_not_after(previous, now),
-                None if is_distrusted || series.is_delta || self.provisional.contains(series) => None,
+                None if is_distrusted || offered.absorbs(series, previous) => None,
                 None => Some(format!("the file no longer has the revocation list of {}", previous.issuer)),
             };
             if reason.is_some() {
                 next.lists.insert(series.clone(), previous.clone());
             }
-            first_reason = first_reason.or(reason);
-        }
-        if first_reason.is_some() {
-            let is_new =
-                |series: &&Series| !self.lists.contains_key(series) || self.provisional.contains(series);
-            next.provisional = offered.lists.keys().filter(is_new).cloned().collect();
+            let mut is_missed = true;
+            if reason.is_some() && successor.is_none() && previous.signer.is_none() {
+                let was_needed = self.retired.get(series).cloned().unwrap_or_default();
+                is_missed = was_needed.load(Relaxed);
+                next.retired.insert(series.clone(), was_needed);
+            }
+            first_reason = first_reason.or(reason.filter(|_| is_missed));
         }
         (next, first_reason.map(|reason| TlsError::new(REVOCATION_LISTS, reason)))
+    }
+
+    /// True for a delta list that a later complete list has made unnecessary.
+    fn absorbs(&self, series: &Series, delta: &List) -> bool {
+        let complete = Series { is_delta: false, ..series.clone() };
+        series.is_delta
+            && self
+                .lists
+                .iter()
+                .any(|(other, list)| other.continues(&complete) && list.this_update >= delta.this_update)
     }
 
     #[must_use]
@@ -175,11 +229,15 @@ impl RevocationLists {
             .any(|(series, list)| list.serials.contains(&id.serial) && series.issuer.may_be(&id.issuer))
     }
 
+    /// The lists of which updates are expected.
+    fn maintained(&self) -> impl Iterator<Item = &Arc<List>> {
+        self.lists.iter().filter(|(series, _)| !self.retired.contains_key(series)).map(|(_, list)| list)
+    }
+
     /// Describes the first list whose successor is overdue.
     #[must_use]
     pub fn expiry(&self, now: SystemTime) -> Option<TlsError> {
-        self.lists
-            .values()
+        self.maintained()
             .find_map(|list| list.expiry(now))
             .map(|reason| TlsError::new(REVOCATION_LISTS, reason))
     }
@@ -187,7 +245,7 @@ impl RevocationLists {
     /// The Unix time at which the first list expires.
     #[must_use]
     pub fn next_update_seconds(&self) -> Option<i64> {
-        self.lists.values().filter_map(|list| list.next_update).map(|time| time.timestamp()).min()
+        self.maintained().filter_map(|list| list.next_update).map(|time| time.timestamp()).min()
     }
 
     /// The quoted names of the trusted CAs that have no list.
@@ -202,7 +260,11 @@ impl RevocationLists {
     }
 
     pub(super) fn check(&self, certificate: &X509Certificate<'_>) -> Result<(), Refusal> {
-        if self.is_empty() || !self.contains(&CertificateId::of(certificate)) {
+        let id = CertificateId::of(certificate);
+        for (_, was_needed) in self.retired.iter().filter(|(series, _)| series.issuer.may_be(&id.issuer)) {
+            was_needed.store(true, Relaxed);
+        }
+        if !self.contains(&id) {
             return Ok(());
         }
         let issuer = quote(certificate.issuer());
@@ -229,20 +291,14 @@ fn read(parsed: &CertificateRevocationList<'_>, trusted: Option<&Trusted>) -> Re
     let key_id = authority_key_id(parsed.extensions());
     let namesakes: Vec<_> = trusted.iter().flat_map(|trusted| trusted.named(&name)).collect();
     let signer = namesakes.iter().find(|issuer| signature::has_signed_list(issuer, parsed));
-    // A list that names another key belongs to another CA of this name, such as one that was replaced.
-    let is_meant = |issuer: &X509Certificate<'_>| key_id.is_none() || subject_key_id(issuer) == key_id;
-    if signer.is_none() && namesakes.iter().any(is_meant) {
-        return Err(format!(
-            "the revocation list of {quoted} is damaged, or is not signed by that CA with SHA-2"
-        ));
-    }
     // A delta list lifts a suspension with this reason. The suspension lasts until the next complete list.
     let entries = parsed.iter_revoked_certificates();
     let entries =
         entries.filter(|entry| entry.reason_code().is_none_or(|(_, code)| code != ReasonCode::RemoveFromCRL));
     let list = List {
         issuer: quoted,
-        version: (parsed.last_update(), parsed.crl_number().cloned()),
+        this_update: parsed.last_update(),
+        number: parsed.crl_number().cloned(),
         next_update: parsed.next_update(),
         signer: signer.map(|signer| signer.public_key().raw.to_vec()),
         serials: entries.map(|entry| entry.serial().clone()).collect(),

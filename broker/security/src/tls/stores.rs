@@ -32,7 +32,7 @@ pub(super) struct KeyEntry {
 }
 
 /// The decoded contents of a key store, a trust store and the revocation lists.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Stores {
     pub keys: Option<Arc<Keys>>,
     pub trusted: Option<Trusted>,
@@ -95,7 +95,9 @@ pub(super) fn trusted(store: &Store, bytes: &[u8]) -> Result<Certificates, Strin
     if pem::is_pem(bytes) {
         return checked(Pem::parse(bytes)?.into_certificates());
     }
-    checked(entries(bytes, &store.password, None)?.trusted)
+    // Unlike an empty PEM file, an empty store of these formats cannot be the result of an interrupted write.
+    let trusted = entries(bytes, &store.password, None)?.trusted;
+    if trusted.is_empty() { Ok(trusted) } else { checked(trusted) }
 }
 
 pub(super) fn checked(certificates: Certificates) -> Result<Certificates, String> {

@@ -33,6 +33,15 @@ impl PartialEq for Trusted {
 impl Trusted {
     /// Decodes the content of the trust store that `settings` name.
     pub fn decode(settings: &TlsSettings, bytes: &[u8]) -> Result<Self, TlsError> {
+        let trusted = Self::decode_renewed(settings, bytes)?;
+        if trusted.describe().is_empty() {
+            return Err(TlsError::new(TRUSTSTORE, "the store has no certificate"));
+        }
+        Ok(trusted)
+    }
+
+    /// Like [`Self::decode`], but a PKCS12 or JKS store may be empty, so that its last CA can be removed.
+    pub fn decode_renewed(settings: &TlsSettings, bytes: &[u8]) -> Result<Self, TlsError> {
         let store = settings.truststore.as_ref().ok_or_else(|| TlsError::new(TRUSTSTORE, "is not set"))?;
         stores::trusted(store, bytes).map(Self::new).map_err(|reason| TlsError::new(store.key, reason))
     }
@@ -59,6 +68,16 @@ impl Trusted {
             contents.hints.clear();
         }
         Self(Arc::new(contents))
+    }
+
+    /// The certificates of both.
+    #[must_use]
+    pub fn joined(&self, other: &Self) -> Self {
+        if self == other {
+            return self.clone();
+        }
+        let added = other.all().filter(|der| self.all().all(|known| known != *der));
+        Self::new(self.all().chain(added).cloned().collect())
     }
 
     #[must_use]

@@ -27,7 +27,9 @@ use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 
 const DOCUMENT_BYTES: usize = 1 << 20;
-const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
+/// A request waits this long for the fetch in progress, and as long for its own.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Reading a file is cheap, so a key that is removed from it is revoked sooner.
 const FILE_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -93,7 +95,10 @@ impl Jwks {
         let mut backoff = first_backoff;
         let mut failing = self.is_failing.subscribe();
         loop {
-            if self.refresh_now().await {
+            let fetching = self.fetching.lock().await;
+            let has_succeeded = self.refresh(FETCH_TIMEOUT).await;
+            drop(fetching);
+            if has_succeeded {
                 backoff = first_backoff;
                 // A fetch for an unknown key that fails is repeated like a periodic one.
                 let has_failed =
@@ -112,9 +117,10 @@ impl Jwks {
     pub async fn fetch_if_unknown(&self, key_id: String) -> Result<(), FailureReason> {
         let is_worth_asking = || !self.has_key(&key_id) && !*self.is_failing.borrow();
         if is_worth_asking() {
-            let mut fetching = self.fetching.lock().await;
+            let turn = tokio::time::timeout(REQUEST_TIMEOUT, self.fetching.lock()).await;
+            let mut fetching = turn.map_err(|_| FailureReason::NoKeySet)?;
             if is_worth_asking() && fetching.should_fetch(&key_id, self.clock.now_ms()) {
-                self.refresh().await;
+                self.refresh(REQUEST_TIMEOUT).await;
             }
         }
         let is_failing = *self.is_failing.borrow();
@@ -122,13 +128,15 @@ impl Jwks {
     }
 
     pub async fn refresh_now(&self) -> bool {
-        let _fetching = self.fetching.lock().await;
-        self.refresh().await
+        let Ok(_fetching) = tokio::time::timeout(REQUEST_TIMEOUT, self.fetching.lock()).await else {
+            return false;
+        };
+        self.refresh(REQUEST_TIMEOUT).await
     }
 
-    async fn refresh(&self) -> bool {
+    async fn refresh(&self, limit: Duration) -> bool {
         static LIMIT: RepeatLimit = RepeatLimit::new();
-        let fetched = tokio::time::timeout(FETCH_TIMEOUT, fetch(self.config.clone())).await;
+        let fetched = tokio::time::timeout(limit, fetch(self.config.clone())).await;
         let error = match fetched.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok(keys) => {
                 if keys.is_empty() && LIMIT.pass((&self.listener, "empty")).is_some() {

@@ -26,6 +26,7 @@ pub mod plane;
 pub mod progress;
 mod reachability;
 pub mod rival;
+mod trial;
 pub mod versions;
 pub mod wire;
 

@@ -63,8 +63,9 @@ impl Endpoints {
             server = Some(Arc::new(listener));
         }
         let connects_with_tls = is_link && mode != InterBrokerTlsMode::Allow;
-        let client =
-            connects_with_tls.then(|| ClientTls::new(&settings, &reloader.peer_stores())).transpose()?;
+        let client = connects_with_tls
+            .then(|| ClientTls::new(&settings, &reloader.connecting_stores()))
+            .transpose()?;
         let client_auth = config.client_auth;
         Ok((
             Self { name: name.to_owned(), settings, client_auth, server, client, peers: Mutex::default() },
@@ -107,7 +108,7 @@ impl Endpoints {
             server.replace_config(server_config(&self.settings, stores, verifier.clone())?, verifier);
         }
         if let Some(client) = &self.client {
-            client.replace_with(&ClientTls::new(&self.settings, &reloader.peer_stores())?);
+            client.replace_with(&ClientTls::new(&self.settings, &reloader.connecting_stores())?);
         }
         Ok(())
     }

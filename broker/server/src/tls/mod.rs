@@ -9,12 +9,14 @@ mod metrics;
 mod reload;
 #[cfg(test)]
 mod tests;
+mod trial;
 mod watched;
 
 use crate::config::{BrokerConfig, ConfigError};
 use crate::metrics::Metrics;
 use crate::network::{Connections, TlsListener};
 use crate::process::clock::Clock;
+use crate::rpc::Peers;
 use endpoints::Endpoints;
 use logging::{log_problems, log_stores, warn_of_other_names, warn_of_weak_settings};
 use ottla_security::tls::ClientTls;
@@ -96,7 +98,7 @@ impl Tls {
     }
 
     /// Reloads changed stores, and closes the connections of revoked certificates, until it is cancelled.
-    pub async fn watch(self: Arc<Self>, connections: Connections) {
+    pub async fn watch(self: Arc<Self>, connections: Connections, peers: Arc<Peers>) {
         assert!(self.connections.set(connections).is_ok(), "one task watches the stores");
         if self.endpoints.is_empty() {
             return;
@@ -104,6 +106,25 @@ impl Tls {
         loop {
             tokio::time::sleep(self.reload_interval).await;
             self.clone().poll().await;
+            self.run_trials(&peers).await;
+        }
+    }
+
+    /// The next poll acts on the results.
+    async fn run_trials(&self, peers: &Peers) {
+        for (index, endpoints) in self.endpoints.iter().enumerate() {
+            let due = self.reloaders.lock()[index].trials().map(|trial| trial.due(self.clock.wall()));
+            for stores in due.into_iter().flatten() {
+                let result = match ClientTls::new(&endpoints.settings, &stores) {
+                    // This node still connects in plaintext.
+                    _ if endpoints.client.is_none() => Ok(()),
+                    Ok(renewed) => peers.try_tls(&endpoints.name, renewed).await,
+                    Err(error) => Err(error.to_string()),
+                };
+                for trial in self.reloaders.lock()[index].trials() {
+                    trial.record(&stores, &result, self.clock.wall());
+                }
+            }
         }
     }
 

@@ -4,11 +4,15 @@
 //! - A key store that one of its uses refuses is taken by none.
 //! - A readable trust store or revocation list applies to clients, whatever is wrong with the other files.
 //! - The connections between nodes keep their trust store while the new one would break them.
+//! - Those connections change their stores only after a trial on the other nodes.
 
+use super::trial::{Trial, Verdict};
 use super::watched::{Files, Watched};
 use ottla_security::tls::{Demands, Keys, RevocationLists, Stores, TlsError, Trusted};
 use std::sync::Arc;
 use std::time::SystemTime;
+
+const TRUSTSTORE: &str = "ssl.truststore.location";
 
 /// The stores of one use: a listener, the connections to that listener of other nodes, or both.
 pub(super) struct Reloader {
@@ -21,6 +25,8 @@ pub(super) struct Reloader {
     pub stores: Stores,
     /// The trust store in use between nodes; `None` if this node connects to no other.
     pub peer_trust: Option<Trusted>,
+    key_trial: Trial,
+    trust_trial: Trial,
     refusals: Refusals,
     pub reloads: u64,
 }
@@ -38,17 +44,20 @@ pub(super) fn observe(uses: &mut [Reloader], files: Vec<Files>, now: SystemTime)
     assert_eq!(uses.len(), files.len(), "each use has its files");
     let mut changes: Vec<bool> =
         uses.iter_mut().zip(files).map(|(one, files)| one.take_files(files, now)).collect();
-    let verdicts: Vec<Result<(), TlsError>> = uses.iter().map(|one| one.judge_keys(now)).collect();
+    let verdicts: Vec<Verdict> = uses.iter_mut().map(|one| one.decide_on_keys(now)).collect();
     for index in 0..uses.len() {
         let shares_file = |other: &usize| uses[*other].keystore.has_content_of(&uses[index].keystore);
         let sharing: Vec<usize> = (0..uses.len()).filter(shares_file).collect();
         // The file may have changed between the reads of two uses, of which one has then not judged it yet.
-        if sharing.iter().all(|other| uses[*other].keystore.is_settled()) {
+        if sharing
+            .iter()
+            .all(|other| uses[*other].keystore.is_settled() && verdicts[*other] != Verdict::Pending)
+        {
             let of_other_use = sharing.iter().find_map(|other| {
-                let TlsError { key, reason } = verdicts[*other].clone().err()?;
+                let TlsError { key, reason } = verdicts[*other].refusal()?;
                 Some(TlsError { key, reason: format!("on listener {}, {reason}", uses[*other].name) })
             });
-            changes[index] |= uses[index].take_keys(verdicts[index].clone().err().or(of_other_use));
+            changes[index] |= uses[index].take_keys(verdicts[index].refusal().or(of_other_use));
         }
         changes[index] |= uses[index].take_peer_trust(now);
         uses[index].reloads += u64::from(changes[index]);
@@ -74,12 +83,26 @@ impl Reloader {
             truststore,
             revocation_lists,
             stores,
+            key_trial: Trial::new("ssl.keystore.location"),
+            trust_trial: Trial::new(TRUSTSTORE),
             refusals: Refusals::default(),
             reloads: 0,
         })
     }
 
-    /// The stores in use between nodes.
+    /// The stores with which this node connects. While it keeps a former trust store, it also trusts the new one, so
+    /// that it can follow the nodes that have already changed their CA.
+    pub fn connecting_stores(&self) -> Stores {
+        let both = self.peer_trust.as_ref().zip(self.stores.trusted.as_ref());
+        let trusted = both.map(|(former, newest)| former.joined(newest)).or_else(|| self.peer_trust.clone());
+        Stores { trusted, ..self.stores.clone() }
+    }
+
+    pub const fn trials(&mut self) -> [&mut Trial; 2] {
+        [&mut self.key_trial, &mut self.trust_trial]
+    }
+
+    /// The own keys, and the trust store that the other nodes are assumed to have.
     pub fn peer_stores(&self) -> Stores {
         Stores { trusted: self.peer_trust.clone(), ..self.stores.clone() }
     }
@@ -100,7 +123,7 @@ impl Reloader {
         }
         let settings = &self.demands.settings;
         self.keystore.observe(files.keystore, |bytes| Keys::decode(settings, bytes));
-        self.truststore.observe(files.truststore, |bytes| Trusted::decode(settings, bytes));
+        self.truststore.observe(files.truststore, |bytes| Trusted::decode_renewed(settings, bytes));
         let offered = self.truststore.value().ok().flatten();
         let has_new_trust = offered.is_some() && offered != self.stores.trusted.as_ref();
         if has_new_trust {
@@ -137,6 +160,15 @@ impl Reloader {
         judge(Stores { keys, ..current.clone() }).or(as_pair)
     }
 
+    fn decide_on_keys(&mut self, now: SystemTime) -> Verdict {
+        let is_presented = self.demands.link.as_ref().is_some_and(|link| link.asks_for_certificate);
+        let keys = self.new_keys().filter(|_| is_presented);
+        let checked = self
+            .judge_keys(now)
+            .map(|()| keys.is_some().then(|| Stores { keys, ..self.connecting_stores() }));
+        self.key_trial.decide(checked)
+    }
+
     fn take_keys(&mut self, refusal: Option<TlsError>) -> bool {
         let keys = self.new_keys();
         self.refusals.keys = refusal.filter(|_| keys.is_some());
@@ -148,18 +180,22 @@ impl Reloader {
     }
 
     fn take_peer_trust(&mut self, now: SystemTime) -> bool {
-        self.refusals.peer_trust = None;
         let renewed = self.with_newest_trust();
-        if self.peer_trust.is_none() || self.peer_trust == renewed.trusted {
-            return false;
+        let is_new = self.peer_trust.is_some() && self.peer_trust != renewed.trusted;
+        let mut checked = Ok(None);
+        if is_new {
+            checked = self.demands.judge(&self.peer_stores(), &renewed, now).map(|()| Some(renewed.clone()));
         }
-        if let Err(TlsError { reason, .. }) = self.demands.judge(&self.peer_stores(), &renewed, now) {
-            let reason = format!("the new content applies only to clients, because {reason}");
-            self.refusals.peer_trust = Some(TlsError { key: "ssl.truststore.location", reason });
-            return false;
+        let verdict = self.trust_trial.decide(checked);
+        self.refusals.peer_trust = verdict.refusal().map(|TlsError { reason, .. }| TlsError {
+            key: TRUSTSTORE,
+            reason: format!("the new content applies only to clients, because {reason}"),
+        });
+        let is_taken = is_new && verdict == Verdict::Accepted;
+        if is_taken {
+            self.peer_trust = renewed.trusted;
         }
-        self.peer_trust = renewed.trusted;
-        true
+        is_taken
     }
 
     /// The reasons why the files differ from what is in use.
@@ -175,7 +211,11 @@ impl Reloader {
 
     /// The faults of what is in use.
     pub fn faults(&self, now: SystemTime) -> Vec<TlsError> {
-        let each = [self.demands.certain_fault(&self.peer_stores(), now), self.stores.revoked.expiry(now)];
+        let is_empty = self.stores.trusted.as_ref().is_some_and(|trusted| trusted.describe().is_empty());
+        let empty =
+            is_empty.then(|| TlsError { key: TRUSTSTORE, reason: "the store has no certificate".to_owned() });
+        let each =
+            [empty, self.demands.certain_fault(&self.peer_stores(), now), self.stores.revoked.expiry(now)];
         each.into_iter().flatten().collect()
     }
 

@@ -1,0 +1,64 @@
+//! The state of a question that only the other nodes can answer: whether connections to them work with some stores.
+
+use ottla_security::tls::{Stores, TlsError};
+use std::time::{Duration, SystemTime};
+
+/// An answer is renewed at this interval while it is needed, because the files of the other nodes change too.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Accepted,
+    Pending,
+    Refused(TlsError),
+}
+
+impl Verdict {
+    pub fn refusal(&self) -> Option<TlsError> {
+        if let Self::Refused(error) = self { Some(error.clone()) } else { None }
+    }
+}
+
+pub(super) struct Trial {
+    /// The setting of the store that is tried.
+    key: &'static str,
+    stores: Option<Stores>,
+    answer: Option<(SystemTime, Result<(), String>)>,
+}
+
+impl Trial {
+    pub const fn new(key: &'static str) -> Self {
+        Self { key, stores: None, answer: None }
+    }
+
+    /// Takes the result of the local checks, which is the stores to try if they need a trial.
+    pub fn decide(&mut self, checked: Result<Option<Stores>, TlsError>) -> Verdict {
+        let stores = checked.clone().ok().flatten();
+        if self.stores != stores {
+            self.stores = stores;
+            self.answer = None;
+        }
+        match (checked, &self.answer) {
+            (Err(error), _) => Verdict::Refused(error),
+            (Ok(None), _) | (_, Some((_, Ok(())))) => Verdict::Accepted,
+            (_, Some((_, Err(reason)))) => {
+                Verdict::Refused(TlsError { key: self.key, reason: reason.clone() })
+            }
+            (_, None) => Verdict::Pending,
+        }
+    }
+
+    /// The stores to try now.
+    pub fn due(&self, now: SystemTime) -> Option<Stores> {
+        let is_recent =
+            |(at, _): &(SystemTime, _)| now.duration_since(*at).is_ok_and(|age| age < REPEAT_INTERVAL);
+        self.stores.clone().filter(|_| !self.answer.as_ref().is_some_and(is_recent))
+    }
+
+    /// Ignores the result for other stores than the current ones.
+    pub fn record(&mut self, tried: &Stores, result: &Result<(), String>, now: SystemTime) {
+        if self.stores.as_ref() == Some(tried) {
+            self.answer = Some((now, result.clone()));
+        }
+    }
+}
