@@ -88,6 +88,8 @@ def test_an_intermediate_ca_revokes_and_is_revoked(ca, lists, is_trusted):
         assert not admits(broker, ca, bob)
         lists.write_text(ca.revocation_list())
         eventually(lambda: admits(broker, ca, bob))
+        broker.settings["ssl.truststore.location"].write_text(ca.pem)
+        eventually(lambda: not any("CN=issuing" in series for series in scrape(broker)))
         assert not admits(broker, ca, alice)
         await_problem(broker, "no longer has the revocation list of 'CN=issuing'")
 

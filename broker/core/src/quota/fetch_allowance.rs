@@ -26,7 +26,7 @@ pub struct Consumer {
     pub connection: u64,
     /// The time since which all its records have been withheld.
     pub waits_since_ms: Option<u64>,
-    /// It has been paused before. As in Kafka, the first response beyond the quota is empty.
+    /// The connection was paused before. As in Kafka, the first response beyond the quota is empty.
     pub was_throttled: bool,
 }
 

@@ -25,7 +25,7 @@ const MAX_KEYS: usize = 64;
 
 #[derive(Debug)]
 pub struct Keys {
-    /// Never empty.
+    /// There is at least one.
     all: Vec<Arc<CertifiedKey>>,
     was_requested: AtomicBool,
 }

@@ -3,7 +3,7 @@
 //! The file is trusted like the trust store, so a list also applies if only clients send the certificate of its CA.
 //! Invariant: a certificate stays revoked until a newer list of its CA omits it.
 
-use super::names::Name;
+use super::names::{Name, is_self_issued};
 use super::pem::{self, Pem};
 use super::refusal::{Refusal, quote};
 use super::settings::REVOCATION_LISTS;
@@ -51,6 +51,8 @@ struct List {
     next_update: Option<ASN1Time>,
     /// The public key of the trusted certificate that has signed the list.
     signer: Option<Vec<u8>>,
+    /// The signer is a root. An intermediate CA can leave the trust store and stay trusted through its root.
+    is_of_root: bool,
     serials: BTreeSet<BigUint>,
 }
 
@@ -190,14 +192,15 @@ impl RevocationLists {
                 successor.or_else(|| offered.lists.iter().find(|(other, _)| other.continues(series)));
             let reason = match successor {
                 Some((_, list)) => list.why_not_after(previous, now),
-                None if is_distrusted || offered.absorbs(series, previous) => None,
+                None if is_distrusted && previous.is_of_root => None,
+                None if offered.absorbs(series, previous) => None,
                 None => Some(format!("the file no longer has the revocation list of {}", previous.issuer)),
             };
             if reason.is_some() {
                 next.lists.insert(series.clone(), previous.clone());
             }
             let mut is_missed = true;
-            if reason.is_some() && successor.is_none() && previous.signer.is_none() {
+            if reason.is_some() && successor.is_none() && (previous.signer.is_none() || is_distrusted) {
                 let was_needed = self.retired.get(series).cloned().unwrap_or_default();
                 is_missed = was_needed.load(Relaxed);
                 next.retired.insert(series.clone(), was_needed);
@@ -301,6 +304,7 @@ fn read(parsed: &CertificateRevocationList<'_>, trusted: Option<&Trusted>) -> Re
         number: parsed.crl_number().cloned(),
         next_update: parsed.next_update(),
         signer: signer.map(|signer| signer.public_key().raw.to_vec()),
+        is_of_root: signer.is_some_and(is_self_issued),
         serials: entries.map(|entry| entry.serial().clone()).collect(),
     };
     let series = Series {

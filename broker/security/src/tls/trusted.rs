@@ -12,7 +12,7 @@ use x509_parser::prelude::X509Certificate;
 /// Java refuses a handshake message above 32 KiB, and the list's length field overflows at 64 KiB.
 const HINT_BYTES: usize = 30 << 10;
 
-/// Cloning is cheap.
+/// A decoded trust store, which is cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Trusted(Arc<Contents>);
 
