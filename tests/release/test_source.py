@@ -16,7 +16,7 @@ def _outside_the_checkout(monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
 
 
-def cargo_install(repository, package, root, target_dir):
+def cargo_install(repository, package, root, target_dir, *options):
     """Has the flags of packaging/build, so that dependencies with the same features are not compiled again."""
     env = {
         "CARGO_TARGET_DIR": str(target_dir),
@@ -24,13 +24,14 @@ def cargo_install(repository, package, root, target_dir):
         "RUSTFLAGS": os.environ.get("RUSTFLAGS", "") + " -C target-feature=+crt-static",
         "AWS_LC_SYS_NO_JITTER_ENTROPY": "1",
     }
-    run("cargo", "install", "--locked", "--git", repository.as_uri(), package, "--root", root, env=env)
+    run("cargo", "install", "--locked", *options, "--git", repository.as_uri(), package, "--root", root, env=env)
 
 
 @pytest.mark.timeout(3600)
 def test_the_binary_from_cargo_install_serves_a_record(tmp_path):
     commit = head(ROOT)
-    cargo_install(ROOT, "ottla-cli", tmp_path, ROOT / os.environ.get("CARGO_TARGET_DIR", "target"))
+    target = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
+    cargo_install(ROOT, "ottla-cli", tmp_path, target, "--profile", "dist")
     assert commit_of(tmp_path / "bin/ottla") == commit
     assert_serves(tmp_path / "bin/ottla", tmp_path)
 

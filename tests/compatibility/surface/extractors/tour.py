@@ -346,6 +346,8 @@ def secure(cluster: Cluster, folder: Path) -> None:
     """Adds the authorizer, and listeners with SASL and TLS."""
     authority, keys = Authority(folder), folder / "keys.json"
     keys.write_text(oauth.key_set(oauth.SigningKey(folder, "key")))
+    lists = authority.directory / "ca.crl"
+    lists.write_text(authority.revocation_list())
     for broker in cluster.brokers.values():
         broker.settings |= sasl.listener_settings(broker, {"USERS": "SASL_PLAINTEXT", "TLS": "SSL"}, free_ports(2))
         broker.settings |= {
@@ -353,6 +355,7 @@ def secure(cluster: Cluster, folder: Path) -> None:
             "super.users": "User:ANONYMOUS",
             "sasl.enabled.mechanisms": "SCRAM-SHA-512,OAUTHBEARER",
             "sasl.oauthbearer.jwks.endpoint.url": keys.as_uri(),
+            "ottla.tls.crl.location": lists,
             **oauth.CLAIM_SETTINGS,
             **authority.broker_settings(authority.issue("broker"), "required"),
         }
