@@ -330,7 +330,8 @@ fn only_the_last_resource_that_names_a_topic_deletes_it() {
         assert_eq!(plans[1].status.topic_id.as_deref(), Some("P"));
 
         new.metadata.deletion_timestamp = Some(Time(Timestamp::UNIX_EPOCH));
-        assert_eq!(brokers.plan(&[&old, &new])[0].actions, [Action::Delete]);
+        let expected = if policy == "Retain" { Action::RemoveFinalizer } else { Action::Delete };
+        assert_eq!(brokers.plan(&[&old, &new])[0].actions, [expected]);
     }
 }
 
