@@ -15,6 +15,13 @@ use crate::error::{DiskError, IoContext, OpenError, ReadError};
 use crate::names;
 use crate::stored;
 use ottla_types::Offset;
+use std::path::PathBuf;
+
+/// The error for a closed segment that ends at `end_offset`, above the base offset of the next one.
+pub(super) fn overlap(path: PathBuf, size_bytes: u64, end_offset: Offset) -> OpenError {
+    let reason = format!("offset {} belongs to a later segment", end_offset - 1);
+    OpenError::Corrupt { path, position: size_bytes, reason }
+}
 
 impl Log {
     /// The offset that the log is known to have reached. Called before recovery changes any file.
@@ -103,8 +110,7 @@ impl Log {
         })?;
         let start = last.map_or(segment.base_offset, |last| last.next_offset());
         if start > end {
-            let reason = format!("offset {} belongs to a later segment", start - 1);
-            return Err(OpenError::Corrupt { path, position: segment.size_bytes, reason });
+            return Err(overlap(path, segment.size_bytes, start));
         }
         if start == end {
             return Ok(());

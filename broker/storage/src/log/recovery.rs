@@ -4,6 +4,7 @@
 //! An invalid batch is truncated only if it can be a torn write. If valid batches follow it and no sector in
 //! between looks unwritten, the data was damaged later, and the log stays offline rather than lose them.
 
+use super::integrity::overlap;
 use super::open::read_error;
 use super::parts::Offsets;
 use super::{Log, Recovery, RecoveryReport};
@@ -117,6 +118,9 @@ impl Log {
             _ => segment.truncate_indexes(dir, start, recovery_point)?,
         }
         let Some(following) = following.filter(|_| bad.is_none()) else { return Ok(bad) };
+        if next_offset > following {
+            return Err(overlap(path, segment.size_bytes, next_offset));
+        }
         if next_offset < following {
             // Uncompacted segments are contiguous, so this one was torn exactly at a batch boundary.
             let reason = format!("offsets {next_offset}..{following} are missing");
@@ -180,13 +184,10 @@ impl Log {
             return Err(OpenError::Corrupt { path, position: bad.position, reason });
         }
         self.check_end(bad.next_offset, recovery.min_end_offset)?;
+        let removed_bytes = self.remove_segments_after(index)?;
         let (dir, segment) = self.segment(index);
-        let mut cut_bytes = segment.size_bytes - bad.position;
+        let cut_bytes = removed_bytes + segment.size_bytes - bad.position;
         segment.truncate(dir, bad.position, bad.next_offset, interval_bytes)?;
-        while let Some(later) = self.segments.pop_after(index) {
-            cut_bytes += later.size_bytes;
-            self.remove_segment_files(&later)?;
-        }
         tracing::warn!(
             path = %path.display(), position = bad.position, bytes = cut_bytes, reason = %bad.reason,
             "truncated an incomplete write at the end of the log"

@@ -48,14 +48,7 @@ impl Log {
         self.positions.clear();
         self.sync.begin_truncation();
         self.retain_snapshots(|at| at <= offset);
-        let removes = self.segments.len() > index + 1;
-        while let Some(segment) = self.segments.pop_after(index) {
-            self.remove_segment_files(&segment)?;
-        }
-        if removes {
-            // Otherwise a power loss could restore the removed segments after newer records.
-            self.log_dir.disk().sync_dir(&self.dir).during("sync", &self.dir)?;
-        }
+        self.remove_segments_after(index)?;
         let (dir, segment) = self.segment(index);
         let cut = segment.find(dir, offset, interval_bytes)?;
         let mut end_offset = offset;
@@ -82,6 +75,21 @@ impl Log {
         self.load_producers(end_offset)?;
         self.save_epochs_if_dirty();
         Ok(())
+    }
+
+    /// Durably removes the segments after the one at `index`, and returns their size in bytes.
+    pub(super) fn remove_segments_after(&mut self, index: usize) -> Result<u64, DiskError> {
+        if index + 1 == self.segments.len() {
+            return Ok(0);
+        }
+        let mut removed_bytes = 0;
+        while let Some(segment) = self.segments.pop_after(index) {
+            removed_bytes += segment.size_bytes;
+            self.remove_segment_files(&segment)?;
+        }
+        // Otherwise a power loss could restore the removed segments after newer records.
+        self.log_dir.disk().sync_dir(&self.dir).during("sync", &self.dir)?;
+        Ok(removed_bytes)
     }
 
     /// Writes the leader epoch checkpoint on a best-effort basis. Recovery drops epochs outside the log, and

@@ -63,8 +63,8 @@ fn open(disk: &SimDisk, start: usize, trust_written: bool) -> Arc<Mutex<Log>> {
 }
 
 impl ModelTest {
-    fn new() -> Self {
-        let disk = SimDisk::new(1);
+    fn new(disk_seed: u64) -> Self {
+        let disk = SimDisk::new(disk_seed);
         disk.create_dir_all(Path::new("/d/t-0")).unwrap();
         disk.sync_dir(Path::new("/d")).unwrap();
         disk.sync_dir(Path::new("/")).unwrap();
@@ -201,12 +201,30 @@ impl ModelTest {
     }
 }
 
+#[test]
+fn a_second_power_loss_restores_no_segment_that_recovery_removed() {
+    let append = |count| Step::Append { records: vec![(0, Some(10)); count], codec: 0 };
+    let power_loss = Step::Crash { machine: true };
+    // The second batch takes the place of the first, and ends at or after the start of the removed segment.
+    for count in [1, 3] {
+        for disk_seed in 0..500 {
+            let mut test = ModelTest::new(disk_seed);
+            for step in [&append(1), &Step::Roll, &append(1), &power_loss, &append(count), &power_loss] {
+                test.apply(step);
+            }
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 120, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_latest_record_of_each_key_is_always_retained(steps in prop::collection::vec(step(), 1..60)) {
-        let mut test = ModelTest::new();
+    fn the_latest_record_of_each_key_is_always_retained(
+        steps in prop::collection::vec(step(), 1..60),
+        disk_seed: u64,
+    ) {
+        let mut test = ModelTest::new(disk_seed);
         for step in &steps {
             test.apply(step);
         }
