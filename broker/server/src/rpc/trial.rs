@@ -2,6 +2,7 @@
 
 use super::wire::Handshake;
 use super::{Peers, handshake};
+use crate::tls::TrialPeers;
 use ottla_client::{ClientError, ClientOptions, ClientTls, Connection};
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -16,9 +17,8 @@ enum Outcome {
     Refused(String),
 }
 
-impl Peers {
-    /// Fails if the `listener` of a node serves this one with the stores in use, but not with `renewed`.
-    pub async fn try_tls(&self, listener: &str, renewed: ClientTls) -> Result<(), String> {
+impl TrialPeers for Peers {
+    async fn try_tls(&self, listener: &str, renewed: ClientTls) -> Result<(), String> {
         let planes = [&self.control, &self.data];
         let Some(plane) = planes.into_iter().find(|plane| plane.listener == listener) else { return Ok(()) };
         let current = plane.connector.secure(&ClientOptions {

@@ -16,7 +16,6 @@ use crate::config::{BrokerConfig, ConfigError};
 use crate::metrics::Metrics;
 use crate::network::{Connections, TlsListener};
 use crate::process::clock::Clock;
-use crate::rpc::Peers;
 use endpoints::Endpoints;
 use logging::{log_problems, log_stores, warn_of_other_names, warn_of_weak_settings};
 use ottla_security::tls::ClientTls;
@@ -30,6 +29,12 @@ use watched::Files;
 /// The pause between the two polls of a reload on request.
 const SETTLE_TIME: Duration = Duration::from_millis(100);
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The other nodes, on which new stores are tried before the links depend on them.
+pub trait TrialPeers {
+    /// Fails if the `listener` of a node serves this one with the stores in use, but not with `renewed`.
+    fn try_tls(&self, listener: &str, renewed: ClientTls) -> impl Future<Output = Result<(), String>> + Send;
+}
 
 /// The TLS state of a broker; empty if it does not use TLS.
 pub struct Tls {
@@ -98,7 +103,7 @@ impl Tls {
     }
 
     /// Reloads changed stores, and closes the connections of revoked certificates, until it is cancelled.
-    pub async fn watch(self: Arc<Self>, connections: Connections, peers: Arc<Peers>) {
+    pub async fn watch(self: Arc<Self>, connections: Connections, peers: Arc<impl TrialPeers>) {
         assert!(self.connections.set(connections).is_ok(), "one task watches the stores");
         if self.endpoints.is_empty() {
             return;
@@ -106,12 +111,12 @@ impl Tls {
         loop {
             tokio::time::sleep(self.reload_interval).await;
             self.clone().poll().await;
-            self.run_trials(&peers).await;
+            self.run_trials(&*peers).await;
         }
     }
 
     /// The next poll acts on the results.
-    async fn run_trials(&self, peers: &Peers) {
+    async fn run_trials(&self, peers: &impl TrialPeers) {
         for (index, endpoints) in self.endpoints.iter().enumerate() {
             let due = self.reloaders.lock()[index].trials().map(|trial| trial.due(self.clock.wall()));
             for stores in due.into_iter().flatten() {
