@@ -4,12 +4,12 @@
 //! [`crate::objects::scheduling_check`].
 
 use crate::cluster::ClusterSpec;
-use crate::{names, objects, quantity};
+use crate::pod_resources::PodResources;
+use crate::{names, objects};
 use k8s_openapi::api::core::v1::{
-    Affinity, Node, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm, PodSpec,
-    ResourceRequirements, Taint, Toleration,
+    Affinity, Container, Node, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm,
+    PodSpec, Taint, Toleration, TopologySpreadConstraint,
 };
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -24,32 +24,40 @@ pub struct Requirements {
     affinity: Affinity,
     tolerations: Vec<Toleration>,
     priority_class: Option<String>,
-    /// The requests of the broker's container.
-    pub(crate) requests: BTreeMap<String, Quantity>,
+    /// The topology spread constraints that can keep a pod pending.
+    pub(crate) spreads: Vec<TopologySpreadConstraint>,
+    pub(crate) resources: PodResources,
 }
 
 impl Requirements {
     #[must_use]
     pub fn wanted(spec: &ClusterSpec) -> Self {
         let template = &spec.pod_template;
+        let mut containers = template.sidecars.clone();
+        containers.push(Container {
+            name: names::CONTAINER.to_owned(),
+            resources: Some(spec.resources.clone()),
+            ..Container::default()
+        });
         Self {
             node_selector: template.node_selector.clone(),
             affinity: template.affinity.clone().unwrap_or_default(),
             tolerations: template.tolerations.clone(),
             priority_class: template.priority_class_name.clone(),
-            requests: requests(&spec.resources),
+            spreads: required_spreads(template.topology_spread_constraints.as_deref()),
+            resources: PodResources::new(&containers, &template.init_containers),
         }
     }
 
     #[must_use]
     pub fn observed(pod: &PodSpec) -> Self {
-        let broker = pod.containers.iter().find(|container| container.name == names::CONTAINER);
         Self {
             node_selector: pod.node_selector.clone().unwrap_or_default(),
             affinity: pod.affinity.clone().unwrap_or_default(),
             tolerations: pod.tolerations.clone().unwrap_or_default(),
             priority_class: pod.priority_class_name.clone(),
-            requests: broker.and_then(|broker| broker.resources.as_ref()).map(requests).unwrap_or_default(),
+            spreads: required_spreads(pod.topology_spread_constraints.as_deref()),
+            resources: PodResources::new(&pod.containers, pod.init_containers.as_deref().unwrap_or_default()),
         }
     }
 
@@ -77,18 +85,9 @@ impl Requirements {
     /// True if a pod with these requirements may find no place where one with `current` runs.
     pub(crate) fn is_stricter_than(&self, current: &Self) -> bool {
         let names_class = self.priority_class.is_some() && self.priority_class != current.priority_class;
-        self.chooses_other_nodes(current) || names_class || !self.additional_requests(current).is_empty()
-    }
-
-    /// The resources that a node must have free beside a pod with `current`.
-    pub(crate) fn additional_requests(&self, current: &Self) -> BTreeMap<String, Quantity> {
-        let thousandths = |amount: &Quantity| quantity::bytes(&amount.0).map(|amount| (amount * 1e3).round());
-        let increase = |(name, wanted): (&String, &Quantity)| {
-            let increase =
-                thousandths(wanted)? - current.requests.get(name).and_then(thousandths).unwrap_or(0.0);
-            (increase > 0.0).then(|| (name.clone(), Quantity(format!("{increase}m"))))
-        };
-        self.requests.iter().filter_map(increase).collect()
+        let adds_spread = self.spreads.iter().any(|spread| !current.spreads.contains(spread));
+        let needs_more = !self.resources.increase_over(&current.resources).is_empty();
+        self.chooses_other_nodes(current) || names_class || adds_spread || needs_more
     }
 
     /// The reason why `node` would not take a new pod, apart from its free resources and its failure.
@@ -143,11 +142,8 @@ impl Requirements {
     }
 }
 
-/// Kubernetes takes a limit for a request that is left out.
-fn requests(resources: &ResourceRequirements) -> BTreeMap<String, Quantity> {
-    let mut requests = resources.limits.clone().unwrap_or_default();
-    requests.extend(resources.requests.clone().unwrap_or_default());
-    requests
+fn required_spreads(all: Option<&[TopologySpreadConstraint]>) -> Vec<TopologySpreadConstraint> {
+    all.into_iter().flatten().filter(|spread| spread.when_unsatisfiable == "DoNotSchedule").cloned().collect()
 }
 
 fn surely_matches(rule: &NodeSelectorRequirement, node: &Node) -> bool {
@@ -175,7 +171,12 @@ mod tests {
     fn only_a_stricter_template_raises_a_doubt() {
         let apart = json!({"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "zone"}]});
         let plain = wanted(json!({}));
+        let spread = |action| json!([{"topologyKey": "zone", "maxSkew": 1, "whenUnsatisfiable": action}]);
+        let sidecar = json!({"name": "logs", "resources": {"requests": {"cpu": "1"}}});
         for (spec, is_stricter, is_looser) in [
+            (json!({"podTemplate": {"topologySpreadConstraints": spread("DoNotSchedule")}}), true, false),
+            (json!({"podTemplate": {"topologySpreadConstraints": spread("ScheduleAnyway")}}), false, false),
+            (json!({"podTemplate": {"sidecars": [sidecar]}}), true, false),
             (json!({"podTemplate": {"nodeSelector": {"pool": "a"}}}), true, false),
             (json!({"podTemplate": {"affinity": {"podAntiAffinity": apart}}}), true, false),
             (json!({"podTemplate": {"priorityClassName": "high"}}), true, false),
@@ -189,7 +190,7 @@ mod tests {
             assert_eq!(found, (is_stricter, is_looser), "{spec}");
         }
         let larger = wanted(json!({"resources": {"requests": {"cpu": "2", "memory": "1Mi"}}}));
-        assert_eq!(json!(larger.additional_requests(&plain)), json!({"cpu": "1900m"}));
+        assert_eq!(json!(larger.resources.increase_over(&plain.resources)), json!({"cpu": 1900.0}));
     }
 
     #[test]

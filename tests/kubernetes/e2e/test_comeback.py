@@ -83,3 +83,36 @@ def test_no_broker_stops_for_a_pod_that_admission_would_refuse(other_cluster):
         assert cluster.uids() == pods
     cluster.wait_settled(1)
     assert cluster.uids() != pods
+
+
+def test_a_full_quota_allows_a_restart_but_no_larger_pod(demo):
+    demo.create(replicas=1, resources={"requests": {"memory": "64Mi"}, "limits": {"memory": "512Mi"}})
+    demo.wait_settled(1)
+    spec = {"hard": {"limits.memory": "1Ti"}}
+    quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "a"}, "spec": spec}
+    with demo.namespace.having(quota):
+        used = eventually(lambda: demo.namespace.get("resourcequota", "a")["status"].get("used"))
+        demo.namespace.patch("resourcequota", "a", {"spec": {"hard": used}})
+        eventually(lambda: demo.namespace.get("resourcequota", "a")["status"]["hard"] == used)
+        pods = demo.uids()
+        demo.change(resources={"limits": {"memory": "600Mi"}})
+        demo.wait_stalled("Unschedulable", "raise limits.memory in the ResourceQuota")
+        assert demo.uids() == pods
+        demo.change(resources={"limits": {"memory": "512Mi"}}, podTemplate={"labels": {"round": "2"}})
+        demo.wait_settled(1)
+        assert demo.uids() != pods
+
+
+def test_no_broker_stops_for_a_spread_that_its_volume_rules_out(demo):
+    node = demo.namespace.get("nodes")[0]["metadata"]["name"]
+    demo.create(replicas=3, podTemplate={"nodeSelector": {HOSTNAME: node}})
+    demo.wait_settled(3)
+    pods = demo.uids()
+    brokers = {"matchLabels": {"ottla.dev/cluster": "demo", "app.kubernetes.io/component": "broker"}}
+    spread = {"topologyKey": HOSTNAME, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": brokers}
+    demo.change(podTemplate={"nodeSelector": None, "topologySpreadConstraints": [spread | {"maxSkew": 2}]})
+    wait_unschedulable(demo, "topology spread constraints")
+    assert demo.uids() == pods
+    demo.change(podTemplate={"topologySpreadConstraints": [spread | {"maxSkew": 3}]})
+    demo.wait_settled(3, 240)
+    assert demo.uids().items().isdisjoint(pods.items())

@@ -14,10 +14,14 @@ pub(super) async fn read_checks(
     context: &Context,
     cluster: &Cluster,
 ) -> Result<BTreeMap<String, SchedulingCheckView>, ReconcileError> {
+    let pods = list_checks(context, cluster).await?;
+    Ok(pods.iter().filter_map(|pod| Some((pod.name_any(), view(pod)?))).collect())
+}
+
+pub(super) async fn list_checks(context: &Context, cluster: &Cluster) -> Result<Vec<Pod>, ReconcileError> {
     let ours = ListParams::default().labels(&format!("{}={}", names::SCHEDULING_CHECK, cluster.name_any()));
     let pods = context.api::<Pod>(cluster).list(&ours).await?;
-    let managed = pods.iter().filter(|pod| objects::is_managed(&pod.metadata, cluster));
-    Ok(managed.filter_map(|pod| Some((pod.name_any(), view(pod)?))).collect())
+    Ok(pods.into_iter().filter(|pod| objects::is_managed(&pod.metadata, cluster)).collect())
 }
 
 fn view(pod: &Pod) -> Option<SchedulingCheckView> {

@@ -1,12 +1,15 @@
 //! Finds out whether a new pod of the brokers would be admitted, and would find its Secrets and ConfigMaps.
 
 use super::observe::Observation;
+use super::scheduling;
 use crate::context::{Context, ReconcileError};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use kube::api::PostParams;
 use ottla_operator_core::cluster::{Cluster, ReferenceKind, References};
 use ottla_operator_core::objects;
 use ottla_operator_core::plan::{Disruption, Plan};
+use ottla_operator_core::quota::QuotaRefusal;
+use ottla_operator_core::scheduling::Requirements;
 use std::collections::BTreeSet;
 
 /// Returns the remedy for a template from which no pod would start, if the plan depends on new pods.
@@ -30,24 +33,37 @@ pub(super) async fn find_fault(
     let mut pod = objects::first_pod(cluster, shape, set_uid);
     context.pull_secrets.add_to(cluster, pod.spec.get_or_insert_default());
     let params = PostParams { dry_run: true, ..PostParams::default() };
-    match context.api::<Pod>(cluster).create(&params, &pod).await.map_err(ReconcileError::from) {
-        Err(error) if is_refused_by_admission(&error) => {
-            Ok(Some(format!("change the spec or the policy that refuses its pod ({error})")))
-        }
-        // The name is found to be taken only after admission.
-        Err(error) if !error.is_refusal() && !error.is_conflict() => Err(error),
-        _ => Ok(None),
+    let dry_run = context.api::<Pod>(cluster).create(&params, &pod).await.map_err(ReconcileError::from);
+    let Err(error) = dry_run else { return Ok(None) };
+    if let Some(refusal) = QuotaRefusal::parse(&error.to_string()) {
+        let replaced: Vec<&Requirements> = observation.pods.values().map(|pod| &pod.requirements).collect();
+        let shortage = refusal.shortage(&replaced, &running_checks(context, cluster).await?);
+        return Ok(shortage
+            .map(|resource| format!("raise {resource} in the ResourceQuota, or ask for less ({error})")));
     }
+    if is_refused_by_admission(&error) {
+        return Ok(Some(format!("change the spec or the policy that refuses its pod ({error})")));
+    }
+    // The name is found to be taken only after admission.
+    if error.is_refusal() || error.is_conflict() { Ok(None) } else { Err(error) }
 }
 
-/// Other refusals say nothing about the real pod: a quota counts this one beside its predecessor, and the operator
-/// may lack a right that the StatefulSet controller has. An invalid template is refused with its StatefulSet.
+/// The scheduling checks that still count in a quota.
+async fn running_checks(context: &Context, cluster: &Cluster) -> Result<Vec<Requirements>, ReconcileError> {
+    let mut pods = scheduling::list_checks(context, cluster).await?;
+    pods.retain(|pod| {
+        let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+        !matches!(phase, Some("Succeeded" | "Failed"))
+    });
+    Ok(pods.iter().filter_map(|pod| pod.spec.as_ref()).map(Requirements::observed).collect())
+}
+
+/// Other refusals say nothing about the real pod: the operator may lack a right that the StatefulSet controller
+/// has, and an invalid template is refused with its StatefulSet.
 fn is_refused_by_admission(error: &ReconcileError) -> bool {
     let message = error.to_string();
     error.is_refusal()
-        && !["exceeded quota", "cannot create resource", "is invalid"]
-            .iter()
-            .any(|words| message.contains(words))
+        && !["cannot create resource", "is invalid"].iter().any(|words| message.contains(words))
 }
 
 /// Names the first object or key that does not exist.

@@ -3,11 +3,12 @@
 use super::{StatefulSetShape, image_check};
 use crate::cluster::Cluster;
 use crate::observed::PodView;
+use crate::pod_resources::Amounts;
 use crate::scheduling::Requirements;
 use crate::{names, quantity};
 use k8s_openapi::api::core::v1::{
     Affinity, Container, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolumeClaimVolumeSource, Pod,
-    PreferredSchedulingTerm, Volume,
+    PreferredSchedulingTerm, TopologySpreadConstraint, Volume,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelectorRequirement;
@@ -49,12 +50,17 @@ pub fn scheduling_check(
         }
     }
     labels.insert(names::SCHEDULING_CHECK.to_owned(), cluster.name_any());
+    let mut spreads = wanted.spreads;
+    for spread in &mut spreads {
+        take_place_in_spread(spread, labels, current, &question.hash);
+    }
     let requests = if question.leaves_node {
-        wanted.requests
+        wanted.resources.requests()
     } else {
-        wanted.additional_requests(&current.requirements)
+        wanted.resources.increase_over(&current.requirements.resources)
     };
     let spec = pod.spec.get_or_insert_default();
+    spec.topology_spread_constraints = Some(spreads);
     spec.containers = spec.containers.pop().map(|small| container(small, requests)).into_iter().collect();
     spec.affinity = Some(affinity(cluster, current));
     spec.volumes = question.claim.clone().map(|claim_name| {
@@ -67,7 +73,44 @@ pub fn scheduling_check(
     pod
 }
 
-fn container(mut small: Container, requests: BTreeMap<String, Quantity>) -> Container {
+/// Makes a constraint count the pod with `labels` instead of `current`. Services would select that pod if it had all
+/// labels of a broker, so it gets the value `own` for those that it lacks, and the constraint accepts that too.
+fn take_place_in_spread(
+    spread: &mut TopologySpreadConstraint,
+    labels: &mut BTreeMap<String, String>,
+    current: &PodView,
+    own: &str,
+) {
+    // A key such as that of the revision selects pods that do not exist yet.
+    if spread.match_label_keys.take().iter().flatten().any(|key| !labels.contains_key(key)) {
+        spread.label_selector = None;
+    }
+    let Some(selector) = &mut spread.label_selector else { return };
+    let rules = selector.match_expressions.get_or_insert_default();
+    for (key, value) in selector.match_labels.take().unwrap_or_default() {
+        rules.push(LabelSelectorRequirement { key, operator: "In".to_owned(), values: Some(vec![value]) });
+    }
+    for rule in rules.iter_mut().filter(|rule| rule.operator == "In") {
+        let values = rule.values.get_or_insert_default();
+        if labels.get(&rule.key).is_none_or(|value| !values.contains(value)) {
+            labels.insert(rule.key.clone(), own.to_owned());
+            values.push(own.to_owned());
+        }
+    }
+    rules.push(other_pods_than(current));
+}
+
+fn other_pods_than(pod: &PodView) -> LabelSelectorRequirement {
+    LabelSelectorRequirement {
+        key: "statefulset.kubernetes.io/pod-name".to_owned(),
+        operator: "NotIn".to_owned(),
+        values: Some(vec![pod.name.clone()]),
+    }
+}
+
+fn container(mut small: Container, amounts: Amounts) -> Container {
+    let requests: BTreeMap<String, Quantity> =
+        amounts.into_iter().map(|(name, amount)| (name, Quantity(format!("{amount}m")))).collect();
     let resources = small.resources.get_or_insert_default();
     let limits = resources.limits.get_or_insert_default();
     for (name, request) in &requests {
@@ -95,11 +138,7 @@ fn affinity(cluster: &Cluster, current: &PodView) -> Affinity {
         let terms = apart.required_during_scheduling_ignored_during_execution.iter_mut().flatten();
         for selector in terms.flat_map(|term| &mut term.label_selector) {
             selector.match_expressions.get_or_insert_default().extend([
-                LabelSelectorRequirement {
-                    key: "statefulset.kubernetes.io/pod-name".to_owned(),
-                    operator: "NotIn".to_owned(),
-                    values: Some(vec![current.name.clone()]),
-                },
+                other_pods_than(current),
                 LabelSelectorRequirement {
                     key: names::SCHEDULING_CHECK.to_owned(),
                     operator: "DoesNotExist".to_owned(),
