@@ -6,13 +6,14 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 /// Messages are truncated to this length, well below the Kubernetes limit of 32768 bytes.
 const MESSAGE_CHARS: usize = 1000;
 
-/// The reasons of `Ready` that another object of the same commit may resolve, and that otherwise need a person.
-const OBSTACLES: [&str; 9] = [
+/// The reasons that another object of the same commit may resolve, and that otherwise need a person.
+const OBSTACLES: [&str; 10] = [
     "AuthorizationDisabled",
     "CertificateUnavailable",
     "ClusterMissing",
     "NoListener",
     "NoPlacement",
+    "NoSuchTopic",
     "PasswordUnavailable",
     "Refused",
     "SecretUnavailable",
@@ -86,25 +87,30 @@ pub fn stamp(conditions: &mut [Condition], now: Timestamp) {
 }
 
 /// Like [`stamp`], for a Topic, User, Group or Mirror that had the conditions `before`. An obstacle that has lasted
-/// makes it `Stalled`. The time of `Ready` counts from the start of the obstacle, or from a later change of the spec.
+/// makes it `Stalled`. Its condition counts from the start of the obstacle, or from a later change of the spec.
 pub fn stamp_dependent(conditions: &mut Vec<Condition>, before: &[Condition], now: Timestamp) {
     stamp(conditions, now);
-    let is_hindered =
-        |ready: &&mut Condition| ready.type_ == "Ready" && OBSTACLES.contains(&ready.reason.as_str());
-    let Some(ready) = conditions.iter_mut().find(is_hindered) else { return };
-    let is_same = |known: &&Condition| {
-        known.reason == ready.reason && known.observed_generation == ready.observed_generation
+    let has_other_cause = find(conditions, "Stalled")
+        .is_some_and(|stalled| stalled.status == "True" && !OBSTACLES.contains(&stalled.reason.as_str()));
+    let is_hindered = |condition: &&mut Condition| {
+        ["Ready", "Promoted"].contains(&condition.type_.as_str())
+            && OBSTACLES.contains(&condition.reason.as_str())
     };
-    let since = find(before, "Ready").filter(is_same).map_or(now, |known| known.last_transition_time.0);
-    ready.last_transition_time = Time(since);
-    if now.duration_since(since) < OBSTACLE_TIMEOUT {
+    let Some(hindered) = conditions.iter_mut().find(is_hindered) else { return };
+    let is_same = |known: &&Condition| {
+        known.reason == hindered.reason && known.observed_generation == hindered.observed_generation
+    };
+    let since =
+        find(before, &hindered.type_).filter(is_same).map_or(now, |known| known.last_transition_time.0);
+    hindered.last_transition_time = Time(since);
+    if has_other_cause || now.duration_since(since) < OBSTACLE_TIMEOUT {
         return;
     }
     let stalled = Condition {
         type_: "Stalled".to_owned(),
         status: "True".to_owned(),
         last_transition_time: Time(since + OBSTACLE_TIMEOUT),
-        ..ready.clone()
+        ..hindered.clone()
     };
     conditions.retain(|condition| !["Stalled", "Reconciling"].contains(&condition.type_.as_str()));
     conditions.push(stalled);

@@ -121,7 +121,8 @@ impl<'a> Open<'a> {
     /// The reason and the message of the condition Promoted.
     fn progress(&self) -> (&'static str, String) {
         if self.topics.is_empty() || self.is_before(MirrorState::Draining) {
-            return ("Waiting", self.obstacle().unwrap_or_default());
+            let reason = if self.unmatched.is_empty() { "Waiting" } else { "NoSuchTopic" };
+            return (reason, self.obstacle().unwrap_or_default());
         }
         let mut waits = self.topics.values().flat_map(|topic| {
             topic.partitions.iter().filter_map(|it| {

@@ -55,12 +55,12 @@ fn a_fence_that_is_added_during_the_drain_is_retried_and_a_removal_undoes_nothin
 fn a_misspelled_topic_holds_up_a_promotion_but_not_a_failover() {
     let mut world = World::running();
     world.set("promote", json!([{"topics": ["a", "bb"]}]));
-    assert!(
-        world.rests_at(&["Mirroring", "CaughtUp", "Waiting", "Promoting"]).conditions[2]
-            .message
-            .contains("bb")
-    );
+    let before = world.rests_at(&["Mirroring", "CaughtUp", "NoSuchTopic", "Promoting"]).conditions.clone();
+    assert!(before[2].message.contains("bb"));
+    let mut later = before.clone();
+    crate::conditions::stamp_dependent(&mut later, &before, k8s_openapi::jiff::Timestamp::MAX);
+    assert_eq!((&*later[3].type_, &*later[3].reason, later.len()), ("Stalled", "NoSuchTopic", 4));
     world.set("promote", json!([{"topics": ["a", "bb", "b("], "force": true}]));
     assert_eq!(world.step(), json!({"stop": {"topics": ["a"]}}));
-    world.rests_at(&["Invalid", "CaughtUp", "Waiting", "Invalid"]);
+    world.rests_at(&["Invalid", "CaughtUp", "NoSuchTopic", "Invalid"]);
 }
