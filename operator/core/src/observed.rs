@@ -236,6 +236,8 @@ pub struct BrokersView {
     pub dynamic: Properties,
     /// The feature levels. The supported ones are those of whichever broker responded.
     pub features: Vec<FeatureLevel>,
+    /// Describes the stored ACLs for networks that a higher level would bring into effect; `None` if there are none.
+    pub dormant_acls: Option<String>,
     /// The plans of the controller's reassignment executor, or `None` if the brokers or their level lack it.
     pub move_plans: Option<Vec<MovePlanStatus>>,
     /// The effect of each loss, or the error of that request. `None` if the brokers are too old to report it.

@@ -79,6 +79,8 @@ pub trait Brokers: Send + Sync {
     fn describe(&self) -> AdminFuture<'_, ClusterMetadata>;
     /// Returns the cluster's feature levels, with those that any one broker supports.
     fn features(&self) -> AdminFuture<'_, Vec<FeatureLevel>>;
+    /// Names some of the ACLs for networks that the feature level keeps from applying; empty if there are none.
+    fn dormant_acls(&self, broker: i32) -> AdminFuture<'_, String>;
     /// Describes the effect of the loss of each zone, broker and disk. `None` if the brokers are too old.
     fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>>;
     /// Returns the minimum ISR and the allowed racks of each topic. `None` if the brokers are too old.

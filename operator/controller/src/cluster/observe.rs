@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod, Po
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::ListParams;
-use ottla_operator_core::cluster::{Cluster, TlsMode, UpdateStrategy, VolumeReport};
+use ottla_operator_core::cluster::{Cluster, FeatureLevel, TlsMode, UpdateStrategy, VolumeReport};
 use ottla_operator_core::listeners::InterBroker;
 use ottla_operator_core::objects::{self, ClaimTemplate, ManagedMetadata};
 use ottla_operator_core::observed::{
@@ -204,6 +204,11 @@ async fn describe(
     let first_measured = if may_replace { 0 } else { cluster.spec.replicas };
     let mut view = admin.describe().await?.view;
     view.features = admin.features().await?;
+    if view.features.iter().any(FeatureLevel::can_enable_network_acls) {
+        let dormant =
+            admin.dormant_acls(view.controller).await.unwrap_or_else(|error| format!("unknown ({error})"));
+        view.dormant_acls = Some(dormant).filter(|acls| !acls.is_empty());
+    }
     let brokers = view.brokers.iter_mut();
     for (&id, broker) in
         brokers.filter(|(id, broker)| broker.is_active && pods.get(id).is_some_and(|pod| pod.is_ready))

@@ -136,6 +136,10 @@ impl Brokers for FakeAdmin {
         async { Ok(self.metadata.view.features.clone()) }.boxed()
     }
 
+    fn dormant_acls(&self, _broker: i32) -> AdminFuture<'_, String> {
+        async { Ok(self.metadata.view.dormant_acls.clone().unwrap_or_default()) }.boxed()
+    }
+
     fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>> {
         async { self.metadata.view.tolerance.clone().transpose() }.boxed()
     }

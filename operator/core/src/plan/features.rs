@@ -7,9 +7,18 @@ use super::{Operation, OperationKind, Plan, Step, WaitReason};
 use crate::cluster::{FeatureLevel, FeatureUpgrade, FeaturesStatus, ImageLevels};
 use crate::observed::{Observed, StatefulSetView};
 use crate::status::RefusalReason;
+use ottla_core::metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
 
 /// The number of images in `status.features.images`.
 const KEPT_IMAGES: usize = 5;
+
+impl FeatureLevel {
+    /// True if raising this level as far as possible would bring the stored ACLs for networks into effect.
+    #[must_use]
+    pub fn can_enable_network_acls(&self) -> bool {
+        self.name == METADATA_VERSION && self.level < NETWORK_ACLS && NETWORK_ACLS <= self.supported
+    }
+}
 
 /// The StatefulSet, if all its brokers run its current template. Any one then speaks for the others.
 fn uniform_set<'a>(observed: &'a Observed<'_>) -> Option<&'a StatefulSetView> {
@@ -70,9 +79,12 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
         return;
     }
     let raise = |feature: &FeatureLevel| {
+        let named = request.min_levels.get(&feature.name).copied();
+        let changes_access = feature.can_enable_network_acls() && view.dormant_acls.is_some();
         let wanted = match request.upgrade {
+            FeatureUpgrade::Automatic if changes_access => named.unwrap_or(0).max(NETWORK_ACLS - 1),
             FeatureUpgrade::Automatic => feature.supported,
-            FeatureUpgrade::Manual => *request.min_levels.get(&feature.name)?,
+            FeatureUpgrade::Manual => named?,
         };
         (wanted > feature.level).then(|| (feature.name.clone(), wanted))
     };

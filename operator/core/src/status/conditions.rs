@@ -46,7 +46,7 @@ pub(super) fn update(
         ("VolumesAtRisk", plan.deleted_claims.clone().map(|message| (true, "ClaimDeleted", message))),
         ("Quiesced", quiesced(observed, plan)),
         ("CleanupPaused", cleanup_paused(observed)),
-        ("FeaturesHeldBack", plan.features.as_ref().and_then(features::held_back)),
+        ("FeaturesHeldBack", plan.features.as_ref().and_then(|status| features::held_back(status, observed))),
         ("RollbackPossible", plan.features.as_ref().and_then(|it| features::rollback(it, observed))),
     ] {
         match verdict {

@@ -104,6 +104,7 @@ impl KafkaBrokers {
             dynamic,
             move_plans,
             features: Vec::new(),
+            dormant_acls: None,
             tolerance: None,
         };
         Ok(ClusterMetadata { view, ids })
@@ -185,6 +186,10 @@ impl Brokers for KafkaBrokers {
             raising_to: None,
         };
         async move { Ok(self.admin.describe_features().await.map_err(text)?.into_iter().map(level).collect()) }.boxed()
+    }
+
+    fn dormant_acls(&self, broker: i32) -> AdminFuture<'_, String> {
+        async move { Ok(self.admin.broker_report(broker).await.map_err(text)?.dormant_acls) }.boxed()
     }
 
     fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>> {

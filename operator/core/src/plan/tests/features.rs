@@ -79,3 +79,17 @@ fn a_level_that_is_raised_by_hand_stops_a_rollback_that_has_not_begun() {
     change(&mut model, json!({"image": "ottla:1"}));
     assert_condition(&model, "Stalled", &["ImageIncompatible"]);
 }
+
+#[test]
+fn an_automatic_upgrade_brings_no_stored_acl_into_effect() {
+    for (dormant, level) in [(None, 7), (Some("Deny 10.0.0.0/8"), 6)] {
+        let mut model = settled(json!({}));
+        model.features.dormant_acls = dormant.map(str::to_owned);
+        change(&mut model, json!({"image": "ottla:7", "features": {"upgrade": "Automatic"}}));
+        assert_eq!(model.features.level, level);
+        assert_condition(&model, "FeaturesHeldBack", &[dormant.unwrap_or("absent")]);
+        let features = json!({"upgrade": "Automatic", "minLevels": {"ottla.metadata.version": 7}});
+        change(&mut model, json!({"image": "ottla:7", "features": features}));
+        assert_eq!(model.features.level, 7);
+    }
+}

@@ -187,6 +187,7 @@ impl Model {
             partitions: self.partitions.clone(),
             under_min_isr: 0,
             tolerance: None,
+            dormant_acls: self.features.dormant_acls.clone(),
             move_plans: (self.features.level >= MOVE_PLANS).then(|| self.executor.view()),
             dynamic: self.dynamic.clone(),
             features: responding.iter().map(|pod| self.features.view(&pod.view.image)).collect(),

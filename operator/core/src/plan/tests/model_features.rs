@@ -12,6 +12,7 @@ use ottla_core::metadata::feature::METADATA_VERSION;
 pub(super) fn supported(image: &str) -> i32 {
     match image {
         "ottla:1" => 3,
+        "ottla:7" => 7,
         _ if image.starts_with("ottla:6") => 6,
         _ => 4,
     }
@@ -21,6 +22,7 @@ pub(super) fn supported(image: &str) -> i32 {
 pub(super) struct Features {
     /// The metadata version, which is 0 until the first broker starts.
     pub level: i32,
+    pub dormant_acls: Option<String>,
     pub check: Option<ImageCheckView>,
 }
 
