@@ -5,6 +5,7 @@ import pytest
 from harness import acls, brokers
 from harness.certificates import Authority
 from harness.cluster import Cluster
+from harness.distance import DistantCluster
 from harness.logins import Gate, serves
 from harness.tools import run
 from harness.waiting import eventually
@@ -85,6 +86,21 @@ def test_a_broker_that_changes_its_ca_first_waits_for_the_others(cluster):
         cluster.renew(number, cluster.new)
     cluster.await_health("healthy", 0)
     cluster.reconnect(3)
+
+
+def test_the_health_check_names_a_dedicated_controller_that_refuses_a_renewal(tmp_path):
+    cluster = DistantCluster({"ottla.tls.reload.interval.ms": 50}, tmp_path, has_dedicated=True)
+    (controller,) = cluster.dedicated
+    content = controller.settings["ssl.keystore.location"].read_text()
+    store = controller.settings["ssl.keystore.location"] = tmp_path / "controller.pem"
+    store.write_text(content)
+    health = [brokers.Ottla.binary(), "cluster", "health", "-b", cluster.bootstrap]
+    finding = f"controller {controller.node_id} has a problem with its certificates"
+    with cluster:
+        store.write_text("damaged")
+        eventually(lambda: finding in run(health, check=False)[1], 30)
+        store.write_text(content)
+        eventually(lambda: run(health, check=False)[0] == 0, 30)
 
 
 def test_a_listener_for_clients_keeps_its_host_and_its_intermediate_ca(tmp_path):

@@ -11,6 +11,7 @@ import pytest
 from harness import brokers, oauth, sasl
 from harness.certificates import Authority
 from harness.logins import Gate
+from harness.tools import run
 from harness.waiting import eventually
 from harness.wire import Closed, Wire
 
@@ -68,6 +69,16 @@ def test_a_new_key_is_fetched_as_soon_as_the_provider_is_back(provider, tmp_path
         provider.keys = [second]
         eventually(lambda: not broker.accepts(first.token()), 30)
         assert broker.accepts(second.token())
+
+
+def test_a_listener_is_unhealthy_until_it_has_a_key(provider):
+    (key,) = provider.keys
+    provider.keys = []
+    with validating(provider.url, provider.trust) as broker:
+        health = [brokers.Ottla.binary(), "cluster", "health", "-b", broker.bootstrap]
+        eventually(lambda: "listener SASL of broker 1 refuses every token" in run(health, check=False)[1])
+        provider.keys = [key]
+        eventually(lambda: run(health, check=False)[0] == 0, 30)
 
 
 @pytest.mark.parametrize("source", ["setting", "java"])

@@ -120,7 +120,7 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
             .filter_map(|(id, report)| broken_links(*id, report, |peer| reports.contains_key(&peer))),
     );
     problems.extend(reports.iter().find_map(|(id, report)| rival_cluster(*id, report)));
-    problems.extend(reports.iter().flat_map(|(id, report)| security::tls_problems(*id, report)));
+    problems.extend(security::problems(&status, &reports));
     problems.extend(partitions(&status));
     problems.extend(reports.iter().flat_map(|(id, report)| unserved(*id, report, &status)));
     problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));

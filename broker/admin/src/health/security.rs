@@ -1,18 +1,33 @@
-//! The findings in the brokers' certificates and in the ACLs.
+//! The findings in the nodes' certificates and signing keys, and in the ACLs.
 
 use super::{Problem, problem};
-use ottla_client::BrokerReport;
+use ottla_client::{BrokerReport, ClusterStatus};
 use ottla_core::metadata::feature::{METADATA_VERSION, NETWORK_ACLS};
 use std::collections::BTreeMap;
 
-pub(super) fn tls_problems(id: i32, report: &BrokerReport) -> impl Iterator<Item = Problem> {
-    report.tls_problems.iter().map(move |(listener, cause)| {
-        problem(
-            format!("listener {listener} of broker {id} has a problem with its certificates"),
-            cause,
-            "correct the file before the broker restarts; see docs/security/tls.md#renew-certificates",
-        )
-    })
+const CORRECT_STORE: &str =
+    "correct the file before the node restarts; see docs/security/tls.md#renew-certificates";
+
+pub(super) fn problems(status: &ClusterStatus, reports: &BTreeMap<i32, BrokerReport>) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for id in &status.controllers_with_tls_problems {
+        let summary = format!("controller {id} has a problem with its certificates");
+        problems.push(problem(summary, "its log names the file and the cause", CORRECT_STORE));
+    }
+    for (id, report) in reports {
+        for (listener, cause) in &report.tls_problems {
+            let summary = format!("listener {listener} of broker {id} has a problem with its certificates");
+            problems.push(problem(summary, cause, CORRECT_STORE));
+        }
+        for listener in &report.listeners_without_signing_keys {
+            problems.push(problem(
+                format!("listener {listener} of broker {id} refuses every token"),
+                "it has no signing key of the identity provider",
+                "check sasl.oauthbearer.jwks.endpoint.url; the broker's log has the cause",
+            ));
+        }
+    }
+    problems
 }
 
 pub(super) fn acl_notices(reports: &BTreeMap<i32, BrokerReport>) -> impl Iterator<Item = Problem> {

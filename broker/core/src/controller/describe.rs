@@ -17,6 +17,8 @@ pub struct BrokerSession {
     pub permit_remaining_ms: u64,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_full_directory: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_tls_problems: bool,
     /// Empty from 0.4.0 and earlier.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub full_directories: Vec<DirectoryId>,
@@ -37,6 +39,7 @@ impl Controller {
             silent_ms: now_ms.saturating_sub(session.last_contact_ms),
             software_version: session.software_version.clone(),
             has_full_directory: !session.full_directories.is_empty(),
+            has_tls_problems: session.has_tls_problems,
             full_directories: session.full_directories.clone(),
             permit_remaining_ms: permit_of(id)
                 .map_or(0, |permit| self.permit_remaining_ms(now_ms, permit.epoch)),

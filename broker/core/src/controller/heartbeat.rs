@@ -26,6 +26,9 @@ pub struct BrokerHeartbeat {
     /// Those of `full_directories` in which a write has been waiting for a whole session.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hung_directories: Vec<DirectoryId>,
+    /// The node has refused a renewal, or uses a store that is not valid.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_tls_problems: bool,
     /// `None` leaves the cordon unchanged.
     pub cordoned: Option<bool>,
     /// An empty string keeps the last reported version.
@@ -74,6 +77,7 @@ impl Controller {
             session.offline_directories.clone_from(&request.offline_directories);
             session.full_directories.clone_from(&request.full_directories);
             session.hung_directories.clone_from(&request.hung_directories);
+            session.has_tls_problems = request.has_tls_problems;
             session.static_min_insync_replicas = request.static_min_insync_replicas;
             session.leaderless_logs = request.leaderless_logs.iter().cloned().collect();
         }

@@ -25,6 +25,7 @@ pub(super) struct Session {
     pub software_version: String,
     pub full_directories: Vec<DirectoryId>,
     pub hung_directories: Vec<DirectoryId>,
+    pub has_tls_problems: bool,
     /// False until this controller has had a heartbeat: the process may have died before the controller
     /// began.
     pub has_heartbeat: bool,
@@ -66,6 +67,7 @@ impl Sessions {
             software_version: String::new(),
             full_directories: Vec::new(),
             hung_directories: Vec::new(),
+            has_tls_problems: false,
             has_heartbeat: false,
             static_min_insync_replicas: None,
             leaderless_logs: BTreeMap::new(),

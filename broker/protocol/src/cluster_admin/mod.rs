@@ -238,6 +238,9 @@ pub struct ClusterStatus {
     /// The dedicated controllers that have a full directory.
     #[serde(default)]
     pub full_controllers: Vec<i32>,
+    /// The dedicated controllers that have refused a renewal, or use a store that is not valid.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub controllers_with_tls_problems: Vec<i32>,
     /// Brokers that hold replicas and are not registered.
     #[serde(default)]
     pub unregistered_holders: Vec<i32>,

@@ -68,6 +68,8 @@ pub struct BrokerReport {
     pub rival_controller: Option<(i32, String)>,
     /// A listener and a cause, for each changed TLS file that it cannot use and each one in use that is not valid.
     pub tls_problems: Vec<(String, String)>,
+    /// The listeners that refuse every token, because they have no key of their identity provider.
+    pub listeners_without_signing_keys: Vec<String>,
     /// Some of the ACLs for networks that the feature level keeps from applying; empty if there are none.
     pub dormant_acls: String,
     /// Some of the ACLs whose host matches no client; empty if there are none.

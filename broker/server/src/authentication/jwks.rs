@@ -83,6 +83,11 @@ impl Jwks {
         self.keys.load().as_ref().is_some_and(|keys| keys.contains(key_id))
     }
 
+    /// True if no token can be verified, although a fetch has ended.
+    pub fn lacks_keys(&self) -> bool {
+        self.keys.load().as_ref().map_or(self.failures() > 0, |keys| keys.is_empty())
+    }
+
     pub fn failures(&self) -> u64 {
         self.failures.load(Relaxed)
     }

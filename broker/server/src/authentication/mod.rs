@@ -138,6 +138,16 @@ impl Authenticator {
         self.tls.problems()
     }
 
+    pub fn listeners_without_signing_keys(&self) -> Vec<String> {
+        let lacks_keys =
+            |listener: &SaslListener| listener.jwks.as_ref().is_some_and(|jwks| jwks.lacks_keys());
+        self.listeners
+            .iter()
+            .filter(|(_, listener)| lacks_keys(listener))
+            .map(|(name, _)| name.clone())
+            .collect()
+    }
+
     /// Reads all key sets and trust stores, so that a key or a CA that was just withdrawn admits no one again.
     /// Returns whether all could be used.
     pub async fn refresh_trusted_keys(&self) -> bool {

@@ -359,6 +359,7 @@ impl Lifecycle {
             offline_directories: self.dirs.offline_dirs().into_iter().map(|(id, ..)| id).collect(),
             full_directories: [self.dirs.full_dirs(), hung.clone(), self.starved_directories()].concat(),
             hung_directories: hung,
+            has_tls_problems: self.registration.has_tls_problems.load(Ordering::Relaxed),
             cordoned: None,
             static_min_insync_replicas: self.config.static_min_insync_replicas,
             leaderless_logs: ReplicaLogInfo::wanted_from(&image, self.config.node_id)

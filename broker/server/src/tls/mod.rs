@@ -22,6 +22,7 @@ use ottla_security::tls::ClientTls;
 use parking_lot::Mutex;
 use reload::Reloader;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 use watched::Files;
@@ -103,12 +104,18 @@ impl Tls {
     }
 
     /// Reloads changed stores, and closes the connections of revoked certificates, until it is cancelled.
-    pub async fn watch(self: Arc<Self>, connections: Connections, peers: Arc<impl TrialPeers>) {
+    pub async fn watch(
+        self: Arc<Self>,
+        connections: Connections,
+        peers: Arc<impl TrialPeers>,
+        has_problems: Arc<AtomicBool>,
+    ) {
         assert!(self.connections.set(connections).is_ok(), "one task watches the stores");
         if self.endpoints.is_empty() {
             return;
         }
         loop {
+            has_problems.store(!self.problems().is_empty(), Ordering::Relaxed);
             tokio::time::sleep(self.reload_interval).await;
             self.clone().poll().await;
             self.run_trials(&*peers).await;

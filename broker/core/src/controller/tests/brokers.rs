@@ -314,6 +314,7 @@ fn describe_sessions_reports_in_memory_state() {
         software_version: "1.2.3".into(),
         permit_remaining_ms,
         has_full_directory: false,
+        has_tls_problems: false,
         full_directories: Vec::new(),
     };
     assert_eq!(sessions, [session(1, 700), session(2, 0)]);

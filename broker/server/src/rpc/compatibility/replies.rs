@@ -30,6 +30,7 @@ fn brokers() -> Replies {
         software_version: "0.1.0".into(),
         permit_remaining_ms: 300,
         has_full_directory: false,
+        has_tls_problems: false,
         full_directories: Vec::new(),
     };
     vec![

@@ -60,6 +60,7 @@ fn heartbeats() -> Requests {
         offline_directories: vec![DIRECTORY],
         full_directories: vec![OTHER_DIRECTORY],
         hung_directories: Vec::new(),
+        has_tls_problems: false,
         cordoned: Some(true),
         software_version: "0.1.0".into(),
         static_min_insync_replicas: None,

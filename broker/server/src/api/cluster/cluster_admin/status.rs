@@ -45,6 +45,12 @@ pub fn build(
             .filter(|node| sessions.iter().any(|it| it.broker == node.id && it.has_full_directory))
             .map(|node| node.id.0)
             .collect(),
+        controllers_with_tls_problems: controllers()
+            .filter(|node| {
+                sessions.iter().any(|session| session.broker == node.id && session.has_tls_problems)
+            })
+            .map(|node| node.id.0)
+            .collect(),
         controllers: controllers()
             .filter_map(|node| Some(status(node, &node.endpoints.first()?.listener)))
             .collect(),
