@@ -125,7 +125,9 @@ impl Log {
                 return Err(error);
             }
         }
-        if let Err(error) = self.reuse_last_segment(offset, now) {
+        // Otherwise a power loss could restore the later segments after an emptied first one.
+        let synced = self.log_dir.disk().sync_dir(&self.dir).during("sync", &self.dir);
+        if let Err(error) = synced.and_then(|()| self.reuse_last_segment(offset, now)) {
             self.mark_corrupt(&error);
             return Err(error);
         }
