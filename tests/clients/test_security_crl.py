@@ -104,6 +104,7 @@ def test_the_last_good_list_outlasts_a_bad_one(ca, lists, tmp_path):
             (None, "cannot read"),
             ("", "has no revocation list"),
             (good[:150], "malformed or incomplete"),
+            (good + der(good).decode("latin-1"), "mixes the formats"),
             (older, "older than the one in force"),
             (ca.revocation_list(issued_days=-1, days=-0.5), "expired on"),
             (Authority(tmp_path / "impostor").revocation_list(), "is not signed by that CA"),
@@ -155,6 +156,35 @@ def test_the_lists_of_two_intermediate_cas_of_one_name_both_apply(ca, lists):
         assert all(serves(broker.addresses["SSL"], context) for context in contexts)
         lists.write_text(content)
         eventually(lambda: not any(serves(broker.addresses["SSL"], context) for context in contexts))
+
+
+def test_only_a_list_with_a_later_time_and_number_lifts_the_revocation_of_a_delta_list(ca, lists):
+    alice, bob = ca.issue("alice"), ca.issue("bob")
+    delta = ca.revocation_list(alice, issued_days=-1, number=3, base=1)
+    lists.write_text(ca.revocation_list(issued_days=-2, number=1) + delta)
+    with checking(ca, lists) as broker:
+        assert [admits(broker, ca, own) for own in (alice, bob)] == [False, True]
+        lists.write_text(ca.revocation_list(bob, number=2))
+        eventually(lambda: not admits(broker, ca, bob))
+        assert not admits(broker, ca, alice)
+        await_problem(broker, "stays revoked although the file omits it")
+        lists.write_text(ca.revocation_list(number=4))
+        eventually(lambda: admits(broker, ca, alice) and scrape(broker)[FAILED] == "0")
+
+
+def test_a_list_that_cannot_be_verified_adds_revocations_and_lifts_none(ca, lists):
+    issuing = ca.intermediate("issuing")
+    alice, bob = issuing.issue("alice"), issuing.issue("bob")
+    for own in (alice, bob):
+        own.keystore.write_text(own.keystore.read_text() + issuing.pem)
+    lists.write_text(issuing.revocation_list(alice))
+    with checking(ca, lists) as broker:
+        lists.write_text(issuing.revocation_list(bob))
+        eventually(lambda: not admits(broker, ca, bob))
+        assert scrape(broker)[FAILED] == "0"
+        assert not admits(broker, ca, alice)
+        broker.settings["ssl.truststore.location"].write_text(ca.pem + issuing.pem)
+        eventually(lambda: admits(broker, ca, alice))
 
 
 @pytest.mark.parametrize("source", SOURCES)

@@ -86,11 +86,19 @@ class Authority:
         issuing.certificate.write_text(signed)
         return issuing
 
-    def revocation_list(self, *revoked: "Certificate | Authority", issued_days=0.0, days=2.0) -> str:
-        """A list in PEM format. Both times are in days from now."""
-        config, index = (self.directory / f"{next(_serials)}.{suffix}" for suffix in ("cnf", "index"))
+    def revocation_list(
+        self, *revoked: "Certificate | Authority", issued_days=0.0, days=2.0, number=None, base=None
+    ) -> str:
+        """A list in PEM format. Both times are in days from now. With the number of its `base`, it is a delta list."""
+        config, index, counter = (self.directory / f"{next(_serials)}.{suffix}" for suffix in ("cnf", "index", "number"))
         index.touch()
-        config.write_text(f"[signing]\ndatabase={index}\ndefault_md=sha256\nunique_subject=no\n")
+        settings = f"[signing]\ndatabase={index}\ndefault_md=sha256\nunique_subject=no\n"
+        if number:
+            counter.write_text(f"{number:02X}\n")
+            settings += f"crlnumber={counter}\n"
+        if base:
+            settings += f"crl_extensions=delta\n[delta]\n2.5.29.27=critical,ASN1:INTEGER:{base}\n"
+        config.write_text(settings)
         command = ["ca", "-config", config, "-name", "signing", "-cert", self.certificate, "-keyfile", self.key]
         for item in revoked:
             openssl(*command, "-revoke", item.certificate)

@@ -1,7 +1,9 @@
 //! Certificate revocation lists (RFC 5280, section 5), which the administrator provides in a file.
 //!
 //! The file is trusted like the trust store, so a list also applies if only clients send the certificate of its CA.
-//! Invariant: a certificate stays revoked until a newer list of its CA omits it.
+//! Invariant: a certificate stays revoked until a newer list of its CA omits it; [`omissions`] enforces this.
+
+mod omissions;
 
 use super::names::{Name, is_self_issued};
 use super::pem::{self, Pem};
@@ -9,6 +11,7 @@ use super::refusal::{Refusal, quote};
 use super::settings::REVOCATION_LISTS;
 use super::{TlsError, Trusted, signature, unix_time};
 use crate::certificates;
+use omissions::Omissions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -18,6 +21,9 @@ use x509_parser::oid_registry as oid;
 use x509_parser::prelude::{
     ASN1Time, CertificateRevocationList, FromDer, ParsedExtension, ReasonCode, X509Certificate, X509Extension,
 };
+
+/// Every list in DER format has this byte, and no text does.
+const OBJECT_IDENTIFIER_TAG: u8 = 6;
 
 /// The facts by which a list names a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,7 +48,7 @@ struct Series {
     is_delta: bool,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 struct List {
     /// The quoted name of the CA.
     issuer: String,
@@ -63,11 +69,14 @@ pub struct RevocationLists {
     /// Those of `lists` that have left the file and have no trusted signer. Their CA may be retired, so each is
     /// missed only after a peer has presented one of its certificates, which sets the flag.
     retired: BTreeMap<Series, Arc<AtomicBool>>,
+    omissions: Omissions,
 }
 
 impl PartialEq for RevocationLists {
     fn eq(&self, other: &Self) -> bool {
-        self.lists == other.lists && self.retired.keys().eq(other.retired.keys())
+        self.lists == other.lists
+            && self.omissions == other.omissions
+            && self.retired.keys().eq(other.retired.keys())
     }
 }
 
@@ -128,6 +137,9 @@ impl RevocationLists {
     pub fn decode(bytes: &[u8], trusted: Option<&Trusted>) -> Result<Self, TlsError> {
         let refuse = |reason: String| TlsError::new(REVOCATION_LISTS, reason);
         let encoded = if pem::is_pem(bytes) {
+            if bytes.contains(&OBJECT_IDENTIFIER_TAG) {
+                return Err(refuse("the file mixes the formats PEM and DER".to_owned()));
+            }
             Pem::parse(bytes).map_err(refuse)?.into_revocation_lists()
         } else {
             bytes.to_vec()
@@ -170,7 +182,7 @@ impl RevocationLists {
             return Err(refuse("the file has no revocation list".to_owned()));
         }
         let lists = lists.into_iter().map(|(series, list)| (series, Arc::new(list))).collect();
-        Ok(Self { lists, retired: BTreeMap::new() })
+        Ok(Self { lists, ..Self::default() })
     }
 
     /// The lists to enforce now that the file has `offered`, and the first reason why an earlier one stays in force.
@@ -207,6 +219,8 @@ impl RevocationLists {
             }
             first_reason = first_reason.or(reason.filter(|_| is_missed));
         }
+        next.omissions = self.omissions.updated(&self.lists, &next.lists);
+        first_reason = first_reason.or_else(|| next.omissions.problem());
         (next, first_reason.map(|reason| TlsError::new(REVOCATION_LISTS, reason)))
     }
 
@@ -227,9 +241,11 @@ impl RevocationLists {
 
     #[must_use]
     pub fn contains(&self, id: &CertificateId) -> bool {
-        self.lists
+        let is_listed = self
+            .lists
             .iter()
-            .any(|(series, list)| list.serials.contains(&id.serial) && series.issuer.may_be(&id.issuer))
+            .any(|(series, list)| list.serials.contains(&id.serial) && series.issuer.may_be(&id.issuer));
+        is_listed || self.omissions.refuse(id)
     }
 
     /// The lists of which updates are expected.
