@@ -1,9 +1,11 @@
 """A renewal that would cut a broker off is refused and reported, and the nodes can still reconnect."""
 
+import textwrap
+
 import pytest
 
 from harness import acls, brokers
-from harness.certificates import Authority
+from harness.certificates import Authority, openssl
 from harness.cluster import Cluster
 from harness.distance import DistantCluster
 from harness.logins import Gate, serves
@@ -117,6 +119,38 @@ def test_a_listener_for_clients_keeps_its_host_and_its_intermediate_ca(tmp_path)
             store.write_text(content)
             eventually(lambda words=cause: words in broker.log_path.read_text())
             assert serves(broker.addresses["SSL"], root.context())
+
+
+def test_a_renewal_keeps_every_level_of_the_chain_valid(tmp_path):
+    root = Authority(tmp_path)
+    upper = root.intermediate("upper")
+    issuing = upper.intermediate("issuing")
+    expired = openssl("x509", "-in", upper.certificate, "-CA", root.certificate, "-CAkey", root.key, "-days", -1)
+    store = tmp_path / "store.pem"
+    store.write_text(issuing.issue("broker").keystore.read_text() + issuing.pem + upper.pem)
+    with Gate({"ssl.keystore.location": store, "ottla.tls.reload.interval.ms": 20}, {"SSL": "SSL"}) as broker:
+        for above, outcome in [
+            ("", "lacks the intermediate CA 'CN=upper'"),
+            (expired, "'CN=upper' expired"),
+            (upper.pem + root.pem, "reloaded the TLS"),
+        ]:
+            store.write_text(issuing.issue("broker").keystore.read_text() + issuing.pem + above)
+            eventually(lambda words=outcome: words in broker.log_path.read_text())
+            assert serves(broker.addresses["SSL"], root.context())
+
+
+def test_a_ca_that_is_commented_out_is_removed(tmp_path):
+    ca, partner = Authority(tmp_path), Authority(tmp_path, "partner")
+    trusted = tmp_path / "trusted.pem"
+    trusted.write_text(ca.pem + partner.pem)
+    settings = ca.broker_settings(ca.issue("broker"), "required")
+    settings |= {"ssl.truststore.location": trusted, "ottla.tls.reload.interval.ms": 20}
+    with Gate(settings, {"SSL": "SSL"}) as broker:
+        visitor = ca.context(partner.issue("visitor"))
+        assert serves(broker.addresses["SSL"], visitor)
+        trusted.write_text(textwrap.indent(partner.pem, "# ") + ca.pem)
+        eventually(lambda: not serves(broker.addresses["SSL"], visitor))
+        assert serves(broker.addresses["SSL"], ca.context(ca.issue("alice")))
 
 
 @pytest.mark.parametrize("is_allowed", [False, True])

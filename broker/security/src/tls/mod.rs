@@ -20,6 +20,7 @@ mod principal;
 mod refusal;
 mod renewal;
 mod revocation;
+mod sent_chain;
 mod server;
 mod settings;
 mod signature;

@@ -12,7 +12,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use x509_parser::prelude::{ParsedExtension, X509Certificate, X509Version};
 
 /// Bound the work for a chain from a peer that has not authenticated.
-const MAX_PATH_LENGTH: usize = 8;
+pub(super) const MAX_PATH_LENGTH: usize = 8;
 const MAX_ISSUERS_TRIED: usize = 24;
 
 /// The inputs of the search for a path from one leaf to a trusted CA.

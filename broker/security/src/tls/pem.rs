@@ -31,6 +31,11 @@ impl Pem {
         };
         // Kafka's container images unescape line breaks in environment variables.
         let text = String::from_utf8_lossy(bytes).replace("\\n", "\n");
+        // A line with a whole section is the value of a property, which has lost its line breaks after a comment.
+        let is_comment = |line: &str| {
+            line.trim_start().starts_with('#') && !(line.contains(BEGIN) && line.contains("-----END "))
+        };
+        let text: String = text.split_inclusive('\n').filter(|line| !is_comment(line)).collect();
         if text.contains("Proc-Type: 4,ENCRYPTED") {
             return Err(format!("the private key is encrypted in OpenSSL's legacy format; {CONVERSION}"));
         }

@@ -5,12 +5,13 @@
 
 use super::keys::Wishes;
 use super::names;
-use super::refusal::{Refusal, quote, require};
+use super::refusal::{Refusal, quote};
+use super::sent_chain::{check_issuers, intermediates, is_issued_within, leaf_of, top_of};
 use super::settings::KEYSTORE;
 use super::usage::{self, Role};
 use super::verifier::Verifier;
-use super::{PrincipalMapper, Stores, TlsError, TlsSettings, path, server, signature, unix_time};
-use crate::certificates::{self, rfc2253};
+use super::{PrincipalMapper, Stores, TlsError, TlsSettings, path, server, unix_time};
+use crate::certificates::rfc2253;
 use ottla_types::security::Principal;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,7 +48,7 @@ enum Check {
     CipherSuites,
     Usage(Role),
     Host(String),
-    /// A chain of several certificates has a valid issuer of its leaf.
+    /// A chain of several certificates has an issuer of its leaf, and is valid as far as it reaches.
     Issuer(Role),
     /// The own trust store accepts the chain.
     Trust(Role),
@@ -138,7 +139,7 @@ impl Demands {
         let results = [
             (Check::Validity(role), check_validity(stores, chain, now)),
             (Check::Usage(role), usage::check_leaf(&leaf, role).and_then(|()| path::check_form(&leaf))),
-            (Check::Issuer(role), check_sent_issuer(chain, role, now)),
+            (Check::Issuer(role), check_issuers(chain, role, now)),
             (Check::Trust(role), trust),
         ];
         results
@@ -164,22 +165,29 @@ impl Demands {
         format!("{peers} would reject the certificate of a {}: {refusal}", role.name())
     }
 
-    /// Clients that trust only a root need the intermediate CA. A chain without one is fine if a new root has issued
-    /// it, so it is refused only if its issuer is known to be no root, or if the own trust store no longer accepts it.
+    /// Clients that trust only a root need the intermediate CAs. A shorter chain is fine if it ends at a new root, so
+    /// it is refused only if the missing issuer is known to be no root, or if the own trust store no longer accepts it.
     fn lost_issuer(&self, current: &Stores, renewed: &Stores, now: UnixTime) -> Option<String> {
         let served = |stores: &Stores| {
             Some(stores.keys.as_ref()?.choose(Role::Server, &Wishes::default(), now).clone())
         };
         let before = served(current).filter(|_| self.is_listener)?;
-        let after = served(renewed).filter(|after| after.cert.len() == 1)?;
-        let leaf = leaf_of(&after.cert);
-        let former = before.cert[1..].iter().filter_map(|der| certificates::parse(der).ok());
-        let former: Vec<_> = former.filter(|issuer| !names::is_self_issued(issuer)).collect();
-        let has_same_issuer = former.iter().any(|issuer| signature::check(&leaf, issuer).is_ok());
+        // Any chain is better than an expired one.
+        path::check_validity(&leaf_of(&before.cert), now).ok()?;
+        let after = served(renewed)?;
+        let top = top_of(&after.cert);
         let is_trusted = |chain| self.check_trust(renewed, chain, Role::Server, now).is_ok();
-        let is_lost =
-            has_same_issuer || (!former.is_empty() && is_trusted(&before.cert) && !is_trusted(&after.cert));
-        is_lost.then(|| format!("the chain lacks the intermediate CA {}", quote(leaf.issuer())))
+        let is_lost = if after.cert.len() == 1 {
+            let had_intermediates = intermediates(&before.cert).next().is_some();
+            is_issued_within(&top, &before.cert)
+                || (had_intermediates && is_trusted(&before.cert) && !is_trusted(&after.cert))
+        } else {
+            // A root that was cross-signed looks like an intermediate CA, unless the own trust store has it.
+            let ends_at_root =
+                names::is_self_issued(&top) || (renewed.trusted.is_some() && is_trusted(&after.cert));
+            is_issued_within(&top, &before.cert) && !ends_at_root
+        };
+        is_lost.then(|| format!("the chain lacks the intermediate CA {}", quote(top.issuer())))
     }
 
     /// If a link presents no certificate, the CA of the own one is the best guess at that of the other nodes.
@@ -212,38 +220,4 @@ fn check_validity(stores: &Stores, chain: &[CertificateDer<'_>], now: UnixTime) 
     let leaf = leaf_of(chain);
     path::check_validity(&leaf, now)?;
     stores.revoked.check(&leaf)
-}
-
-fn check_sent_issuer(chain: &[CertificateDer<'_>], role: Role, now: UnixTime) -> Result<(), Refusal> {
-    let leaf = leaf_of(chain);
-    if chain.len() == 1 || names::is_self_issued(&leaf) {
-        return Ok(());
-    }
-    let sent = chain[1..].iter().filter_map(|der| certificates::parse(der).ok());
-    let issuers = sent.filter(|issuer| signature::check(&leaf, issuer).is_ok());
-    let results = issuers.map(|issuer| {
-        // Peers use their own copy of a root.
-        if names::is_self_issued(&issuer) {
-            return Ok(());
-        }
-        require(
-            issuer.is_ca() && usage::may_sign_certificates(&issuer),
-            &issuer,
-            "may not sign certificates",
-        )?;
-        usage::check_extended(&issuer, role)?;
-        path::check_form(&issuer)?;
-        path::check_validity(&issuer, now)
-    });
-    let missing = || {
-        Refusal::of(
-            &leaf,
-            format!("has a chain without the intermediate CA {} that signed it", quote(leaf.issuer())),
-        )
-    };
-    results.reduce(Result::or).unwrap_or_else(|| Err(missing()))
-}
-
-fn leaf_of<'a>(chain: &'a [CertificateDer<'_>]) -> X509Certificate<'a> {
-    certificates::parse(&chain[0]).expect("the chain was parsed when its key store was decoded")
 }

@@ -56,6 +56,13 @@ pub(super) fn warn_of_other_names(reloader: &Reloader, previous: &Stores, now: S
     let Some((before, after)) = certificate(previous, now).zip(certificate(&reloader.stores, now)) else {
         return;
     };
+    if before.issuer != after.issuer {
+        tracing::warn!(
+            listener = reloader.name,
+            issuer = after.issuer,
+            "the new TLS certificate has another CA, which clients must trust"
+        );
+    }
     if before.subject != after.subject || before.names.iter().any(|name| !after.names.contains(name)) {
         tracing::warn!(
             listener = reloader.name,
