@@ -16,11 +16,11 @@ pytestmark = [pytest.mark.ottla_only("Kafka does not reload stores by itself"), 
 
 
 class Secured(Cluster):
-    """Three brokers with one listener, which trust `old` and the administrator's CA. Each has its own files."""
+    """Brokers with one listener, which trust `old` and the administrator's CA. Each has its own files."""
 
-    def __init__(self, folder):
-        super_users = ";".join(f"User:CN={name}" for name in ("admin", "broker-1", "broker-2", "broker-3"))
-        super().__init__(3, {**acls.AUTHORIZER, "super.users": super_users, "ottla.tls.reload.interval.ms": 50})
+    def __init__(self, folder, size=3):
+        super_users = "User:CN=admin" + "".join(f";User:CN=broker-{number + 1}" for number in range(size))
+        super().__init__(size, {**acls.AUTHORIZER, "super.users": super_users, "ottla.tls.reload.interval.ms": 50})
         self.folder = folder
         self.old, self.new, self.staff = (Authority(folder, name) for name in ("old", "new", "staff"))
         admin = self.staff.issue("admin")
@@ -41,11 +41,13 @@ class Secured(Cluster):
     def renew(self, number, ca, subject=None):
         ca.issue(subject or f"broker-{number}").keystore.replace(self.brokers[number].settings["ssl.keystore.location"])
 
-    def await_health(self, words, exit_code=1):
-        login = ["-b", self.bootstrap, "--command-config", self.folder / "admin"]
+    def ottla(self, *arguments, through=None, check=True):
+        login = ["-b", (through or self).bootstrap, "--command-config", self.folder / "admin"]
+        return run([brokers.Ottla.binary(), *arguments, *login], check=check)
 
+    def await_health(self, words, exit_code=1, through=None):
         def is_reported():
-            status, text = run([brokers.Ottla.binary(), "cluster", "health", *login], check=False)
+            status, text = self.ottla("cluster", "health", through=through, check=False)
             assert status == exit_code and words in text, text
             return True
 
@@ -73,6 +75,28 @@ def test_brokers_reconnect_after_a_wrong_subject_and_after_the_removal_of_their_
     cluster.await_health("applies only to clients")
     assert not serves(cluster.brokers[1].bootstrap, visitor)
     cluster.reconnect(2)
+
+
+def test_brokers_that_share_no_partition_yet_know_each_other_after_the_removal_of_their_ca(tmp_path):
+    cluster = Secured(tmp_path, 6)
+    for number, broker in cluster.brokers.items():
+        broker.settings["ottla.audit.log.file"] = tmp_path / f"{number}.audit"
+
+    def has_met_the_others(number):
+        audit = (tmp_path / f"{number}.audit").read_text()
+        return all(f"CN=broker-{other}" in audit for other in cluster.brokers if other != number)
+
+    with cluster:
+        eventually(lambda: all(map(has_met_the_others, cluster.brokers)), 60)
+        cluster.await_health("healthy", 0)
+        for number in cluster.brokers:
+            cluster.trust(number, cluster.new)
+        for number in cluster.brokers:
+            cluster.await_health(f"broker {number} has a problem")
+        cluster.create("t", 6, 6)
+        for partition in range(6):
+            cluster.ottla("produce", "t", "-p", partition, "record")
+        assert cluster.is_whole("t")
 
 
 def test_a_broker_that_changes_its_ca_first_waits_for_the_others(cluster):

@@ -27,6 +27,7 @@ use crate::console::Start;
 use crate::disk::{DirActivities, WatchedDisk};
 use crate::fetcher::ReplicaFetcherManager;
 use crate::membership::identity::Identity;
+use crate::membership::introductions;
 use crate::membership::lifecycle::Lifecycle;
 use crate::membership::poller::Poller;
 use crate::membership::registration::Registration;
@@ -148,7 +149,7 @@ impl Broker {
         let state = HttpState { metrics: metrics.clone(), health: gate.clone(), levels: levels.clone() };
         let http = http.map(|http| HttpServer::start(http, state)).transpose()?;
 
-        tasks.spawn(pooled(tls.watch(
+        tasks.spawn(pooled(tls.clone().watch(
             server.connections(),
             peers.clone(),
             registration.has_tls_problems.clone(),
@@ -183,6 +184,9 @@ impl Broker {
         founding.finish();
         tasks.spawn(pooled(metadata.clone().report_peer_failures(peer_failures)));
         tasks.spawn(pooled(seed_probes::probe_seeds(config.quorum.clone(), peers.clone(), metadata.clone())));
+        if tls.has_links() {
+            tasks.spawn(pooled(introductions::run(config.node_id, tls, peers.clone(), metadata.clone())));
+        }
         if config.role() == NodeRole::Broker {
             let (peers, metadata, registration) = (peers.clone(), metadata.clone(), registration.clone());
             let node = NodeId::new(config.node_id, identity.metadata_directory);

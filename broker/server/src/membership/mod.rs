@@ -2,6 +2,7 @@
 
 mod controlled_shutdown;
 pub mod identity;
+pub mod introductions;
 pub mod isolation;
 mod joint_stop;
 pub mod lease;

@@ -121,7 +121,13 @@ impl ConnectionInfo {
 
     /// Moves the connection to the inter-broker budget, so that it does not wait behind clients.
     pub fn mark_as_broker(&self) {
+        if self.is_broker() {
+            return;
+        }
         self.is_broker.store(true, Relaxed);
+        if let Some(certificate) = self.certificate.get() {
+            certificate.note_as_node();
+        }
     }
 
     /// True once the connection has carried a follower's fetch or a message between brokers.

@@ -1,9 +1,11 @@
-//! Tries new TLS stores on the other nodes, before the links depend on them.
+//! Tries TLS stores on the other nodes, before the links depend on them.
 
+use super::plane::Plane;
 use super::wire::Handshake;
 use super::{Peers, handshake};
 use crate::tls::TrialPeers;
 use ottla_client::{ClientError, ClientOptions, ClientTls, Connection};
+use ottla_types::BrokerId;
 use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -17,15 +19,27 @@ enum Outcome {
     Refused(String),
 }
 
+impl Peers {
+    /// Connects once to each listener that `peer` has for other nodes. Returns false if one has not responded.
+    pub async fn introduce_to(&self, peer: BrokerId) -> bool {
+        let request = Handshake::new(self.me, self.cluster_id());
+        let mut planes = vec![&self.control, &self.data];
+        planes.dedup_by(|one, other| one.listener == other.listener);
+        let mut is_known = true;
+        for plane in planes {
+            let Some(address) = plane.addresses().address(peer) else { continue };
+            let outcome = attempt(&address, &options_for(plane), &request).await;
+            is_known &= matches!(outcome, Outcome::Served);
+        }
+        is_known
+    }
+}
+
 impl TrialPeers for Peers {
     async fn try_tls(&self, listener: &str, renewed: ClientTls) -> Result<(), String> {
         let planes = [&self.control, &self.data];
         let Some(plane) = planes.into_iter().find(|plane| plane.listener == listener) else { return Ok(()) };
-        let current = plane.connector.secure(&ClientOptions {
-            connect_timeout: STEP_TIMEOUT,
-            request_timeout: STEP_TIMEOUT,
-            ..ClientOptions::default()
-        });
+        let current = options_for(plane);
         let mut trials = JoinSet::new();
         for (peer, address) in plane.addresses().all().into_iter().filter(|(peer, _)| *peer != self.me) {
             let request = Handshake::new(self.me, self.cluster_id());
@@ -44,6 +58,14 @@ impl TrialPeers for Peers {
             None => Ok(()),
         }
     }
+}
+
+fn options_for(plane: &Plane) -> ClientOptions {
+    plane.connector.secure(&ClientOptions {
+        connect_timeout: STEP_TIMEOUT,
+        request_timeout: STEP_TIMEOUT,
+        ..ClientOptions::default()
+    })
 }
 
 async fn attempt(address: &str, options: &ClientOptions, request: &Handshake) -> Outcome {

@@ -10,13 +10,8 @@ use ottla_security::tls::{
 };
 use ottla_types::broker_key;
 use ottla_types::security::AUDIT_TARGET;
-use parking_lot::Mutex;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::SystemTime;
-
-/// Beyond this many certificates of other nodes, only those with an open connection are remembered.
-const MAX_KNOWN_PEERS: usize = 1024;
 
 pub(super) struct Endpoints {
     pub name: String,
@@ -26,8 +21,6 @@ pub(super) struct Endpoints {
     pub server: Option<Arc<TlsListener>>,
     /// Set if this node connects to others with these stores.
     pub client: Option<ClientTls>,
-    /// The certificates with which other nodes have connected to `server`.
-    peers: Mutex<BTreeSet<Fingerprint>>,
 }
 
 impl Endpoints {
@@ -67,29 +60,11 @@ impl Endpoints {
             .then(|| ClientTls::new(&settings, &reloader.connecting_stores()))
             .transpose()?;
         let client_auth = config.client_auth;
-        Ok((
-            Self { name: name.to_owned(), settings, client_auth, server, client, peers: Mutex::default() },
-            reloader,
-        ))
+        Ok((Self { name: name.to_owned(), settings, client_auth, server, client }, reloader))
     }
 
     pub fn verifies_clients(&self) -> bool {
         self.server.is_some() && self.client_auth != ClientAuth::None
-    }
-
-    pub fn note_peers(&self, connections: &Connections) {
-        if self.client.is_none() || !self.verifies_clients() {
-            return;
-        }
-        let mut peers = self.peers.lock();
-        if peers.len() > MAX_KNOWN_PEERS {
-            peers.clear();
-        }
-        let of_brokers =
-            connections.select(|connection| connection.is_broker() && *connection.listener == self.name);
-        peers.extend(
-            of_brokers.iter().filter_map(|connection| Some(connection.certificate.get()?.fingerprint)),
-        );
     }
 
     /// Gives the stores to new connections.
@@ -98,7 +73,7 @@ impl Endpoints {
         if let Some(server) = &self.server {
             let former = reloader.peer_trust.clone().filter(|former| Some(former) != stores.trusted.as_ref());
             let peers = former.map(|trusted| {
-                let mut certificates = self.peers.lock().clone();
+                let mut certificates = server.nodes.all();
                 certificates.extend(
                     stores.keys.iter().flat_map(|keys| keys.leaves()).map(|der| Fingerprint::of(der)),
                 );

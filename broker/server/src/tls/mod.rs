@@ -85,6 +85,15 @@ impl Tls {
         self.endpoints.iter().find(|one| one.name == name)?.client.clone()
     }
 
+    pub fn has_links(&self) -> bool {
+        self.endpoints.iter().any(|one| one.client.is_some())
+    }
+
+    /// True if other nodes ask for the certificate of this one. That may show only once it has connected.
+    pub fn presents_certificate(&self) -> bool {
+        self.reloaders.lock().iter().any(Reloader::presents_certificate)
+    }
+
     pub fn report_to(self: &Arc<Self>, metrics: &Metrics) {
         if !self.endpoints.is_empty() {
             let tls = self.clone();
@@ -170,7 +179,6 @@ impl Tls {
         reload::observe(&mut reloaders, files, now);
         let mut is_current = true;
         for ((endpoints, reloader), (reloads, stores)) in self.endpoints.iter().zip(&*reloaders).zip(before) {
-            endpoints.note_peers(connections);
             if reloader.reloads != reloads {
                 endpoints
                     .switch_to(reloader)

@@ -160,9 +160,12 @@ impl Reloader {
         judge(Stores { keys, ..current.clone() }).or(as_pair)
     }
 
+    pub fn presents_certificate(&self) -> bool {
+        self.demands.link.as_ref().is_some_and(|link| link.asks_for_certificate)
+    }
+
     fn decide_on_keys(&mut self, now: SystemTime) -> Verdict {
-        let is_presented = self.demands.link.as_ref().is_some_and(|link| link.asks_for_certificate);
-        let keys = self.new_keys().filter(|_| is_presented);
+        let keys = self.new_keys().filter(|_| self.presents_certificate());
         let checked = self
             .judge_keys(now)
             .map(|()| keys.is_some().then(|| Stores { keys, ..self.connecting_stores() }));

@@ -20,6 +20,7 @@ use tokio::io::ReadBuf;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
+use super::node_certificates::NodeCertificates;
 use super::{HANDSHAKE_RECORD, Session};
 use crate::network::registry::{MemoryUsage, Registration, Signal};
 use crate::network::transport::Transport;
@@ -48,14 +49,23 @@ pub struct TlsListener {
     serves_brokers: bool,
     timeout: Duration,
     slots: Semaphore,
+    pub(crate) nodes: Arc<NodeCertificates>,
 }
 
 /// The certificate with which a client has connected.
 #[derive(Debug)]
 pub struct ClientCertificate {
-    pub(crate) fingerprint: Fingerprint,
+    fingerprint: Fingerprint,
     /// The certificate and its CAs; empty if the listener has no revocation lists.
     path: Vec<CertificateId>,
+    /// Those of the listener.
+    nodes: Arc<NodeCertificates>,
+}
+
+impl ClientCertificate {
+    pub(crate) fn note_as_node(&self) {
+        self.nodes.note(self.fingerprint);
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -98,6 +108,7 @@ impl TlsListener {
             serves_brokers: false,
             timeout: limits.timeout,
             slots: Semaphore::new(limits.concurrent),
+            nodes: Arc::default(),
         }
     }
 
@@ -212,7 +223,7 @@ impl TlsListener {
             }
             _ => Vec::new(),
         };
-        Ok(Some(ClientCertificate { fingerprint: Fingerprint::of(leaf), path }))
+        Ok(Some(ClientCertificate { fingerprint: Fingerprint::of(leaf), path, nodes: self.nodes.clone() }))
     }
 
     pub(crate) fn is_revoked(&self, certificate: &ClientCertificate) -> bool {

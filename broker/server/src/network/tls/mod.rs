@@ -1,6 +1,7 @@
 //! The server side of TLS: the handshake of a new connection, and the encryption of an established one.
 
 mod handshake;
+mod node_certificates;
 mod session;
 
 pub(super) use handshake::HandshakeError;

@@ -1,0 +1,43 @@
+//! Shows this node's certificate once to each process of the cluster.
+//!
+//! After a CA was removed too early, a node admits only the certificates of that CA that it has seen on other nodes.
+//! Two nodes may otherwise first connect much later, for a new partition or a new controller. A renewed certificate
+//! is shown by its trial.
+
+use crate::metadata::Metadata;
+use crate::rpc::Peers;
+use crate::tls::Tls;
+use futures::future::join_all;
+use ottla_types::{BrokerEpoch, BrokerId};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+type Process = (BrokerId, BrokerEpoch);
+
+pub async fn run(me: BrokerId, tls: Arc<Tls>, peers: Arc<Peers>, metadata: Arc<Metadata>) {
+    let mut introduced: BTreeSet<Process> = BTreeSet::new();
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        if !tls.presents_certificate() {
+            continue;
+        }
+        let running = other_processes(me, &metadata);
+        introduced.retain(|process| running.contains(process));
+        let strangers: Vec<Process> = running.difference(&introduced).copied().collect();
+        let attempts: Vec<_> = strangers.iter().map(|(peer, _)| peers.introduce_to(*peer)).collect();
+        for (process, is_known) in strangers.iter().zip(join_all(attempts).await) {
+            if is_known {
+                introduced.insert(*process);
+            }
+        }
+    }
+}
+
+fn other_processes(me: BrokerId, metadata: &Metadata) -> BTreeSet<Process> {
+    let image = metadata.image();
+    let others = image.brokers().values().filter(|node| node.id != me && !node.fenced);
+    others.map(|node| (node.id, node.epoch)).collect()
+}
