@@ -99,6 +99,28 @@ def test_brokers_that_share_no_partition_yet_know_each_other_after_the_removal_o
         assert cluster.is_whole("t")
 
 
+def test_a_controller_whose_renewed_certificate_is_revoked_steps_down_until_it_has_another(tmp_path):
+    cluster = Secured(tmp_path)
+    lists = tmp_path / "lists"
+    lists.write_text(cluster.old.revocation_list())
+    for broker in cluster.brokers.values():
+        broker.settings["ottla.tls.crl.location"] = lists
+    with cluster:
+        cluster.create("t", 3)
+        cluster.await_health("healthy", 0)
+        number = cluster.controller()
+        stolen = cluster.old.issue(f"broker-{number}")
+        stolen.keystore.replace(cluster.brokers[number].settings["ssl.keystore.location"])
+        eventually(lambda: "reloaded the TLS" in cluster.brokers[number].log_path.read_text())
+        lists.write_text(cluster.old.revocation_list(stolen))
+        cluster.await_health("was revoked", through=cluster.brokers[number])
+        other = number % 3 + 1
+        eventually(lambda: number not in cluster.sees(other), 60)
+        eventually(lambda: cluster.controller() != number, 60)
+        cluster.renew(number, cluster.old)
+        eventually(lambda: cluster.is_whole("t"), 90)
+
+
 def test_a_broker_that_changes_its_ca_first_waits_for_the_others(cluster):
     cluster.trust(1, cluster.new)
     cluster.renew(1, cluster.new)

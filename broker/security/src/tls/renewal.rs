@@ -6,7 +6,7 @@
 use super::keys::Wishes;
 use super::names;
 use super::refusal::{Refusal, quote};
-use super::sent_chain::{check_issuers, intermediates, is_issued_within, leaf_of, top_of};
+use super::sent_chain::{ascend, check_issuers, intermediates, is_issued_within, leaf_of, top_of};
 use super::settings::KEYSTORE;
 use super::usage::{self, Role};
 use super::verifier::Verifier;
@@ -87,14 +87,27 @@ impl Demands {
     #[must_use]
     pub fn certain_fault(&self, stores: &Stores, now: SystemTime) -> Option<TlsError> {
         let now = unix_time(now);
-        let keys = stores.keys.as_ref()?;
+        let refusal = self
+            .chains_in_use(stores, now)
+            .into_iter()
+            .find_map(|chain| check_validity(stores, chain, now).err())?;
+        Some(TlsError::new(KEYSTORE, refusal))
+    }
+
+    /// True if other nodes refuse new connections with this one, because its certificate or a CA of it is revoked.
+    #[must_use]
+    pub fn is_revoked_for_nodes(&self, stores: &Stores, now: SystemTime) -> bool {
+        let chains = self.chains_in_use(stores, unix_time(now));
+        self.link.is_some() && chains.into_iter().any(|chain| check_revocation(stores, chain).is_err())
+    }
+
+    fn chains_in_use<'a>(&self, stores: &'a Stores, now: UnixTime) -> Vec<&'a [CertificateDer<'static>]> {
+        let Some(keys) = &stores.keys else { return Vec::new() };
         let served =
             self.is_listener.then(|| keys.choose(Role::Server, &Wishes::default(), now).cert.as_slice());
         let presented =
             self.link.iter().filter(|link| link.asks_for_certificate).map(|_| stores.client_chain(keys, now));
-        let refusal =
-            served.into_iter().chain(presented).find_map(|chain| check_validity(stores, chain, now).err())?;
-        Some(TlsError::new(KEYSTORE, refusal))
+        served.into_iter().chain(presented).collect()
     }
 
     fn faults(&self, stores: &Stores, now: UnixTime) -> Faults {
@@ -217,7 +230,22 @@ impl Link {
 }
 
 fn check_validity(stores: &Stores, chain: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Refusal> {
-    let leaf = leaf_of(chain);
-    path::check_validity(&leaf, now)?;
-    stores.revoked.check(&leaf)
+    path::check_validity(&leaf_of(chain), now)?;
+    check_revocation(stores, chain)
+}
+
+fn check_revocation(stores: &Stores, chain: &[CertificateDer<'_>]) -> Result<(), Refusal> {
+    if stores.revoked.is_empty() {
+        return Ok(());
+    }
+    // A peer follows the chain only as far as the first root that it trusts.
+    let is_trusted = |issuer: &X509Certificate<'_>| {
+        let name = names::Name::of(issuer.subject());
+        let mut namesakes = stores.trusted.iter().flat_map(|trusted| trusted.named(&name));
+        namesakes
+            .any(|known| names::is_self_issued(&known) && known.public_key().raw == issuer.public_key().raw)
+    };
+    let path = ascend(chain, |issuer| stores.revoked.check(issuer).is_ok());
+    let issuers = path[1..].iter().take_while(|issuer| !is_trusted(issuer));
+    path[..1].iter().chain(issuers).try_for_each(|certificate| stores.revoked.check(certificate))
 }

@@ -149,11 +149,7 @@ impl Broker {
         let state = HttpState { metrics: metrics.clone(), health: gate.clone(), levels: levels.clone() };
         let http = http.map(|http| HttpServer::start(http, state)).transpose()?;
 
-        tasks.spawn(pooled(tls.clone().watch(
-            server.connections(),
-            peers.clone(),
-            registration.has_tls_problems.clone(),
-        )));
+        tasks.spawn(pooled(tls.clone().watch(server.connections(), peers.clone(), registration.tls.clone())));
         tasks.spawn(pooled(config.quorum.clone().report_unresolved()));
         let mode = discovery::discover(&config, &host.disk, &peers, &founding).await?;
         let dirs = Arc::new(open_dirs(&config, partition_dirs, &host, &mode)?);

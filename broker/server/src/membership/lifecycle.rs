@@ -228,7 +228,8 @@ impl Lifecycle {
         let sent = Instant::now();
         self.update_disk_full();
         // A controller replies only once its own broker has applied the change, which a hung disk prevents.
-        if self.registration.is_hung.load(Ordering::Acquire) && self.metadata.controller().is_local {
+        let is_hung = self.registration.is_hung.load(Ordering::Acquire);
+        if (is_hung || self.is_revoked()) && self.metadata.controller().is_local {
             self.metadata.resign();
         }
         let response =
@@ -345,6 +346,10 @@ impl Lifecycle {
         (is_log_stuck || are_replicas_stuck) && !self.metadata.is_standalone()
     }
 
+    fn is_revoked(&self) -> bool {
+        self.registration.tls.is_revoked.load(Ordering::Relaxed) && !self.metadata.is_standalone()
+    }
+
     pub(super) fn heartbeat_request(&self) -> BrokerHeartbeat {
         let image = self.metadata.image();
         let hung = self.hung_directories();
@@ -354,12 +359,12 @@ impl Lifecycle {
             broker_id: self.config.node_id,
             broker_epoch: self.registration.epoch(),
             metadata_offset: image.offset(),
-            want_fence: is_hung,
+            want_fence: is_hung || self.is_revoked(),
             want_shutdown: self.is_leaving.load(Ordering::Acquire),
             offline_directories: self.dirs.offline_dirs().into_iter().map(|(id, ..)| id).collect(),
             full_directories: [self.dirs.full_dirs(), hung.clone(), self.starved_directories()].concat(),
             hung_directories: hung,
-            has_tls_problems: self.registration.has_tls_problems.load(Ordering::Relaxed),
+            has_tls_problems: self.registration.tls.has_problems.load(Ordering::Relaxed),
             cordoned: None,
             static_min_insync_replicas: self.config.static_min_insync_replicas,
             leaderless_logs: ReplicaLogInfo::wanted_from(&image, self.config.node_id)

@@ -2,6 +2,7 @@
 
 use super::isolation::Isolation;
 use crate::membership::lease::Lease;
+use crate::tls::TlsStatus;
 use ottla_core::metadata::Image;
 use ottla_types::{BrokerEpoch, BrokerId};
 use std::sync::Arc;
@@ -19,8 +20,7 @@ pub struct Registration {
     pub(super) is_full: AtomicBool,
     /// A hung disk keeps this broker from serving, so its metadata may be old.
     pub is_hung: AtomicBool,
-    /// Heartbeats carry this, because no client can ask a dedicated controller about its certificates.
-    pub has_tls_problems: Arc<AtomicBool>,
+    pub tls: Arc<TlsStatus>,
     /// The controller's metadata offset when it kept this broker fenced for being behind; otherwise 0.
     pub(super) required_offset: AtomicU64,
     pub(super) heartbeat: Notify,
@@ -35,7 +35,7 @@ impl Registration {
             lease: Lease::new(broker_id),
             is_full: AtomicBool::new(false),
             is_hung: AtomicBool::new(false),
-            has_tls_problems: Arc::default(),
+            tls: Arc::default(),
             required_offset: AtomicU64::new(0),
             heartbeat: Notify::new(),
         }

@@ -37,6 +37,15 @@ pub trait TrialPeers {
     fn try_tls(&self, listener: &str, renewed: ClientTls) -> impl Future<Output = Result<(), String>> + Send;
 }
 
+/// The findings of the last poll that concern this node's heartbeats.
+#[derive(Debug, Default)]
+pub struct TlsStatus {
+    /// Heartbeats carry this, because no client can ask a dedicated controller about its certificates.
+    pub has_problems: AtomicBool,
+    /// Other nodes refuse new connections with this one. Older ones may survive, so it has to step down by itself.
+    pub is_revoked: AtomicBool,
+}
+
 /// The TLS state of a broker; empty if it does not use TLS.
 pub struct Tls {
     endpoints: Vec<Endpoints>,
@@ -117,14 +126,17 @@ impl Tls {
         self: Arc<Self>,
         connections: Connections,
         peers: Arc<impl TrialPeers>,
-        has_problems: Arc<AtomicBool>,
+        status: Arc<TlsStatus>,
     ) {
         assert!(self.connections.set(connections).is_ok(), "one task watches the stores");
         if self.endpoints.is_empty() {
             return;
         }
         loop {
-            has_problems.store(!self.problems().is_empty(), Ordering::Relaxed);
+            let is_revoked =
+                self.reloaders.lock().iter().any(|one| one.is_revoked_for_nodes(self.clock.wall()));
+            status.is_revoked.store(is_revoked, Ordering::Relaxed);
+            status.has_problems.store(!self.problems().is_empty(), Ordering::Relaxed);
             tokio::time::sleep(self.reload_interval).await;
             self.clone().poll().await;
             self.run_trials(&*peers).await;

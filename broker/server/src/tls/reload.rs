@@ -222,6 +222,10 @@ impl Reloader {
         each.into_iter().flatten().collect()
     }
 
+    pub fn is_revoked_for_nodes(&self, now: SystemTime) -> bool {
+        self.demands.is_revoked_for_nodes(&self.peer_stores(), now)
+    }
+
     /// False if clients are verified with another trust store or other lists than the last poll has seen.
     pub fn has_current_trust(&self) -> bool {
         let has_truststore = self.truststore.is_settled() && self.truststore.value().is_ok();

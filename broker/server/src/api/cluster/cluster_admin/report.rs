@@ -16,7 +16,12 @@ const MAX_DEAD_LETTER_FAILURES: usize = 20;
 /// A hung disk also keeps a broker from applying the controller's confirmation, and is then the better reason.
 pub(super) async fn check_metadata(context: &Context) -> MetadataState {
     let broker = &context.broker;
-    let state = broker.quorum_monitor.check().await;
+    let mut state = broker.quorum_monitor.check().await;
+    if let MetadataState::NoQuorum(reason) | MetadataState::Unconfirmed(reason) = &mut state
+        && let Some((listener, cause)) = broker.authenticator.tls_problems().first()
+    {
+        *reason = format!("{reason}; on listener {listener}, {cause}");
+    }
     let hung = broker.replicas.dirs.all().iter().find(|dir| dir.is_hung());
     match (state, hung) {
         (MetadataState::Unconfirmed(_), Some(dir)) => {
