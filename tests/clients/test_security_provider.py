@@ -11,7 +11,6 @@ import pytest
 from harness import brokers, oauth, sasl
 from harness.certificates import Authority
 from harness.logins import Gate
-from harness.tools import run
 from harness.waiting import eventually
 from harness.wire import Closed, Wire
 
@@ -66,6 +65,7 @@ def test_a_new_key_is_fetched_as_soon_as_the_provider_is_back(provider, tmp_path
         with Wire(broker.addresses["SASL"]) as wire, pytest.raises(Closed):
             sasl.log_in(wire, "OAUTHBEARER", "", second.token())
         assert broker.accepts(first.token())
+        assert "cannot fetch its signing keys" in broker.ottla("cluster", "health").stdout
         provider.keys = [second]
         eventually(lambda: not broker.accepts(first.token()), 30)
         assert broker.accepts(second.token())
@@ -75,10 +75,18 @@ def test_a_listener_is_unhealthy_until_it_has_a_key(provider):
     (key,) = provider.keys
     provider.keys = []
     with validating(provider.url, provider.trust) as broker:
-        health = [brokers.Ottla.binary(), "cluster", "health", "-b", broker.bootstrap]
-        eventually(lambda: "listener SASL of broker 1 refuses every token" in run(health, check=False)[1])
+        eventually(lambda: "SASL of broker 1 refuses every token" in broker.ottla("cluster", "health").stdout)
         provider.keys = [key]
-        eventually(lambda: run(health, check=False)[0] == 0, 30)
+        eventually(lambda: broker.ottla("cluster", "health").returncode == 0, 30)
+
+
+def test_a_damaged_trust_store_leaves_the_previous_one_in_use(provider, tmp_path):
+    with validating(provider.url, provider.trust) as broker:
+        eventually(lambda: broker.accepts(provider.keys[0].token()))
+        Authority(tmp_path).certificate.write_text("damaged")
+        provider.keys = [oauth.SigningKey(tmp_path, "second")]
+        assert broker.accepts(provider.keys[0].token())
+        eventually(lambda: "cannot reload the trust store for the JWKS endpoint" in broker.log_path.read_text())
 
 
 @pytest.mark.parametrize("source", ["setting", "java"])

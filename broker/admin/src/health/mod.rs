@@ -205,7 +205,7 @@ fn notices(reports: &BTreeMap<i32, BrokerReport>) -> Vec<Problem> {
         let next = "they may hold the only copy of some records; see docs/recovery.md#stray-logs";
         problem(format!("broker {id} has stray logs"), &report.stray_logs, next)
     });
-    paused.into_iter().chain(strays).chain(security::acl_notices(reports)).collect()
+    paused.into_iter().chain(strays).chain(security::notices(reports)).collect()
 }
 
 /// The reports of the unfenced brokers. Those that may be in the middle of a change are asked again.

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 const CORRECT_STORE: &str =
     "correct the file before the node restarts; see docs/security/tls.md#renew-certificates";
+const CHECK_PROVIDER: &str = "check sasl.oauthbearer.jwks.endpoint.url; the broker's log has the cause";
 
 pub(super) fn problems(status: &ClusterStatus, reports: &BTreeMap<i32, BrokerReport>) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -23,14 +24,14 @@ pub(super) fn problems(status: &ClusterStatus, reports: &BTreeMap<i32, BrokerRep
             problems.push(problem(
                 format!("listener {listener} of broker {id} refuses every token"),
                 "it has no signing key of the identity provider",
-                "check sasl.oauthbearer.jwks.endpoint.url; the broker's log has the cause",
+                CHECK_PROVIDER,
             ));
         }
     }
     problems
 }
 
-pub(super) fn acl_notices(reports: &BTreeMap<i32, BrokerReport>) -> impl Iterator<Item = Problem> {
+pub(super) fn notices(reports: &BTreeMap<i32, BrokerReport>) -> impl Iterator<Item = Problem> {
     let dormant = reports.values().find(|report| !report.dormant_acls.is_empty()).map(|report| {
         problem(
             format!("ACLs for networks have no effect until {METADATA_VERSION} is {NETWORK_ACLS}"),
@@ -45,5 +46,10 @@ pub(super) fn acl_notices(reports: &BTreeMap<i32, BrokerReport>) -> impl Iterato
             "replace it by an IP address or a network; `ottla acl list`",
         )
     });
-    dormant.into_iter().chain(ineffective)
+    let stale = reports.iter().find_map(|(id, report)| {
+        let listener = report.listeners_with_stale_signing_keys.first()?;
+        let summary = format!("listener {listener} of broker {id} cannot fetch its signing keys");
+        Some(problem(summary, "only tokens with a known key can log in", CHECK_PROVIDER))
+    });
+    dormant.into_iter().chain(ineffective).chain(stale)
 }

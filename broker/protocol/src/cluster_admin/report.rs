@@ -70,6 +70,8 @@ pub struct BrokerReport {
     pub tls_problems: Vec<(String, String)>,
     /// The listeners that refuse every token, because they have no key of their identity provider.
     pub listeners_without_signing_keys: Vec<String>,
+    /// The listeners that use earlier keys of their identity provider, because the last fetch has failed.
+    pub listeners_with_stale_signing_keys: Vec<String>,
     /// Some of the ACLs for networks that the feature level keeps from applying; empty if there are none.
     pub dormant_acls: String,
     /// Some of the ACLs whose host matches no client; empty if there are none.

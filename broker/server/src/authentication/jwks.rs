@@ -17,7 +17,7 @@ use hyper_util::client::legacy::connect::{Connect, HttpConnector};
 use hyper_util::rt::TokioExecutor;
 use ottla_security::sasl::FailureReason;
 use ottla_security::sasl::oauth::{JwtValidator, KeySet, UnknownKeys};
-use ottla_security::tls::ClientTls;
+use ottla_security::tls::{ClientTls, TlsSettings};
 use std::error::Error;
 use std::io;
 use std::path::Path;
@@ -41,6 +41,8 @@ pub(super) struct Jwks {
     clock: Clock,
     /// `None` until the first fetch has succeeded.
     keys: ArcSwapOption<KeySet>,
+    /// The last usable trust store for the endpoint.
+    tls: Arc<ArcSwapOption<ClientTls>>,
     /// Held during a fetch, so that clients with the same new key wait for one request.
     fetching: Mutex<UnknownKeys>,
     /// True from a failed fetch until the next successful one.
@@ -50,9 +52,10 @@ pub(super) struct Jwks {
 
 impl Jwks {
     pub fn new(listener: &str, config: OAuthConfig, clock: Clock) -> io::Result<Arc<Self>> {
+        let first_tls = ArcSwapOption::empty();
         let keys = match &config.endpoint {
             JwksEndpoint::File(path) => read_key_set(path).map(Some),
-            JwksEndpoint::Https { tls, .. } => ClientTls::load(tls).map(|_| None).map_err(Into::into),
+            JwksEndpoint::Https { tls, .. } => load_trust(tls, &first_tls).map(|_| None),
             JwksEndpoint::Loopback(_) => Ok(None),
         };
         let keys = config.token_file.as_deref().map(read_token).transpose().and(keys).map_err(|error| {
@@ -69,6 +72,7 @@ impl Jwks {
             config,
             clock,
             keys: ArcSwapOption::from_pointee(keys),
+            tls: Arc::new(first_tls),
             fetching: Mutex::default(),
             is_failing: watch::Sender::new(false),
             failures: AtomicU64::new(0),
@@ -86,6 +90,11 @@ impl Jwks {
     /// True if no token can be verified, although a fetch has ended.
     pub fn lacks_keys(&self) -> bool {
         self.keys.load().as_ref().map_or(self.failures() > 0, |keys| keys.is_empty())
+    }
+
+    /// True if the keys in use may be outdated, because the last fetch has failed.
+    pub fn has_stale_keys(&self) -> bool {
+        *self.is_failing.borrow() && !self.lacks_keys()
     }
 
     pub fn failures(&self) -> u64 {
@@ -141,7 +150,7 @@ impl Jwks {
 
     async fn refresh(&self, limit: Duration) -> bool {
         static LIMIT: RepeatLimit = RepeatLimit::new();
-        let fetched = tokio::time::timeout(limit, fetch(self.config.clone())).await;
+        let fetched = tokio::time::timeout(limit, fetch(self.config.clone(), self.tls.clone())).await;
         let error = match fetched.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok(keys) => {
                 if keys.is_empty() && LIMIT.pass((&self.listener, "empty")).is_some() {
@@ -171,7 +180,33 @@ impl Jwks {
     }
 }
 
-async fn fetch(config: OAuthConfig) -> Result<KeySet, FetchError> {
+/// Reads the trust store into `last_usable`, which applies if the file is damaged.
+fn load_trust(
+    settings: &TlsSettings,
+    last_usable: &ArcSwapOption<ClientTls>,
+) -> Result<Arc<ClientTls>, FetchError> {
+    static LIMIT: RepeatLimit = RepeatLimit::new();
+    let error = match ClientTls::load(settings).map(Arc::new) {
+        Ok(loaded) => {
+            last_usable.store(Some(loaded.clone()));
+            return Ok(loaded);
+        }
+        Err(error) => error,
+    };
+    let Some(previous) = last_usable.load_full() else { return Err(error.into()) };
+    if LIMIT.pass(()).is_some() {
+        tracing::warn!(
+            error = error.reason,
+            "cannot reload the trust store for the JWKS endpoint; the previous one stays in use"
+        );
+    }
+    Ok(previous)
+}
+
+async fn fetch(
+    config: OAuthConfig,
+    last_usable: Arc<ArcSwapOption<ClientTls>>,
+) -> Result<KeySet, FetchError> {
     let mut request = Request::builder()
         .header(USER_AGENT, concat!("ottla/", env!("CARGO_PKG_VERSION")))
         .header(ACCEPT, "application/json, application/jwk-set+json, */*");
@@ -185,7 +220,7 @@ async fn fetch(config: OAuthConfig) -> Result<KeySet, FetchError> {
         JwksEndpoint::Loopback(uri) => get(HttpConnector::new(), request.uri(uri)).await,
         JwksEndpoint::Https { uri, tls, proxy } => {
             // The trust store is read each time, so that it can change without a restart.
-            let tls = ottla_runtime::spawn_blocking(move || ClientTls::load(&tls)).await??;
+            let tls = ottla_runtime::spawn_blocking(move || load_trust(&tls, &last_usable)).await??;
             let connector =
                 hyper_rustls::HttpsConnectorBuilder::new().with_tls_config((*tls.config()).clone());
             let connector = connector.https_only().enable_http1();

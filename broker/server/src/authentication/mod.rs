@@ -139,13 +139,17 @@ impl Authenticator {
     }
 
     pub fn listeners_without_signing_keys(&self) -> Vec<String> {
-        let lacks_keys =
-            |listener: &SaslListener| listener.jwks.as_ref().is_some_and(|jwks| jwks.lacks_keys());
-        self.listeners
-            .iter()
-            .filter(|(_, listener)| lacks_keys(listener))
-            .map(|(name, _)| name.clone())
-            .collect()
+        self.listeners_whose_provider(jwks::Jwks::lacks_keys)
+    }
+
+    pub fn listeners_with_stale_signing_keys(&self) -> Vec<String> {
+        self.listeners_whose_provider(jwks::Jwks::has_stale_keys)
+    }
+
+    fn listeners_whose_provider(&self, matches: fn(&jwks::Jwks) -> bool) -> Vec<String> {
+        let found =
+            self.listeners.iter().filter(|(_, listener)| listener.jwks.as_deref().is_some_and(matches));
+        found.map(|(name, _)| name.clone()).collect()
     }
 
     /// Reads all key sets and trust stores, so that a key or a CA that was just withdrawn admits no one again.

@@ -58,6 +58,7 @@ pub(super) async fn describe_broker(context: &Context) -> BrokerReport {
     report.is_cleanup_paused = is_cleanup_paused(&context.image(), &broker.config);
     report.tls_problems = broker.authenticator.tls_problems();
     report.listeners_without_signing_keys = broker.authenticator.listeners_without_signing_keys();
+    report.listeners_with_stale_signing_keys = broker.authenticator.listeners_with_stale_signing_keys();
     let examples = |acls: Vec<&Acl>| acls.iter().map(ToString::to_string).collect::<Examples>().to_string();
     report.dormant_acls = examples(context.image().acls().dormant());
     report.ineffective_acls = examples(context.image().acls().ineffective());
