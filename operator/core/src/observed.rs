@@ -81,6 +81,8 @@ pub struct SchedulingCheckView {
     pub hash: String,
     pub created_at: Timestamp,
     pub is_scheduled: bool,
+    /// The kubelet has mounted the volumes, pulled the images and configured all containers.
+    pub has_started: bool,
     /// The reason why the pod does not run.
     pub problem: Option<String>,
 }

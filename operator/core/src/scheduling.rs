@@ -4,6 +4,7 @@
 //! [`crate::objects::scheduling_check`].
 
 use crate::cluster::ClusterSpec;
+use crate::launch::Launch;
 use crate::pod_resources::PodResources;
 use crate::{names, objects};
 use k8s_openapi::api::core::v1::{
@@ -27,6 +28,7 @@ pub struct Requirements {
     /// The topology spread constraints that can keep a pod pending.
     pub(crate) spreads: Vec<TopologySpreadConstraint>,
     pub(crate) resources: PodResources,
+    pub(crate) launch: Launch,
 }
 
 impl Requirements {
@@ -44,6 +46,7 @@ impl Requirements {
             affinity: template.affinity.clone().unwrap_or_default(),
             tolerations: template.tolerations.clone(),
             priority_class: template.priority_class_name.clone(),
+            launch: Launch::wanted(template),
             spreads: required_spreads(template.topology_spread_constraints.as_deref()),
             resources: PodResources::new(&containers, &template.init_containers),
         }
@@ -56,6 +59,7 @@ impl Requirements {
             affinity: pod.affinity.clone().unwrap_or_default(),
             tolerations: pod.tolerations.clone().unwrap_or_default(),
             priority_class: pod.priority_class_name.clone(),
+            launch: Launch::observed(pod),
             spreads: required_spreads(pod.topology_spread_constraints.as_deref()),
             resources: PodResources::new(&pod.containers, pod.init_containers.as_deref().unwrap_or_default()),
         }

@@ -116,3 +116,23 @@ def test_no_broker_stops_for_a_spread_that_its_volume_rules_out(demo):
     demo.change(podTemplate={"topologySpreadConstraints": [spread | {"maxSkew": 3}]})
     demo.wait_settled(3, 240)
     assert demo.uids().items().isdisjoint(pods.items())
+
+
+@pytest.mark.parametrize(
+    ("template", "cause"),
+    [
+        ({"volumes": [{"name": "x", "persistentVolumeClaim": {"claimName": "nope"}}]}, '"nope" not found'),
+        ({"initContainers": [{"name": "x", "image": "typo:1", "imagePullPolicy": "Never"}]}, "ErrImageNeverPull"),
+    ],
+)
+def test_no_broker_stops_for_containers_that_would_not_start(other_cluster, image, template, cause):
+    cluster = other_cluster.create(**other_cluster.spec, replicas=1)
+    cluster.wait_settled(1)
+    pods = cluster.uids()
+    cluster.change(podTemplate=template)
+    wait_unschedulable(cluster, cause)
+    assert cluster.uids() == pods
+    working = [{"name": "x", "image": image, "args": ["--version"]}]
+    cluster.change(podTemplate={"volumes": None, "initContainers": working})
+    cluster.wait_settled(1)
+    assert cluster.uids() != pods

@@ -99,10 +99,19 @@ pub(super) async fn read_events(
         .values_mut()
         .find(|pod| !pod.is_running && !pod.is_terminating && pod.problem.is_none())
     {
-        let reasons = ["FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox"];
-        pod.problem = latest(&events_of(context, cluster, &pod.uid).await?, &reasons);
+        pod.problem = start_failure(context, cluster, &pod.uid).await?;
     }
     Ok(())
+}
+
+/// The last failure of the kubelet that precedes the containers of a pod.
+pub(super) async fn start_failure(
+    context: &Context,
+    cluster: &Cluster,
+    uid: &str,
+) -> Result<Option<String>, ReconcileError> {
+    let reasons = ["FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox"];
+    Ok(latest(&events_of(context, cluster, uid).await?, &reasons))
 }
 
 /// The Events of an object, newest first. Within one second, a success counts as newer than a warning.

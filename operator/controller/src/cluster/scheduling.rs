@@ -15,7 +15,14 @@ pub(super) async fn read_checks(
     cluster: &Cluster,
 ) -> Result<BTreeMap<String, SchedulingCheckView>, ReconcileError> {
     let pods = list_checks(context, cluster).await?;
-    Ok(pods.iter().filter_map(|pod| Some((pod.name_any(), view(pod)?))).collect())
+    let mut checks: BTreeMap<String, SchedulingCheckView> =
+        pods.into_iter().filter_map(|pod| Some((pod.name_any(), view(pod)?))).collect();
+    if let Some(check) =
+        checks.values_mut().find(|check| check.is_scheduled && !check.has_started && check.problem.is_none())
+    {
+        check.problem = diagnose::start_failure(context, cluster, &check.uid).await?;
+    }
+    Ok(checks)
 }
 
 pub(super) async fn list_checks(context: &Context, cluster: &Cluster) -> Result<Vec<Pod>, ReconcileError> {
@@ -24,12 +31,17 @@ pub(super) async fn list_checks(context: &Context, cluster: &Cluster) -> Result<
     Ok(pods.into_iter().filter(|pod| objects::is_managed(&pod.metadata, cluster)).collect())
 }
 
-fn view(pod: &Pod) -> Option<SchedulingCheckView> {
+fn view(mut pod: Pod) -> Option<SchedulingCheckView> {
+    let containers = pod.status.get_or_insert_default().container_statuses.get_or_insert_default();
+    let has_started = !containers.is_empty() && containers.iter().all(objects::has_reached_command);
+    // The stand-in for a sidecar fails on purpose.
+    containers.retain(|container| !objects::has_reached_command(container));
     Some(SchedulingCheckView {
         uid: pod.uid().unwrap_or_default(),
         hash: pod.annotations().get(names::SCHEDULING_CHECK)?.clone(),
         created_at: pod.creation_timestamp().map(|time| time.0).unwrap_or_default(),
         is_scheduled: pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()),
-        problem: diagnose::pod_problem(pod),
+        has_started,
+        problem: diagnose::pod_problem(&pod),
     })
 }

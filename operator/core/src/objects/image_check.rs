@@ -27,20 +27,13 @@ pub fn image_check(cluster: &Cluster, shape: &StatefulSetShape, node: Option<Str
     (metadata.labels, metadata.annotations) = (of_brokers.labels, of_brokers.annotations);
     let labels = metadata.labels.get_or_insert_default();
     labels.insert("app.kubernetes.io/component".to_owned(), "image-check".to_owned());
-    let amounts = |cpu: &str| {
-        Some([("cpu", cpu), ("memory", "64Mi")].map(|(key, it)| (key.into(), Quantity(it.into()))).into())
-    };
     let broker = spec.containers.first().cloned().unwrap_or_default();
     let container = |name: &str, command: &[&str]| Container {
         name: name.to_owned(),
         image: broker.image.clone(),
         image_pull_policy: broker.image_pull_policy.clone(),
         command: Some(command.iter().copied().map(str::to_owned).collect()),
-        resources: Some(ResourceRequirements {
-            requests: amounts("10m"),
-            limits: amounts("200m"),
-            claims: None,
-        }),
+        resources: Some(small_resources()),
         security_context: broker.security_context.clone(),
         termination_message_policy: broker.termination_message_policy.clone(),
         ..Container::default()
@@ -66,6 +59,13 @@ pub fn image_check(cluster: &Cluster, shape: &StatefulSetShape, node: Option<Str
         ..spec
     };
     Pod { metadata, spec: Some(spec), status: None }
+}
+
+pub(super) fn small_resources() -> ResourceRequirements {
+    let amounts = |cpu: &str| {
+        Some([("cpu", cpu), ("memory", "64Mi")].map(|(key, it)| (key.into(), Quantity(it.into()))).into())
+    };
+    ResourceRequirements { requests: amounts("10m"), limits: amounts("200m"), claims: None }
 }
 
 /// The highest level of each feature that the pod's image supports, once its containers have reported.

@@ -14,6 +14,7 @@ mod pod;
 mod pull_secrets;
 mod recovery;
 mod scheduling_check;
+mod start_check;
 mod stateful_set;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ pub use pod::restart_hash;
 pub use pull_secrets::PullSecrets;
 pub use recovery::RecoveryTask;
 pub use scheduling_check::{SchedulingQuestion, scheduling_check};
+pub use start_check::{has_reached_command, start_check};
 pub use stateful_set::{ClaimTemplate, StatefulSetShape, first_pod, stateful_set};
 
 use crate::cluster::Cluster;

@@ -199,7 +199,7 @@ fn config_path(file: &str) -> String {
     format!("{}/{file}", names::CONFIG_PATH)
 }
 
-fn additional(container: &Container) -> Container {
+pub(super) fn additional(container: &Container) -> Container {
     let mut container = container.clone();
     container.security_context.get_or_insert_with(|| restricted(SecurityContext::default()));
     container

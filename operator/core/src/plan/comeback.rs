@@ -2,7 +2,7 @@
 //!
 //! A restart permit proves only that the cluster can spare the broker. The broker also needs its claim, and a node
 //! that reaches its volume. If the spec or the node has changed in a way that could cost it that node,
-//! [`super::scheduling_checks`] asks the scheduler.
+//! [`super::scheduling_checks`] asks the scheduler. New images, volumes and security contexts are tried on a kubelet.
 //!
 //! Invariant: a pod stops only if its broker comes back with its data, has been drained, or gets a new volume
 //! through [`super::replace`], which checks that other copies exist.
@@ -10,6 +10,7 @@
 use super::scheduling_checks::{self, Answer, Target};
 use super::{Disruption, Operation, OperationKind, Plan, Step, WaitReason, deleted_claims, replace};
 use crate::cluster::UpdateStrategy;
+use crate::launch::Launch;
 use crate::names;
 use crate::observed::{Observed, PodView};
 use crate::scheduling::Requirements;
@@ -44,6 +45,17 @@ fn decide(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Comeback {
     };
     if let Some(remedy) = observed.template_fault.as_ref().filter(|_| pod.is_running) {
         return Comeback::Never(format!("broker {broker} would not come back: {remedy}"));
+    }
+    if has_untried_launch(observed, broker, plan) && !spec.rollout.skip_scheduling_check {
+        match scheduling_checks::ask(observed, broker, pod, Target::Start, plan) {
+            Answer::Scheduled => {}
+            Answer::Pending => return Comeback::Unknown,
+            Answer::Unschedulable(cause) => {
+                return Comeback::Never(format!(
+                    "broker {broker} would not come back: correct spec.podTemplate ({cause})"
+                ));
+            }
+        }
     }
     let is_stricter = has_stricter_template(observed, broker, plan);
     // Nodes are often cordoned for the very maintenance for which a cluster hibernates.
@@ -83,10 +95,21 @@ fn placed_pod<'a>(observed: &'a Observed<'_>, broker: i32) -> Option<&'a PodView
 }
 
 /// Admission may have changed a pod, so one from the current template is not compared with the spec.
+fn outdated_pod<'a>(observed: &'a Observed<'_>, broker: i32, plan: &Plan) -> Option<&'a PodView> {
+    placed_pod(observed, broker)
+        .filter(|pod| pod.hash.as_ref() != plan.shape.as_ref().map(|shape| &shape.hash))
+}
+
 fn has_stricter_template(observed: &Observed<'_>, broker: i32, plan: &Plan) -> bool {
-    placed_pod(observed, broker).is_some_and(|pod| {
-        let is_outdated = pod.hash.as_ref() != plan.shape.as_ref().map(|shape| &shape.hash);
-        is_outdated && Requirements::wanted(&observed.cluster.spec).is_stricter_than(&pod.requirements)
+    outdated_pod(observed, broker, plan)
+        .is_some_and(|pod| Requirements::wanted(&observed.cluster.spec).is_stricter_than(&pod.requirements))
+}
+
+/// A broker that is not running has nothing to lose.
+fn has_untried_launch(observed: &Observed<'_>, broker: i32, plan: &Plan) -> bool {
+    outdated_pod(observed, broker, plan).is_some_and(|pod| {
+        pod.is_running
+            && Launch::wanted(&observed.cluster.spec.pod_template).adds_to(&pod.requirements.launch)
     })
 }
 
@@ -113,6 +136,7 @@ pub(super) fn review_template(observed: &Observed<'_>, plan: &mut Plan) {
     for member in observed.members().wanted() {
         let is_recorded = is_left_behind(observed, member.id);
         let is_concerned = has_stricter_template(observed, member.id, plan)
+            || has_untried_launch(observed, member.id, plan)
             || placed_pod(observed, member.id).is_none()
             || (has_new_template && observed.template_fault.is_some());
         let comeback = if is_concerned { ask(observed, member.id, plan) } else { Comeback::WithData };

@@ -1,4 +1,4 @@
-//! Asks the scheduler about a broker's next pod, through a small pod with the same requirements.
+//! Asks the scheduler or a kubelet about a broker's next pod, through a small pod with the same requirements.
 //!
 //! This needs no right to read nodes or volumes, and makes an autoscaler add the node that the broker will need.
 
@@ -18,13 +18,15 @@ pub(super) enum Target {
     /// The node must reach the broker's volume, if it keeps one.
     OwnVolume,
     NewVolume,
+    /// Any suitable node, whose kubelet must also start the containers.
+    Start,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Answer {
     Scheduled,
     Pending,
-    /// The message is that of the scheduler.
+    /// The message is that of the scheduler or the kubelet.
     Unschedulable(String),
 }
 
@@ -46,6 +48,7 @@ pub(super) fn ask(
     let question = SchedulingQuestion {
         name: match target {
             Target::OwnVolume => format!("{}-restart-check", pod.name),
+            Target::Start => format!("{}-start-check", pod.name),
             Target::NewVolume => format!("{}-move-check", pod.name),
         },
         hash: objects::stable_hash(inputs.as_bytes()),
@@ -54,18 +57,21 @@ pub(super) fn ask(
     };
     let Some(check) = observed.scheduling_checks.get(&question.name) else {
         if plan.scheduling_checks.insert(question.name.clone()) {
-            let asking = objects::scheduling_check(observed.cluster, shape, pod, &question);
+            let build =
+                if target == Target::Start { objects::start_check } else { objects::scheduling_check };
+            let asking = build(observed.cluster, shape, pod, &question);
             plan.steps.push(Step::CheckScheduling(Box::new(asking)));
         }
         return Answer::Pending;
     };
     let age = observed.now.duration_since(check.created_at);
-    if check.hash != question.hash || check.is_scheduled && age > MAX_AGE {
+    let has_passed = if target == Target::Start { check.has_started } else { check.is_scheduled };
+    if check.hash != question.hash || has_passed && age > MAX_AGE {
         return Answer::Pending;
     }
     plan.scheduling_checks.insert(question.name);
     match &check.problem {
-        _ if check.is_scheduled => Answer::Scheduled,
+        _ if has_passed => Answer::Scheduled,
         Some(cause) if age >= SCHEDULING_TIMEOUT => Answer::Unschedulable(cause.clone()),
         _ => Answer::Pending,
     }

@@ -113,6 +113,7 @@ impl Nodes {
                 pod.volumes.iter().flatten().find_map(|volume| volume.persistent_volume_claim.as_ref());
             let claim = named.and_then(|named| claims.values().find(|claim| claim.name == named.claim_name));
             view.is_scheduled = self.find(&Requirements::observed(pod), claim).is_some();
+            view.has_started = view.is_scheduled;
             view.problem = (!view.is_scheduled).then(|| NO_NODE.to_owned());
         }
         self.checks = checks;
