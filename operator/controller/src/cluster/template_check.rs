@@ -36,10 +36,16 @@ pub(super) async fn find_fault(
     let dry_run = context.api::<Pod>(cluster).create(&params, &pod).await.map_err(ReconcileError::from);
     let Err(error) = dry_run else { return Ok(None) };
     if let Some(refusal) = QuotaRefusal::parse(&error.to_string()) {
+        // While a pod is being replaced, the quota and the observation count different pods.
+        let is_new = observation.set.as_ref().is_some_and(|set| set.hash != shape.hash);
+        if !(is_new || is_stopping) {
+            return Ok(None);
+        }
         let replaced: Vec<&Requirements> = observation.pods.values().map(|pod| &pod.requirements).collect();
         let shortage = refusal.shortage(&replaced, &running_checks(context, cluster).await?);
-        return Ok(shortage
-            .map(|resource| format!("raise {resource} in the ResourceQuota, or ask for less ({error})")));
+        return Ok(shortage.map(|resource| {
+            format!("raise {resource} in the ResourceQuota until all new pods fit, or ask for less ({error})")
+        }));
     }
     if is_refused_by_admission(&error) {
         return Ok(Some(format!("change the spec or the policy that refuses its pod ({error})")));
