@@ -259,6 +259,8 @@ pub struct BrokerView {
     pub is_active: bool,
     /// All replicas on the broker are in sync.
     pub is_caught_up: bool,
+    /// The broker cannot write to its volume, usually because that is full.
+    pub is_full: bool,
     /// The broker is excluded from the placement of new replicas.
     pub is_cordoned: bool,
     /// The broker is a voter of the metadata quorum.

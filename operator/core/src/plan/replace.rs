@@ -61,9 +61,11 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         return;
     }
     let stopping = observed.pods.iter().find(|(id, pod)| pod.has_volume_finalizer && due.contains_key(id));
+    // Any other operation would wait for ever for a broker that cannot catch up.
+    let is_urgent = due.keys().any(|broker| needs_larger_volume(observed, *broker));
     let outcome = match stopping {
         Some((&broker, _)) => delete_stopped(observed, broker, plan),
-        None if plan.operation.is_some() || plan.disruption.is_some() => return,
+        None if (plan.operation.is_some() && !is_urgent) || plan.disruption.is_some() => return,
         None => stop_next(observed, size, &due, plan),
     };
     let (broker, wait, message) = match outcome {
@@ -75,6 +77,16 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         Err((wait, message)) => (None, Some(wait), message),
     };
     plan.report(Operation::new(OperationKind::VolumeReplacement, broker, wait, message, due.len()));
+}
+
+/// True if a running broker cannot catch up on its full volume, and the spec has a larger one for it.
+fn needs_larger_volume(observed: &Observed<'_>, broker: i32) -> bool {
+    let member = observed.member(broker);
+    let is_stuck =
+        member.registration.is_some_and(|view| view.is_active && view.is_full && !view.is_caught_up);
+    let capacity = member.claim.and_then(|claim| claim.capacity.as_ref());
+    is_stuck
+        && capacity.is_some_and(|capacity| quantity::is_larger(&observed.cluster.spec.storage.size, capacity))
 }
 
 type Blocker = (WaitReason, String);
@@ -99,8 +111,14 @@ fn stop_next(
     // The operator may have stopped right after a permit. That one is released, since it may allow single
     // replicas.
     let has_permit = |id: &i32| view.brokers.get(id).is_some_and(|broker| broker.permit.is_some());
-    if let Some(broker) = size.planned().find(|id| !observed.is_available(*id) || has_permit(id)) {
-        return Err((WaitReason::BrokerNotBack, format!("broker {broker} is not ready and in sync")));
+    let mut stuck = due.clone();
+    stuck.retain(|broker, _| needs_larger_volume(observed, *broker));
+    let is_awaited = |id: &i32| !observed.is_available(*id) && !stuck.contains_key(id);
+    if let Some(broker) = size.planned().find(|id| is_awaited(id) || has_permit(id)) {
+        return Err((
+            WaitReason::BrokerNotBack,
+            format!("waiting until broker {broker} is ready and in sync"),
+        ));
     }
     // A broker with a new volume is a new member of the quorum, and must have regained its vote.
     let voters = view.brokers.values().filter(|broker| broker.is_voter).count();
@@ -112,7 +130,8 @@ fn stop_next(
         SingleReplica::Allow | SingleReplica::MoveAway => SingleReplica::MoveAway,
     };
     // Asking for several brokers would move single replicas back and forth between them.
-    let next = roll::choices(observed, view, due, size).into_iter().next();
+    let candidates = if stuck.is_empty() { due } else { &stuck };
+    let next = roll::choices(observed, view, candidates, size).into_iter().next();
     let next = next
         .ok_or_else(|| (WaitReason::PodMissing, "no broker with an outdated volume has a pod".to_owned()))?;
     let broker = next.broker;
@@ -167,8 +186,10 @@ fn delete_stopped(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Resu
     let has_stopped = observed.pods.get(&broker).is_some_and(|pod| pod.is_terminating && !pod.is_running);
     if let Some(claim) = observed.claims.get(&broker).filter(|claim| has_stopped && !claim.is_terminating) {
         check_redundant(view, broker).map_err(|message| (WaitReason::NotEnoughInSync, message))?;
-        if let Some((other, _)) =
-            view.brokers.iter().find(|(id, other)| **id != broker && !other.is_caught_up)
+        if let Some((other, _)) = view
+            .brokers
+            .iter()
+            .find(|(id, other)| **id != broker && !other.is_caught_up && !needs_larger_volume(observed, **id))
         {
             return Err((WaitReason::BrokerNotBack, format!("broker {other} is not in sync")));
         }

@@ -169,7 +169,9 @@ fn healthy(
             problems.push(("UnderReplicated", format!("{count} partitions {state}")));
         }
         for member in observed.members().wanted().filter(|member| !member.has_ready_pod()) {
-            let problem = member.pod.and_then(|pod| pod.problem.as_deref()).unwrap_or("not ready");
+            let is_full = member.registration.is_some_and(|broker| broker.is_full);
+            let state = if is_full { "its volume is full or takes no writes" } else { "not ready" };
+            let problem = member.pod.and_then(|pod| pod.problem.as_deref()).unwrap_or(state);
             problems.push(("BrokersNotReady", format!("broker {}: {problem}", member.id)));
         }
     }

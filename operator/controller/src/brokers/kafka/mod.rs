@@ -98,7 +98,11 @@ impl KafkaBrokers {
         let view = BrokersView {
             cluster_id: status.cluster_id,
             controller: status.controller,
-            brokers: status.brokers.iter().map(|broker| (broker.id, broker_view(broker))).collect(),
+            brokers: status
+                .brokers
+                .iter()
+                .map(|broker| (broker.id, broker_view(broker, &status.full_brokers)))
+                .collect(),
             partitions: partitions(&topics, &moving),
             under_min_isr: count(status.partitions.under_min_isr),
             dynamic,
@@ -115,7 +119,7 @@ fn count(number: usize) -> i32 {
     i32::try_from(number).unwrap_or(i32::MAX)
 }
 
-fn broker_view(broker: &BrokerStatus) -> BrokerView {
+fn broker_view(broker: &BrokerStatus, full_brokers: &[i32]) -> BrokerView {
     let unused = broker
         .permit
         .as_ref()
@@ -127,6 +131,7 @@ fn broker_view(broker: &BrokerStatus) -> BrokerView {
         rack: broker.rack.clone(),
         is_active: !broker.fenced && !broker.stopping,
         is_caught_up: broker.is_caught_up(),
+        is_full: full_brokers.contains(&broker.id),
         is_cordoned: broker.cordoned,
         is_voter: broker.voter,
         replicas: count(broker.replicas),

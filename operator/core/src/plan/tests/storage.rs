@@ -164,3 +164,26 @@ fn volumes_are_expanded_during_hibernation() {
     assert_eq!(capacities(&model), ["20Gi"; 3]);
     assert_eq!(model.restarted.len(), 0);
 }
+
+#[test]
+fn a_broker_that_lags_on_a_full_volume_gets_a_larger_one_first() {
+    for (size, is_full, expected) in [("20Gi", true, Some(2)), ("20Gi", false, None), ("5Gi", true, None)] {
+        let mut model = settled(json!({}));
+        model.cluster.spec = spec(json!({
+            "storage": {"size": size, "class": "fast", "updateStrategy": "Replace"},
+            "rollout": {"paused": true},
+        }));
+        model.refuses_expansion = true;
+        model.run(20);
+        model.cluster.spec.rollout.paused = false;
+        let mut observed = model.observe();
+        let lagging = observed.brokers.as_mut().unwrap().brokers.get_mut(&2).unwrap();
+        lagging.is_caught_up = false;
+        lagging.is_full = is_full;
+        let stopped = match next(&observed).disruption {
+            Some(Disruption::Restart(choices)) => Some(choices[0].broker),
+            _ => None,
+        };
+        assert_eq!(stopped, expected, "{size}, full: {is_full}");
+    }
+}

@@ -34,6 +34,8 @@ pub fn build(
         }
     }
     let (partitions, examples) = count_partitions(image, static_settings, is_visible);
+    let is_full =
+        |id: &i32| sessions.iter().any(|session| session.broker.0 == *id && session.has_full_directory);
     ClusterStatus {
         examples,
         cluster_id: image.cluster_id().to_owned(),
@@ -41,10 +43,8 @@ pub fn build(
         controller_epoch: i64::try_from(controller.term).unwrap_or(i64::MAX),
         metadata_offset: image.offset(),
         brokers: brokers.into_values().collect(),
-        full_controllers: controllers()
-            .filter(|node| sessions.iter().any(|it| it.broker == node.id && it.has_full_directory))
-            .map(|node| node.id.0)
-            .collect(),
+        full_brokers: image.data_brokers().map(|broker| broker.id.0).filter(is_full).collect(),
+        full_controllers: controllers().map(|node| node.id.0).filter(is_full).collect(),
         controllers_with_tls_problems: controllers()
             .filter(|node| {
                 sessions.iter().any(|session| session.broker == node.id && session.has_tls_problems)
