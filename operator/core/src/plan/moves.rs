@@ -3,7 +3,7 @@
 use super::move_plans::{self, DRAIN, MovePlan, REBALANCE, SPREAD};
 use super::scale_down::Verdict;
 use super::size::Size;
-use super::{Move, Operation, OperationKind, Plan, Step, WaitReason};
+use super::{Move, Operation, OperationKind, Plan, Step, WaitReason, racks};
 use crate::observed::{BrokersView, Observed, PartitionView, TopicRulesView};
 use ottla_core::placement::{self, AllowedRacks, Availability, Broker, PlacementError};
 use ottla_types::BrokerId;
@@ -104,7 +104,7 @@ fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
     // A broker that clients cannot reach must not be given partitions.
     let is_reachable = plan.listener_faults.iter().all(|fault| fault.broker.is_none())
         && new.iter().all(|id| observed.pods.get(id).is_some_and(|pod| pod.is_running));
-    if recorded.is_empty() && new.is_empty() || !is_reachable {
+    if recorded.is_empty() && new.is_empty() || !is_reachable || racks::is_any_changing(observed) {
         return;
     }
     let Some(rules) = plan.topic_rules(observed) else {

@@ -59,3 +59,15 @@ pub(super) fn mismatch(observed: &Observed<'_>, broker: i32, pod: &PodView) -> O
         None => format!("the broker has no rack, but its pod is in {wanted}"),
     })
 }
+
+/// True if a broker is about to be restarted into another rack, so that replicas would be placed by a wrong one.
+pub(super) fn is_any_changing(observed: &Observed<'_>) -> bool {
+    let Ok(view) = &observed.brokers else { return false };
+    observed.pods.iter().any(|(id, pod)| {
+        let wanted = match (&pod.rack, &pod.node_rack) {
+            (Some(rack), _) | (None, Some(NodeRack::Known(rack))) => rack,
+            _ => return false,
+        };
+        view.brokers.get(id).is_some_and(|broker| broker.rack.as_ref() != Some(wanted))
+    })
+}

@@ -79,3 +79,16 @@ fn racks_that_cannot_be_determined_stall_the_cluster_until_the_cause_is_correcte
         assert_eq!(racks(&model), ["z0", "z1", "z2"]);
     }
 }
+
+#[test]
+fn a_new_broker_is_filled_only_once_it_has_its_rack() {
+    let mut model = settled(json!({"rack": {}, "rollout": {"spread": false}}));
+    model.cluster.spec.replicas = 4;
+    model.settle();
+    model.cluster.spec.rollout.spread = true;
+    let begins = |plan: Plan| plan.steps.iter().any(|step| matches!(step, Step::RecordSpreading(_)));
+    let mut observed = model.observe();
+    assert!(begins(next(&observed)));
+    observed.brokers.as_mut().unwrap().brokers.get_mut(&3).unwrap().rack = None;
+    assert!(!begins(next(&observed)));
+}
