@@ -1,6 +1,7 @@
 """A renewal that would cut a broker off is refused and reported, and the nodes can still reconnect."""
 
 import textwrap
+import time
 
 import pytest
 
@@ -78,16 +79,9 @@ def test_brokers_reconnect_after_a_wrong_subject_and_after_the_removal_of_their_
 
 
 def test_brokers_that_share_no_partition_yet_know_each_other_after_the_removal_of_their_ca(tmp_path):
-    cluster = Secured(tmp_path, 6)
-    for number, broker in cluster.brokers.items():
-        broker.settings["ottla.audit.log.file"] = tmp_path / f"{number}.audit"
-
-    def has_met_the_others(number):
-        audit = (tmp_path / f"{number}.audit").read_text()
-        return all(f"CN=broker-{other}" in audit for other in cluster.brokers if other != number)
-
-    with cluster:
-        eventually(lambda: all(map(has_met_the_others, cluster.brokers)), 60)
+    with Secured(tmp_path, 6) as cluster:
+        logs = [broker.log_path for broker in cluster.brokers.values()]
+        eventually(lambda: all("all 5 other running nodes know" in log.read_text() for log in logs), 60)
         cluster.await_health("healthy", 0)
         for number in cluster.brokers:
             cluster.trust(number, cluster.new)
@@ -139,7 +133,7 @@ def test_a_broker_that_changes_its_ca_first_waits_for_the_others(cluster):
 def test_the_health_check_names_a_dedicated_controller_that_refuses_a_renewal(tmp_path):
     cluster = DistantCluster({"ottla.tls.reload.interval.ms": 50}, tmp_path, has_dedicated=True)
     (controller,) = cluster.dedicated
-    content = controller.settings["ssl.keystore.location"].read_text()
+    content = Authority(tmp_path).issue("controller").keystore.read_text()
     store = controller.settings["ssl.keystore.location"] = tmp_path / "controller.pem"
     store.write_text(content)
     health = [brokers.Ottla.binary(), "cluster", "health", "-b", cluster.bootstrap]
@@ -171,7 +165,12 @@ def test_a_renewal_keeps_every_level_of_the_chain_valid(tmp_path):
     root = Authority(tmp_path)
     upper = root.intermediate("upper")
     issuing = upper.intermediate("issuing")
-    expired = openssl("x509", "-in", upper.certificate, "-CA", root.certificate, "-CAkey", root.key, "-days", -1)
+    request = tmp_path / "upper.csr"
+    openssl("x509", "-x509toreq", "-in", upper.certificate, "-key", upper.key, "-out", request)
+    (tmp_path / "extensions").write_text("basicConstraints=critical,CA:true\n")
+    by_root = ["-CA", root.certificate, "-CAkey", root.key, "-extfile", tmp_path / "extensions"]
+    expired = openssl("x509", "-req", "-in", request, *by_root, "-days", 0)
+    time.sleep(1)  # It is valid only in the second of its issue.
     store = tmp_path / "store.pem"
     store.write_text(issuing.issue("broker").keystore.read_text() + issuing.pem + upper.pem)
     with Gate({"ssl.keystore.location": store, "ottla.tls.reload.interval.ms": 20}, {"SSL": "SSL"}) as broker:

@@ -65,7 +65,7 @@ def test_a_new_key_is_fetched_as_soon_as_the_provider_is_back(provider, tmp_path
         with Wire(broker.addresses["SASL"]) as wire, pytest.raises(Closed):
             sasl.log_in(wire, "OAUTHBEARER", "", second.token())
         assert broker.accepts(first.token())
-        assert "cannot fetch its signing keys" in broker.ottla("cluster", "health").stdout
+        assert "cannot fetch its signing keys" in broker.ottla("cluster", "health").stderr
         provider.keys = [second]
         eventually(lambda: not broker.accepts(first.token()), 30)
         assert broker.accepts(second.token())

@@ -33,6 +33,9 @@ pub async fn run(me: BrokerId, tls: Arc<Tls>, peers: Arc<Peers>, metadata: Arc<M
                 introduced.insert(*process);
             }
         }
+        if !strangers.is_empty() && introduced == running {
+            tracing::info!("all {} other running nodes know this node's certificate", running.len());
+        }
     }
 }
 
