@@ -62,6 +62,9 @@ pub(super) fn mismatch(observed: &Observed<'_>, broker: i32, pod: &PodView) -> O
 
 /// True if a broker is about to be restarted into another rack, so that replicas would be placed by a wrong one.
 pub(super) fn is_any_changing(observed: &Observed<'_>) -> bool {
+    if observed.cluster.spec.rack.is_none() {
+        return false;
+    }
     let Ok(view) = &observed.brokers else { return false };
     observed.pods.iter().any(|(id, pod)| {
         let wanted = match (&pod.rack, &pod.node_rack) {
