@@ -37,7 +37,6 @@ pub(super) fn ask(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Come
 }
 
 fn decide(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Comeback {
-    let spec = &observed.cluster.spec;
     let is_deleted = deleted_claims::is_at_risk(observed, broker);
     let in_place = if is_deleted { Comeback::WithoutClaim } else { Comeback::WithData };
     let Some(pod) = placed_pod(observed, broker) else {
@@ -46,17 +45,29 @@ fn decide(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Comeback {
     if let Some(remedy) = observed.template_fault.as_ref().filter(|_| pod.is_running) {
         return Comeback::Never(format!("broker {broker} would not come back: {remedy}"));
     }
-    if has_untried_launch(observed, broker, plan) && !spec.rollout.skip_scheduling_check {
-        match scheduling_checks::ask(observed, broker, pod, Target::Start, plan) {
-            Answer::Scheduled => {}
-            Answer::Pending => return Comeback::Unknown,
-            Answer::Unschedulable(cause) => {
-                return Comeback::Never(format!(
-                    "broker {broker} would not come back: correct spec.podTemplate ({cause})"
-                ));
-            }
-        }
+    // Both checks are asked, because the pod of one that is not would be deleted, and its answer lost.
+    let placed = find_node(observed, broker, pod, in_place, plan);
+    if !has_untried_launch(observed, broker, plan) || observed.cluster.spec.rollout.skip_scheduling_check {
+        return placed;
     }
+    match (scheduling_checks::ask(observed, broker, pod, Target::Start, plan), placed) {
+        (Answer::Scheduled, placed) | (_, placed @ Comeback::Never(_)) => placed,
+        (Answer::Pending, _) => Comeback::Unknown,
+        (Answer::Unschedulable(cause), _) => Comeback::Never(format!(
+            "broker {broker} would not come back: correct spec.podTemplate ({cause})"
+        )),
+    }
+}
+
+/// `in_place` is the answer if a node reaches the broker's present volume.
+fn find_node(
+    observed: &Observed<'_>,
+    broker: i32,
+    pod: &PodView,
+    in_place: Comeback,
+    plan: &mut Plan,
+) -> Comeback {
+    let spec = &observed.cluster.spec;
     let is_stricter = has_stricter_template(observed, broker, plan);
     // Nodes are often cordoned for the very maintenance for which a cluster hibernates.
     let has_obstacle = pod.node_obstacle.is_some() && !spec.hibernate;
@@ -74,7 +85,7 @@ fn decide(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Comeback {
     };
     // A change of the nodes alone is no request to give up a volume.
     let is_moved = is_stricter && Requirements::wanted(spec).chooses_other_nodes(&pod.requirements);
-    if !is_moved || is_deleted || spec.storage.ephemeral {
+    if !is_moved || in_place == Comeback::WithoutClaim || spec.storage.ephemeral {
         return never("give it a node with room, or revert spec.resources and spec.podTemplate", &cause);
     }
     if !may_replace(observed) {
