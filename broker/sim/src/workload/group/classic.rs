@@ -11,9 +11,12 @@ use kafka_protocol::messages::{
 };
 use ottla_client::Connection;
 use ottla_types::ErrorCode;
+use std::ops::Range;
 use std::time::Duration;
 
 const REBALANCE_WAIT: Duration = Duration::from_millis(REBALANCE_TIMEOUT_MS as u64);
+/// A refusal arrives sooner than this, and the request to a silent coordinator ends later.
+const HELD_MS: Range<u64> = 1_000..REBALANCE_TIMEOUT_MS as u64;
 
 impl Member {
     pub(super) async fn heartbeat_classic(&mut self, coordinator: &Connection) -> Result<(), ErrorCode> {
@@ -21,8 +24,10 @@ impl Member {
         if self.epoch == 0 || partitions != self.known_partitions {
             self.revoke_all();
             self.known_partitions = partitions;
-            let joined = self.join(coordinator).await?;
-            return self.sync(coordinator, joined).await;
+            let began_ms = now_ms();
+            let result = self.rebalance(coordinator).await;
+            self.was_held_in_rebalance = HELD_MS.contains(&(now_ms() - began_ms));
+            return result;
         }
         let request = HeartbeatRequest::default()
             .with_group_id(self.group.wire_id())
@@ -32,6 +37,11 @@ impl Member {
         check(coordinator.send(request).await.map_err(disconnected)?.error_code)?;
         self.assign(&self.owned_partitions(), sent_ms);
         Ok(())
+    }
+
+    async fn rebalance(&mut self, coordinator: &Connection) -> Result<(), ErrorCode> {
+        let joined = self.join(coordinator).await?;
+        self.sync(coordinator, joined).await
     }
 
     async fn join(&mut self, coordinator: &Connection) -> Result<JoinGroupResponse, ErrorCode> {

@@ -69,7 +69,8 @@ async fn run_member(group: Arc<Group>, session: Session, is_mortal: bool) {
         while !with_probability(0.02) {
             let began_ms = now_ms();
             let polled = member.poll().await;
-            member.session.record_group_attempt(group.id, began_ms, polled.is_ok());
+            let was_rebalancing = std::mem::take(&mut member.was_held_in_rebalance);
+            member.session.record_group_attempt(group.id, began_ms, polled.is_ok() || was_rebalancing);
             if polled == Err(ErrorCode::NetworkException) && is_mortal && with_probability(0.03) {
                 return member.revoke_all();
             }
@@ -98,6 +99,9 @@ struct Member {
     owned: BTreeMap<i32, Option<Offset>>,
     /// The number of partitions that the topic had when this member joined a classic group.
     known_partitions: usize,
+    /// A coordinator has held the last JoinGroup or SyncGroup while it waited for other members. It was thus at
+    /// work, even if it then stopped or moved.
+    was_held_in_rebalance: bool,
 }
 
 impl Member {
@@ -111,6 +115,7 @@ impl Member {
             epoch: 0,
             owned: BTreeMap::new(),
             known_partitions: 0,
+            was_held_in_rebalance: false,
         }
     }
 
