@@ -41,7 +41,9 @@ class Exit:
     def is_unasked(self) -> bool:
         # A stopped node reports its killed containers only after its return, which may be in a later test.
         died_with_node = self.reason in LOST or (self.node in EVER_STOPPED and self.code == 128 + signal.SIGKILL)
-        return self.is_crash or (self.container in SERVERS and not self.was_deleted and not died_with_node)
+        # The pod of a start check has the broker's container, but runs a short command in it.
+        is_server = self.container in SERVERS and not self.pod.endswith("-start-check")
+        return self.is_crash or (is_server and not self.was_deleted and not died_with_node)
 
 
 def exits_of(pod: dict[str, Any]) -> Iterator[tuple[tuple[str, ...], Exit]]:
