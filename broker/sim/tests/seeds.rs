@@ -3,9 +3,6 @@
 use std::collections::BTreeMap;
 use std::process::Command;
 
-/// Seeds that reach `HealthyReplicasTookOver` and `QueueFailureExplained`, for which a search takes long.
-const RARE_SEEDS: [usize; 2] = [399, 1520];
-
 /// Returns the standard output and the log of a successful run.
 fn simulate(arguments: &str) -> (String, String) {
     let output =
@@ -57,9 +54,6 @@ fn search_for(path: &str) -> (&'static [&'static str], usize) {
 fn the_first_seeds_pass_and_reach_every_profile_shape_and_path() {
     let count = std::env::var("OTTLA_SIM_SEEDS").unwrap_or_else(|_| round().to_string());
     let mut report = simulate(&format!("--seeds {count}")).0;
-    for seed in RARE_SEEDS {
-        report += &simulate(&format!("--from {seed} --seeds 1")).0;
-    }
     let mut further = BTreeMap::new();
     for expected in simulate("--list").0.lines() {
         let (profiles, rounds) = search_for(expected);

@@ -7,9 +7,10 @@ use crate::invariants::outage::writes_have_resumed;
 use crate::network::CLIENTS;
 use crate::scenario::{Cause, LOG_DIRS, WORKLOAD_END_MS};
 use crate::system::now_ms;
+use crate::workload::MAIN_TOPIC;
 use ottla_types::{BrokerId, TopicIdPartition};
 use rand::seq::{IndexedRandom, IteratorRandom};
-use rand::{random_range, rng};
+use rand::{random_bool, random_range, rng};
 
 /// Long enough for a client to fail, and for a check that begins in time to run into its timeouts.
 const OUTAGE_MS: u64 = 16_000;
@@ -51,13 +52,18 @@ impl World {
 
     fn choose_victims(&self, cause: Cause) -> Option<Victims> {
         let image = self.history.lock().image.clone();
-        let topic = image.topics().values().choose(&mut rng())?;
+        // Few runs have both a queue and an outage. Its workers fail only if no replica can take over.
+        let strikes_queue = self.scenario.has_queue && random_bool(0.8);
+        let topics = image.topics().values().filter(|topic| !strikes_queue || &*topic.name == MAIN_TOPIC);
+        let topic = topics.choose(&mut rng())?;
         let (index, partition) = topic.partitions.iter().enumerate().choose(&mut rng())?;
         let mut replicas = partition.replicas.to_vec();
         replicas.sort_by_key(|replica| *replica != partition.leader);
         // The others take over from a single broker that is down.
         let at_least = if matches!(cause, Cause::Killed | Cause::Paused) { 2 } else { 1 };
-        replicas.truncate(random_range(at_least..=3));
+        if !strikes_queue {
+            replicas.truncate(random_range(at_least..=3));
+        }
         Some(Victims { id: TopicIdPartition { topic_id: topic.id, partition: index as i32 }, replicas })
     }
 

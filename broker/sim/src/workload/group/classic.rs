@@ -26,7 +26,7 @@ impl Member {
             self.known_partitions = partitions;
             let began_ms = now_ms();
             let result = self.rebalance(coordinator).await;
-            self.was_held_in_rebalance = HELD_MS.contains(&(now_ms() - began_ms));
+            self.was_held_in_rebalance = result.is_err() && HELD_MS.contains(&(now_ms() - began_ms));
             return result;
         }
         let request = HeartbeatRequest::default()

@@ -99,8 +99,8 @@ struct Member {
     owned: BTreeMap<i32, Option<Offset>>,
     /// The number of partitions that the topic had when this member joined a classic group.
     known_partitions: usize,
-    /// A coordinator has held the last JoinGroup or SyncGroup while it waited for other members. It was thus at
-    /// work, even if it then stopped or moved.
+    /// The last JoinGroup or SyncGroup failed after a time that suggests a coordinator which waited for other
+    /// members, and then stopped or moved. A silent coordinator that dies in that time looks the same.
     was_held_in_rebalance: bool,
 }
 
