@@ -19,6 +19,8 @@ pub struct KeySet(Vec<Key>);
 pub enum JwksError {
     #[error("the document is not a JSON Web Key Set")]
     Malformed,
+    #[error("the key set has a damaged signing key, and no usable one")]
+    DamagedKey,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -46,10 +48,15 @@ struct Document {
 
 impl KeySet {
     /// Keys of other types and encryption keys are skipped, as RFC 7517 requires. The set may be empty, because a
-    /// provider can withdraw its last key.
+    /// provider can withdraw its last key. A key that cannot be decoded is not taken for such a withdrawal.
     pub fn parse(json: &[u8]) -> Result<Self, JwksError> {
         let document: Document = serde_json::from_slice(json).map_err(|_| JwksError::Malformed)?;
-        Ok(Self(document.keys.iter().filter_map(Key::parse).collect()))
+        let signing: Vec<_> = document.keys.iter().filter(|jwk| is_supported_signing_key(jwk)).collect();
+        let keys: Vec<_> = signing.iter().copied().filter_map(Key::parse).collect();
+        if keys.is_empty() && !signing.is_empty() {
+            return Err(JwksError::DamagedKey);
+        }
+        Ok(Self(keys))
     }
 
     #[must_use]
@@ -101,10 +108,7 @@ impl Key {
             _ => return None,
         };
         let ids = ["kid", "x5t", "x5t#S256"].into_iter().filter_map(text).map(str::to_owned).collect();
-        let operations = jwk.get("key_ops").and_then(serde_json::Value::as_array);
-        let verifies = text("use").is_none_or(|purpose| purpose == "sig")
-            && operations.is_none_or(|all| all.iter().any(|operation| operation == "verify"));
-        verifies.then(|| Self { ids, algorithm: text("alg").map(str::to_owned), material })
+        Some(Self { ids, algorithm: text("alg").map(str::to_owned), material })
     }
 
     /// Returns whether the signature is valid, or `None` if the key cannot be used with `algorithm`.
@@ -125,6 +129,18 @@ impl Key {
         };
         Some(UnparsedPublicKey::new(scheme, key).verify(message, signature).is_ok())
     }
+}
+
+fn is_supported_signing_key(jwk: &serde_json::Value) -> bool {
+    let text = |name| jwk.get(name).and_then(serde_json::Value::as_str);
+    let is_supported = matches!(
+        (text("kty"), text("crv")),
+        (Some("RSA"), _) | (Some("EC"), Some("P-256" | "P-384" | "P-521")) | (Some("OKP"), Some("Ed25519"))
+    );
+    let operations = jwk.get("key_ops").and_then(serde_json::Value::as_array);
+    is_supported
+        && text("use").is_none_or(|purpose| purpose == "sig")
+        && operations.is_none_or(|all| all.iter().any(|operation| operation == "verify"))
 }
 
 fn rsa_parameters(algorithm: &str) -> Option<&'static signature::RsaParameters> {

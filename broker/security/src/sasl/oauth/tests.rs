@@ -123,6 +123,10 @@ fn only_signing_keys_are_used_and_only_with_their_algorithm() {
     };
     let unusable = json!([with("use", "enc"), with("crv", "secp256k1"), {"kty": "oct", "k": "AAAA"}, 7]);
     assert_eq!(key_set(unusable), Ok(KeySet::default()));
+    for damaged in [with("x", "?"), json!({"kty": "RSA", "e": "AQAB"})] {
+        assert_eq!(key_set(json!([damaged])), Err(JwksError::DamagedKey));
+        assert!(key_set(json!([damaged, with("kid", "k2")])).unwrap().contains("k2"));
+    }
     assert_eq!(KeySet::parse(b"<html>"), Err(JwksError::Malformed));
     let pinned = key_set(json!([with("alg", "ES384")])).unwrap();
     assert_eq!(pinned.verify(Some("k1"), "ES256", b"", b""), Err(JwtError::Algorithm));
