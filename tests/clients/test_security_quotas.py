@@ -145,6 +145,14 @@ def test_a_producer_over_its_quota_is_answered_and_then_not_read(connect, wire, 
     assert wire.call("Produce", produce_request(topic, 200_000), 9)["ThrottleTimeMs"] == 0
 
 
+@pytest.mark.ottla_only("Kafka pauses every producer until the debt of all is repaid")
+def test_a_small_producer_does_not_wait_for_the_backlogs_of_others(connect, topic):
+    small = connect(producer_byte_rate=20_000)
+    pauses = [connect().call("Produce", produce_request(topic, 900_000), 9)["ThrottleTimeMs"] for _ in range(4)]
+    assert pauses[-1] > 160_000
+    assert [small.call("Produce", produce_request(topic, 10), 9)["ThrottleTimeMs"] for _ in range(2)] == [1000, 1000]
+
+
 def test_the_connections_of_a_user_share_its_quota_whatever_their_client_id(broker, wire, topic):
     def throttle_time(user, client_id):
         with Wire(broker.addresses["SASL"], client_id=client_id) as connection:

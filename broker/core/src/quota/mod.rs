@@ -13,6 +13,7 @@ mod fetch_allowance;
 mod fetch_tests;
 mod filter;
 mod limits;
+mod paused_producers;
 mod rate;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ pub use alteration::{QuotaAlteration, QuotaValue};
 pub use fetch_allowance::{Consumer, FetchAllowance, FetchDecision};
 pub use filter::{FilterComponent, QuotaFilter};
 pub use limits::{ClientQuotas, Limit, Limits, QuotaValues};
+pub use paused_producers::PausedProducers;
 pub use rate::{Rate, Window};
 pub use token_bucket::TokenBucket;
 pub use usage::{Meter, UsageTable};

@@ -13,7 +13,9 @@ use crate::network::ConnectionInfo;
 use crate::process::clock::Clock;
 use connections::ListenerRates;
 use metrics::ThrottleMetrics;
-use ottla_core::quota::{Consumer, FetchAllowance, FetchDecision, Limit, Rate, UsageTable, Window};
+use ottla_core::quota::{
+    Consumer, FetchAllowance, FetchDecision, Limit, PausedProducers, Rate, UsageTable, Window,
+};
 use ottla_types::broker_key;
 use ottla_types::quota::QuotaKey;
 use parking_lot::Mutex;
@@ -31,6 +33,7 @@ pub struct ClientUsage {
     tables: [Mutex<UsageTable<Rate>>; QuotaKey::ALL.len()],
     /// Takes the place of the table of `consumer_byte_rate`.
     fetches: Mutex<UsageTable<FetchAllowance>>,
+    paused_producers: Mutex<PausedProducers>,
     listeners: Mutex<ListenerRates>,
     metrics: ThrottleMetrics,
 }
@@ -53,6 +56,7 @@ impl ClientUsage {
             window,
             tables: QuotaKey::ALL.map(|_| Mutex::new(UsageTable::new(window, rand::random()))),
             fetches: Mutex::new(UsageTable::new(window, rand::random())),
+            paused_producers: Mutex::default(),
             listeners: Mutex::default(),
             metrics: ThrottleMetrics::default(),
         });
@@ -64,7 +68,12 @@ impl ClientUsage {
     /// Records a Produce request, and returns the throttle time.
     pub fn record_produce(&self, limit: &Limit, bytes: usize) -> u64 {
         self.measure(QuotaKey::ProducerByteRate, limit, |rate, now_ms| {
-            rate.record(now_ms, self.window, limit.value, bytes as f64)
+            let debt_ms = rate.record(now_ms, self.window, limit.value, bytes as f64);
+            if debt_ms == 0 {
+                return 0;
+            }
+            let cost_ms = bytes as f64 / limit.value * 1_000.0;
+            self.paused_producers.lock().pause(now_ms, self.window, debt_ms, cost_ms)
         })
     }
 
