@@ -244,7 +244,7 @@ pub struct Restart {
 pub fn next(observed: &Observed<'_>) -> Plan {
     let mut plan = run_planners(observed);
     let mut stranded = comeback::find_stranded(observed, &mut plan);
-    if stranded.is_some() && observed.cluster.spec.hibernate {
+    if observed.cluster.spec.hibernate && (stranded.is_some() || replace::is_filling_volume(observed)) {
         // Hibernation waits, and meanwhile the running cluster can remove the obstacle.
         let mut cluster = observed.cluster.clone();
         cluster.spec.hibernate = false;

@@ -14,8 +14,8 @@ use super::{
 };
 use crate::cluster::{SingleReplica, UpdateStrategy};
 use crate::observed::{BrokersView, ClaimView, Observed};
-use crate::quantity;
 use crate::status::RefusalReason;
+use crate::{conditions, quantity};
 use std::collections::BTreeMap;
 
 /// The share of a new volume that a broker's present replicas may fill.
@@ -87,6 +87,25 @@ fn needs_larger_volume(observed: &Observed<'_>, broker: i32) -> bool {
     let capacity = member.claim.and_then(|claim| claim.capacity.as_ref());
     is_stuck
         && capacity.is_some_and(|capacity| quantity::is_larger(&observed.cluster.spec.storage.size, capacity))
+}
+
+/// True while a replacement waits for a broker to fill its new volume. If the cluster stopped now, its volumes would
+/// lack one copy of those records. A replacement that has stalled is not awaited.
+pub(super) fn is_filling_volume(observed: &Observed<'_>) -> bool {
+    let Some(status) = &observed.cluster.status else { return false };
+    let is_replacing =
+        status.step.as_ref().is_some_and(|step| step.kind == OperationKind::VolumeReplacement.as_str());
+    let is_awake = observed.set.as_ref().is_some_and(|set| set.replicas > 0);
+    if !is_replacing || !is_awake || conditions::is_true(&status.conditions, "Stalled") {
+        return false;
+    }
+    observed.members().wanted().any(|member| {
+        let has_old_volume = member.claim.is_some_and(|claim| {
+            let is_stopping = member.pod.is_some_and(|pod| pod.is_terminating);
+            !claim.is_terminating && (is_stopping || claim.node_lost_seconds.is_some())
+        });
+        !has_old_volume && !observed.is_available(member.id)
+    })
 }
 
 type Blocker = (WaitReason, String);

@@ -54,6 +54,21 @@ fn on_request_deleted_claims_are_replaced_in_turn_and_then_the_cluster_hibernate
 }
 
 #[test]
+fn hibernation_waits_until_the_last_new_volume_is_filled() {
+    for image in [None, Some("ottla:2".to_owned())] {
+        let mut model = pruned(json!({"storage": {"updateStrategy": "Replace"}}), &[0, 1, 2]);
+        model.cluster.spec.hibernate = true;
+        model.cluster.spec.image = image;
+        let is_stopping = (0..100).any(|_| {
+            run_with_status(&mut model, 1);
+            next(&model.observe()).disruption == Some(Disruption::Hibernate)
+        });
+        assert!(is_stopping);
+        assert_eq!([0, 1, 2].map(|broker| model.observe().is_available(broker)), [true; 3]);
+    }
+}
+
+#[test]
 fn the_volumes_of_fewer_than_three_brokers_are_kept() {
     let mut model = pruned(json!({"replicas": 1, "storage": {"updateStrategy": "Replace"}}), &[0]);
     let before = uids(&model);
