@@ -94,7 +94,7 @@ def test_a_rollback_whose_job_cannot_start_does_not_lock_the_release(mine):
     release.upgrade(**values(False, size="2Gi"))
     quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "full"}, "spec": {"hard": {"pods": "1"}}}
     with release.namespace.having(quota):
-        release.rollback(1)
+        release.rollback(1, "--timeout=45s")
     assert "RollbackSkipped" in release.namespace.run("get", "events")
     release.upgrade(**values(False, size="3Gi"))
     assert cluster.get()["spec"]["storage"]["size"] == "3Gi"

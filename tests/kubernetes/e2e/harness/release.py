@@ -54,13 +54,14 @@ class Release:
             return False
         eventually(is_reviewed, what="the guard answers")
 
-    def _rollback(self, revision):
+    def _rollback(self, revision, *flags):
         command = [os.environ.get("HELM", "helm"), "rollback", self.name, str(revision), "-n", self.namespace.name]
+        command += flags
         return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=180)
 
-    def rollback(self, revision):
+    def rollback(self, revision, *flags):
         """Rolls back, and returns Helm's output with its warnings."""
-        done = self._rollback(revision)
+        done = self._rollback(revision, *flags)
         assert done.returncode == 0, done.stdout
         return done.stdout
 
