@@ -7,16 +7,19 @@
 //! holder's `renewTime` with the local wall clock, so clock skew could produce two leaders, and it exposes no
 //! deadline to check before a write. `kube-leader-election` 0.44 does not support kube 5.
 
+use crate::api_client;
 use crate::context::ReconcileError;
 use crate::health::Health;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
+use kube::Client;
 use kube::api::{Api, PostParams};
 use std::pin::pin;
 use std::sync::{Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
+use tokio::runtime::{Builder, Handle};
 use tokio::time::Instant;
 
 /// A candidate takes over a Lease that it has observed unchanged for this long.
@@ -80,7 +83,29 @@ impl Leadership {
     }
 }
 
+/// The client for the Lease, and the runtime on which the Lease is acquired and renewed.
+pub struct Election {
+    pub client: Client,
+    pub runtime: Handle,
+}
+
+impl Election {
+    /// Starts a thread with connections of its own. With thousands of resources and little CPU, the controllers can
+    /// keep their thread busy beyond [`RENEW_DEADLINE`].
+    pub(crate) async fn on_own_thread() -> anyhow::Result<Self> {
+        let own = Builder::new_current_thread().enable_all().build()?;
+        let runtime = own.handle().clone();
+        let thread = std::thread::Builder::new().name("lease".to_owned());
+        thread.spawn(move || own.block_on(std::future::pending::<()>()))?;
+        // A client does its work on the runtime that created it.
+        let client =
+            runtime.spawn(async { api_client::connect().await.map(api_client::resilient) }).await??;
+        Ok(Self { client, runtime })
+    }
+}
+
 /// One replica's participation in the leader election.
+#[derive(Clone)]
 pub struct Candidate {
     api: Api<Lease>,
     name: String,

@@ -8,7 +8,7 @@ use crate::dependents::{Deletions, DependentContext, cluster_of};
 use crate::events::Events;
 use crate::groups::{self, GroupContext};
 use crate::http;
-use crate::lease::{Candidate, Leadership};
+use crate::lease::{Candidate, Election, Leadership};
 use crate::metrics::Metrics;
 use crate::mirrors::{self, MirrorContext};
 use crate::release::guard::{self, Guard};
@@ -40,6 +40,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::JoinSet;
 
 /// The number of clusters that one controller reconciles concurrently.
 const CONCURRENCY: u16 = 4;
@@ -75,10 +76,10 @@ pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
     if let Some(certificates) = args.rollback_guard_certificates.clone() {
         let address = &args.rollback_guard_address;
         let listener = bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
-        let guard = Guard { client: client.clone(), namespaces: args.namespaces(), certificates };
+        let guard = Guard { client, namespaces: args.namespaces(), certificates };
         tokio::spawn(guard::serve(listener, guard));
     }
-    lead(&args, client, context, stop).await
+    lead(&args, Election::on_own_thread().await?, context, stop).await
 }
 
 /// Creates the state of the process, whose writes depend on the election in [`lead`]. `client` must not repeat
@@ -109,20 +110,25 @@ pub fn context(args: &Args, client: Client, connector: Arc<dyn Connector>) -> an
     }))
 }
 
-/// Acquires the Lease with `client`, and runs the controllers until `stop` resolves.
+/// Acquires the Lease, and runs the controllers until `stop` resolves.
 ///
 /// # Errors
 /// If the Lease is lost.
-pub async fn lead(args: &Args, client: Client, context: Arc<Context>, stop: Stop) -> anyhow::Result<()> {
+pub async fn lead(args: &Args, election: Election, context: Arc<Context>, stop: Stop) -> anyhow::Result<()> {
     let (identity, leadership) = (args.identity(), context.leadership.clone());
     let mut candidate = args.leader_elect.then(|| {
-        let leases = Api::namespaced(client, &args.lease_namespace);
+        let leases = Api::namespaced(election.client, &args.lease_namespace);
         Candidate::new(leases, args.lease_name.clone(), identity.clone())
     });
-    if let Some(candidate) = &mut candidate {
+    // A connection is served by the runtime that opened it, so the first request is sent from there too.
+    let mut requests = JoinSet::new();
+    if let Some(mut candidate) = candidate.clone() {
         tracing::info!(identity, "acquiring the leader election Lease");
+        let context = context.clone();
+        let acquire = async move { candidate.acquire(&context.leadership, &context.health).await };
+        requests.spawn_on(acquire, &election.runtime);
         tokio::select! {
-            () = candidate.acquire(&leadership, &context.health) => {}
+            Some(acquired) = requests.join_next() => acquired?,
             () = stop.clone() => return Ok(()),
         }
     }
@@ -137,17 +143,15 @@ pub async fn lead(args: &Args, client: Client, context: Arc<Context>, stop: Stop
     }
     let namespaces = args.namespaces();
     let run_controllers = run_controllers(&context, &namespaces, &stop);
-    let lost = async {
-        match &mut candidate {
-            Some(candidate) => candidate.renew_until_lost(&leadership).await,
-            None => std::future::pending().await,
-        }
-    };
+    if let Some(mut candidate) = candidate.clone() {
+        requests.spawn_on(async move { candidate.renew_until_lost(&leadership).await }, &election.runtime);
+    }
     let ended = tokio::select! {
         () = run_controllers => Ok(()),
         // An uninstall deletes the Role for the Lease while the operator is stopping.
-        () = lost => stop.clone().now_or_never().context("leader election lost: the Lease was not renewed in time"),
+        Some(_) = requests.join_next() => stop.clone().now_or_never().context("leader election lost: the Lease was not renewed in time"),
     };
+    requests.shutdown().await;
     context.metrics.leader.set(0);
     if let Some(candidate) = candidate.as_mut().filter(|_| ended.is_ok()) {
         // A Lease that cannot be released expires.

@@ -9,7 +9,7 @@ use tracing_subscriber::EnvFilter;
 
 fn main() -> anyhow::Result<()> {
     ottla_observability::abort_on_panic();
-    // One thread is enough for a process that mostly waits, and it saves memory.
+    // One thread is enough for controllers that mostly wait, and it saves memory.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let stop = runtime.block_on(async { run::stop_signal() })?;
     let matches = Cli::command().version(build_info::init(ottla_commit::commit!())).get_matches();

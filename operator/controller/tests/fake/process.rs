@@ -13,11 +13,13 @@ use hyper::body::{Bytes, Frame};
 use kube::client::Body;
 use ottla_operator::args::Cli;
 use ottla_operator::context::Context;
+use ottla_operator::lease::Election;
 use ottla_operator::{api_client, run};
 use serde_json::{Value, json};
 use std::future::pending;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -69,10 +71,12 @@ impl Operator {
         let line = "x --broker-image=ottla:1 --watch-namespaces=shop,team --lease-namespace=shop --resync-seconds=3600";
         let args = Cli::parse_from(line.split(' ')).args;
         let context = run::context(&args, client.clone(), fixture.brokers.clone()).unwrap();
-        let client = api_client::resilient(client);
+        let election = Election { client: api_client::resilient(client), runtime: Handle::current() };
         let leading = context.clone();
         let task =
-            tokio::spawn(async move { run::lead(&args, client, leading, pending().boxed().shared()).await });
+            tokio::spawn(
+                async move { run::lead(&args, election, leading, pending().boxed().shared()).await },
+            );
         Self { server, context, task }
     }
 
