@@ -68,6 +68,12 @@ def test_an_operator_that_crashes_after_any_write_still_converges(release, clust
         other.wait_settled(3, 240)
         assert sorted(other.status()["voters"]) == [0, 1, 2]
         load.more()
+        # Few of the writes so far concern the Topic, so a crash may have met none of them.
+        for hours in range(2, 100):
+            if "topic status" in crashes(release):
+                break
+            topic.change(config={"retention.ms": str(hours * 3_600_000)})
+            topic.wait_ready(120)
         topic.delete()
         eventually(lambda: other.describe(topic.name) is None)
     ends = crashes(release)

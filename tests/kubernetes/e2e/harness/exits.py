@@ -42,7 +42,8 @@ class Exit:
         # A stopped node reports its killed containers only after its return, which may be in a later test.
         died_with_node = self.reason in LOST or (self.node in EVER_STOPPED and self.code == 128 + signal.SIGKILL)
         # The pod of a start check has the broker's container, but runs a short command in it.
-        is_server = self.container in SERVERS and not self.pod.endswith("-start-check")
+        is_passed_check = self.pod.endswith("-start-check") and self.code == 0
+        is_server = self.container in SERVERS and not is_passed_check
         return self.is_crash or (is_server and not self.was_deleted and not died_with_node)
 
 
