@@ -33,7 +33,7 @@ pub struct Observed<'a> {
     pub image_check: Option<ImageCheckView>,
     /// The pods that ask the scheduler, by name.
     pub scheduling_checks: BTreeMap<String, SchedulingCheckView>,
-    /// The remedy, if a new pod would not be admitted or would lack a Secret or a ConfigMap.
+    /// The remedy, if a new pod or claim would not be admitted, or the pod would lack a Secret or a ConfigMap.
     pub template_fault: Option<String>,
     /// The rules of the topics, or the error. They are costly to read, so this is `None` until a plan sets
     /// [`crate::plan::Plan::needs_topic_rules`].

@@ -1,12 +1,13 @@
-//! Decides whether a ResourceQuota that refuses an additional pod has room for it in place of its predecessor.
+//! Decides whether a ResourceQuota that refuses an additional pod or claim has room for it in place of its predecessor.
 //!
 //! The figures come from the refusal. They thus reflect the quota's scopes and the changes of admission, and need
 //! no right to read quotas.
 
+use crate::observed::ClaimView;
 use crate::pod_resources::{Amounts, thousandths};
 use crate::scheduling::Requirements;
 
-/// The resources of which a quota has too little for an additional pod.
+/// The resources of which a quota has too little for an additional pod or claim.
 #[derive(Debug, PartialEq)]
 pub struct QuotaRefusal {
     requested: Amounts,
@@ -49,6 +50,26 @@ impl QuotaRefusal {
             (needed > *self.limited.get(resource)?).then_some(resource.as_str())
         })
     }
+
+    /// Names a resource that runs out although the `replaced` claim is deleted first.
+    #[must_use]
+    pub fn claim_shortage(&self, replaced: &ClaimView) -> Option<&str> {
+        self.requested.iter().find_map(|(resource, requested)| {
+            let needed = self.used.get(resource)? - claim_usage(replaced, resource) + requested;
+            (needed > *self.limited.get(resource)?).then_some(resource.as_str())
+        })
+    }
+}
+
+/// The thousandths that a quota charges a claim for a resource, which may be that of one storage class.
+fn claim_usage(claim: &ClaimView, resource: &str) -> f64 {
+    let name = match resource.split_once(".storageclass.storage.k8s.io/") {
+        Some((class, _)) if claim.class.as_deref() != Some(class) => return 0.0,
+        Some((_, name)) => name,
+        None => resource,
+    };
+    let amount = if name == "requests.storage" { claim.size.as_deref() } else { Some("1") };
+    amount.and_then(thousandths).unwrap_or(0.0)
 }
 
 /// The thousandths that a quota charges a pod for a resource, such as `limits.memory`.
@@ -65,6 +86,27 @@ fn usage(pod: &Requirements, resource: &str) -> f64 {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_replaced_claim_makes_room_only_in_its_own_class() {
+        let claim = ClaimView { size: Some("1Gi".into()), class: Some("old".into()), ..ClaimView::default() };
+        for (resource, requested, used, limited, is_short) in [
+            ("requests.storage", "2Gi", "3Gi", "4Gi", false),
+            ("requests.storage", "2Gi", "3Gi", "4095Mi", true),
+            ("persistentvolumeclaims", "1", "3", "3", false),
+            ("count/persistentvolumeclaims", "1", "3", "2", true),
+            ("old.storageclass.storage.k8s.io/requests.storage", "1Gi", "3Gi", "3Gi", false),
+            ("new.storageclass.storage.k8s.io/requests.storage", "1Gi", "3Gi", "3Gi", true),
+            ("new.storageclass.storage.k8s.io/persistentvolumeclaims", "1", "0", "0", true),
+        ] {
+            let message = format!(
+                "exceeded quota: team, requested: {resource}={requested}, used: {resource}={used}, \
+                 limited: {resource}={limited}"
+            );
+            let refusal = QuotaRefusal::parse(&message).unwrap();
+            assert_eq!(refusal.claim_shortage(&claim), is_short.then_some(resource), "{message}");
+        }
+    }
 
     #[test]
     fn a_full_quota_admits_replacements_that_need_no_more() {

@@ -103,6 +103,25 @@ def test_a_full_quota_allows_a_restart_but_no_larger_pod(demo):
         assert demo.uids() != pods
 
 
+def test_no_volume_is_replaced_while_its_successor_would_be_refused(demo):
+    demo.create(replicas=3, storage={"size": "1Gi", "updateStrategy": "Replace"})
+    demo.wait_settled(3)
+    claims = demo.claims().keys()
+    common = {"apiVersion": "v1", "metadata": {"name": "a"}}
+    limits = [{"type": "PersistentVolumeClaim", "max": {"storage": "1Gi"}}]
+    hard = {"requests.storage": "3Gi", "persistentvolumeclaims": "3"}
+    with demo.namespace.having({**common, "kind": "ResourceQuota", "spec": {"hard": hard}}):
+        eventually(lambda: demo.namespace.get("resourcequota", "a")["status"].get("used") == hard)
+        with demo.namespace.having({**common, "kind": "LimitRange", "spec": {"limits": limits}}):
+            demo.change(storage={"size": "2Gi"})
+            demo.wait_stalled("Unschedulable", "the policy that refuses its new claim")
+        eventually(lambda: "raise requests.storage" in str(demo.condition("Stalled")), 120)
+        assert demo.claims().keys() == claims
+        demo.namespace.patch("resourcequota", "a", {"spec": {"hard": {"requests.storage": "6Gi"}}})
+        demo.wait_settled(3, 400)
+        assert demo.claims().keys().isdisjoint(claims)
+
+
 def test_no_broker_stops_for_a_spread_that_its_volume_rules_out(demo):
     node = demo.namespace.get("nodes")[0]["metadata"]["name"]
     demo.create(replicas=3, podTemplate={"nodeSelector": {HOSTNAME: node}})

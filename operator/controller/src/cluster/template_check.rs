@@ -1,12 +1,13 @@
-//! Finds out whether a new pod of the brokers would be admitted, and would find its Secrets and ConfigMaps.
+//! Finds out whether a new pod and its claim would be admitted, and whether the pod would find its Secrets and ConfigMaps.
 
 use super::observe::Observation;
 use super::scheduling;
 use crate::context::{Context, ReconcileError};
-use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret};
 use kube::api::PostParams;
 use ottla_operator_core::cluster::{Cluster, ReferenceKind, References};
-use ottla_operator_core::objects;
+use ottla_operator_core::objects::{self, StatefulSetShape};
+use ottla_operator_core::observed::ClaimView;
 use ottla_operator_core::plan::{Disruption, Plan};
 use ottla_operator_core::quota::QuotaRefusal;
 use ottla_operator_core::scheduling::Requirements;
@@ -30,6 +31,11 @@ pub(super) async fn find_fault(
     if let Some(missing) = find_missing(context, cluster).await? {
         return Ok(Some(format!("create {missing}, or remove it from spec.podTemplate")));
     }
+    if let Some(replaced) = replaced_claim(observation, plan)
+        && let Some(remedy) = find_claim_fault(context, cluster, shape, replaced).await?
+    {
+        return Ok(Some(remedy));
+    }
     let mut pod = objects::first_pod(cluster, shape, set_uid);
     context.pull_secrets.add_to(cluster, pod.spec.get_or_insert_default());
     let params = PostParams { dry_run: true, ..PostParams::default() };
@@ -47,8 +53,40 @@ pub(super) async fn find_fault(
             format!("raise {resource} in the ResourceQuota until all new pods fit, or ask for less ({error})")
         }));
     }
+    remedy_for("pod", error)
+}
+
+/// The claim whose broker the plan stops in order to replace its volume.
+fn replaced_claim<'a>(observation: &'a Observation, plan: &Plan) -> Option<&'a ClaimView> {
+    let Some(Disruption::Restart(choices)) = &plan.disruption else { return None };
+    let choice = choices.iter().find(|choice| choice.replaces_volume)?;
+    observation.claims.get(&choice.broker)
+}
+
+async fn find_claim_fault(
+    context: &Context,
+    cluster: &Cluster,
+    shape: &StatefulSetShape,
+    replaced: &ClaimView,
+) -> Result<Option<String>, ReconcileError> {
+    let Some(claim) = objects::next_claim(cluster, shape, &replaced.name) else { return Ok(None) };
+    let params = PostParams { dry_run: true, ..PostParams::default() };
+    let dry_run = context.api::<PersistentVolumeClaim>(cluster).create(&params, &claim).await;
+    let Err(error) = dry_run.map_err(ReconcileError::from) else { return Ok(None) };
+    let Some(refusal) = QuotaRefusal::parse(&error.to_string()) else {
+        return remedy_for("new claim", error);
+    };
+    Ok(refusal.claim_shortage(replaced).map(|resource| {
+        format!(
+            "raise {resource} in the ResourceQuota until its new claim fits, or revert spec.storage ({error})"
+        )
+    }))
+}
+
+/// Interprets the failed dry run of an `object` whose name is in use.
+fn remedy_for(object: &str, error: ReconcileError) -> Result<Option<String>, ReconcileError> {
     if is_refused_by_admission(&error) {
-        return Ok(Some(format!("change the spec or the policy that refuses its pod ({error})")));
+        return Ok(Some(format!("change the spec or the policy that refuses its {object} ({error})")));
     }
     // The name is found to be taken only after admission.
     if error.is_refusal() || error.is_conflict() { Ok(None) } else { Err(error) }
@@ -64,7 +102,7 @@ async fn running_checks(context: &Context, cluster: &Cluster) -> Result<Vec<Requ
     Ok(pods.iter().filter_map(|pod| pod.spec.as_ref()).map(Requirements::observed).collect())
 }
 
-/// Other refusals say nothing about the real pod: the operator may lack a right that the StatefulSet controller
+/// Other refusals say nothing about the real object: the operator may lack a right that the StatefulSet controller
 /// has, and an invalid template is refused with its StatefulSet.
 fn is_refused_by_admission(error: &ReconcileError) -> bool {
     let message = error.to_string();

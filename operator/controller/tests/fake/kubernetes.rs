@@ -51,7 +51,11 @@ impl FakeKubernetes {
         let query = parts.uri.query().unwrap_or_default();
         let (status, response) = match parts.method {
             Method::GET => self.read(&path),
-            Method::POST if query.contains("dryRun") && path.ends_with("/pods") => conflict(&path),
+            Method::POST
+                if query.contains("dryRun") && (path.ends_with("/pods") || path.ends_with("claims")) =>
+            {
+                conflict(&path)
+            }
             _ if query.contains("dryRun") || !body["dryRun"].is_null() => self.read(&path),
             Method::POST if path.ends_with("/secrets") || path.ends_with("/leases") => {
                 self.create(&path, body)

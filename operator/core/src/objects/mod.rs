@@ -30,7 +30,7 @@ pub use pull_secrets::PullSecrets;
 pub use recovery::RecoveryTask;
 pub use scheduling_check::{SchedulingQuestion, scheduling_check};
 pub use start_check::{has_reached_command, start_check};
-pub use stateful_set::{ClaimTemplate, StatefulSetShape, first_pod, stateful_set};
+pub use stateful_set::{ClaimTemplate, StatefulSetShape, first_pod, next_claim, stateful_set};
 
 use crate::cluster::Cluster;
 use crate::config::{self, ClusterConfig};

@@ -112,6 +112,14 @@ pub fn first_pod(cluster: &Cluster, shape: &StatefulSetShape, set_uid: &str) -> 
     Pod { metadata, spec: Some(spec), status: None }
 }
 
+/// The claim `name` as the StatefulSet would create it, for a dry run.
+#[must_use]
+pub fn next_claim(cluster: &Cluster, shape: &StatefulSetShape, name: &str) -> Option<PersistentVolumeClaim> {
+    let mut claim = claims(cluster, &shape.claim)?.pop()?;
+    claim.metadata.name = Some(name.to_owned());
+    Some(claim)
+}
+
 fn claims(cluster: &Cluster, template: &ClaimTemplate) -> Option<Vec<PersistentVolumeClaim>> {
     let storage = &cluster.spec.storage;
     let claim = || PersistentVolumeClaim {
