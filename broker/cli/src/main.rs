@@ -12,7 +12,7 @@ mod progress;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use ottla_admin::{escape, time};
-use ottla_server::process::signals::StopSignals;
+use ottla_server::process::signals::{StopSignals, remember_early_signals};
 use std::process::ExitCode;
 
 const EXAMPLES: &str = "\
@@ -84,6 +84,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    remember_early_signals();
     ottla_observability::abort_on_panic();
     let cli = Cli::parse();
     let done = match cli.command {
