@@ -28,10 +28,10 @@ pub(crate) fn is_short(range: &Range<Offset>) -> bool {
 }
 
 /// Repeats `call` with the current leader while it fails with a retriable error.
-pub(crate) async fn with_leader<T>(
+pub(crate) async fn with_leader<T, F: Future<Output = Result<T, ClientError>>>(
     client: &Client,
     at: &TopicPartition,
-    call: impl AsyncFn(Connection) -> Result<T, ClientError>,
+    call: impl Fn(Connection) -> F,
 ) -> Result<T, ClientError> {
     let admin = Admin::new(client.clone());
     admin
@@ -133,6 +133,11 @@ impl<'a> Batches<'a> {
         self.unread.is_empty()
     }
 
+    /// Once no batch is left: the offset from which the leader has returned nothing, if it is within the range.
+    pub(crate) fn stalled_at(&self) -> Option<Offset> {
+        (!self.has_reached_end()).then_some(self.unread.start)
+    }
+
     /// Fetches once, even if the range is empty, and fails if the client may not read the partition.
     pub async fn check_access(&mut self) -> Result<(), ClientError> {
         self.refill().await
@@ -220,6 +225,11 @@ impl<'a> Records<'a> {
     /// False if the leader has returned no batch for the end of the range.
     pub(crate) fn has_reached_end(&self) -> bool {
         self.batches.has_reached_end()
+    }
+
+    /// The same as [`Batches::stalled_at`], once no record is left.
+    pub(crate) fn stalled_at(&self) -> Option<Offset> {
+        self.batches.stalled_at()
     }
 
     pub(crate) async fn next(&mut self) -> Result<Option<Record>, ClientError> {

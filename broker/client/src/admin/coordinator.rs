@@ -26,10 +26,10 @@ impl fmt::Display for CoordinatorKey<'_> {
 
 impl Admin {
     /// Runs `call` with a connection to the coordinator and its broker id.
-    pub(super) async fn with_coordinator<T>(
+    pub(super) async fn with_coordinator<T, F: Future<Output = Result<T, ClientError>>>(
         &self,
         key: CoordinatorKey<'_>,
-        call: impl AsyncFn(Connection, i32) -> Result<T, ClientError>,
+        call: impl Fn(Connection, i32) -> F,
     ) -> Result<T, ClientError> {
         self.with_retries(async || {
             let broker = self.coordinator(key).await?;
@@ -38,10 +38,11 @@ impl Admin {
         .await
     }
 
-    /// Repeats `call` after retriable errors, until the retry timeout.
-    pub(super) async fn with_retries<T>(
+    /// Repeats `call` after retriable errors, until the retry timeout. With `AsyncFn`, the compiler could not prove
+    /// that the future is `Send`.
+    pub(super) async fn with_retries<T, F: Future<Output = Result<T, ClientError>>>(
         &self,
-        call: impl AsyncFn() -> Result<T, ClientError>,
+        call: impl Fn() -> F,
     ) -> Result<T, ClientError> {
         let deadline = Instant::now() + self.client.options().retry_timeout;
         let mut backoff = Backoff::default();

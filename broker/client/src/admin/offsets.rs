@@ -221,9 +221,9 @@ impl Admin {
     }
 
     /// Retries `call` on retriable errors, passing `true` so that it refreshes the metadata first.
-    pub(crate) async fn with_leader_retries<T>(
+    pub(crate) async fn with_leader_retries<T, F: Future<Output = Result<T, ClientError>>>(
         &self,
-        call: impl AsyncFn(bool) -> Result<T, ClientError>,
+        call: impl Fn(bool) -> F,
     ) -> Result<T, ClientError> {
         let deadline = Instant::now() + self.client.options().retry_timeout;
         let mut backoff = Backoff::default();

@@ -24,15 +24,21 @@ pub(super) async fn compare(
             }
             continue;
         }
-        return Ok(match [original, copied].map(|batch| Some(batch?.header.base_offset)) {
-            [Some(offset), other] if other == Some(offset) => {
-                Some(format!("the batches at offset {offset} differ"))
-            }
-            [Some(offset), other] if other.is_none_or(|other| other > offset) => {
-                Some(format!("the copy lacks the batch at offset {offset}"))
-            }
-            [_, offset] => offset.map(|offset| format!("the source lacks the batch at offset {offset}")),
-        });
+        for (batch, log) in [(&original, &source), (&copied, &copy)] {
+            comparison.stall_at(log.stalled_at().filter(|_| batch.is_none()));
+        }
+        let is_compared = |offset: &i64| *offset < comparison.offsets.end && !comparison.offsets.is_empty();
+        return Ok(
+            match [original, copied].map(|batch| Some(batch?.header.base_offset).filter(is_compared)) {
+                [Some(offset), other] if other == Some(offset) => {
+                    Some(format!("the batches at offset {offset} differ"))
+                }
+                [Some(offset), other] if other.is_none_or(|other| other > offset) => {
+                    Some(format!("the copy lacks the batch at offset {offset}"))
+                }
+                [_, offset] => offset.map(|offset| format!("the source lacks the batch at offset {offset}")),
+            },
+        );
     }
 }
 

@@ -106,7 +106,12 @@ async fn read_both(
         [pair.source, pair.copy].map(|admin| Records::new(admin, &pair.at, comparison.offsets.clone()));
     let mut heads = [logs[SOURCE].next().await?, logs[COPY].next().await?];
     comparison.records = 0;
-    while let Some(offset) = heads.iter().flatten().map(|record| record.offset).min() {
+    loop {
+        for side in [SOURCE, COPY] {
+            comparison.stall_at(logs[side].stalled_at().filter(|_| heads[side].is_none()));
+        }
+        let next = heads.iter().flatten().map(|record| record.offset).min();
+        let Some(offset) = next.filter(|offset| *offset < comparison.offsets.end) else { break };
         match &heads {
             [Some(original), Some(copied)] if original == copied => comparison.records += 1,
             [Some(original), Some(copied)] if original.offset == copied.offset => return Ok(Some(offset)),

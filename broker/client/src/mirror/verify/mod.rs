@@ -82,7 +82,8 @@ impl Pair<'_> {
             // Retention may have moved the start of a log during the wait.
             comparison = self.ranges().await?;
         }
-        comparison.is_by_key = self.is_compacted(self.source).await? || self.is_compacted(self.copy).await?;
+        comparison.is_by_key = is_compacted(self.source, &self.at.topic).await?
+            || is_compacted(self.copy, &self.at.topic).await?;
         let difference = if comparison.is_by_key {
             keys::compare(self, &mut comparison).await?
         } else {
@@ -90,13 +91,13 @@ impl Pair<'_> {
         };
         Ok(Comparison { difference: difference.or(comparison.difference), ..comparison })
     }
+}
 
-    async fn is_compacted(&self, admin: &Admin) -> Result<bool, ClientError> {
-        let (topic, keys) = (ConfigResource::topic(&self.at.topic), ["cleanup.policy".to_owned()]);
-        let policy =
-            admin.describe_configs(&topic, Some(&keys), false).await?.pop().and_then(|entry| entry.value);
-        Ok(policy.is_some_and(|policy| policy.contains("compact")))
-    }
+pub(super) async fn is_compacted(admin: &Admin, topic: &str) -> Result<bool, ClientError> {
+    let (topic, keys) = (ConfigResource::topic(topic), ["cleanup.policy".to_owned()]);
+    let policy =
+        admin.describe_configs(&topic, Some(&keys), false).await?.pop().and_then(|entry| entry.value);
+    Ok(policy.is_some_and(|policy| policy.contains("compact")))
 }
 
 impl Comparison {
@@ -115,6 +116,14 @@ impl Comparison {
                 Some(format!("the source ends at offset {end}, and the copy at {copied_end}"));
         }
         comparison
+    }
+
+    /// Ends the comparison where a leader has stopped returning records.
+    fn stall_at(&mut self, offset: Option<Offset>) {
+        if let Some(offset) = offset.filter(|offset| *offset < self.offsets.end) {
+            self.leave_out(offset..self.offsets.end, "were not returned by a leader");
+            self.offsets.end = offset;
+        }
     }
 
     fn leave_out(&mut self, offsets: Range<Offset>, reason: &str) {
