@@ -40,7 +40,9 @@ impl Controller {
             let message = format!("Cannot create more than {ACLS_CHANGED_PER_REQUEST} ACLs in one request.");
             return Err(ApiError::new(ErrorCode::PolicyViolation, message));
         }
-        if existing.memory_bytes() + Acls::memory_bytes_of(acl) > self.config.max_acl_bytes {
+        if existing.memory_bytes() + self.revocation_bytes() + Acls::memory_bytes_of(acl)
+            > self.config.max_acl_bytes
+        {
             let message = format!(
                 "The cluster's {} ACLs have reached their share of the brokers' memory limit; delete ACLs, use \
                  prefixed patterns, or raise the limit.",

@@ -8,8 +8,8 @@ use crate::mirror::AclChanges;
 use ottla_types::acl::Acl;
 use std::collections::BTreeSet;
 
-/// The revocations that all mirrors together remember while their sources have not followed them.
-const MAX_REVOKED: usize = 10_000;
+/// About the memory of one remembered revocation.
+const REVOCATION_BYTES: usize = 256;
 
 fn item(mirror: &MirrorImage, is_removed: bool) -> MirrorItem {
     MirrorItem { mirror: mirror.record.name.clone(), is_removed, ..MirrorItem::default() }
@@ -17,12 +17,16 @@ fn item(mirror: &MirrorImage, is_removed: bool) -> MirrorItem {
 
 impl Controller {
     pub(in super::super) fn remember_revocations(&self, draft: &mut Draft, deleted: &BTreeSet<&Acl>) {
-        let share = MAX_REVOKED / self.image.mirrors().len().max(1);
         for mirror in self.image.mirrors().values() {
-            for &acl in deleted.iter().take(share.saturating_sub(mirror.revoked.len())) {
+            for &acl in deleted {
                 draft.push(MirrorItem { revoked_acl: Some(acl.into()), ..item(mirror, false) });
             }
         }
+    }
+
+    /// A revocation is never refused or dropped. The remembered ones count against the memory for new ACLs instead.
+    pub(in super::super) fn revocation_bytes(&self) -> usize {
+        self.image.mirrors().values().map(|mirror| mirror.revoked.len() * REVOCATION_BYTES).sum()
     }
 
     pub(super) fn sync_acls(
