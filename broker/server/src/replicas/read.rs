@@ -146,6 +146,14 @@ impl ReplicaState {
     pub(super) fn read(&mut self, request: &ReadRequest, now_ms: u64) -> ReadResult {
         self.try_read(request, now_ms).unwrap_or_else(|error| match error {
             Failure::Code(code) => ReadResult::failed(code),
+            // A consumer with an offset from the source waits for the copy, instead of being reset.
+            Failure::OutOfRange { high_watermark, .. }
+                if self.mirrored.is_some()
+                    && request.fetch_offset > high_watermark
+                    && !matches!(request.reader, Reader::Follower { .. }) =>
+            {
+                ReadResult::failed(ErrorCode::OffsetNotAvailable)
+            }
             Failure::OutOfRange { start, high_watermark } => ReadResult {
                 log_start_offset: start,
                 high_watermark,
