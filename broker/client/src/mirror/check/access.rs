@@ -23,7 +23,9 @@ impl Check<'_> {
             if !self.config.groups.selects(&group.id) {
                 self.report.add(Note, "groups that are not selected").push(group.id);
             } else if is_share_group(&group) {
-                self.report.add(Warning, "share groups, whose state is not copied").push(group.id);
+                self.report
+                    .add(Warning, "share groups, of which only the start offsets are copied, and no settings")
+                    .push(group.id);
             } else {
                 if is_streams_group(&group) {
                     self.report

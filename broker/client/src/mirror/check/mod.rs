@@ -2,6 +2,7 @@
 
 mod access;
 mod capacity;
+mod settings;
 mod topics;
 
 use super::{MirrorConfig, Patterns, Source, SourceMetadata};
@@ -93,6 +94,7 @@ pub async fn run(
     if check.is_usable_source().await? {
         check.topics(patterns).await?;
         check.capacity().await?;
+        check.broker_settings().await;
         check.groups().await;
         check.acls().await?;
         check.users_and_quotas().await;
@@ -111,6 +113,11 @@ async fn feature_level(admin: &Admin) -> Result<Option<i16>, ClientError> {
 impl Check<'_> {
     async fn versions(&mut self) -> Result<(), ClientError> {
         match feature_level(self.here).await? {
+            Some(FEATURE_LEVEL) => {
+                let message =
+                    "at ottla.metadata.version 5, a promotion leaves a transaction marker in each partition";
+                self.report.add(Level::Warning, format!("{message}; see `ottla cluster features`"));
+            }
             Some(FEATURE_LEVEL..) => {}
             Some(level) => {
                 let message =

@@ -17,6 +17,13 @@ impl Check<'_> {
         for (name, topic) in self.metadata.topics.iter().filter(|(name, _)| !is_internal_topic(name)) {
             let name = name.clone();
             match topic {
+                _ if name.starts_with("__")
+                    && patterns.matches(&name)
+                    && !self.config.selects_topic(&name) =>
+                {
+                    let message = "topics that topics.exclude leaves at the source, although an application may need them";
+                    self.report.add(super::Level::Warning, message).push(name);
+                }
                 _ if !(self.config.selects_topic(&name) && patterns.matches(&name)) => {
                     self.report.add(Note, "topics that are not selected").push(name);
                 }
