@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod escape;
+pub mod handover;
 pub mod health;
 pub mod lag;
 pub mod mirror;

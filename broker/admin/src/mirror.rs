@@ -1,17 +1,17 @@
 //! Sums up the progress of a mirror, and estimates its rate and remaining time from consecutive reports.
 
+use crate::handover::{next_action, progress, unknown_loss};
 use crate::text::abbreviate;
 use crate::text::{bytes, count};
 use crate::time;
 use ottla_client::mirror::{MirrorState, MirrorStatus, PartitionStatus};
+use ottla_types::mirror::Intent;
 use serde_json::json;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
 /// Rates are averaged over this many reports.
 const WINDOW: usize = 30;
-/// The copy of a busy topic always has some lag, and counts as caught up while it is at most this old.
-const CAUGHT_UP_MS: u64 = 2_000;
 
 #[derive(Debug, Clone, Copy)]
 struct Sample {
@@ -88,13 +88,9 @@ pub fn remaining(partition: &PartitionStatus) -> Option<u64> {
 }
 
 pub fn is_caught_up(status: &MirrorStatus) -> bool {
-    let mut active =
-        partitions(status).map(|(_, it)| it).filter(|it| it.state != MirrorState::Stopped).peekable();
     status.source_error.is_none()
-        && active.peek().is_some()
-        && active.all(|it| {
-            it.state.is_copying() && it.lag().is_some() && it.lag_ms.is_some_and(|ms| ms <= CAUGHT_UP_MS)
-        })
+        && partitions(status).any(|(_, partition)| partition.state.is_copying())
+        && status.topics.iter().all(|topic| topic.is_deleted_at_source() || topic.delay().is_none())
 }
 
 pub fn summary(status: &MirrorStatus, trend: &Trend) -> String {
@@ -126,8 +122,7 @@ pub fn notices(status: &MirrorStatus) -> Vec<String> {
         lines.push(format!("not started: `ottla mirror start {name}` begins to copy"));
     }
     for topic in &status.topics {
-        let stopped = topic.partitions.iter().filter(|partition| partition.stop_offset.is_some());
-        if let late @ 1.. = stopped.filter_map(PartitionStatus::lag).sum::<u64>() {
+        if let late @ 1.. = topic.late_offsets() {
             lines.push(format!(
                 "late writes: {}: the source has {} beyond the stop, from a forgotten producer or before a failover",
                 topic.name,
@@ -140,12 +135,31 @@ pub fn notices(status: &MirrorStatus) -> Vec<String> {
             lines.push(format!("skipped: {}: the source deleted {offsets} before the copy", topic.name));
         }
     }
+    for handover in &status.handovers {
+        lines.extend(next_action(name, handover).map(|action| format!("{}; {action}", progress(handover))));
+        if handover.intent == Intent::Failover {
+            lines.extend(unknown_loss(handover));
+        }
+    }
+    lines.extend(aborted(status));
     lines.extend(different_starts(status));
     lines.extend(status.warnings.iter().map(|warning| format!("warning: {warning}")));
     lines.extend(
         by_reason(status, |partition| partition.waiting_for.clone()).map(|line| format!("waiting: {line}")),
     );
     lines
+}
+
+/// One line for each transaction that a stop has aborted.
+pub fn aborted(status: &MirrorStatus) -> impl Iterator<Item = String> {
+    partitions(status).flat_map(|(topic, partition)| {
+        partition.aborted.iter().map(move |aborted| {
+            format!(
+                "aborted: {topic}-{}: the transaction of producer {} from offset {}, which the source may have committed",
+                partition.partition, aborted.producer_id, aborted.first_offset
+            )
+        })
+    })
 }
 
 /// Names the partitions whose oldest records only one of the clusters has.

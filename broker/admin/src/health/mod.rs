@@ -2,12 +2,12 @@
 
 mod groups;
 mod hidden;
+mod mirrors;
 mod placement;
 mod security;
 mod storage;
 
 use crate::text::{count, ids, shell_word};
-use ottla_client::mirror::MirrorStatus;
 use ottla_client::tolerance::Tolerance;
 use ottla_client::{
     Admin, BrokerReport, BrokerStatus, ClientError, ClusterStatus, LateTransaction, MetadataState,
@@ -126,7 +126,10 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
     problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));
     problems.extend(reports.values().flat_map(|report| &report.late_transactions).map(late_transaction));
     match admin.mirrors().await {
-        Ok(mirrors) => problems.extend(mirrors.iter().filter_map(stuck_mirror)),
+        Ok(all) => {
+            problems.extend(all.iter().flat_map(mirrors::problems));
+            unchecked.extend(all.iter().flat_map(mirrors::notices));
+        }
         // An older broker does not know the request.
         Err(error)
             if matches!(error.code(), Some(ErrorCode::InvalidRequest | ErrorCode::UnsupportedVersion)) => {}
@@ -177,23 +180,6 @@ async fn without_controller(admin: &Admin, reason: String) -> Problem {
     }
     let next = "start the missing brokers or repair the network between them, then `ottla cluster quorum`";
     problem("the cluster has no active controller", reason, next)
-}
-
-fn stuck_mirror(mirror: &MirrorStatus) -> Option<Problem> {
-    let name = &mirror.name;
-    let failed = mirror.topics.iter().find_map(|topic| {
-        let failure = topic.partitions.iter().find_map(|it| it.failure.as_ref())?;
-        let detail = format!("topic {}: {}", topic.name, failure.message);
-        Some(problem(
-            format!("mirror {name} has failed partitions"),
-            detail,
-            failure.remedy(name, &topic.name),
-        ))
-    });
-    let error =
-        mirror.source_error.as_ref().filter(|_| mirror.topics.iter().any(|it| it.state().is_copying()));
-    let next = "check the source; if it is lost, fail over as docs/standby.md describes";
-    failed.or(error.map(|error| problem(format!("mirror {name} cannot read its source"), error, next)))
 }
 
 fn notices(reports: &BTreeMap<i32, BrokerReport>) -> Vec<Problem> {

@@ -86,9 +86,20 @@ impl Admin {
         }
     }
 
-    /// Returns the contents of a file for `ottla recover --from-backup`, which include credentials.
+    /// Returns the contents of a file for `ottla recover --from-backup`, which include this cluster's credentials.
     pub async fn backup_metadata(&self) -> Result<bytes::Bytes, ClientError> {
-        match self.control("a metadata backup", &AdminRequest::BackUpMetadata {}).await? {
+        self.backup_metadata_with(false).await
+    }
+
+    /// Like [`Self::backup_metadata`], and can include the logins with which mirrors read their sources.
+    pub async fn backup_metadata_with(
+        &self,
+        with_mirror_credentials: bool,
+    ) -> Result<bytes::Bytes, ClientError> {
+        match self
+            .control("a metadata backup", &AdminRequest::BackUpMetadata { with_mirror_credentials })
+            .await?
+        {
             AdminResponse::Backup(contents) => Ok(contents),
             other => Err(unexpected("a metadata backup", &other)),
         }

@@ -5,7 +5,9 @@ use super::control::unexpected;
 use crate::ClientError;
 use crate::mirror::Altered;
 use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
-use ottla_types::mirror::{MirrorAction, MirrorRequest, MirrorResponse, MirrorStatus, TopicOrigin};
+use ottla_types::mirror::{
+    FEATURE_LEVEL, MirrorAction, MirrorRequest, MirrorResponse, MirrorStatus, TopicOrigin,
+};
 
 impl Admin {
     /// Reports on all mirrors, sorted by name.
@@ -39,10 +41,35 @@ impl Admin {
         }
     }
 
+    /// True for a mirror topic that has not become writable.
+    pub(super) async fn is_mirror_copy(&self, topic: &str) -> Result<bool, ClientError> {
+        let features = self.describe_features().await?;
+        if !features
+            .iter()
+            .any(|feature| feature.name == "ottla.metadata.version" && feature.finalized >= FEATURE_LEVEL)
+        {
+            return Ok(false);
+        }
+        Ok(self.topic_origins().await?.iter().any(|origin| origin.name == topic && origin.stops.is_none()))
+    }
+
     /// Returns once the change is stored. A promotion or a stop continues until its topics are `STOPPED`.
     pub async fn alter_mirror(&self, name: &str, action: MirrorAction) -> Result<Altered, ClientError> {
+        self.alter_mirror_with_consent(name, action, None).await
+    }
+
+    /// `consent` is the token with which a refusal of the same action has named the records that it discards.
+    pub async fn alter_mirror_with_consent(
+        &self,
+        name: &str,
+        action: MirrorAction,
+        consent: Option<String>,
+    ) -> Result<Altered, ClientError> {
         let (what, name) = (format!("mirror {name}"), name.to_owned());
-        match self.control(&what, &AdminRequest::Mirror(MirrorRequest::Alter { name, action })).await? {
+        match self
+            .control(&what, &AdminRequest::Mirror(MirrorRequest::Alter { name, action, consent }))
+            .await?
+        {
             AdminResponse::Mirror(MirrorResponse::Altered { topics, warnings, left_out }) => {
                 Ok(Altered { topics, warnings, left_out })
             }

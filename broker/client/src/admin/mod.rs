@@ -11,6 +11,7 @@ mod coordinator;
 mod delete_records;
 mod features;
 pub(crate) mod groups;
+mod handovers;
 mod hanging;
 mod mirrors;
 mod move_plans;

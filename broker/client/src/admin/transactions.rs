@@ -109,6 +109,20 @@ impl Admin {
         .await
     }
 
+    /// Fences the producers whose open transactions include one of `topics`, and returns their transactional ids.
+    pub async fn abort_transactions_in(&self, topics: &[String]) -> Result<Vec<String>, ClientError> {
+        let open = TransactionFilter { states: vec!["Ongoing".to_owned()], ..TransactionFilter::default() };
+        let mut aborted = Vec::new();
+        for TransactionListing { transactional_id: id, .. } in self.list_transactions(&open).await? {
+            let transaction = self.describe_transaction(&id).await?;
+            if transaction.partitions.iter().any(|at| topics.contains(&at.topic)) {
+                self.fence_producer(&id, transaction.timeout_ms).await?;
+                aborted.push(id);
+            }
+        }
+        Ok(aborted)
+    }
+
     /// Fences the producer of a transactional id as a successor would, and waits until its transaction has
     /// ended. The transaction is aborted unless its commit was already decided. `timeout_ms` becomes the id's
     /// transaction timeout.

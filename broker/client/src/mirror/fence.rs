@@ -34,6 +34,9 @@ impl Source {
         let acls = self.acls().await?.unwrap_or_default();
         let fences = topics.iter().map(|topic| fence_acl(topic)).filter(|fence| acls.contains(fence));
         let filters: Vec<_> = fences.map(AclFilter::from).collect();
+        if filters.is_empty() {
+            return Ok(());
+        }
         let deleted: Result<Vec<_>, _> = self.admin().delete_acls(&filters).await?.into_iter().collect();
         deleted.map(drop).map_err(|error| ClientError::refused("lifting the source's fence", error))
     }

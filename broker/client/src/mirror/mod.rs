@@ -3,6 +3,7 @@
 pub mod check;
 mod config;
 pub mod copy_back;
+mod deleted_keys;
 mod fence;
 pub mod groups;
 pub mod queues;

@@ -1,4 +1,4 @@
-//! Finds the share groups of mirrored topics, whose state the brokers do not copy.
+//! Finds the share groups of mirrored topics.
 
 use super::Filter;
 use super::groups::{has_members, is_share_group};

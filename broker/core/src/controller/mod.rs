@@ -64,7 +64,9 @@ pub use elect::ElectionType;
 pub use error::ApiError;
 pub use features::{FeatureUpdate, UpgradeType};
 pub use heartbeat::{BrokerHeartbeat, HeartbeatReply};
-pub use mirrors::{MirrorCommand, PartitionEvent, PartitionReport, SharedHistory, SyncedTopic, Transition};
+pub use mirrors::{
+    HandoverChange, MirrorCommand, PartitionEvent, PartitionReport, SharedHistory, SyncedTopic, Transition,
+};
 pub use mutation_quota::MeteredClient;
 pub use permits::MAX_PERMIT_MS;
 pub use reassign::{ReassignmentTarget, reassignments};

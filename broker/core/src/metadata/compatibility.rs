@@ -1,4 +1,4 @@
-//! Pins the records of metadata versions 3 to 6 and the snapshot, and requires a fixture for every kind of record.
+//! Pins the records of metadata versions 3 to 8 and the snapshot, and requires a fixture for every kind of record.
 //!
 //! The fixtures never change. Up to level 3, they have the bytes of the released build 4633718.
 
@@ -20,6 +20,7 @@ const LEVELS: [&[u8]; METADATA_VERSION_MAX as usize] = [
     include_bytes!("fixtures/level-6.bin"),
     // Level 7 changes the meaning of ACLs, and has no record of its own.
     &[],
+    include_bytes!("fixtures/level-8.bin"),
 ];
 
 fn level_3() -> Vec<MetadataRecord> {
@@ -110,6 +111,7 @@ fn the_bytes_of_level_5_are_still_read_and_written() {
                 tombstone_retention_ms: Some(5),
                 is_reversed: false,
                 stopped_ms: 7,
+                ..MirrorTopic::default()
             })
         });
     let at = |epoch| EpochOffset { epoch, offset: 20 };
@@ -130,7 +132,7 @@ fn the_bytes_of_level_5_are_still_read_and_written() {
         stop_epoch: 9,
         stop_offset: Some(10),
         aborted: [(11, 12)].into(),
-        writable_epoch: None,
+        ..MirrorPartition::default()
     };
     let mirror = Mirror {
         name: "m".into(),
@@ -161,6 +163,39 @@ fn the_bytes_of_level_6_are_still_read_and_written() {
         [IntendedReplicas { topic_id: vec![9; 16].into(), partition: 4, replicas: vec![3, 1] }.into()];
     assert_eq!(decode(Bytes::from_static(LEVELS[5])).unwrap(), records);
     assert_eq!(encode(&records), LEVELS[5]);
+}
+
+#[test]
+fn the_bytes_of_level_8_are_still_read_and_written() {
+    let handover = MirrorHandover {
+        mirror: "m".into(),
+        id: 7,
+        intent: 1,
+        step: 4,
+        step_ms: 5,
+        topics: vec!["t".into()],
+        groups: vec!["g".into()],
+        queues: vec!["q".into()],
+        may_be_fenced: true,
+        is_fenced: true,
+        unknown_loss: [("k".into(), "v".into())].into(),
+    };
+    let topic = MirrorTopic {
+        stop_reason_code: 3,
+        is_compaction_held: true,
+        inherited: [("k".into(), "v".into())].into(),
+        same_defaults: vec!["k".into()],
+        ..MirrorTopic::default()
+    };
+    let partition = MirrorPartition {
+        doubted_below: 8,
+        consented_end: Some(9),
+        is_shared_part_whole: true,
+        ..MirrorPartition::default()
+    };
+    let records = [handover.into(), topic.into(), partition.into()];
+    assert_eq!(decode(Bytes::from_static(LEVELS[7])).unwrap(), records);
+    assert_eq!(encode(&records), LEVELS[7]);
 }
 
 #[test]

@@ -106,6 +106,13 @@ impl Image {
         self.topic_setting(topic, key, broker, file).into_iter().next().map(|winner| winner.value)
     }
 
+    /// The value of a topic setting in a topic without an override.
+    #[must_use]
+    pub fn topic_default(&self, key: &str, broker: BrokerId, file: &StaticSettings) -> Option<String> {
+        // No topic has the empty name.
+        self.topic_value("", key, broker, file)
+    }
+
     /// The effective value of a broker setting.
     #[must_use]
     pub fn broker_value(&self, key: &str, broker: BrokerId, file: &StaticSettings) -> Option<String> {

@@ -161,7 +161,9 @@ impl ImageDelta {
                 self.configs.insert(ConfigResource::from_record(config)?);
             }
             Kind::UserScramCredential(_) | Kind::RemoveUserScramCredential(_) => self.scram = true,
-            Kind::Mirror(_) | Kind::RemoveMirror(_) | Kind::MirrorItem(_) => self.mirrors = true,
+            Kind::Mirror(_) | Kind::RemoveMirror(_) | Kind::MirrorItem(_) | Kind::MirrorHandover(_) => {
+                self.mirrors = true
+            }
             Kind::MirrorTopic(topic) => self.add_partitions(image, topic.id()),
             Kind::MirrorPartition(partition) => _ = self.partitions.insert(partition.id()),
             Kind::ClientQuota(_) => self.client_quotas = true,

@@ -12,8 +12,11 @@ pub const METADATA_VERSION_MIN: i32 = 1;
 /// The highest supported level of [`METADATA_VERSION`]. Level 1 has the records with tags 1 to 13; level 2
 /// adds [`super::record::VotePreference`]; level 3 adds the records of [`SECURITY_RECORDS`], level 4
 /// those of [`MOVE_PLANS`], level 5 those of [`MIRRORS`], and level 6 those of [`PLACEMENT`]. Level 7 gives
-/// ACLs the meaning of [`NETWORK_ACLS`].
-pub const METADATA_VERSION_MAX: i32 = 7;
+/// ACLs the meaning of [`NETWORK_ACLS`], and level 8 adds the records of [`HANDOVERS`].
+pub const METADATA_VERSION_MAX: i32 = 8;
+
+/// The first level that stores a mirror's handovers, the origin of its settings, and doubts about compacted copies.
+pub const HANDOVERS: i32 = 8;
 
 /// The first level at which the host of an ACL can be a network (KIP-1276). Before it, such a host matches no client.
 pub const NETWORK_ACLS: i32 = 7;

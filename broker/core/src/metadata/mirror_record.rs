@@ -91,6 +91,18 @@ pub struct MirrorTopic {
     /// The source has become a copy of this topic since the stop.
     #[prost(bool, tag = "12")]
     pub is_reversed: bool,
+    /// The number of a [`ottla_types::mirror::StopReason`], or 0. This and the later fields require metadata version 8.
+    #[prost(int32, tag = "13")]
+    pub stop_reason_code: i32,
+    /// No replica has compacted since the stop, so the end of a drill can keep the copied records.
+    #[prost(bool, tag = "14")]
+    pub is_compaction_held: bool,
+    /// The copied settings that are defaults at the source. After the stop, only those that stayed overrides.
+    #[prost(btree_map = "string, string", tag = "15")]
+    pub inherited: BTreeMap<String, String>,
+    /// The keys of `inherited` that have the same default on this cluster's brokers.
+    #[prost(string, repeated, tag = "16")]
+    pub same_defaults: Vec<String>,
 }
 
 /// The state that an administrator has requested for a topic.
@@ -152,6 +164,16 @@ pub struct MirrorPartition {
     /// if the partition stopped below metadata version 6, where a reset marker in the log has that effect.
     #[prost(int32, optional, tag = "17")]
     pub writable_epoch: Option<i32>,
+    /// The source may have removed a tombstone below this offset before it was copied, so the keys of both logs must
+    /// be compared. 0 without such a doubt. This and the later fields require metadata version 8.
+    #[prost(int64, tag = "18")]
+    pub doubted_below: i64,
+    /// With `may_truncate`, the user has agreed to lose only the offsets from `shared_end` up to this one.
+    #[prost(int64, optional, tag = "19")]
+    pub consented_end: Option<i64>,
+    /// Until the alignment: no record beyond `shared_end` has replaced an earlier one.
+    #[prost(bool, tag = "20")]
+    pub is_shared_part_whole: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message, serde::Serialize, serde::Deserialize)]

@@ -1,11 +1,13 @@
 //! The mirrors of an image, and the topics that they copy or once copied.
 
-use super::record::{Mirror, MirrorItem, MirrorPartition, MirrorPhase, MirrorTopic};
-use super::{Image, MetadataRecord, ReplayError, TopicImage, feature};
+use super::record::{Mirror, MirrorHandover, MirrorItem, MirrorPartition, MirrorPhase, MirrorTopic};
+use super::{ConfigResource, Image, MetadataRecord, ReplayError, TopicImage, feature};
 use imbl::{OrdMap, OrdSet};
 use ottla_types::acl::Acl;
-use ottla_types::mirror::{Failure, FailureCause, MirrorState, StopPoint, TopicOrigin};
+use ottla_types::mirror::settings::READ_ONLY;
+use ottla_types::mirror::{Failure, FailureCause, Handover, MirrorState, StopPoint, StopReason, TopicOrigin};
 use ottla_types::{LeaderEpoch, Offset, TopicId, TopicIdPartition, Uuid};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -19,6 +21,7 @@ pub struct MirrorImage {
     pub shared: OrdSet<Acl>,
     /// The topics that were deleted after they had stopped, and must not be copied again.
     pub retired: OrdSet<String>,
+    pub handovers: OrdMap<u32, Arc<Handover>>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -68,6 +71,21 @@ impl MirrorTopic {
         self.has_ended() && self.promotion.is_none()
     }
 
+    /// `None` before the stop, and for a stop below metadata version 8.
+    #[must_use]
+    pub fn stop_reason(&self) -> Option<StopReason> {
+        if self.has_ended() && self.promotion.is_some() {
+            return Some(StopReason::Promotion);
+        }
+        StopReason::ALL.into_iter().find(|reason| *reason as i32 == self.stop_reason_code)
+    }
+
+    /// A source that copies the topic back has taken the stop for a failover.
+    #[must_use]
+    pub fn is_in_drill(&self) -> bool {
+        self.stop_reason().is_some_and(StopReason::is_drill) && !self.is_reversed
+    }
+
     /// True once no application is expected to move here from the source, whose commits then do not count.
     #[must_use]
     pub fn has_left_source(&self) -> bool {
@@ -114,6 +132,14 @@ impl MirrorPartition {
 }
 
 impl Mirrored {
+    /// The cleaner must neither replace a copied record by one that may be discarded, nor remove a tombstone that a
+    /// comparison with the source needs.
+    #[must_use]
+    pub fn holds_compaction(&self) -> bool {
+        let is_doubted = self.partition.doubted_below > 0 && !self.topic.has_ended();
+        self.topic.is_compaction_held || self.partition.shared_end.is_some() || is_doubted
+    }
+
     #[must_use]
     pub fn state(&self) -> MirrorState {
         match self.topic.phase() {
@@ -153,6 +179,8 @@ impl MirrorTopicImage {
             generation: self.record.generation,
             stopped_ms: self.record.stopped_ms,
             stops: self.partitions.values().map(stop).collect(),
+            stop_reason: self.record.stop_reason(),
+            pinned: if self.record.has_ended() { self.record.inherited.clone() } else { BTreeMap::new() },
         }
     }
 }
@@ -172,6 +200,24 @@ impl Image {
     #[must_use]
     pub fn mirror_topic(&self, id: TopicId) -> Option<&MirrorTopicImage> {
         self.mirror_topics.get(&id)
+    }
+
+    /// True for a topic that was made read-only after its stop, as by `copy-back` or by the fence of a handover.
+    #[must_use]
+    pub fn has_left_after_stop(&self, name: &str, copy: &MirrorTopicImage) -> bool {
+        let read_only =
+            self.config(&ConfigResource::topic(name)).and_then(|overrides| overrides.get(READ_ONLY));
+        copy.record.has_ended() && read_only.is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
+
+    /// The origin as another cluster must see it. A failover that was left again no longer gives up the source.
+    #[must_use]
+    pub fn topic_origin(&self, name: &str, copy: &MirrorTopicImage) -> TopicOrigin {
+        let mut origin = copy.origin(name);
+        if self.has_left_after_stop(name, copy) {
+            origin.stop_reason = Some(StopReason::Kept);
+        }
+        origin
     }
 
     /// Every topic that has an origin.
@@ -205,6 +251,18 @@ impl Image {
             topic: topic.record.clone(),
             partition: topic.partitions.get(&id.partition)?.clone(),
         })
+    }
+
+    /// The same image without the settings of mirrors for which `is_secret` holds.
+    #[must_use]
+    pub fn without_mirror_secrets(&self, is_secret: impl Fn(&str, &str) -> bool) -> Self {
+        let mut image = self.clone();
+        for mirror in self.mirrors.values() {
+            let mut record = Mirror::clone(&mirror.record);
+            record.config.retain(|key, value| !is_secret(key, value));
+            image.set_mirror(&record);
+        }
+        image
     }
 
     pub(super) fn set_mirror(&mut self, record: &Mirror) {
@@ -258,9 +316,10 @@ impl Image {
     }
 
     pub(super) fn remove_mirror_topic(&mut self, topic: &TopicImage) {
-        if let Some(removed) = self.mirror_topics.remove(&topic.id).filter(|it| it.record.has_ended())
-            && let Some(mirror) = self.mirrors.get_mut(&removed.record.mirror)
-        {
+        let Some(removed) = self.mirror_topics.remove(&topic.id) else { return };
+        let Some(mirror) = self.mirrors.get_mut(&removed.record.mirror) else { return };
+        mirror.leave_handovers(&[topic.name.to_string()].into());
+        if removed.record.has_ended() {
             mirror.retired.insert(topic.name.to_string());
         }
     }
@@ -282,6 +341,9 @@ impl Image {
             );
             let retired = mirror.retired.iter().cloned().map(Some);
             records.extend(retired.map(|retired_topic| MirrorItem { retired_topic, ..item() }.into()));
+            for handover in mirror.handovers.values() {
+                records.push(MirrorHandover::new(name, Handover::clone(handover)).into());
+            }
         }
         for topic in self.mirror_topics.values() {
             records.push(MirrorTopic::clone(&topic.record).into());

@@ -18,6 +18,7 @@ mod delta;
 mod diff;
 mod error;
 pub mod feature;
+mod handovers;
 mod image;
 mod invariants;
 mod membership;

@@ -12,6 +12,7 @@ pub use super::scram::{RemoveUserScramCredential, UserScramCredential};
 use bytes::Bytes;
 use ottla_types::{BrokerId, DirectoryId, TopicId, Uuid};
 
+pub use super::handovers::MirrorHandover;
 pub use super::mirror_record::{
     EpochOffset, Mirror, MirrorFailure, MirrorItem, MirrorPartition, MirrorPhase, MirrorTopic, RemoveMirror,
 };
@@ -24,7 +25,7 @@ pub struct MetadataRecord {
     /// `None` only while a record of a newer version is being decoded.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29"
     )]
     pub kind: Option<Kind>,
 }
@@ -73,6 +74,7 @@ kinds! {
     "26" MirrorTopic,
     "27" MirrorPartition,
     "28" IntendedReplicas,
+    "29" MirrorHandover,
 }
 
 /// The identity of the cluster; the first record of its log.

@@ -113,6 +113,7 @@ impl Image {
             Kind::IntendedReplicas(record) => self.set_intended_replicas(record)?,
             Kind::Mirror(mirror) => self.set_mirror(mirror),
             Kind::RemoveMirror(removal) => self.remove_mirror(&removal.name),
+            Kind::MirrorHandover(handover) => self.set_handover(handover),
             Kind::MirrorItem(item) => self.set_mirror_item(item)?,
             Kind::MirrorTopic(topic) => self.set_mirror_topic(topic)?,
             Kind::MirrorPartition(partition) => self.set_mirror_partition(partition)?,

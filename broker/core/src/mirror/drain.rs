@@ -15,11 +15,15 @@ pub fn draining(image: &Image, promotion: u64) -> Vec<MirrorTopicImage> {
     topics.filter(|it| it.record.promotion == Some(promotion) && !it.record.has_ended()).cloned().collect()
 }
 
-/// A number that changes with any partition of `topics`, or `None` while one has failed.
+/// A number that changes with any partition of `topics`, or `None` while one has failed or is doubted.
 #[must_use]
 pub fn drain_version(topics: &[MirrorTopicImage]) -> Option<u64> {
     let partitions = topics.iter().flat_map(MirrorTopicImage::mirrored);
-    partitions.map(|it| it.state().is_copying().then_some(it.partition.version + 1)).sum()
+    partitions
+        .map(|it| {
+            (it.state().is_copying() && it.partition.doubted_below == 0).then_some(it.partition.version + 1)
+        })
+        .sum()
 }
 
 /// The last stable offset must have been read first.

@@ -36,6 +36,7 @@ pub fn shared_history(
                 starts: Vec::new(),
                 until_ms: theirs.stopped_ms,
                 may_truncate,
+                consented_ends: Vec::new(),
             })
         }
         (None, Some(ours)) if may_truncate => {
@@ -43,7 +44,16 @@ pub fn shared_history(
             let ends = stops.into_iter().map(|stop| StopPoint { source_epoch: -1, ..stop }).collect();
             let until_ms = ours.partitions.values().map(|it| it.complete_ms).min()?;
             let starts = ours.partitions.values().map(|it| it.kept_below).collect();
-            Some(SharedHistory { topic_id, stopped_ms, generation, ends, starts, until_ms, may_truncate })
+            Some(SharedHistory {
+                topic_id,
+                stopped_ms,
+                generation,
+                ends,
+                starts,
+                until_ms,
+                may_truncate,
+                consented_ends: Vec::new(),
+            })
         }
         _ => None,
     }

@@ -1,13 +1,15 @@
 //! The decisions of a mirror's brokers: whether a copy may continue, what it appends, and when it is complete.
-//! Decision 0055 explains the design.
+//! Decisions 0055 and 0062 explain the design.
 
 mod acls;
 mod batches;
 mod cleanup;
 mod commits;
 mod drain;
+pub mod handover;
 mod history;
 mod progress;
+mod queues;
 #[cfg(test)]
 mod tests;
 mod validation;
@@ -18,6 +20,7 @@ pub use commits::{LocalCommit, LocalCommits};
 pub use drain::{Drain, SourceEnd, drain_version, draining};
 pub use history::shared_history;
 pub use progress::Progress;
+pub use queues::{QueuePosition, awaits_source, follows_source};
 pub use validation::{EndProbe, Objection, check_end, check_last_batch, check_topic, other_cluster};
 
 use crate::controller::ApiError;

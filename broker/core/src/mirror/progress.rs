@@ -54,10 +54,16 @@ impl Progress {
         }
     }
 
-    /// Decides about compacted records at `offset`. The source keeps a tombstone for `retention_ms`.
+    /// True if the source, which keeps a tombstone for `retention_ms`, can have removed one that was not copied.
+    #[must_use]
+    pub fn may_miss_tombstone(&self, retention_ms: i64, now: TimestampMs) -> bool {
+        now - self.complete_ms > retention_ms
+    }
+
+    /// Decides about compacted records at `offset` below metadata version 8, where a doubt cannot be stored.
     pub fn check_gap(&self, offset: Offset, retention_ms: i64, now: TimestampMs) -> Result<(), Failure> {
         let behind_ms = now - self.complete_ms;
-        if behind_ms <= retention_ms || self.is_first_copy && behind_ms <= FIRST_COPY_MS {
+        if !self.may_miss_tombstone(retention_ms, now) || self.is_first_copy && behind_ms <= FIRST_COPY_MS {
             return Ok(());
         }
         let message = format!(

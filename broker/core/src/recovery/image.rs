@@ -8,7 +8,7 @@ use crate::metadata::{self, ConfigResource, DecodeError, Image, ImageDelta, Repl
 use crate::quorum::Recovered;
 use bytes::Bytes;
 use ottla_records::crc32c_parts;
-use ottla_types::mirror::FailureCause;
+use ottla_types::mirror::{FailureCause, StopReason};
 use ottla_types::settings::CLEANUP_PAUSED;
 use ottla_types::{BrokerId, TimestampMs, TopicId};
 use std::collections::BTreeSet;
@@ -101,6 +101,11 @@ pub fn next_image(
                 if kept.mirrored(partition.id()).is_some_and(|it| !it.topic.has_ended()) =>
             {
                 suspend(partition)
+            }
+            // The lost metadata may have turned the drill into a failover.
+            Some(Kind::MirrorTopic(topic)) if topic.is_in_drill() => {
+                topic.stop_reason_code = StopReason::Kept as i32;
+                topic.is_compaction_held = false;
             }
             _ => {}
         }

@@ -51,7 +51,11 @@ pub enum AdminRequest {
     /// Tells the receiving broker which Kubernetes resource manages each topic or user.
     DeclareManaged { kind: activity::ManagedKind, resources: activity::ManagedResources },
     /// Returns the current metadata, including credentials.
-    BackUpMetadata {},
+    BackUpMetadata {
+        /// Also returns the logins with which mirrors read other clusters.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        with_mirror_credentials: bool,
+    },
     /// Closes the receiving broker's connections of a principal, except the one that carries this request.
     Disconnect { principal: String },
     /// Requests or renews a restart permit.

@@ -232,7 +232,7 @@ impl InterBrokerApi {
         let Some(body) = body.filter(|it| self.peers.cluster_id() == Some(&it.cluster_id)) else {
             return Response::Close;
         };
-        reply(&request.header, &mirrors.map(|mirrors| mirrors.report(&body.mirror)).unwrap_or_default())
+        reply(&request.header, &mirrors.map(|mirrors| mirrors.respond(&body)).unwrap_or_default())
     }
 
     /// A broker that is still starting has no `sessions`, and serves no console.

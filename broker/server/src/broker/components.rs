@@ -105,7 +105,8 @@ impl Base {
             partitions: config.memory.session_partitions(),
             eviction_ms: SESSION_EVICTION_MS,
         };
-        let (mirrors, queues) = (self.mirrors(groups.clone(), lag.clone()), self.queues(groups.clone()));
+        let queues = self.queues(groups.clone());
+        let mirrors = self.mirrors(groups.clone(), queues.clone(), lag.clone());
         Arc::new(Services {
             config: config.clone(),
             clock,
@@ -185,7 +186,7 @@ impl Base {
         queues
     }
 
-    fn mirrors(&self, groups: Arc<GroupCoordinator>, lag: LagMeter) -> Arc<Mirrors> {
+    fn mirrors(&self, groups: Arc<GroupCoordinator>, queues: Arc<Queues>, lag: LagMeter) -> Arc<Mirrors> {
         let LagMeter { clock, metadata, replicas, peers } = lag.clone();
         let (config, registration, fetchers) =
             (self.config.clone(), self.registration.clone(), Arc::default());
@@ -197,7 +198,9 @@ impl Base {
             replicas,
             peers,
             groups,
+            queues,
             lag,
+            in_process: Default::default(),
             fetchers,
         });
         let scraped = mirrors.clone();

@@ -32,6 +32,7 @@ use crate::membership::lifecycle::Lifecycle;
 use crate::membership::poller::Poller;
 use crate::membership::registration::Registration;
 use crate::metrics::{Metrics, MetricsOptions};
+use crate::network::delegation::LocalConnector;
 use crate::network::{BindError, BoundListener, NetConfig, Server};
 use crate::observability::http::{HttpServer, HttpState};
 use crate::observability::logging::{self, Banner, Levels};
@@ -82,6 +83,7 @@ async fn serve(config: BrokerConfig, levels: Levels, start_console: Option<Start
     let starting = async {
         let console = console::bind_explicit(config.console.as_ref())?;
         let broker = Broker::start(config, levels, Host::local()).await?;
+        broker.services.mirrors.connect_in_process(LocalConnector::new(&broker.server));
         broker.print_banner(start_console.and_then(|start| broker.start_console(console, start)).as_deref());
         memory::drop_startup_pages();
         Ok(broker)

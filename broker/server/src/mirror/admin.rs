@@ -2,12 +2,13 @@
 
 use super::Mirrors;
 use super::link::Link;
-use super::topics::Scope;
 use ottla_client::mirror::{Altered, MirrorAction, Patterns, Properties};
 use ottla_core::controller::{ApiError, MirrorCommand, Transition};
+use ottla_core::metadata::Image;
 use ottla_core::metadata::record::Mirror;
 use ottla_core::mirror::not_found;
-use ottla_types::ErrorCode;
+use ottla_types::mirror::{HandoverMode, HandoverReport, HandoverRequest, Intent};
+use ottla_types::{ErrorCode, TopicId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,8 +16,6 @@ use std::time::Duration;
 /// Shorter than the time for which a client waits.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(20);
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
-const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(3);
-const MAX_QUIET_PERIOD_MS: u64 = 3_600_000;
 
 pub(super) fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
@@ -32,48 +31,86 @@ pub(super) async fn in_time<T>(request: impl Future<Output = Result<T, ApiError>
     tokio::time::timeout(SOURCE_TIMEOUT, request).await.unwrap_or_else(|_| Err(late()))
 }
 
+/// An action has no report, so its blockers become an error.
+pub(super) fn unless_blocked(report: HandoverReport) -> Result<Altered, ApiError> {
+    if !report.blockers.is_empty() {
+        return Err(ApiError::new(ErrorCode::PolicyViolation, report.blockers.join("\n")));
+    }
+    Ok(Altered {
+        topics: report.handover.topics.into_iter().collect(),
+        warnings: report.warnings,
+        left_out: Vec::new(),
+    })
+}
+
+/// The topics of a mirror that match one of `patterns`, or all if there is none.
+pub(super) fn matching(
+    image: &Image,
+    mirror: &str,
+    patterns: &[String],
+) -> Result<BTreeMap<String, TopicId>, ApiError> {
+    let compiled = Patterns::new(patterns).map_err(invalid)?;
+    let mut matched: BTreeMap<_, _> =
+        image.topics_of_mirror(mirror).iter().map(|(topic, _)| (topic.name.to_string(), topic.id)).collect();
+    matched.retain(|name, _| patterns.is_empty() || compiled.matches(name));
+    // A misspelled name must not leave one topic of a transaction behind.
+    if let Some(index) = compiled.unused(matched.keys()).first() {
+        let message = format!("No topic of the mirror matches {:?}.", patterns[*index]);
+        return Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, message));
+    }
+    Ok(matched)
+}
+
 impl Mirrors {
-    pub async fn alter(&self, name: &str, action: MirrorAction) -> Result<Altered, ApiError> {
-        // Patterns are matched against this broker's topics, which must include all that the caller has seen.
-        if !self.broker.metadata.confirm(CONFIRM_TIMEOUT).await {
-            return Err(ApiError::new(ErrorCode::NotController, "no active controller has answered"));
+    /// Patterns are matched against this broker's topics, which must include all that the caller has seen.
+    pub(super) async fn confirm_metadata(&self) -> Result<(), ApiError> {
+        if self.broker.metadata.confirm(CONFIRM_TIMEOUT).await {
+            Ok(())
+        } else {
+            Err(ApiError::new(ErrorCode::NotController, "no active controller has answered"))
         }
+    }
+
+    pub async fn alter(
+        &self,
+        name: &str,
+        action: MirrorAction,
+        consent: Option<&str>,
+    ) -> Result<Altered, ApiError> {
+        self.confirm_metadata().await?;
         let mirror = self.broker.metadata.image().mirrors().get(name).cloned().ok_or_else(not_found);
+        let run = HandoverRequest { mode: HandoverMode::Run, ..HandoverRequest::default() };
         let (patterns, transition) = match action {
             MirrorAction::Create { config } => return self.store(name, config, false).await,
             MirrorAction::Update { config } => return self.store(&mirror?.record.name, config, true).await,
             MirrorAction::Start { topics, existing } => {
-                return self.start_topics(&mirror?, topics, existing).await;
+                return self.start_topics(&mirror?, topics, existing, consent).await;
             }
             MirrorAction::Delete {} => {
-                return self.broker.submit(name, MirrorCommand::Delete).await.map(|_| Altered::default());
+                let warnings = self.remainder(&mirror?).await;
+                self.broker.submit(name, MirrorCommand::Delete).await?;
+                return Ok(Altered { warnings, ..Altered::default() });
+            }
+            // This action cannot say whether its caller accepts stopped topics, so they only get a warning.
+            MirrorAction::Promote { topics, quiet_period_ms } => {
+                let request = HandoverRequest {
+                    intent: Some(Intent::Move),
+                    topics,
+                    quiet_period_ms,
+                    accept_stopped: true,
+                    ..run
+                };
+                return unless_blocked(self.advance(&mirror?, &request).await?);
+            }
+            MirrorAction::Stop { topics } => {
+                return unless_blocked(self.advance(&mirror?, &HandoverRequest { topics, ..run }).await?);
             }
             MirrorAction::Pause { topics } => (topics, Transition::Pause),
             MirrorAction::Resume { topics } => (topics, Transition::Resume),
             MirrorAction::Recover { topics, truncate } => (topics, Transition::Recover { truncate }),
-            MirrorAction::Promote { topics, quiet_period_ms } => {
-                (topics, Transition::Promote { quiet_period_ms })
-            }
             MirrorAction::CancelPromotion { topics } => (topics, Transition::CancelPromotion),
-            MirrorAction::Stop { topics } => (topics, Transition::Stop),
         };
-        if matches!(transition, Transition::Promote { .. }) {
-            // A drain can wait for a source that does not respond now.
-            _ = tokio::time::timeout(DISCOVERY_TIMEOUT, self.discover(name)).await;
-        }
-        self.transition(&mirror?.record, &patterns, transition).await
-    }
-
-    /// Adds the topics that the supervisor has not found yet.
-    async fn discover(&self, name: &str) -> Result<(), ApiError> {
-        let link = self.links.lock().get(name).cloned().ok_or_else(not_found)?;
-        let survey = link.survey(None).await?;
-        let (selection, _) = link.select(&survey, Scope::New);
-        if !selection.is_empty() {
-            link.sync_acls(&survey).await?;
-            link.sync(&survey, selection).await?;
-        }
-        Ok(())
+        self.transition(&mirror?.record, &patterns, transition, consent).await
     }
 
     async fn store(&self, name: &str, config: Properties, is_update: bool) -> Result<Altered, ApiError> {
@@ -92,6 +129,7 @@ impl Mirrors {
         mirror: &Mirror,
         patterns: &[String],
         transition: Transition,
+        consent: Option<&str>,
     ) -> Result<Altered, ApiError> {
         match transition {
             Transition::Pause | Transition::Resume if patterns.is_empty() => {
@@ -102,30 +140,27 @@ impl Mirrors {
             Transition::Resume if mirror.is_paused => {
                 return Err(invalid("The whole mirror is paused; resume it without topics."));
             }
-            Transition::Promote { quiet_period_ms } if quiet_period_ms > MAX_QUIET_PERIOD_MS => {
-                return Err(invalid("The quiet period is at most one hour."));
-            }
-            Transition::Promote { .. } | Transition::Stop | Transition::Recover { truncate: true }
-                if patterns.is_empty() =>
-            {
+            Transition::Recover { truncate: true } if patterns.is_empty() => {
                 return Err(invalid("Name the topics; `.*` matches all."));
             }
             _ => {}
         }
-        let (image, compiled) = (self.broker.metadata.image(), Patterns::new(patterns).map_err(invalid)?);
-        let mut matched: BTreeMap<_, _> =
-            image.topics_of_mirror(&mirror.name).iter().map(|it| (it.0.name.to_string(), it.0.id)).collect();
-        matched.retain(|name, _| patterns.is_empty() || compiled.matches(name));
-        // A misspelled name must not leave one topic of a transaction behind.
-        if let Some(index) = compiled.unused(matched.keys()).first() {
-            let message = format!("No topic of the mirror matches {:?}.", patterns[*index]);
-            return Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, message));
+        let image = self.broker.metadata.image();
+        let matched = matching(&image, &mirror.name, patterns)?;
+        let mut topics: Vec<TopicId> = matched.values().copied().collect();
+        let mut warnings = Vec::new();
+        if transition == (Transition::Recover { truncate: true }) {
+            // A topic that fails from now on is not covered by the consent.
+            topics.retain(|id| {
+                image
+                    .mirror_topic(*id)
+                    .is_some_and(|copy| copy.partitions.values().any(|it| it.failure.is_some()))
+            });
+            warnings = unless_blocked(self.check_recovery(&image, &topics, consent).await)?.warnings;
         }
-        let command = MirrorCommand::Transition { topics: matched.values().copied().collect(), transition };
-        Ok(Altered {
-            warnings: self.broker.submit(&mirror.name, command).await?,
-            topics: matched.into_keys().collect(),
-            left_out: Vec::new(),
-        })
+        warnings.extend(
+            self.broker.submit(&mirror.name, MirrorCommand::Transition { topics, transition }).await?,
+        );
+        Ok(Altered { warnings, topics: matched.into_keys().collect(), left_out: Vec::new() })
     }
 }

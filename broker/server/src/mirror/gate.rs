@@ -65,7 +65,7 @@ impl Arrivals {
             .map(|it| it.0)
     }
 
-    fn is_silent(&self) -> bool {
+    pub fn is_silent(&self) -> bool {
         self.reached_at.is_some_and(|at| at.elapsed() > SILENCE)
     }
 }
@@ -177,8 +177,11 @@ impl Link {
             return None;
         }
         let read_at = Instant::now();
-        let stable = self.mirrored_offsets(source.group_offsets(coordinator, group, true).await.ok()?);
-        let (limits, mut lowered) = (self.limits(stable.keys().copied().collect()).await, stable.clone());
+        let mut stable = self.mirrored_offsets(source.group_offsets(coordinator, group, true).await.ok()?);
+        let mut partitions = stable.keys().copied().collect();
+        self.drop_mirrored_back(&source, &mut partitions).await.ok()?;
+        stable.retain(|id, _| partitions.contains(id));
+        let (limits, mut lowered) = (self.limits(partitions).await, stable.clone());
         lower(&mut lowered, &limits);
         self.observed.arrivals.lock().groups.entry(group.to_owned()).or_default().read_at = Some(read_at);
         self.store_offsets(group, Some(&lowered), None).await.ok()?;

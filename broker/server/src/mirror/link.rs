@@ -2,6 +2,7 @@
 
 use super::Dependencies;
 use super::gate::Arrivals;
+use super::offsets::CopiedPositions;
 use super::supervisor::Findings;
 use crate::replicas::mirror::LocalCopy;
 use crate::rpc::connector::SILENCE_TIMEOUT;
@@ -34,6 +35,8 @@ pub(super) struct Link {
     pub since: tokio::time::Instant,
     /// A fetcher doubts that its broker still leads a partition.
     pub reroute: Notify,
+    /// A handover waits for the next copy of positions.
+    pub wants_positions: Notify,
     /// The started patterns, and their compiled form.
     pub patterns: Mutex<(Vec<String>, Patterns)>,
     source: Mutex<Option<Source>>,
@@ -47,6 +50,9 @@ pub(super) struct Observed {
     /// Present on the supervisor.
     pub findings: Mutex<Option<Findings>>,
     pub arrivals: Mutex<Arrivals>,
+    pub positions: Mutex<CopiedPositions>,
+    /// The reason why the keys of each doubted partition have not been compared yet.
+    pub key_comparisons: Mutex<BTreeMap<TopicIdPartition, String>>,
     pub copied_bytes: AtomicU64,
     pub skipped_offsets: AtomicU64,
 }
@@ -86,6 +92,7 @@ impl Link {
             observed,
             since: tokio::time::Instant::now(),
             reroute: Notify::new(),
+            wants_positions: Notify::new(),
             patterns: Mutex::default(),
             source: Mutex::default(),
         })

@@ -22,7 +22,8 @@ const OFFSETS_AGE: Family =
     ("ottla_mirror_offsets_age_seconds", "", "Time since all committed offsets were copied.");
 const SOURCE_UP: Family =
     ("ottla_mirror_source_up", "", "1 if the source's metadata could be read and applied.");
-const WARNINGS: Family = ("ottla_mirror_warnings", "", "Topics, settings and ACLs that are not copied.");
+const WARNINGS: Family =
+    ("ottla_mirror_warnings", "", "Topics, settings, ACLs and consumers that are left at the source.");
 const LATE: Family = ("ottla_mirror_late_records", "topic", "Offsets at the source beyond the stop offsets.");
 
 /// The values of one mirror, by family and second label.
@@ -72,7 +73,7 @@ impl Link {
             observed.arrivals.lock().copied_at.map_or(0.0, |at| at.elapsed().as_secs_f64());
         let Some(findings) = &*observed.findings.lock() else { return all };
         *sample(&mut all, SOURCE_UP, "") = f64::from(findings.source_error.is_none());
-        *sample(&mut all, WARNINGS, "") = findings.warnings.len() as f64;
+        *sample(&mut all, WARNINGS, "") = findings.all_warnings().count() as f64;
         for (id, (end, _)) in &findings.ends.offsets {
             if let Some((topic, stop)) =
                 image.topic(id.topic_id).zip(image.mirrored(*id).and_then(|it| it.partition.stop_offset))

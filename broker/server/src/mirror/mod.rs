@@ -6,20 +6,28 @@
 mod acls;
 mod admin;
 mod cleanup;
+mod deleted_keys;
+mod discards;
+mod drill;
 mod fetcher;
 mod gate;
+mod handover;
 mod link;
 mod metrics;
 mod offsets;
+mod own_cluster;
+mod queues;
+mod readers;
 mod router;
 mod source_ends;
+mod source_facts;
 mod start;
 mod status;
 mod supervisor;
 mod topics;
 mod transitions;
 
-pub use status::ReportRequest;
+pub use status::{ReportRequest, holds_secret};
 
 use crate::config::BrokerConfig;
 use crate::groups::GroupCoordinator;
@@ -27,9 +35,11 @@ use crate::groups::lag::LagMeter;
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
 use crate::process::clock::Clock;
+use crate::queues::Queues;
 use crate::replicas::Replicas;
 use crate::rpc::Peers;
 use link::Link;
+use ottla_client::Dialer;
 use ottla_core::controller::{ApiError, MirrorCommand, Reply, Request};
 use ottla_core::metadata::record::Mirror;
 use ottla_runtime::pooled;
@@ -38,7 +48,7 @@ use ottla_types::ErrorCode;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tokio::task::JoinSet;
 
 #[derive(Debug)]
@@ -50,7 +60,10 @@ pub struct Dependencies {
     pub replicas: Arc<Replicas>,
     pub peers: Arc<Peers>,
     pub groups: Arc<GroupCoordinator>,
+    pub queues: Arc<Queues>,
     pub lag: LagMeter,
+    /// Empty until [`Mirrors::connect_in_process`], and in the simulation.
+    pub in_process: OnceLock<Arc<dyn Dialer>>,
     /// Each fetcher holds a clone, so the count divides the memory for responses among them.
     pub fetchers: Arc<()>,
 }
@@ -76,6 +89,20 @@ pub struct Mirrors {
 impl Mirrors {
     pub fn new(broker: Dependencies) -> Arc<Self> {
         Arc::new(Self { broker: Arc::new(broker), links: Mutex::default() })
+    }
+
+    fn link(&self, mirror: &str) -> Result<Arc<Link>, ApiError> {
+        let running = self.links.lock().get(mirror).cloned();
+        let stored = self
+            .broker
+            .metadata
+            .image()
+            .mirrors()
+            .get(mirror)
+            .cloned()
+            .ok_or_else(ottla_core::mirror::not_found)?;
+        running
+            .map_or_else(|| Link::new(self.broker.clone(), &stored.record, Arc::default()).map(Arc::new), Ok)
     }
 
     fn links(&self) -> Vec<Arc<Link>> {
@@ -128,6 +155,8 @@ impl Mirrors {
                 tasks.spawn(pooled(router::run(link.clone())));
                 tasks.spawn(pooled(offsets::run(link.clone())));
                 tasks.spawn(pooled(cleanup::run(link.clone())));
+                tasks.spawn(pooled(deleted_keys::run(link.clone())));
+                tasks.spawn(pooled(readers::watch(link.clone())));
                 tasks.spawn(pooled(supervisor::run(link)));
             }
             Err(error) => {

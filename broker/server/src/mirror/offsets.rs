@@ -1,22 +1,33 @@
-//! Copies the committed offsets of the groups that this broker coordinates.
+//! Copies the committed offsets of the groups and the queues that this broker coordinates.
 
 use super::link::{Link, source_error, text};
+use super::readers::Batch;
 use crate::coordinator::StateTopic;
 use futures::future::join_all;
-use ottla_client::CommittedOffset;
 use ottla_client::mirror::Source;
+use ottla_client::{ClientError, CommittedOffset};
 use ottla_core::group::CoordinatorResult;
 use ottla_core::group::coordinator::CopiedOffsets;
 use ottla_core::mirror::LocalCommits;
 use ottla_types::mirror::MirrorState;
-use ottla_types::{ErrorCode, Offset, TopicIdPartition, TopicPartition};
+use ottla_types::{ErrorCode, OFFSETS_TOPIC, Offset, TopicId, TopicIdPartition, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
 const INTERVAL: Duration = Duration::from_secs(2);
-const CONCURRENT_GROUPS: usize = 32;
+/// The shortest pause, which a round gets that a handover waits for in vain.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const CONCURRENT_QUEUES: usize = 16;
+
+/// The result of the last round that has reached all coordinators.
+#[derive(Debug, Default)]
+pub(super) struct CopiedPositions {
+    pub began: Option<Instant>,
+    /// The topics in which a position is missing, each with the condition that it waits for.
+    pub obstacles: BTreeMap<TopicId, String>,
+}
 
 /// One pass over the groups.
 struct Round<'a> {
@@ -26,12 +37,18 @@ struct Round<'a> {
     problem: Option<String>,
     /// Unlike a problem, this leaves the source's offsets known.
     conflict: Option<String>,
+    /// A later round may copy what this one could not.
+    needs_retry: bool,
+    obstacles: BTreeMap<TopicId, String>,
     local: &'a mut BTreeMap<String, LocalCommits>,
+    /// The start offsets of each queue in the last round that could store them.
+    queues: &'a mut BTreeMap<String, CopiedOffsets>,
 }
 
 pub(super) async fn run(link: Arc<Link>) {
     let metadata = &link.broker.metadata;
     let mut local = BTreeMap::new();
+    let mut queues = BTreeMap::new();
     loop {
         metadata.wait_until(|image| !image.topics_of_mirror(&link.name).is_empty()).await;
         let mut round = Round {
@@ -40,15 +57,26 @@ pub(super) async fn run(link: Arc<Link>) {
             copied: BTreeSet::new(),
             problem: None,
             conflict: None,
+            needs_retry: false,
+            obstacles: BTreeMap::new(),
             local: &mut local,
+            queues: &mut queues,
         };
         link.observed.arrivals.lock().begin_round(round.began);
         let is_active = metadata.image().mirrors().get(&link.name).is_some_and(|it| !it.record.is_paused);
-        let is_complete = is_active && round.copy_all().await && round.problem.is_none();
+        let has_read = is_active && round.copy_all().await;
+        let is_complete = has_read && round.problem.is_none();
         round.visit_others(is_complete).await;
         let copied_at = (is_complete && round.conflict.is_none()).then_some(round.began);
         link.observed.arrivals.lock().end_round(copied_at, round.problem.or(round.conflict));
-        tokio::time::sleep(INTERVAL.saturating_sub(round.began.elapsed()).max(INTERVAL / 4)).await;
+        let next_round = (round.began + INTERVAL).max(Instant::now() + RETRY_PAUSE);
+        if has_read && !round.needs_retry {
+            *link.observed.positions.lock() =
+                CopiedPositions { began: Some(round.began), obstacles: round.obstacles };
+        } else {
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        _ = tokio::time::timeout_at(next_round, link.wants_positions.notified()).await;
     }
 }
 
@@ -59,20 +87,23 @@ impl Round<'_> {
         let Ok((source, metadata)) = link.open(Some(&[])).await else { return false };
         link.observed.arrivals.lock().reached_at = Some(Instant::now());
         for listed in source.groups(metadata.brokers.into_keys().collect()).await {
-            let listed = listed.map_err(|error| self.fail(&text(source_error(error)))).unwrap_or_default();
-            let selected = listed
-                .into_iter()
-                .filter(|it| it.protocol_type != "share" && link.config.groups.selects(&it.id));
-            groups.extend(selected.map(|it| (it.id, it.coordinator)));
+            let listed = listed.map_err(|error| self.fail_at_source(error)).unwrap_or_default();
+            let selected = listed.into_iter().filter(|group| link.config.groups.selects(&group.id));
+            groups.extend(selected.map(|group| (group.id.clone(), group)));
         }
         if !groups.is_empty() {
             StateTopic::GROUPS.create_if_missing(&link.broker.metadata).await;
         }
         let image = link.broker.metadata.image();
-        let own: Vec<_> =
-            groups.into_iter().filter(|(id, _)| link.broker.groups.shard_of(&image, id).is_ok()).collect();
-        for chunk in own.chunks(CONCURRENT_GROUPS) {
-            self.copy(&source, chunk).await;
+        let state_topic = image.topic_by_name(OFFSETS_TOPIC);
+        let all_have_coordinator =
+            state_topic.is_some_and(|topic| topic.partitions.iter().all(|it| !it.leader.is_none()));
+        self.needs_retry |= !groups.is_empty() && !all_have_coordinator;
+        groups.retain(|id, _| link.broker.groups.shard_of(&image, id).is_ok());
+        self.queues.retain(|id, _| groups.contains_key(id));
+        for batch in Batch::all_of(groups.values()) {
+            let read = self.read(&source, &batch).await;
+            if batch.is_queue { self.store_queues(read).await } else { self.store_groups(read).await }
         }
         true
     }
@@ -81,31 +112,96 @@ impl Round<'_> {
         self.problem = Some(format!("some committed offsets are not copied: {reason}"));
     }
 
-    async fn copy(&mut self, source: &Source, groups: &[(String, i32)]) {
+    fn fail_at_source(&mut self, error: ClientError) {
+        self.needs_retry |= error.is_retriable();
+        self.fail(&text(source_error(error)));
+    }
+
+    fn check_stored(&mut self, group: &str, stored: Result<(), ErrorCode>) {
+        let Err(code) = stored else { return };
+        self.needs_retry |= code.is_retriable();
+        if code != ErrorCode::CoordinatorLoadInProgress {
+            self.fail(&format!("group {group:?} cannot store them ({code})"));
+        }
+    }
+
+    /// The positions in mirrored partitions, lowered to the ends of the copies.
+    async fn read(&mut self, source: &Source, batch: &Batch) -> Vec<(String, CopiedOffsets)> {
         let (link, mut read) = (self.link, Vec::new());
-        let requests: Vec<_> = groups
-            .iter()
-            .map(|(group, coordinator)| source.group_offsets(*coordinator, group, false))
-            .collect();
-        for ((group, _), offsets) in groups.iter().zip(join_all(requests).await) {
+        for (group, offsets) in batch.read(source).await {
             match offsets {
+                Ok(offsets) if batch.is_queue => {
+                    read.push((group, link.mirrored_offsets(link.with_added_partitions(offsets))))
+                }
                 Ok(offsets) => read.push((group, link.mirrored_offsets(offsets))),
-                Err(error) => self.fail(&text(source_error(error))),
+                Err(error) => self.fail_at_source(error),
             }
         }
-        let limits =
-            link.limits(read.iter().flat_map(|(_, offsets)| offsets.keys().copied()).collect()).await;
+        let mut partitions: BTreeSet<_> =
+            read.iter().flat_map(|(_, offsets)| offsets.keys().copied()).collect();
+        if let Err(error) = link.drop_mirrored_back(source, &mut partitions).await {
+            self.fail_at_source(error);
+            return Vec::new();
+        }
+        let limits = link.limits(partitions.clone()).await;
+        for id in partitions.iter().filter(|id| !limits.contains_key(id)) {
+            self.obstacles
+                .insert(id.topic_id, "the leaders here, to store the positions of groups".to_owned());
+        }
         read.iter_mut().for_each(|(_, offsets)| lower(offsets, &limits));
+        read
+    }
+
+    async fn store_groups(&mut self, read: Vec<(String, CopiedOffsets)>) {
+        let link = self.link;
         let writes: Vec<_> = read
             .iter()
             .map(|(group, offsets)| link.store_offsets(group, Some(offsets), Some(self.began)))
             .collect();
         for ((group, offsets), stored) in read.iter().zip(join_all(writes).await) {
             self.check_local_commits(group, offsets).await;
-            self.copied.insert((*group).clone());
-            if let Some(code) = stored.err().filter(|code| *code != ErrorCode::CoordinatorLoadInProgress) {
-                self.fail(&format!("group {group:?} cannot store them ({code})"));
+            self.copied.insert(group.clone());
+            self.check_stored(group, stored);
+        }
+    }
+
+    async fn store_queues(&mut self, mut read: Vec<(String, CopiedOffsets)>) {
+        read.retain(|(_, offsets)| !offsets.is_empty());
+        for some in read.chunks(CONCURRENT_QUEUES) {
+            let writes: Vec<_> = some
+                .iter()
+                .map(|(group, offsets)| self.link.store_queue(group, offsets, self.queues.get(group)))
+                .collect();
+            let results = join_all(writes).await;
+            for ((group, offsets), stored) in some.iter().zip(results) {
+                self.conclude_queue(group, offsets, stored);
             }
+        }
+    }
+
+    /// Unlike a group, a queue cannot hold its first member back for long, so its topics must wait.
+    fn conclude_queue(
+        &mut self,
+        group: &str,
+        offsets: &CopiedOffsets,
+        stored: Result<Vec<TopicIdPartition>, ErrorCode>,
+    ) {
+        let (blocked, remedy) = match stored {
+            Ok(blocked) => {
+                self.queues.insert(group.to_owned(), offsets.clone());
+                (blocked, "stop its workers here for a moment".to_owned())
+            }
+            Err(code) if code.is_retriable() => return self.check_stored(group, Err(code)),
+            Err(ErrorCode::UnsupportedVersion) => {
+                (offsets.keys().copied().collect(), "raise share.version".to_owned())
+            }
+            Err(code) => (offsets.keys().copied().collect(), format!("remove the cause of {code}")),
+        };
+        for id in blocked {
+            let obstacle =
+                format!("the start offsets of share group {group:?}: {remedy}, or add it to groups.exclude");
+            self.conflict = Some(format!("cannot store {obstacle}"));
+            self.obstacles.insert(id.topic_id, obstacle);
         }
     }
 
@@ -168,6 +264,27 @@ impl Link {
             .into_iter()
             .filter_map(|(name, it)| Some((self.mirrored_partition(&name)?, (it.offset, it.metadata))))
             .collect()
+    }
+
+    /// A source that has begun to copy a promoted topic back returns this cluster's own positions, and late.
+    pub async fn drop_mirrored_back(
+        &self,
+        source: &Source,
+        partitions: &mut BTreeSet<TopicIdPartition>,
+    ) -> Result<(), ClientError> {
+        let image = self.broker.metadata.image();
+        let has_ended =
+            |id: &TopicIdPartition| image.mirrored(*id).is_some_and(|copy| copy.topic.has_ended());
+        if partitions.iter().any(has_ended) {
+            let origins = source.origins().await?;
+            let copies: BTreeSet<_> = origins
+                .iter()
+                .filter(|origin| origin.stops.is_none())
+                .map(|origin| origin.source_topic_id)
+                .collect();
+            partitions.retain(|id| !copies.contains(&id.topic_id));
+        }
+        Ok(())
     }
 
     /// The end of the committed records that each partition has from the source.

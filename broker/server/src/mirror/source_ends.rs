@@ -59,6 +59,12 @@ impl Supervisor {
                 complete.remove(&promotion);
             }
         }
+        for (promotion, obstacle) in self.lacking_positions(image, &complete).await {
+            complete.remove(&promotion);
+            for (_, copy) in watched.iter().filter(|(_, copy)| copy.topic.promotion == Some(promotion)) {
+                obstacles.insert(copy.partition.id(), obstacle.clone());
+            }
+        }
         self.note(|findings| {
             let offset = |(name, it): &(TopicPartition, Mirrored)| {
                 let id = it.partition.id();
@@ -69,6 +75,24 @@ impl Supervisor {
             findings.ends = SourceEnds { offsets: watched.iter().filter_map(offset).collect(), obstacles };
         });
         complete
+    }
+
+    /// The positions must be read after the last record has arrived, because each is lowered to the end of its copy.
+    async fn lacking_positions(
+        &mut self,
+        image: &Image,
+        complete: &BTreeMap<u64, u64>,
+    ) -> Vec<(u64, String)> {
+        ottla_core::fail_point!("mirror-promotes-with-lag", return Vec::new());
+        self.complete_since.retain(|promotion, _| complete.contains_key(promotion));
+        let mut lacking = Vec::new();
+        for &promotion in complete.keys() {
+            let since = *self.complete_since.entry(promotion).or_insert_with(tokio::time::Instant::now);
+            let topics = draining(image, promotion).iter().map(|topic| topic.record.id()).collect();
+            let obstacle = status::positions_obstacle(&self.link, &topics, since.elapsed()).await;
+            lacking.extend(obstacle.map(|obstacle| (promotion, obstacle)));
+        }
+        lacking
     }
 }
 

@@ -1,18 +1,18 @@
 //! Starts topics, including the writable ones that a failback turns into copies.
 
 use super::Mirrors;
-use super::admin::{in_time, invalid};
+use super::admin::{in_time, invalid, unless_blocked};
 use super::link::Link;
 use super::topics::{Scope, Selection, Survey};
 use ottla_client::mirror::{Altered, ExistingTopics, Patterns};
 use ottla_client::{Isolation, OffsetSpec};
 use ottla_core::controller::{ApiError, MirrorCommand};
-use ottla_core::diagnostics::Examples;
 use ottla_core::metadata::{ConfigResource, Image, MirrorImage};
 use ottla_core::mirror::shared_history;
 use ottla_types::mirror::settings::RETENTION;
-use ottla_types::{ErrorCode, TopicIdPartition, TopicPartition};
-use std::collections::BTreeMap;
+use ottla_types::mirror::{HandoverReport, Intent, Step};
+use ottla_types::{ErrorCode, TopicPartition};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Mirrors {
@@ -21,50 +21,29 @@ impl Mirrors {
         mirror: &MirrorImage,
         patterns: Vec<String>,
         existing: ExistingTopics,
+        consent: Option<&str>,
     ) -> Result<Altered, ApiError> {
         let compiled = Patterns::new(&patterns).map_err(invalid)?;
         Patterns::new(&[&mirror.record.started[..], &patterns].concat()).map_err(invalid)?;
         let link = Link::new(self.broker.clone(), &mirror.record, Arc::default())?;
         let (survey, image) = (in_time(link.survey(None)).await?, self.broker.metadata.image());
-        let (mut topics, mut demoted) = (Vec::new(), Selection::new());
-        for (name, theirs) in
-            survey.topics().filter(|(name, _)| compiled.matches(name) && link.config.selects_topic(name))
-        {
-            let local = image
-                .topic_by_name(name)
-                .filter(|it| image.mirror_topic(it.id).is_none_or(|it| it.is_writable()));
-            let shared = local.and_then(|it| {
-                shared_history(&image, it, &link.cluster_id, theirs.id, survey.origins.get(name), existing)
-            });
-            if let Some(here) = local
-                .map(|it| it.partitions.len())
-                .filter(|here| shared.is_some() && *here > theirs.leaders.len())
-            {
-                let message = format!(
-                    "Topic {name} has {here} partitions here; add the missing ones at the source first."
-                );
-                return Err(ApiError::new(ErrorCode::PolicyViolation, message));
-            }
-            demoted.extend(shared.map(|shared| (name.clone(), Some(shared))));
-            topics.push(name.clone());
-        }
+        let (mut topics, mut demoted) = find_topics(&link, &survey, &image, &compiled, existing)?;
         let unused = compiled.unused(topics.iter()).into_iter();
         let mut warnings: Vec<_> = unused
             .map(|index| format!("no selectable topic of the source matches {:?} yet", patterns[index]))
             .collect();
-        match self.unshared_offsets(&demoted).await {
-            Some(lost) if existing == ExistingTopics::Truncate => warnings.push(format!("discarding {lost}")),
-            Some(lost) => {
-                let message = format!(
-                    "Only this cluster has {lost}. Save those records if you need them, then add --truncate."
-                );
-                return Err(ApiError::new(ErrorCode::PolicyViolation, message));
-            }
-            None => {}
-        }
+        let checked = self
+            .check_failback(&image, &survey, &mut demoted, existing == ExistingTopics::Truncate, consent)
+            .await;
+        warnings.extend(unless_blocked(checked)?.warnings);
         in_time(read_starts(&survey, &mut demoted)).await?;
         let reversed: Vec<_> =
             demoted.keys().filter(|name| survey.origins.contains_key(*name)).cloned().collect();
+        let undone: BTreeSet<_> = demoted
+            .iter()
+            .filter(|(_, shared)| shared.as_ref().is_some_and(|shared| shared.undoes_stop(&image)))
+            .map(|(name, _)| name.clone())
+            .collect();
         let readmitted = mirror.retired.iter().filter(|name| compiled.matches(name)).cloned().collect();
         link.submit(MirrorCommand::Start { patterns, readmitted }).await?;
         warnings.extend(link.sync(&survey, demoted).await?);
@@ -92,26 +71,69 @@ impl Mirrors {
             warnings.push("the source copies the matching topics from this cluster".to_owned());
             left_out.extend(copied_back);
         }
+        if existing != ExistingTopics::Keep {
+            warnings.extend(self.abort_transactions(&topics).await);
+        }
+        if !undone.is_empty() {
+            warnings.extend(self.link(&link.name)?.restore_positions(&survey, &undone).await);
+        }
         Ok(Altered { topics, warnings, left_out })
     }
 
-    /// Names the offsets that a failback is known to discard. The leaders check again once they are read-only.
-    async fn unshared_offsets(&self, demoted: &Selection) -> Option<String> {
-        let (image, mut ends) = (self.broker.metadata.image(), BTreeMap::new());
-        for shared in demoted.values().flatten() {
-            let Some(topic) = image.topic(shared.topic_id) else { continue };
-            for index in 0..topic.partitions.len() {
-                let id = TopicIdPartition { topic_id: topic.id, partition: index as i32 };
-                ends.insert(id, (&topic.name, shared.ends.get(index).map_or(0, |it| it.offset)));
-            }
+    /// The dry run of a start that truncates.
+    pub(super) async fn try_failback(
+        &self,
+        mirror: &MirrorImage,
+        patterns: &[String],
+    ) -> Result<HandoverReport, ApiError> {
+        let compiled = Patterns::new(patterns).map_err(invalid)?;
+        let link = self.link(&mirror.record.name)?;
+        let survey = in_time(link.survey(None)).await?;
+        let image = self.broker.metadata.image();
+        let (_, mut demoted) = find_topics(&link, &survey, &image, &compiled, ExistingTopics::Truncate)?;
+        let mut report = self.check_failback(&image, &survey, &mut demoted, true, None).await;
+        if demoted.is_empty() {
+            report
+                .blockers
+                .push("no matching topic is writable here, and shares records with the source".to_owned());
         }
-        let mut local = self.broker.lag.high_watermarks(ends.keys().copied().collect()).await;
-        local.retain(|id, end| *end > ends[id].1);
-        let ranges = local.iter().map(|(id, end)| {
-            format!("offsets {} to {} of {}-{}", ends[id].1, end - 1, ends[id].0, id.partition)
-        });
-        (!local.is_empty()).then(|| ranges.collect::<Examples>().to_string())
+        report.handover.intent = Intent::Failback;
+        report.handover.step = Step::Align;
+        report.handover.topics = demoted.into_keys().collect();
+        Ok(report)
     }
+}
+
+/// Returns the source's matching topics, and those of them that are to become copies although they are writable.
+fn find_topics(
+    link: &Link,
+    survey: &Survey,
+    image: &Image,
+    compiled: &Patterns,
+    existing: ExistingTopics,
+) -> Result<(Vec<String>, Selection), ApiError> {
+    let (mut topics, mut demoted) = (Vec::new(), Selection::new());
+    for (name, theirs) in
+        survey.topics().filter(|(name, _)| compiled.matches(name) && link.config.selects_topic(name))
+    {
+        let local = image
+            .topic_by_name(name)
+            .filter(|it| image.mirror_topic(it.id).is_none_or(|it| it.is_writable()));
+        let shared = local.and_then(|it| {
+            shared_history(image, it, &link.cluster_id, theirs.id, survey.origins.get(name), existing)
+        });
+        if let Some(here) = local
+            .map(|it| it.partitions.len())
+            .filter(|here| shared.is_some() && *here > theirs.leaders.len())
+        {
+            let message =
+                format!("Topic {name} has {here} partitions here; add the missing ones at the source first.");
+            return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+        }
+        demoted.extend(shared.map(|shared| (name.clone(), Some(shared))));
+        topics.push(name.clone());
+    }
+    Ok((topics, demoted))
 }
 
 /// Adds the source's log start offsets to the topics that are reversed.

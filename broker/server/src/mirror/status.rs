@@ -1,6 +1,6 @@
 //! Combines the metadata of a mirror with the progress that each broker has in memory.
 
-use super::link::Link;
+use super::link::{Link, text};
 use super::transitions::led_by;
 use super::{Dependencies, Mirrors};
 use crate::rpc::plane::Lane;
@@ -8,11 +8,14 @@ use futures::future::join_all;
 use ottla_client::mirror::is_secret;
 use ottla_core::metadata::Mirrored;
 use ottla_core::metadata::record::Mirror;
+use ottla_core::mirror::handover::current_step;
 use ottla_protocol::ApiKey;
-use ottla_types::mirror::{AbortedTransaction, MirrorState, MirrorStatus, PartitionStatus, TopicStatus};
-use ottla_types::{Offset, TopicIdPartition};
+use ottla_types::mirror::{
+    AbortedTransaction, Handover, MirrorState, MirrorStatus, PartitionStatus, TopicStatus,
+};
+use ottla_types::{Offset, TopicId, TopicIdPartition};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -23,6 +26,9 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct ReportRequest {
     pub cluster_id: String,
     pub mirror: String,
+    /// Asks for a copy of the positions of groups and queues at once, if the last one is older than this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_positions_age_ms: Option<u64>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -35,9 +41,29 @@ pub struct BrokerReport {
     source_error: Option<String>,
     warnings: Vec<String>,
     copied_bytes: u64,
+    /// The response to `max_positions_age_ms`. A broker of 0.4.0 is not waited for.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    lacks_positions: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    position_obstacles: Vec<(TopicId, String)>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unmirrored: Option<BTreeMap<String, usize>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    groups_at_source: Vec<String>,
 }
 
 impl Link {
+    fn report_on_positions(&self, max_age_ms: u64) -> BrokerReport {
+        let positions = self.observed.positions.lock();
+        let lacks_positions =
+            positions.began.is_none_or(|at| at.elapsed() > Duration::from_millis(max_age_ms));
+        if lacks_positions {
+            self.wants_positions.notify_one();
+        }
+        let position_obstacles = positions.obstacles.clone().into_iter().collect();
+        BrokerReport { lacks_positions, position_obstacles, ..BrokerReport::default() }
+    }
+
     pub fn report(&self) -> BrokerReport {
         let (broker, now) = (&self.broker, self.broker.clock.now());
         let status = |mirrored: &Mirrored| {
@@ -50,7 +76,10 @@ impl Link {
                 .map(|it| (it.high_watermark(), it.since_epoch()))
                 .ok()?;
             let known = self.observed.progress.lock().get(&id).filter(|it| it.0 == since_epoch).cloned();
-            let progress = known.map(|it| it.1).unwrap_or_default();
+            let mut progress = known.map(|it| it.1).unwrap_or_default();
+            if mirrored.partition.doubted_below > 0 && progress.waiting_for.is_none() {
+                progress.waiting_for = self.observed.key_comparisons.lock().get(&id).cloned();
+            }
             Some((id, PartitionStatus { state: mirrored.state(), ..progress.status(end, now.wall_ms) }))
         };
         let mut report = BrokerReport {
@@ -73,16 +102,27 @@ impl Link {
                 ends.map(|(id, (end, at))| (*id, (*end, now.now_ms.saturating_sub(*at)))).collect();
             report.obstacles = findings.ends.obstacles.clone().into_iter().collect();
             report.source_error.clone_from(&findings.source_error);
-            report.warnings.extend(findings.warnings.iter().cloned());
+            report.warnings.extend(findings.all_warnings());
+            report.unmirrored.clone_from(&findings.unmirrored);
+            report.groups_at_source.clone_from(&findings.groups_at_source);
         }
         report
     }
 }
 
 /// Adds the reports of the other brokers that respond in time.
-async fn gather(broker: &Dependencies, mirror: &str, mut all: BrokerReport) -> BrokerReport {
+async fn gather(
+    broker: &Dependencies,
+    mirror: &str,
+    max_positions_age_ms: Option<u64>,
+    mut all: BrokerReport,
+) -> BrokerReport {
     let (image, peers) = (broker.metadata.image(), &broker.peers);
-    let request = ReportRequest { cluster_id: image.cluster_id().to_owned(), mirror: mirror.to_owned() };
+    let request = ReportRequest {
+        cluster_id: image.cluster_id().to_owned(),
+        mirror: mirror.to_owned(),
+        max_positions_age_ms,
+    };
     let others: Vec<_> = image
         .data_brokers()
         .filter(|it| !it.fenced && it.id != broker.config.node_id)
@@ -97,7 +137,15 @@ async fn gather(broker: &Dependencies, mirror: &str, mut all: BrokerReport) -> B
             PEER_TIMEOUT,
         )
     };
-    for report in join_all(others.into_iter().map(ask)).await.into_iter().flatten() {
+    for report in join_all(others.into_iter().map(ask)).await {
+        let report = report
+            .into_iter()
+            .next()
+            .unwrap_or(BrokerReport { lacks_positions: true, ..BrokerReport::default() });
+        all.lacks_positions |= report.lacks_positions;
+        all.position_obstacles.extend(report.position_obstacles);
+        all.unmirrored = all.unmirrored.or(report.unmirrored);
+        all.groups_at_source.extend(report.groups_at_source);
         all.led.extend(report.led);
         all.source_ends.extend(report.source_ends);
         all.obstacles.extend(report.obstacles);
@@ -109,17 +157,53 @@ async fn gather(broker: &Dependencies, mirror: &str, mut all: BrokerReport) -> B
 }
 
 pub(super) async fn of_leaders(link: &Link) -> BTreeMap<TopicIdPartition, PartitionStatus> {
-    gather(&link.broker, &link.name, link.report()).await.led.into_iter().collect()
+    gather(&link.broker, &link.name, None, link.report()).await.led.into_iter().collect()
+}
+
+/// `None` once every broker has copied the positions in `topics` within `max_age`. Those that have not are asked to.
+pub(super) async fn positions_obstacle(
+    link: &Link,
+    topics: &BTreeSet<TopicId>,
+    max_age: Duration,
+) -> Option<String> {
+    let age_ms = max_age.as_millis() as u64;
+    let all = gather(&link.broker, &link.name, Some(age_ms), link.report_on_positions(age_ms)).await;
+    let named = all
+        .position_obstacles
+        .into_iter()
+        .find_map(|(topic, obstacle)| topics.contains(&topic).then_some(obstacle));
+    named.or(all
+        .lacks_positions
+        .then(|| "the positions of groups and queues, from all coordinators".to_owned()))
 }
 
 impl Mirrors {
-    pub fn report(&self, mirror: &str) -> BrokerReport {
-        let link = self.links.lock().get(mirror).cloned();
-        link.map(|link| link.report()).unwrap_or_default()
+    pub fn respond(&self, request: &ReportRequest) -> BrokerReport {
+        let link = self.links.lock().get(&request.mirror).cloned();
+        match (link, request.max_positions_age_ms) {
+            (Some(link), Some(max_age_ms)) => link.report_on_positions(max_age_ms),
+            (Some(link), None) => link.report(),
+            (None, _) => BrokerReport { lacks_positions: true, ..BrokerReport::default() },
+        }
     }
 
     pub async fn describe(&self, mirror: &Mirror) -> MirrorStatus {
-        let mut all = gather(&self.broker, &mirror.name, self.report(&mirror.name)).await;
+        self.describe_with_unmirrored(mirror).await.0
+    }
+
+    /// Also returns the source's topics without a copy, as the supervisor last saw them.
+    pub(super) async fn describe_with_unmirrored(
+        &self,
+        mirror: &Mirror,
+    ) -> (MirrorStatus, Option<Vec<String>>) {
+        let own = self.link(&mirror.name).map(|link| link.report()).unwrap_or_else(|error| {
+            let message = format!(
+                "its settings cannot be used; replace them with `ottla mirror update`: {}",
+                text(error)
+            );
+            BrokerReport { source_error: Some(message), ..BrokerReport::default() }
+        });
+        let mut all = gather(&self.broker, &mirror.name, None, own).await;
         let (mut led, ends) = (BTreeMap::from_iter(all.led), BTreeMap::from_iter(all.source_ends));
         let (mut obstacles, image) = (BTreeMap::from_iter(all.obstacles), self.broker.metadata.image());
         let mut status = |it: Mirrored| {
@@ -131,19 +215,26 @@ impl Mirrors {
             .map(|(topic, copy)| TopicStatus {
                 name: topic.name.to_string(),
                 has_failed_over: copy.record.has_failed_over(),
+                stop_reason: copy.record.stop_reason(),
                 partitions: copy.mirrored().map(&mut status).collect(),
             })
             .collect();
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         all.warnings.sort();
         all.warnings.dedup();
-        MirrorStatus {
+        let stored =
+            image.mirrors().get(&mirror.name).into_iter().flat_map(|mirror| mirror.handovers.values());
+        // The deletion of a topic can complete a step, which the next change of the mirror stores.
+        let handovers = stored
+            .map(|stored| Handover { step: current_step(stored, &image), ..Handover::clone(stored) })
+            .collect();
+        let status = MirrorStatus {
             name: mirror.name.clone(),
             source_cluster_id: mirror.source_cluster_id.clone(),
             config: mirror
                 .config
                 .iter()
-                .map(|(key, value)| (key.clone(), is_public(key, value).then(|| value.clone())))
+                .map(|(key, value)| (key.clone(), (!holds_secret(key, value)).then(|| value.clone())))
                 .collect(),
             started: mirror.started.clone(),
             is_paused: mirror.is_paused,
@@ -151,13 +242,30 @@ impl Mirrors {
             warnings: all.warnings,
             copied_bytes: all.copied_bytes,
             topics,
-        }
+            handovers,
+            groups_at_source: all.groups_at_source,
+        };
+        let copied = |name: &str| {
+            Some(
+                image
+                    .mirror_topic(image.topic_id(name)?)
+                    .filter(|copy| copy.record.mirror == mirror.name)?
+                    .partitions
+                    .len(),
+            )
+        };
+        let still_unmirrored = |last: BTreeMap<String, usize>| {
+            last.into_iter()
+                .filter_map(|(name, partitions)| (copied(&name) < Some(partitions)).then_some(name))
+                .collect()
+        };
+        (status, all.unmirrored.map(still_unmirrored))
     }
 }
 
 /// A PEM bundle that is given as certificates may include its key.
-fn is_public(key: &str, value: &str) -> bool {
-    !is_secret(key) && !value.contains("PRIVATE KEY")
+pub fn holds_secret(key: &str, value: &str) -> bool {
+    is_secret(key) || value.contains("PRIVATE KEY")
 }
 
 fn partition_status(

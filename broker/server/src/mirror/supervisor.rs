@@ -8,6 +8,7 @@ use super::topics::{Scope, Survey};
 use ottla_core::controller::{ApiError, MirrorCommand, Transition};
 use ottla_core::metadata::record::MirrorPhase;
 use ottla_core::metadata::{Image, MirrorTopicImage};
+use ottla_core::mirror::handover::left_at_source;
 use ottla_core::mirror::{Drain, Objection, check_topic};
 use ottla_types::mirror::{Failure, FailureCause, MirrorState};
 use ottla_types::{ErrorCode, TopicId};
@@ -21,17 +22,34 @@ const DRAIN_INTERVAL: Duration = Duration::from_millis(150);
 /// The source lists all its topics no more often than this, unless settings are copied more often.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(3);
 const MAX_WARNINGS: usize = 200;
+/// A drill that is never ended must not fill the disks.
+const MAX_COMPACTION_HOLD_MS: i64 = 86_400_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     pub source_error: Option<String>,
     pub warnings: BTreeSet<String>,
     pub ends: SourceEnds,
+    /// The last result of [`Survey::unmirrored`].
+    pub unmirrored: Option<BTreeMap<String, usize>>,
+    pub groups_at_source: Vec<String>,
+    /// The reason why `groups_at_source` may be incomplete.
+    pub groups_error: Option<String>,
+}
+
+impl Findings {
+    pub fn all_warnings(&self) -> impl Iterator<Item = String> {
+        let unchecked =
+            self.groups_error.iter().map(|error| format!("groups may have members at the source: {error}"));
+        self.warnings.iter().cloned().chain(left_at_source(self.groups_at_source.iter())).chain(unchecked)
+    }
 }
 
 pub(super) struct Supervisor {
     pub link: Arc<Link>,
     pub drains: BTreeMap<u64, Drain>,
+    /// The time since which each promotion has had all its records.
+    pub complete_since: BTreeMap<u64, Instant>,
     suspected_since: BTreeMap<TopicId, Instant>,
     logged: BTreeMap<TopicId, MirrorState>,
     discovered: Option<Instant>,
@@ -53,6 +71,7 @@ pub(super) async fn run(link: Arc<Link>) {
         let mut supervisor = Supervisor {
             link: link.clone(),
             drains,
+            complete_since: BTreeMap::new(),
             suspected_since,
             logged,
             discovered,
@@ -81,6 +100,7 @@ impl Supervisor {
         let Some(mirror) = image.mirrors().get(&self.link.name).map(|it| &it.record) else { return Ok(()) };
         let names: Vec<_> =
             image.topics_of_mirror(&mirror.name).iter().map(|it| it.0.name.to_string()).collect();
+        self.resume_compaction(&image).await?;
         let survey = self.link.survey(Some(&names)).await?;
         self.check_topics(&image, &survey).await?;
         self.record_reversals(&image, &survey).await?;
@@ -140,6 +160,19 @@ impl Supervisor {
         Ok(())
     }
 
+    async fn resume_compaction(&self, image: &Image) -> Result<(), ApiError> {
+        let due_ms = self.link.broker.clock.wall_ms() - MAX_COMPACTION_HOLD_MS;
+        let mut due = image.topics_of_mirror(&self.link.name);
+        due.retain(|(_, copy)| copy.record.is_compaction_held && copy.record.stopped_ms < due_ms);
+        if !due.is_empty() {
+            let topics = due.iter().map(|(topic, _)| topic.id).collect();
+            self.link
+                .submit(MirrorCommand::Transition { topics, transition: Transition::ResumeCompaction })
+                .await?;
+        }
+        Ok(())
+    }
+
     async fn record_reversals(&self, image: &Image, survey: &Survey) -> Result<(), ApiError> {
         let mut found = image.topics_of_mirror(&self.link.name);
         found.retain(|(topic, copy)| {
@@ -190,6 +223,8 @@ impl Supervisor {
         for warning in warnings.difference(&before) {
             tracing::warn!(mirror = self.link.name, warning, "a mirror leaves something out");
         }
+        let unmirrored = survey.unmirrored(&self.link.broker.metadata.image());
+        self.note(|findings| findings.unmirrored = Some(unmirrored));
         self.discovered = Some(Instant::now());
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Finds the source's topics that a mirror selects, and has the controller create or update their copies.
 
 use super::link::{Link, source_error};
-use ottla_client::mirror::{Patterns, Source, SourceMetadata, SourceTopic, TopicOrigin};
+use ottla_client::mirror::{CopiedSettings, Patterns, Source, SourceMetadata, SourceTopic, TopicOrigin};
 use ottla_core::controller::{ApiError, CreateTopic, MirrorCommand, SharedHistory, SyncedTopic};
 use ottla_core::metadata::Image;
 use ottla_core::metadata::record::MirrorTopic;
@@ -141,6 +141,28 @@ impl Link {
         retired.map(|name| format!("topic {name} was deleted here after its stop, and has no copy; start it, or add it to topics.exclude")).collect()
     }
 
+    /// An override that a promotion at the source has made of this cluster's default still counts as a default.
+    fn inherited(&self, settings: &CopiedSettings, origin: Option<&TopicOrigin>) -> BTreeMap<String, String> {
+        if !self.broker.metadata.image().stores_handovers() {
+            return BTreeMap::new();
+        }
+        let mut inherited = origin.map(|origin| origin.pinned.clone()).unwrap_or_default();
+        inherited.retain(|key, value| settings.copied.get(key) == Some(value));
+        inherited.extend(settings.inherited.clone());
+        inherited
+    }
+
+    fn same_defaults(&self, inherited: &BTreeMap<String, String>) -> Vec<String> {
+        let image = self.broker.metadata.image();
+        let config = &self.broker.config;
+        let default = |key: &str| image.topic_default(key, config.node_id, &config.static_settings);
+        inherited
+            .iter()
+            .filter(|(key, value)| default(key).as_ref() == Some(value))
+            .map(|(key, _)| key.clone())
+            .collect()
+    }
+
     /// Returns warnings about the topics and settings that were left out.
     pub async fn sync(&self, survey: &Survey, mut selection: Selection) -> Result<Vec<String>, ApiError> {
         let (names, mut warnings) = (selection.keys().cloned().collect::<Vec<_>>(), Vec::new());
@@ -161,7 +183,10 @@ impl Link {
                 };
                 let Ok(settings) = settings.map_err(unreadable) else { continue };
                 warnings.extend(settings.refused.iter().map(|reason| format!("topic {name}: {reason}")));
+                let inherited = self.inherited(&settings, survey.origins.get(&name));
                 topics.push(SyncedTopic {
+                    same_defaults: self.same_defaults(&inherited),
+                    inherited,
                     name,
                     source_topic_id: theirs.id,
                     partitions: theirs.leaders.len() as i32,

@@ -1,6 +1,7 @@
 //! Counts the records of a share-partition at its leader, whether or not it is in memory.
 
 use super::Queues;
+use ottla_core::mirror::QueuePosition;
 use ottla_core::share::{MemoryQuota, Operation, ShareKey, SharePartition, Snapshot, UNRESOLVED};
 use ottla_types::share::RecordCounts;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
@@ -16,6 +17,14 @@ pub struct Progress {
 }
 
 impl Queues {
+    pub async fn stored_position(&self, key: ShareKey) -> Result<Option<QueuePosition>, ErrorCode> {
+        let found = self.call_coordinator(&key, Operation::Read).await?;
+        Ok(found.map(|Snapshot { state, .. }| QueuePosition {
+            start_offset: state.start_offset,
+            written_in: state.leader_epoch,
+        }))
+    }
+
     /// Also resumes the dead letters of a former leader, which would otherwise wait for a consumer.
     pub(super) async fn describe_led(
         self: &Arc<Self>,

@@ -58,8 +58,11 @@ impl LocalCopy {
 }
 
 impl ReplicaState {
-    /// The offset below which the cleaner may compact, or `None` while the settings may be outdated.
+    /// The offset below which the cleaner may compact, or `None` while a mirror forbids it.
     pub fn compaction_limit(&self) -> Option<Offset> {
+        if self.is_compaction_held {
+            return None;
+        }
         let limit = if self.mirrored.is_some() { self.confirmed_offset? } else { Offset::MAX };
         Some(limit.min(self.high_watermark()))
     }

@@ -56,6 +56,8 @@ pub struct ReplicaState {
     pub copied_end_offset: Offset,
     /// The high watermark when the source last confirmed the settings of a mirror partition. It limits cleanup.
     pub confirmed_offset: Option<Offset>,
+    /// See [`Mirrored::holds_compaction`]. Unlike `mirrored`, this also applies after a stop.
+    pub is_compaction_held: bool,
     /// Producers waiting for the high watermark.
     pub committed: OffsetWaiters,
     /// Coordinators waiting for the high watermark. Unlike producers, they keep waiting below min ISR.
@@ -175,6 +177,7 @@ impl Partition {
             mirrored: None,
             copied_end_offset: 0,
             confirmed_offset: None,
+            is_compaction_held: false,
             committed: OffsetWaiters::default(),
             coordinated: OffsetWaiters::default(),
             flushed: OffsetWaiters::default(),

@@ -66,6 +66,10 @@ impl Failure {
             if topic.contains('.') { format!("'{}'", topic.replace('.', "[.]")) } else { topic.to_owned() };
         let recover = format!("ottla mirror recover {mirror} --topics {topic}");
         let first = match (self.truncate_to, self.cause) {
+            (_, FailureCause::MissedTombstone) => format!(
+                "raise the topic's delete.retention.ms at the source above the time of a whole copy; then \
+                 `{recover} --truncate` discards the copy and begins again"
+            ),
             (Some(0), _) => format!("`{recover} --truncate` discards the copy and begins again"),
             (Some(offset), _) => format!(
                 "`{recover} --truncate` discards the records from offset {offset}, or all of a compacted topic"

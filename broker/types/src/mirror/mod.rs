@@ -1,11 +1,15 @@
 //! The requests and reports of mirrors, which copy topics from another cluster with their offsets.
 
 mod failure;
+mod handover;
 mod request;
 pub mod settings;
 mod status;
 
 pub use failure::{Failure, FailureCause};
+pub use handover::{
+    Handover, HandoverMode, HandoverReport, HandoverRequest, Intent, SourceTask, Step, StopReason,
+};
 pub use request::{ExistingTopics, MirrorAction, MirrorRequest, MirrorResponse, Properties};
 pub use status::{
     AbortedTransaction, MirrorState, MirrorStatus, PartitionStatus, StopPoint, TopicOrigin, TopicStatus,

@@ -1,6 +1,6 @@
 //! The mirror operations of the ClusterAdmin API. Topics are named by regular expressions that match a whole name.
 
-use super::{MirrorStatus, TopicOrigin};
+use super::{HandoverReport, HandoverRequest, MirrorStatus, TopicOrigin};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -28,6 +28,13 @@ pub enum MirrorRequest {
     Alter {
         name: String,
         action: MirrorAction,
+        /// The token with which an earlier refusal has named the records that the action discards.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        consent: Option<String>,
+    },
+    HandOver {
+        name: String,
+        request: HandoverRequest,
     },
 }
 
@@ -89,6 +96,7 @@ pub enum ExistingTopics {
     /// fails if that would discard records.
     Align,
     /// Like `Align`, and discards the records that exist only here. This also undoes a promotion in this cluster.
+    /// Only the end of a drill, and the failback after a failover, discard records without a consent.
     Truncate,
 }
 
@@ -97,6 +105,7 @@ pub enum ExistingTopics {
 pub enum MirrorResponse {
     Mirrors(Vec<MirrorStatus>),
     Origins(Vec<TopicOrigin>),
+    Handover(Box<HandoverReport>),
     /// The topics that an action matched, and what it had to leave out.
     Altered {
         topics: Vec<String>,

@@ -1,10 +1,13 @@
 //! The state and progress of mirrors.
 
-use super::Failure;
-use crate::{Offset, TimestampMs, TopicId};
+use super::{Failure, FailureCause, Handover, StopReason};
+use crate::{Offset, TimestampMs, TopicId, TopicPartition};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
+
+/// The copy of a busy topic always has some lag, and counts as caught up while it is at most this old.
+const CAUGHT_UP_MS: u64 = 10_000;
 
 /// The state of a mirror partition. A topic has the first state that any of its partitions has.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -76,6 +79,27 @@ pub struct MirrorStatus {
     /// The bytes that the running brokers have copied.
     pub copied_bytes: u64,
     pub topics: Vec<TopicStatus>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub handovers: Vec<Handover>,
+    /// The groups whose members read a topic at the source, although its producers have moved here.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub groups_at_source: Vec<String>,
+}
+
+impl MirrorStatus {
+    /// For each partition, the offset beyond which the two logs may have different records.
+    #[must_use]
+    pub fn shared_ends(&self) -> BTreeMap<TopicPartition, Offset> {
+        let mut ends = BTreeMap::new();
+        for topic in &self.topics {
+            for partition in &topic.partitions {
+                let diverged = partition.failure.as_ref().map(|failure| failure.truncate_to.unwrap_or(0));
+                let end = partition.stop_offset.or(diverged).unwrap_or(Offset::MAX);
+                ends.insert(TopicPartition::new(&topic.name, partition.partition), end);
+            }
+        }
+        ends
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,6 +108,9 @@ pub struct TopicStatus {
     pub name: String,
     /// The topic became writable through a stop, and not through a promotion.
     pub has_failed_over: bool,
+    /// Unknown for a stop below metadata version 8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stop_reason: Option<StopReason>,
     pub partitions: Vec<PartitionStatus>,
 }
 
@@ -91,6 +118,34 @@ impl TopicStatus {
     #[must_use]
     pub fn state(&self) -> MirrorState {
         self.partitions.iter().map(|partition| partition.state).min().unwrap_or_default()
+    }
+
+    /// The offsets that the source is known to have beyond the stop.
+    #[must_use]
+    pub fn late_offsets(&self) -> u64 {
+        let stopped = self.partitions.iter().filter(|partition| partition.stop_offset.is_some());
+        stopped.filter_map(PartitionStatus::lag).fold(0, u64::saturating_add)
+    }
+
+    #[must_use]
+    pub fn is_deleted_at_source(&self) -> bool {
+        let mut failures = self.partitions.iter().filter_map(|partition| partition.failure.as_ref());
+        failures.any(|failure| failure.cause == FailureCause::TopicDeleted)
+    }
+
+    /// Describes the first partition that is still a copy, and has not caught up.
+    #[must_use]
+    pub fn delay(&self) -> Option<String> {
+        let mut copies = self.partitions.iter().filter(|partition| partition.state < MirrorState::Stopping);
+        copies.find_map(|partition| {
+            let why = match partition.lag_ms {
+                _ if !partition.state.is_copying() => format!("is {}", partition.state),
+                Some(ms) if ms <= CAUGHT_UP_MS => return None,
+                Some(ms) => format!("is {} s behind", ms / 1000),
+                None => "has not reached the source's end".to_owned(),
+            };
+            Some(format!("{}-{} {why}", self.name, partition.partition))
+        })
     }
 }
 
@@ -150,6 +205,11 @@ pub struct TopicOrigin {
     pub stopped_ms: TimestampMs,
     /// One entry for each mirrored partition, once all have stopped.
     pub stops: Option<Vec<StopPoint>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stop_reason: Option<StopReason>,
+    /// The settings that the stop has made overrides, because the two clusters have different defaults.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pinned: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

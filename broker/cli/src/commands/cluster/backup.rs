@@ -16,6 +16,9 @@ pub(crate) struct BackupArgs {
     /// File to write or replace, or `-` for stdout. It holds credentials, and only its owner can read it.
     #[arg(value_name = "FILE")]
     file: PathBuf,
+    /// Also save the logins with which mirrors read other clusters.
+    #[arg(long)]
+    with_mirror_credentials: bool,
     #[command(flatten)]
     connect: ConnectArgs,
     #[command(flatten)]
@@ -26,7 +29,8 @@ pub(super) async fn run(args: BackupArgs) -> anyhow::Result<()> {
     let (is_stdout, file) = (args.file == Path::new("-"), args.file.display());
     ensure!(!is_stdout || !io::stdout().is_terminal(), "a backup is binary; redirect stdout to a file");
     ensure!(!is_stdout || !args.output.is_json(), "stdout cannot take both the backup and JSON");
-    let backup = Admin::new(args.connect.connect().await?).backup_metadata().await?;
+    let backup =
+        Admin::new(args.connect.connect().await?).backup_metadata_with(args.with_mirror_credentials).await?;
     let image = ottla_core::recovery::decode_backup(&backup)?;
     if is_stdout {
         // A closed pipe must not count as success here.

@@ -6,7 +6,7 @@ use crate::output::{self, note};
 use anyhow::ensure;
 use clap::Args;
 use ottla_client::mirror::{Altered, ExistingTopics, MirrorAction, Properties};
-use ottla_client::{Admin, ClientError, TransactionFilter, TransactionListing};
+use ottla_core::metadata::feature::{HANDOVERS, METADATA_VERSION};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -21,9 +21,12 @@ pub(super) struct ConfigureArgs {
 
 #[derive(Debug, Args)]
 pub(super) struct StartArgs {
-    /// Discard the records that only this cluster has, to fail back or to undo a promotion.
+    /// Discard the records that only this cluster has, to end a drill, to fail back or to undo a promotion.
     #[arg(long, requires = "topics")]
     truncate: bool,
+    /// Agree to lose the offsets that a refusal of the same command has printed with this token.
+    #[arg(long, value_name = "TOKEN", requires = "truncate")]
+    discard: Option<String>,
     #[command(flatten)]
     selection: Selection,
 }
@@ -33,6 +36,9 @@ pub(super) struct RecoverArgs {
     /// Discard the records that differ from the source's.
     #[arg(long, requires = "topics")]
     truncate: bool,
+    /// Agree to lose the offsets that a refusal of the same command has printed with this token.
+    #[arg(long, value_name = "TOKEN", requires = "truncate")]
+    discard: Option<String>,
     #[command(flatten)]
     selection: Selection,
 }
@@ -45,7 +51,7 @@ pub(super) async fn configure(
     run(&args.target, action(config::load(&args.mirror_config)?), done).await
 }
 
-pub(super) async fn start(StartArgs { truncate, selection }: StartArgs) -> anyhow::Result<()> {
+pub(super) async fn start(StartArgs { truncate, discard, selection }: StartArgs) -> anyhow::Result<()> {
     let existing = match (truncate, selection.given().is_empty()) {
         (true, _) => ExistingTopics::Truncate,
         (false, false) => ExistingTopics::Align,
@@ -53,10 +59,9 @@ pub(super) async fn start(StartArgs { truncate, selection }: StartArgs) -> anyho
     };
     let (target, action) =
         (&selection.target, MirrorAction::Start { topics: selection.patterns(), existing });
-    let admin = target.admin().await?;
-    let altered = target.alter(&admin, action).await?;
+    let altered = target.alter(action, discard).await?;
     if existing != ExistingTopics::Keep
-        && let Err(error) = abort_transactions(&admin, &altered.topics).await
+        && let Err(error) = abort_for_old_brokers(target, &altered.topics).await
     {
         note!("warning: cannot check for open transactions in these topics: {error}");
     }
@@ -69,21 +74,24 @@ pub(super) async fn start(StartArgs { truncate, selection }: StartArgs) -> anyho
     Ok(())
 }
 
-/// A commit would otherwise succeed, although the topics have become copies without its records.
-async fn abort_transactions(admin: &Admin, topics: &[String]) -> Result<(), ClientError> {
-    let open = TransactionFilter { states: vec!["Ongoing".to_owned()], ..TransactionFilter::default() };
-    for TransactionListing { transactional_id: id, .. } in admin.list_transactions(&open).await? {
-        let transaction = admin.describe_transaction(&id).await?;
-        if transaction.partitions.iter().any(|at| topics.contains(&at.topic)) {
-            admin.fence_producer(&id, transaction.timeout_ms).await?;
+/// A broker of 0.4.0 leaves the open transactions of a failback to its caller.
+async fn abort_for_old_brokers(target: &Target, topics: &[String]) -> anyhow::Result<()> {
+    let admin = target.admin().await?;
+    let features = admin.describe_features().await?;
+    if features
+        .iter()
+        .any(|feature| feature.name == METADATA_VERSION && i32::from(feature.finalized) < HANDOVERS)
+    {
+        for id in admin.abort_transactions_in(topics).await? {
             note!("warning: aborted the open transaction {id:?}");
         }
     }
     Ok(())
 }
 
-pub(super) async fn recover(RecoverArgs { truncate, selection }: RecoverArgs) -> anyhow::Result<()> {
-    run(&selection.target, MirrorAction::Recover { topics: selection.patterns(), truncate }, "retrying").await
+pub(super) async fn recover(RecoverArgs { truncate, discard, selection }: RecoverArgs) -> anyhow::Result<()> {
+    let action = MirrorAction::Recover { topics: selection.patterns(), truncate };
+    print(&selection.target, &selection.target.alter(action, discard).await?, "retrying")
 }
 
 pub(super) async fn delete(target: &Target) -> anyhow::Result<()> {
@@ -91,7 +99,7 @@ pub(super) async fn delete(target: &Target) -> anyhow::Result<()> {
 }
 
 pub(super) async fn run(target: &Target, action: MirrorAction, done: &str) -> anyhow::Result<()> {
-    print(target, &target.alter(&target.admin().await?, action).await?, done)
+    print(target, &target.alter(action, None).await?, done)
 }
 
 pub(super) fn print(

@@ -1,6 +1,7 @@
 //! `ottla mirror check` prints what a mirror would copy.
 
 use super::config;
+use super::dry_run::DryRunArgs;
 use super::target::{abbreviate, pattern_list};
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table, count, or_dash};
@@ -15,8 +16,10 @@ use std::path::PathBuf;
 #[derive(Debug, Args)]
 pub(super) struct CheckArgs {
     /// File with bootstrap.servers and the login of the source, and the other settings in docs/mirroring.md.
-    #[arg(long, value_name = "FILE")]
-    mirror_config: PathBuf,
+    #[arg(long, value_name = "FILE", required_unless_present = "name", conflicts_with_all = ["name", "intent", "fence_source", "accept_stopped"])]
+    mirror_config: Option<PathBuf>,
+    #[command(flatten)]
+    dry_run: DryRunArgs,
     /// Comma-separated regular expressions, each of which must match a whole name.
     #[arg(long, default_value = ".*", value_name = "PATTERNS", value_parser = pattern_list)]
     topics: String,
@@ -27,7 +30,10 @@ pub(super) struct CheckArgs {
 }
 
 pub(super) async fn run(args: CheckArgs) -> anyhow::Result<()> {
-    let config = config::parse(&config::load(&args.mirror_config)?)?;
+    let Some(file) = &args.mirror_config else {
+        return args.dry_run.run(&args.connect, Patterns::split(&args.topics), &args.output).await;
+    };
+    let config = config::parse(&config::load(file)?)?;
     let patterns = Patterns::new(&Patterns::split(&args.topics)).map_err(anyhow::Error::msg)?;
     let admin = args.connect.admin_with_quorum().await?;
     let source = Source::connect(&config).await.context("the source")?;

@@ -5,9 +5,9 @@ mod check;
 mod config;
 mod copy_back;
 mod describe;
+mod dry_run;
 mod offsets;
 mod promote;
-mod reverse;
 mod stop;
 mod target;
 mod verify;
@@ -30,7 +30,7 @@ pub(crate) struct MirrorArgs {
 
 #[derive(Debug, Subcommand)]
 enum MirrorCommand {
-    /// List what a mirror would and would not copy. Changes nothing, and exits with 1 at a blocker.
+    /// List what a mirror would copy, or try a handover of an existing one. Changes nothing, and exits with 1 at a blocker.
     Check(check::CheckArgs),
     /// Connect to a source and store the mirror. Nothing is copied until it is started.
     Create(alter::ConfigureArgs),
@@ -53,7 +53,7 @@ enum MirrorCommand {
     Recover(alter::RecoverArgs),
     /// Make topics writable without loss, once they are complete and the source is quiet.
     Promote(promote::PromoteArgs),
-    /// Fail over: make topics writable at once, and print what may be lost.
+    /// Make topics writable at once, for a failover or a drill, and print what may be lost.
     Stop(stop::StopArgs),
     /// Commit the offsets of groups that have moved at the source, so that they can return.
     Offsets(offsets::OffsetsArgs),

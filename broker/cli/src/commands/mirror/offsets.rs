@@ -1,15 +1,13 @@
 //! `ottla mirror offsets --to-source` lets groups that have moved continue at the source.
 
 use super::config::{self, SourceArgs};
-use super::target::{Selection, abbreviate, partitions, pattern_list, topic_names};
+use super::target::{Selection, abbreviate, pattern_list, topic_names};
 use crate::output::{self, count, note};
 use anyhow::ensure;
 use clap::Args;
 use ottla_client::mirror::groups::{self, Group, Returned};
 use ottla_client::mirror::{Patterns, Source};
-use ottla_types::TopicPartition;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 
 #[derive(Debug, Args)]
 pub(super) struct OffsetsArgs {
@@ -33,16 +31,12 @@ pub(super) async fn run(args: OffsetsArgs) -> anyhow::Result<()> {
     let mut groups =
         groups::of_topics(&admin, &config::filters(&status)?.groups, &topic_names(&status)).await?;
     groups.retain(|group| patterns.matches(&group.id));
-    // Beyond these offsets, the two logs may have different records.
-    let shared_ends = partitions(&status).map(|(topic, partition)| {
-        let diverged = partition.failure.as_ref().map(|failure| failure.truncate_to.unwrap_or(0));
-        (TopicPartition::new(topic, partition.partition), partition.stop_offset.or(diverged))
-    });
-    let shared_ends: BTreeMap<_, _> = shared_ends.collect();
+    let shared_ends = status.shared_ends();
     for group in &mut groups {
         group.offsets.retain(|at, _| shared_ends.contains_key(at));
         for (at, committed) in &mut group.offsets {
-            if let Some(end) = shared_ends[at].filter(|end| *end < committed.offset) {
+            let end = shared_ends[at];
+            if end < committed.offset {
                 note!(
                     "warning: group {}: {at} is lowered to offset {end}, where the shared records end",
                     group.id

@@ -1,22 +1,28 @@
-//! `ottla mirror promote` drains topics and makes them writable. Running it again continues an interrupted run.
+//! `ottla mirror promote` submits a move or a switch, and makes the changes at the source that the brokers ask for.
 
-use super::config::SourceArgs;
-use super::reverse::Reversal;
-use super::target::{Selection, abbreviate, required, topic_names};
-use super::{alter, verify, wait};
+use super::config::{self, SourceArgs};
+use super::target::{Selection, abbreviate, required};
+use super::{alter, wait};
 use crate::output::note;
 use crate::time;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use ottla_admin::handover::perform;
 use ottla_admin::mirror::different_starts;
 use ottla_client::Admin;
-use ottla_client::mirror::{Altered, MirrorAction, MirrorState, MirrorStatus, Source};
+use ottla_client::mirror::{Altered, MirrorAction, MirrorStatus, Source};
+use ottla_types::mirror::{HandoverMode, HandoverRequest, Intent, SourceTask, Step};
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// The topics that the source creates during a drain need a further one.
 const MAX_DRAINS: usize = 5;
+/// A task is repeated until every broker that is asked has applied its result.
+const MAX_TASKS: usize = 50;
+const TASK_PAUSE: Duration = Duration::from_millis(200);
+const WAIT_PAUSE: Duration = Duration::from_secs(1);
 const STILL_FENCED: &str =
-    "the source stays fenced; run the command again, or lift the fence with --cancel --fence-source";
+    "the source stays fenced; run the command again, or end the handover with --cancel --fence-source";
 
 #[derive(Debug, Args)]
 #[command(mut_arg("topics", required))]
@@ -33,7 +39,7 @@ pub(super) struct PromoteArgs {
     /// Continue although `stop` has made some of the topics writable, which may lack records of the source.
     #[arg(long, conflicts_with_all = ["cancel", "reverse"])]
     accept_stopped: bool,
-    /// First make the source refuse writes to the topics. Kafka needs an authorizer, and exempts its super users.
+    /// Once the topics have caught up, make the source refuse writes to them. Kafka needs an authorizer, and exempts its super users.
     #[arg(long)]
     fence_source: bool,
     /// Fence an Ottla source, and make it mirror the topics from this cluster afterwards.
@@ -48,145 +54,131 @@ pub(super) struct PromoteArgs {
     selection: Selection,
 }
 
+struct Caller<'a> {
+    args: &'a PromoteArgs,
+    admin: Admin,
+    status: MirrorStatus,
+    source: Option<Source>,
+    request: HandoverRequest,
+    shown: Altered,
+    performed: Vec<SourceTask>,
+}
+
 pub(super) async fn run(args: PromoteArgs) -> anyhow::Result<()> {
     let target = &args.selection.target;
     let admin = target.admin().await?;
     let status = args.selection.status(&admin).await?;
-    if args.cancel {
-        return cancel(&args, &admin, &status).await;
+    let fence_source = args.fence_source || args.reverse;
+    let source = if fence_source { Some(args.source.connect(&status).await?) } else { None };
+    if !args.cancel {
+        status.warnings.iter().for_each(|warning| note!("warning: {warning}"));
+        different_starts(&status).for_each(|line| note!("{line}"));
     }
-    status.warnings.iter().for_each(|warning| note!("warning: {warning}"));
-    different_starts(&status).for_each(|line| note!("{line}"));
-    if !args.reverse && !args.accept_stopped {
-        refuse_stopped(&status, &topic_names(&status), "add --accept-stopped")?;
-    }
-    let altered = if args.fence_source || args.reverse {
-        promote_fenced(&args, &admin, &status).await?
-    } else {
-        promote(&args, &admin, None).await?
+    let request = HandoverRequest {
+        mode: if args.cancel { HandoverMode::Cancel } else { HandoverMode::Run },
+        intent: Some(if args.reverse { Intent::Switch } else { Intent::Move }),
+        topics: args.selection.patterns(),
+        quiet_period_ms: args.quiet_period.unsigned_abs(),
+        fence_source,
+        accept_stopped: args.accept_stopped,
+        ..HandoverRequest::default()
     };
-    alter::print(target, &altered, if args.no_wait { "draining" } else { "promoted" })
-}
-
-/// A topic of a drill has other records than the source, so promoting the rest would not complete the move.
-pub(super) fn refuse_stopped(status: &MirrorStatus, topics: &[String], to_keep: &str) -> anyhow::Result<()> {
-    let stopped = status.topics.iter().filter(|it| it.has_failed_over && topics.contains(&it.name));
-    let stopped: Vec<_> = stopped.map(|it| it.name.clone()).collect();
-    ensure!(
-        stopped.is_empty(),
-        "stopped without a promotion: {}; to end a drill, run `ottla mirror start {} --topics TOPICS --truncate` \
-         here; to keep their records, {to_keep}",
-        abbreviate(&stopped),
-        status.name
-    );
-    Ok(())
-}
-
-async fn promote_fenced(args: &PromoteArgs, admin: &Admin, status: &MirrorStatus) -> anyhow::Result<Altered> {
-    if let Some(topic) = status.topics.iter().find(|topic| topic.state() < MirrorState::Mirroring) {
-        bail!(
-            "topic {} is {} and cannot drain; see `ottla mirror describe {}`",
-            topic.name,
-            topic.state(),
-            status.name
-        );
-    }
-    let (source, topics) = (args.source.connect(status).await?, topic_names(status));
-    let reversal = if args.reverse {
-        let connect = &args.selection.target.connect;
-        Some(Reversal::prepare(admin, &source, status, connect, args.reverse_config.as_deref()).await?)
-    } else {
-        None
+    let mut caller = Caller {
+        args: &args,
+        admin,
+        status,
+        source,
+        request,
+        shown: Altered::default(),
+        performed: Vec::new(),
     };
-    fence(&source, reversal.as_ref().map_or(&topics, |reversal| &reversal.pending)).await?;
-    let altered = promote(args, admin, Some((&source, &topics))).await.context(STILL_FENCED)?;
-    if let Some(mut reversal) = reversal {
-        reversal.pending.extend(altered.topics.iter().filter(|topic| !topics.contains(topic)).cloned());
-        let unfinished =
-            "the topics are writable here, but the source does not mirror them; run the command again";
-        reversal.finish(&status.name, args.selection.patterns()).await.context(unfinished)?;
+    match caller.follow().await {
+        Ok(done) => alter::print(target, &caller.shown, done),
+        Err(error) if caller.request.fenced.is_empty() => Err(error),
+        Err(error) => Err(error.context(STILL_FENCED)),
     }
-    if let Err(error) = name_remainder(args, admin, &source).await {
-        note!("warning: cannot check for topics that only the source has: {error}");
-    }
-    Ok(altered)
 }
 
-async fn name_remainder(args: &PromoteArgs, admin: &Admin, source: &Source) -> anyhow::Result<()> {
-    let names = verify::not_mirrored(source, &args.selection.status(admin).await?, &args.selection).await?;
-    if !names.is_empty() {
-        note!("warning: not mirrored, and so not promoted: {}", abbreviate(&names));
+impl Caller<'_> {
+    /// Repeats the request until the handover needs nothing more from this command. Returns the words for that.
+    async fn follow(&mut self) -> anyhow::Result<&'static str> {
+        let target = &self.args.selection.target;
+        let mut drains = 0;
+        let mut last_wait = None;
+        loop {
+            let report = target.hand_over(&self.admin, &self.request, &mut self.shown).await?;
+            self.request.has_begun |= report.has_begun;
+            match (report.source_task, report.waiting_for, report.handover.step) {
+                (Some(task), ..) => self.perform(task).await?,
+                (None, Some(reason), _) => {
+                    if last_wait.replace(reason.clone()).as_ref() != Some(&reason) {
+                        note!("waiting: {reason}");
+                    }
+                    tokio::time::sleep(WAIT_PAUSE).await;
+                }
+                (.., Step::Done) if self.args.cancel => return Ok("gave up the remaining steps for"),
+                _ if self.args.cancel => return Ok("cancelled the promotion of"),
+                _ if self.args.no_wait => return Ok("draining"),
+                (.., Step::Done) => return Ok("promoted"),
+                _ if drains == MAX_DRAINS => bail!("the source keeps creating topics that match"),
+                _ => {
+                    note!(
+                        "draining; the promotion continues if this command is interrupted, and --cancel ends it"
+                    );
+                    wait::until_stopped(&self.admin, &target.name, &self.shown.topics).await?;
+                    drains += 1;
+                }
+            }
+        }
     }
-    Ok(())
-}
 
-async fn fence(source: &Source, topics: &[String]) -> anyhow::Result<()> {
-    if !topics.is_empty() {
-        source.fence(topics).await?;
-        note!("fenced at the source: {}", abbreviate(topics));
+    async fn perform(&mut self, task: SourceTask) -> anyhow::Result<()> {
+        let source = self.source.as_ref().context("the handover needs --fence-source")?;
+        let is_repeated = self.performed.contains(&task);
+        if is_repeated {
+            tokio::time::sleep(TASK_PAUSE).await;
+        }
+        let warnings = if let SourceTask::CreateMirror { name, cluster_id } = &task {
+            let created = self.create_mirror(source, name, cluster_id).await;
+            created.context("cannot create the opposite mirror (see --reverse-config)")?
+        } else {
+            perform(source, &task, &mut self.request).await.context("the handover waits at this step")?
+        };
+        ensure!(self.performed.len() < MAX_TASKS, "the source has left a topic out: {}", warnings.join("; "));
+        if !is_repeated {
+            warnings.iter().for_each(|warning| note!("warning: at the source: {warning}"));
+            match &task {
+                SourceTask::Fence { topics } => note!("fenced at the source: {}", abbreviate(topics)),
+                SourceTask::Unfence { topics } => note!("writable at the source: {}", abbreviate(topics)),
+                SourceTask::CreateMirror { name, .. } => note!("created mirror {name} at the source"),
+                SourceTask::Reverse { name, .. } => {
+                    note!("mirror {name} at the former source now copies from this cluster")
+                }
+            }
+        }
+        self.performed.push(task);
+        Ok(())
     }
-    Ok(())
-}
 
-async fn promote(
-    args: &PromoteArgs,
-    admin: &Admin,
-    fenced: Option<(&Source, &[String])>,
-) -> anyhow::Result<Altered> {
-    let (target, quiet_period_ms) = (&args.selection.target, args.quiet_period.unsigned_abs());
-    let (action, mut promoted) =
-        (MirrorAction::Promote { topics: args.selection.patterns(), quiet_period_ms }, Vec::new());
-    for _ in 0..MAX_DRAINS {
-        let altered = target.alter(admin, action.clone()).await?;
-        if altered.topics == promoted {
-            return Ok(altered);
-        }
-        if let Some((source, fenced)) = fenced {
-            // The mirror may have found another matching topic meanwhile.
-            let added: Vec<_> =
-                altered.topics.iter().filter(|topic| !fenced.contains(topic)).cloned().collect();
-            fence(source, &added).await?;
-        }
-        if args.no_wait {
-            return Ok(altered);
-        }
-        note!("draining; the promotion continues if this command is interrupted, and --cancel ends it");
-        if args.reverse {
-            note!("only this command completes the switch, so repeat it after an interruption");
-        }
-        wait::until_stopped(admin, &target.name, &altered.topics).await?;
-        promoted = altered.topics;
+    /// By default, the opposite mirror selects the same topics, settings, groups and ACLs.
+    async fn create_mirror(
+        &self,
+        source: &Source,
+        name: &str,
+        cluster_id: &str,
+    ) -> anyhow::Result<Vec<String>> {
+        let mut config = match &self.args.reverse_config {
+            Some(file) => config::load(file)?,
+            None => {
+                let mut settings = config::of_command(&self.args.selection.target.connect)?;
+                let filters = config::stored(&self.status, |key| {
+                    key.ends_with(".include") || key.ends_with(".exclude")
+                })?;
+                settings.0.extend(filters.0);
+                settings
+            }
+        };
+        config.0.insert("source.cluster.id".to_owned(), cluster_id.to_owned());
+        Ok(source.admin().alter_mirror(name, MirrorAction::Create { config }).await?.warnings)
     }
-    bail!("promoted {}, but the source keeps creating topics that match", abbreviate(&promoted))
-}
-
-async fn cancel(args: &PromoteArgs, admin: &Admin, status: &MirrorStatus) -> anyhow::Result<()> {
-    let target = &args.selection.target;
-    let source = if args.fence_source { Some(args.source.connect(status).await?) } else { None };
-    let mut draining = admin.mirror(&target.name).await?;
-    draining.topics.retain(|topic| topic.state() == MirrorState::Draining);
-    let draining = topic_names(&draining);
-    let altered =
-        target.alter(admin, MirrorAction::CancelPromotion { topics: args.selection.patterns() }).await?;
-    // Cancelling one topic also cancels the others of its promotion.
-    let mut affected = target.admin().await?.mirror(&target.name).await?.topics;
-    affected.retain(|topic| {
-        altered.topics.contains(&topic.name)
-            || draining.contains(&topic.name) && topic.state() == MirrorState::Mirroring
-    });
-    // A topic that has stopped keeps its fence, or both clusters would accept writes.
-    let (mut promoted, mut topics) = (Vec::new(), Vec::new());
-    for topic in affected {
-        if topic.state() >= MirrorState::Stopping { &mut promoted } else { &mut topics }.push(topic.name);
-    }
-    let too_late = format!(
-        "already promoted: {}; `ottla mirror copy-back` returns to the source",
-        abbreviate(&promoted)
-    );
-    ensure!(!topics.is_empty(), too_late);
-    if let Some(source) = source {
-        source.unfence(&topics).await?;
-        note!("writable at the source: {}", abbreviate(&topics));
-    }
-    alter::print(target, &Altered { topics, ..altered }, "cancelled the promotion of")
 }

@@ -8,6 +8,7 @@ pub(super) use ottla_admin::mirror::partitions;
 pub(super) use ottla_admin::text::abbreviate;
 use ottla_client::mirror::{Altered, MirrorAction, MirrorStatus, Patterns};
 use ottla_client::{Admin, ClientError};
+use ottla_types::mirror::{HandoverReport, HandoverRequest};
 
 #[derive(Debug, Args)]
 pub(super) struct Target {
@@ -27,10 +28,33 @@ impl Target {
     }
 
     /// Applies `action`, and prints its warnings.
-    pub(super) async fn alter(&self, admin: &Admin, action: MirrorAction) -> Result<Altered, ClientError> {
-        let altered = admin.alter_mirror(&self.name, action).await?;
+    pub(super) async fn alter(
+        &self,
+        action: MirrorAction,
+        consent: Option<String>,
+    ) -> Result<Altered, ClientError> {
+        let altered = self.admin().await?.alter_mirror_with_consent(&self.name, action, consent).await?;
         altered.warnings.iter().for_each(|warning| note!("warning: {warning}"));
         Ok(altered)
+    }
+
+    /// Submits `request`, prints the warnings that `shown` lacks, and fails at a blocker.
+    pub(super) async fn hand_over(
+        &self,
+        admin: &Admin,
+        request: &HandoverRequest,
+        shown: &mut Altered,
+    ) -> anyhow::Result<HandoverReport> {
+        let report = admin.hand_over(&self.name, request).await?;
+        for warning in &report.warnings {
+            if !shown.warnings.contains(warning) {
+                note!("warning: {warning}");
+                shown.warnings.push(warning.clone());
+            }
+        }
+        ensure!(report.blockers.is_empty(), report.blockers.join("\n"));
+        shown.topics = report.handover.topics.iter().cloned().collect();
+        Ok(report)
     }
 }
 

@@ -53,6 +53,8 @@ pub struct Redrive {
     originals: read::Originals,
     /// The source topics that this pass has looked up.
     partition_counts: BTreeMap<String, usize>,
+    /// On a standby, a commit would keep the mirror from copying the progress of later redrives at its source.
+    is_copy: bool,
     report: RedriveReport,
 }
 
@@ -80,10 +82,13 @@ impl Admin {
             unread.insert(at, start..log.end);
         }
         let mut producer = None;
-        if !options.dry_run {
+        let is_copy = self.is_mirror_copy(&topic).await?;
+        if !options.dry_run && !is_copy {
             // This proves the permission to commit before anything is produced, and postpones the offsets' expiry.
             let starts = unread.iter().map(|(at, offsets)| (at.clone(), offsets.start)).collect();
             self.commit_group_offsets(&progress_group(group), &starts).await?;
+        }
+        if !options.dry_run {
             let usual = ProducerOptions::default();
             let delivery_timeout = options.delivery_timeout.unwrap_or(usual.delivery_timeout);
             let request_timeout = usual.request_timeout.min(delivery_timeout);
@@ -100,6 +105,7 @@ impl Admin {
             seen: BTreeMap::new(),
             originals: read::Originals::default(),
             partition_counts: BTreeMap::new(),
+            is_copy,
             report: RedriveReport { dead_letter_topic: topic, ..RedriveReport::default() },
         })
     }
@@ -158,7 +164,8 @@ impl Redrive {
                 *self.report.redriven.entry(source).or_default() += 1;
             }
         }
-        if self.producer.is_some() {
+        let may_commit = !self.is_copy || !self.report.redriven.is_empty();
+        if self.producer.is_some() && may_commit {
             self.admin
                 .commit_group_offsets(&progress_group(&self.group), &[(at.clone(), position)].into())
                 .await?;

@@ -59,6 +59,8 @@ pub struct CopyBack<'a> {
     filter: &'a Filter,
     topics: Vec<String>,
     partitions: Vec<Partition<'a>>,
+    /// The end of the shared records in each partition of the mirror's other topics.
+    shared_ends: BTreeMap<TopicPartition, Offset>,
 }
 
 impl<'a> CopyBack<'a> {
@@ -75,8 +77,10 @@ impl<'a> CopyBack<'a> {
             partitions_of(admin, source, topic, origin)
         });
         let partitions = in_windows(lookups).await?.into_iter().flatten().collect();
-        let topics = status.topics.iter().map(|topic| topic.name.clone()).collect();
-        let plan = Self { admin, source, filter, topics, partitions };
+        let topics: Vec<_> = status.topics.iter().map(|topic| topic.name.clone()).collect();
+        let mut shared_ends = admin.mirror(&status.name).await?.shared_ends();
+        shared_ends.retain(|at, _| !topics.contains(&at.topic));
+        let plan = Self { admin, source, filter, topics, partitions, shared_ends };
         plan.idle_groups().await?;
         let long_ranges = &LongRanges::new();
         let checks = plan
@@ -136,6 +140,15 @@ impl<'a> CopyBack<'a> {
                 committed.offset = translated[&committed.offset];
             }
         }
+        // A group returns as a whole, also in the topics that were not promoted.
+        for group in &mut groups {
+            for (at, mut committed) in self.admin.group_offsets(&group.id).await? {
+                if let Some(&end) = self.shared_ends.get(&at).filter(|end| **end > 0) {
+                    committed.offset = committed.offset.min(end);
+                    group.offsets.insert(at, committed);
+                }
+            }
+        }
         Ok((finished.into_iter().map(|finished| finished.copied).collect(), groups))
     }
 }
@@ -168,8 +181,10 @@ async fn partitions_of<'a>(
     if indexes.len() > original.partitions.len() {
         return Err(CopyBackError::MissingPartitions { topic: name, partitions: indexes.len() });
     }
+    let is_compacted = super::verify::is_compacted(source.admin(), &name).await?;
     let partitions = indexes.into_iter().map(|index| Partition {
         here: admin,
+        is_compacted,
         source: source.admin(),
         at: TopicPartition::new(&name, index),
         // A partition that was added after the promotion shares nothing with the source.

@@ -2,20 +2,25 @@
 
 use super::writer::Writer;
 use super::{Copied, CopyBackError};
+use crate::mirror::deleted_keys::DeletedKeys;
 use crate::mirror::window::LongRanges;
 use crate::reader::Records;
 use crate::{Admin, Isolation};
-use ottla_records::{BatchHeader, Record, TimestampType};
+use ottla_records::{BatchHeader, Compression, Record, TimestampType};
 use ottla_types::{Offset, TopicPartition};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use tokio::sync::SemaphorePermit;
+
+const KEY_TABLE_BYTES: usize = 256 << 20;
 
 pub(super) struct Partition<'a> {
     pub(super) here: &'a Admin,
     pub(super) source: &'a Admin,
     pub(super) at: TopicPartition,
     pub(super) stop_offset: Offset,
+    /// Whether the source compacts the topic.
+    pub(super) is_compacted: bool,
 }
 
 /// Maps offsets of this cluster to those of the source, once a cursor has passed them.
@@ -28,6 +33,8 @@ pub(super) struct Cursor<'a> {
     pub(super) range: Range<Offset>,
     next_here: Offset,
     next_at_source: Offset,
+    /// The tombstones of deleted keys that earlier runs have written after the last record.
+    tombstones: i64,
     translations: Translations,
     _turn: Option<SemaphorePermit<'a>>,
 }
@@ -80,7 +87,9 @@ impl Partition<'_> {
         long_ranges: &'a LongRanges,
     ) -> Result<Cursor<'a>, CopyBackError> {
         let mut range = self.stable_range(self.here, "here").await?;
-        let turn = long_ranges.admit(&range).await;
+        // The search for deleted keys reads the whole log.
+        let first_read = if self.is_compacted { 0 } else { range.start };
+        let turn = long_ranges.admit(&(first_read..range.end)).await;
         if turn.is_some() {
             // Retention may have moved the start of the log during the wait.
             range = self.stable_range(self.here, "here").await?;
@@ -93,6 +102,7 @@ impl Partition<'_> {
             range,
             next_here: stop,
             next_at_source: stop,
+            tombstones: 0,
             translations,
             _turn: turn,
         };
@@ -104,6 +114,14 @@ impl Partition<'_> {
             while expected.as_ref().is_some_and(|record| record.offset < found.offset) {
                 expected = cursor.next().await?;
             }
+            // An earlier run has ended with the tombstones of deleted keys.
+            let is_next = found.offset == cursor.next_at_source + cursor.tombstones;
+            let is_plain_tombstone =
+                found.value.is_none() && at_source.header().is_some_and(|header| !header.is_transactional());
+            if expected.is_none() && self.is_compacted && is_next && is_plain_tombstone {
+                cursor.tombstones += 1;
+                continue;
+            }
             if !expected
                 .zip(at_source.header())
                 .is_some_and(|(expected, header)| is_copy(expected, &found, header))
@@ -111,7 +129,7 @@ impl Partition<'_> {
                 return Err(changed(found.offset));
             }
         }
-        if cursor.next_at_source == written.end {
+        if cursor.next_at_source + cursor.tombstones == written.end {
             Ok(cursor)
         } else {
             Err(changed(cursor.next_at_source.min(written.end)))
@@ -124,7 +142,7 @@ impl Partition<'_> {
         producer: (i64, i16),
         progress: impl Fn(&TopicPartition, i64),
     ) -> Result<Copied, CopyBackError> {
-        let first = cursor.next_at_source;
+        let first = cursor.next_at_source + cursor.tombstones;
         let mut writer = Writer::new(self.source.client(), &self.at, producer);
         while let Some(record) = cursor.next().await? {
             writer
@@ -133,12 +151,37 @@ impl Partition<'_> {
             progress(&self.at, cursor.range.end - cursor.next_here);
         }
         writer.flush().await?;
+        let mut end = cursor.next_at_source + cursor.tombstones;
+        if self.is_compacted {
+            end = self.delete_keys(&mut writer, end).await?;
+        }
         Ok(Copied {
             at: self.at.clone(),
-            written: first..cursor.next_at_source,
+            written: first..end,
             found: first - self.stop_offset,
             deleted: cursor.range.start - self.stop_offset,
         })
+    }
+
+    /// Writes the tombstones that this cluster has already removed, from `offset` on. Returns the next offset.
+    async fn delete_keys(
+        &self,
+        writer: &mut Writer<'_>,
+        mut offset: Offset,
+    ) -> Result<Offset, CopyBackError> {
+        let mut search =
+            DeletedKeys::new(self.source, self.here, &self.at, self.stop_offset, KEY_TABLE_BYTES);
+        while let Some(keys) = search.next_pass(&|_| None).await? {
+            let timestamp = jiff::Timestamp::now().as_millisecond();
+            for key in keys.into_keys() {
+                let tombstone =
+                    Record { offset, timestamp, key: Some(key), value: None, headers: Vec::new() };
+                writer.push(tombstone, Compression::None).await?;
+                offset += 1;
+            }
+            writer.flush().await?;
+        }
+        Ok(offset)
     }
 }
 

@@ -3,6 +3,7 @@
 mod groups;
 mod metadata;
 mod offsets;
+mod positions;
 
 pub use metadata::{SourceLeader, SourceMetadata, SourceTopic};
 pub use offsets::{SourceOffsets, list_offsets};
@@ -32,11 +33,20 @@ pub struct Source {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CopiedSettings {
     pub copied: BTreeMap<String, String>,
+    /// Those of `copied` that the source's topic takes from its brokers.
+    pub inherited: BTreeMap<String, String>,
     /// Each setting that Ottla cannot apply, with the reason.
     pub refused: Vec<String>,
     /// `delete.retention.ms` at the source if it compacts the topic, whether or not that is copied.
     pub tombstone_retention_ms: Option<i64>,
     pub min_insync_replicas: Option<i32>,
+}
+
+/// Reads any cluster in the way in which a source is read.
+impl From<Admin> for Source {
+    fn from(admin: Admin) -> Self {
+        Self { admin }
+    }
 }
 
 impl Source {
@@ -119,7 +129,12 @@ fn select(config: &MirrorConfig, result: &DescribeConfigsResult) -> CopiedSettin
             let is_override =
                 entry.config_source == TOPIC_OVERRIDE || settings::is_custom_segment_limit(key, value);
             match settings::is_copied(key, value, is_override) {
-                Ok(true) => _ = selected.copied.insert(key.to_owned(), value.to_owned()),
+                Ok(true) => {
+                    selected.copied.insert(key.to_owned(), value.to_owned());
+                    if entry.config_source != TOPIC_OVERRIDE {
+                        selected.inherited.insert(key.to_owned(), value.to_owned());
+                    }
+                }
                 Ok(false) => {}
                 Err(reason) => selected.refused.push(format!("{key}={value} is not copied: {reason}")),
             }

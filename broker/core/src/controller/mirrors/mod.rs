@@ -3,11 +3,14 @@
 //! The controller never contacts a source. Brokers report what they find there.
 
 mod acls;
+mod defaults;
 mod guards;
+mod handovers;
 mod reports;
 mod topics;
 mod transitions;
 
+pub use handovers::HandoverChange;
 pub use reports::{PartitionEvent, PartitionReport};
 pub use topics::{SharedHistory, SyncedTopic};
 pub use transitions::Transition;
@@ -54,6 +57,8 @@ pub enum MirrorCommand {
         promotion: u64,
         version: u64,
     },
+    /// Sent only at metadata version 8 or later.
+    HandOver(Box<HandoverChange>),
     Report(Vec<PartitionReport>),
     Acls(AclChanges),
     Delete,
@@ -72,7 +77,11 @@ impl Controller {
     ) -> ControllerResult {
         let mut draft = self.draft();
         match self.apply_mirror_command(&mut draft, name, at, command) {
-            Ok(warnings) => self.finish(draft, Reply::Mirror(Ok(warnings))),
+            Ok(warnings) => {
+                self.release_defaults(&mut draft, name);
+                handovers::advance(&mut draft, name, at);
+                self.finish(draft, Reply::Mirror(Ok(warnings)))
+            }
             refused => ControllerResult::reply(Reply::Mirror(refused)),
         }
     }
@@ -116,6 +125,10 @@ impl Controller {
             MirrorCommand::Transition { topics, transition } => {
                 return transitions::apply(draft, name, &topics, &transition, self.random.next_u64(), at);
             }
+            MirrorCommand::HandOver(change) => {
+                self.require_metadata_version(feature::HANDOVERS, "a stored handover")?;
+                return handovers::apply(draft, &mirror, *change, self.random.next_u64(), at);
+            }
             MirrorCommand::EndDrain { promotion, version } => {
                 transitions::end_drain(draft, promotion, version, at)
             }
@@ -127,7 +140,10 @@ impl Controller {
                         "Topic {} is still mirrored; promote, stop or delete it.",
                         topic.name
                     ))?,
-                    None => draft.push(RemoveMirror { name: name.to_owned() }),
+                    None => {
+                        handovers::keep_drills(draft, name);
+                        draft.push(RemoveMirror { name: name.to_owned() })
+                    }
                 }
             }
         }

@@ -4,6 +4,7 @@ use crate::controller::draft::Draft;
 use crate::metadata::record::{EpochOffset, MirrorFailure, MirrorPartition, PartitionChange};
 use ottla_types::mirror::{AbortedTransaction, Failure, FailureCause, MirrorState};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs, TopicIdPartition};
+use std::ops::Range;
 
 /// A replica that misses more alignments is out of sync, and is truncated by its leader's epochs instead.
 const MAX_ALIGNMENTS: usize = 8;
@@ -25,6 +26,11 @@ pub enum PartitionEvent {
         complete_ms: TimestampMs,
     },
     Failed(Failure),
+    /// The copy is about to cross compacted offsets below this one, and may miss a tombstone. This event and the next
+    /// are sent only at metadata version 8 or later.
+    Doubted(Offset),
+    /// The copy has no key that the source has deleted below this offset.
+    KeysCompared(Offset),
     /// The source has truncated its log to this offset, and the mirror is configured to follow.
     Truncated(Offset),
     /// The source lacks the offsets from `shared` to `end` of a formerly writable log.
@@ -49,13 +55,17 @@ pub(super) fn apply(draft: &mut Draft, report: PartitionReport) {
         PartitionEvent::Checkpoint { source_epochs, complete_ms } if state.is_copying() => {
             (record.source_epochs, record.complete_ms) = (source_epochs, complete_ms);
         }
+        PartitionEvent::Doubted(offset) if state.is_copying() => {
+            record.doubted_below = record.doubted_below.max(offset)
+        }
+        PartitionEvent::KeysCompared(offset) if offset >= record.doubted_below => record.doubted_below = 0,
         PartitionEvent::Failed(failure) if state.is_copying() => fail(record, &failure),
         PartitionEvent::Truncated(offset) if state.is_copying() => diverge(draft, record, offset),
         PartitionEvent::Compared { shared, end } if state == MirrorState::LogAlignment => {
             if shared >= end {
                 align(draft, record, shared);
                 (record.diverged_offset, record.era) = (shared, record.era + 1);
-            } else if !record.may_truncate {
+            } else if !may_discard(record, shared..end) {
                 let message = format!("offsets {shared} to {} exist only in this cluster", end - 1);
                 fail(record, &Failure::new(FailureCause::Diverged, message).truncating_to(shared));
             } else {
@@ -74,6 +84,13 @@ pub(super) fn apply(draft: &mut Draft, report: PartitionReport) {
         }
         _ => {}
     });
+}
+
+/// A consent does not cover a record that was written after the user saw the offsets.
+fn may_discard(record: &MirrorPartition, offsets: Range<Offset>) -> bool {
+    let consented_start = record.shared_end.map_or(0, |end| end.offset);
+    record.may_truncate
+        && record.consented_end.is_none_or(|end| consented_start <= offsets.start && offsets.end <= end)
 }
 
 pub(super) fn update(
@@ -98,13 +115,19 @@ pub(super) fn diverge(draft: &mut Draft, record: &mut MirrorPartition, offset: O
     // Compaction may have removed earlier values in favour of the discarded ones.
     let is_compacted =
         draft.image.mirrored(record.id()).is_some_and(|it| it.topic.tombstone_retention_ms.is_some());
-    align(draft, record, if is_compacted { record.kept_below.min(offset) } else { offset });
+    let is_copied_anew = is_compacted && !record.is_shared_part_whole;
+    align(draft, record, if is_copied_anew { record.kept_below.min(offset) } else { offset });
     (record.diverged_offset, record.era) = (offset, record.era + 1);
 }
 
 /// Voids the records from `offset` on, in every replica.
 pub(super) fn align(draft: &mut Draft, record: &mut MirrorPartition, offset: Offset) {
     let epoch = raise_leader_epoch(draft, record.id());
+    if offset == 0 {
+        record.doubted_below = 0;
+    }
+    record.consented_end = None;
+    record.is_shared_part_whole = false;
     record.kept_below = record.kept_below.min(offset);
     record.alignments.retain(|it| it.offset < offset);
     record.alignments.push(EpochOffset { epoch, offset });

@@ -1,6 +1,6 @@
 //! Creates mirror topics, and gives them the partitions and settings of their source.
 
-use super::refuse;
+use super::{handovers, refuse};
 use crate::controller::draft::Draft;
 use crate::controller::{ApiError, Controller, CreateTopic, NewPartitions, share_configs};
 use crate::metadata::record::{EpochOffset, Mirror, MirrorPartition, MirrorTopic};
@@ -8,7 +8,7 @@ use crate::metadata::{ConfigResource, Image, MirrorImage};
 use ottla_types::mirror::StopPoint;
 use ottla_types::mirror::settings::{READ_ONLY, is_copied};
 use ottla_types::{Offset, TimestampMs, TopicId, TopicIdPartition};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most partitions that one request creates.
 const MAX_NEW_PARTITIONS: usize = 10_000;
@@ -24,6 +24,11 @@ pub struct SyncedTopic {
     pub tombstone_retention_ms: Option<i64>,
     /// Turns a writable topic into a mirror topic.
     pub shared: Option<SharedHistory>,
+    /// See [`MirrorTopic`]. Both are empty below metadata version 8.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub inherited: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub same_defaults: Vec<String>,
 }
 
 /// The part of a local topic that the source has too.
@@ -41,6 +46,27 @@ pub struct SharedHistory {
     /// The time at which the two topics parted.
     pub until_ms: TimestampMs,
     pub may_truncate: bool,
+    /// If the truncation needs a consent: the end of each partition that the user has seen.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consented_ends: Vec<Offset>,
+}
+
+impl SharedHistory {
+    /// True if this undoes the topic's own stop, and false for a reversal.
+    #[must_use]
+    pub fn undoes_stop(&self, image: &Image) -> bool {
+        let copy = image.mirror_topic(self.topic_id);
+        copy.is_some_and(|copy| {
+            copy.record.generation == self.generation && self.ends.iter().all(|end| end.source_epoch < 0)
+        })
+    }
+
+    /// True if compaction cannot have removed a shared record in favour of a later one.
+    #[must_use]
+    pub fn keeps_shared_part(&self, image: &Image) -> bool {
+        self.undoes_stop(image)
+            && image.mirror_topic(self.topic_id).is_some_and(|copy| copy.record.is_compaction_held)
+    }
 }
 
 impl SyncedTopic {
@@ -63,6 +89,8 @@ impl SyncedTopic {
             source_topic_id: source_id.0.into(),
             settings: self.settings.keys().cloned().collect(),
             tombstone_retention_ms: self.tombstone_retention_ms,
+            inherited: self.inherited.clone(),
+            same_defaults: self.same_defaults.clone(),
             ..record.clone()
         }
     }
@@ -77,6 +105,7 @@ impl Controller {
         at: TimestampMs,
     ) -> Vec<String> {
         let (mut warnings, mut remaining) = (Vec::new(), MAX_NEW_PARTITIONS);
+        let mut demoted = BTreeSet::new();
         for topic in
             topics.iter().filter(|topic| !mirror.retired.contains(&topic.name) && !mirror.record.is_paused)
         {
@@ -90,11 +119,20 @@ impl Controller {
             topic.settings.retain(|key, value| check(key, value).map_err(&mut warn).is_ok());
             match self.sync_topic(&mut own, &mirror.record, &topic, &mut remaining, at) {
                 Ok(()) => {
+                    let was_writable = |shared: &SharedHistory| {
+                        draft.image.mirror_topic(shared.topic_id).is_none_or(|copy| copy.is_writable())
+                    };
+                    if topic.shared.as_ref().is_some_and(was_writable) {
+                        demoted.insert(topic.name.clone());
+                    }
                     draft.image = own.image;
                     draft.records.append(&mut own.records);
                 }
                 Err(error) => warn(error),
             }
+        }
+        if !demoted.is_empty() && draft.image.stores_handovers() {
+            handovers::begin_failback(draft, &mirror.record.name, self.random.next_u64() as u32, demoted, at);
         }
         warnings
     }
@@ -133,8 +171,9 @@ impl Controller {
             }
             (Some(id), None, Some(shared)) if (shared.topic_id, shared.stopped_ms) == (id, stopped_ms) => {
                 let record = MirrorTopic { generation: shared.generation, ..new(id) };
+                let is_whole = shared.keeps_shared_part(&draft.image);
                 draft.push(record.clone());
-                demote(draft, topic, shared)?;
+                demote(draft, topic, shared, is_whole)?;
                 record
             }
             _ => return refuse("It exists in this cluster, and is not copied.".to_owned()),
@@ -176,12 +215,18 @@ impl Controller {
 }
 
 /// Makes the partitions read-only. Only then can their leaders tell which records the source lacks.
-fn demote(draft: &mut Draft, topic: &SyncedTopic, shared: &SharedHistory) -> Result<(), ApiError> {
+fn demote(
+    draft: &mut Draft,
+    topic: &SyncedTopic,
+    shared: &SharedHistory,
+    is_shared_part_whole: bool,
+) -> Result<(), ApiError> {
     let topic_id = shared.topic_id;
     let count = draft.image.topic(topic_id).map_or(0, |it| it.partitions.len() as i32);
     if count > topic.partitions {
         return refuse(format!("It has {count} partitions here; add the missing ones at the source first."));
     }
+    let needs_consent = !shared.consented_ends.is_empty() && draft.image.stores_handovers();
     for partition in 0..count {
         let end = shared.ends.get(partition as usize).unwrap_or(&StopPoint { offset: 0, source_epoch: -1 });
         let before = draft.image.mirrored(TopicIdPartition { topic_id, partition });
@@ -192,6 +237,10 @@ fn demote(draft: &mut Draft, topic: &SyncedTopic, shared: &SharedHistory) -> Res
             era,
             first_era: era,
             diverged_offset: i64::MAX,
+            doubted_below: before.as_ref().map_or(0, |before| before.partition.doubted_below),
+            is_shared_part_whole,
+            consented_end: needs_consent
+                .then(|| shared.consented_ends.get(partition as usize).copied().unwrap_or(0)),
             version: before.map_or(0, |it| it.partition.version + 1),
             shared_end: Some(EpochOffset { epoch: end.source_epoch, offset: end.offset }),
             may_truncate: shared.may_truncate,

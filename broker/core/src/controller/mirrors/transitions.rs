@@ -26,6 +26,8 @@ pub enum Transition {
     Fail(Failure),
     /// The source copies this topic back.
     Reversed,
+    /// A drill has lasted so long that its topics must be compacted. Sent only at metadata version 8 or later.
+    ResumeCompaction,
 }
 
 /// `promotion` is a new id, which only `Promote` uses.
@@ -55,8 +57,13 @@ pub(super) fn apply(
             }
             // The groups of a promoted topic then no longer wait for the source.
             (Transition::Stop, MirrorPhase::Stopped) => draft.push(enter(MirrorPhase::Stopped)),
-            (Transition::Reversed, MirrorPhase::Stopped) => {
-                draft.push(MirrorTopic { is_reversed: true, ..MirrorTopic::clone(&topic.record) })
+            (Transition::Reversed, MirrorPhase::Stopped) => draft.push(MirrorTopic {
+                is_reversed: true,
+                is_compaction_held: false,
+                ..MirrorTopic::clone(&topic.record)
+            }),
+            (Transition::ResumeCompaction, _) => {
+                draft.push(MirrorTopic { is_compaction_held: false, ..MirrorTopic::clone(&topic.record) })
             }
             (_, MirrorPhase::Stopped) | (Transition::Reversed, _) => {}
             (Transition::Pause, MirrorPhase::Draining) => {
@@ -73,7 +80,10 @@ pub(super) fn apply(
             }
             (Transition::Stop, _) => stop(draft, &topic, None, at),
             (&Transition::Recover { truncate }, _) => recover(draft, &topic, truncate),
-            (Transition::Fail(failure), _) => {
+            (Transition::Fail(failure), phase) => {
+                if phase == MirrorPhase::Draining && failure.cause == FailureCause::TopicDeleted {
+                    super::handovers::leave_drain(draft, &name, &topic.record);
+                }
                 topic.partitions.values().for_each(|it| update(draft, it, |_, record| fail(record, failure)));
             }
         }
@@ -134,6 +144,7 @@ fn stop(draft: &mut Draft, topic: &MirrorTopicImage, promotion: Option<u64>, sto
     for partition in topic.partitions.values() {
         update(draft, partition, |draft, record| {
             (record.failure, record.shared_end) = (None, None);
+            record.is_shared_part_whole = false;
             record.stop_epoch = raise_leader_epoch(draft, record.id());
         });
     }

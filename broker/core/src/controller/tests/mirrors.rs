@@ -38,6 +38,8 @@ fn synced(name: &str) -> SyncedTopic {
         settings: [("retention.ms".into(), "-1".into()), ("segment.ms".into(), "9".into())].into(),
         tombstone_retention_ms: None,
         shared: None,
+        inherited: [].into(),
+        same_defaults: Vec::new(),
     }
 }
 
@@ -160,6 +162,7 @@ fn a_write_that_races_with_a_failback_fails_the_partition_instead_of_being_disca
         starts: Vec::new(),
         until_ms: 1,
         may_truncate: false,
+        consented_ends: Vec::new(),
     });
     sync(&mut controller, SyncedTopic { shared, ..synced("a") });
     report(&mut controller, "a", PartitionEvent::Compared { shared: 5, end: 6 });
@@ -219,4 +222,84 @@ fn a_delayed_copy_does_not_restore_a_revoked_acl() {
     _ = controller.handle(0, Request::DeleteAcls { filters: vec![revoked.into()] });
     command(&mut controller, MirrorCommand::Acls(changes)).unwrap();
     assert_eq!(controller.image().acls().iter().collect::<Vec<_>>(), [&shared]);
+}
+
+#[test]
+fn any_number_of_revocations_is_remembered() {
+    let mut controller = mirroring(&[]);
+    for user in 0..11 {
+        let principal = format!("User:{user}");
+        let acl = |topic: i32| Acl::allow(&principal, Operation::Read, Resource::topic(&topic.to_string()));
+        let create: Vec<_> = (0..1_000).map(acl).collect();
+        let command = MirrorCommand::Acls(AclChanges { create, ..AclChanges::default() });
+        let copy = Request::Mirror { name: "old".into(), at: 0, command };
+        controller.handle(0, copy.clone());
+        controller.handle(0, Request::DeleteAcls { filters: vec![Default::default()] });
+        controller.handle(0, copy);
+    }
+    assert_eq!(
+        (controller.image().acls().len(), controller.image().mirrors()["old"].revoked.len()),
+        (0, 11_000)
+    );
+}
+
+#[test]
+fn a_consent_covers_no_offset_that_the_user_has_not_seen() {
+    for (shared, end, state) in
+        [(5, 8, MirrorState::Mirroring), (5, 9, MirrorState::Failed), (4, 8, MirrorState::Failed)]
+    {
+        let mut controller = mirroring(&[]);
+        let history = SharedHistory {
+            topic_id: create(&mut controller, "a", &[&[1]], &[])[0].topic_id,
+            stopped_ms: 0,
+            generation: 2,
+            ends: vec![StopPoint { offset: 5, source_epoch: 0 }],
+            starts: Vec::new(),
+            until_ms: 1,
+            may_truncate: true,
+            consented_ends: vec![8],
+        };
+        sync(&mut controller, SyncedTopic { shared: Some(history), ..synced("a") });
+        report(&mut controller, "a", PartitionEvent::Compared { shared, end });
+        assert_eq!(first(&controller, "a").state(), state);
+    }
+}
+
+#[test]
+fn a_drain_waits_for_a_comparison_that_covers_every_doubt() {
+    let mut controller = mirroring(&["a"]);
+    change(&mut controller, &["a"], PROMOTE).unwrap();
+    let promotion = first(&controller, "a").topic.promotion.unwrap();
+    report(&mut controller, "a", PartitionEvent::Doubted(9));
+    for (compared, may_end) in [(8, false), (9, true)] {
+        report(&mut controller, "a", PartitionEvent::KeysCompared(compared));
+        assert_eq!(drain_version(&draining(controller.image(), promotion)).is_some(), may_end);
+    }
+}
+
+#[test]
+fn a_cancellation_that_a_drain_has_overtaken_is_refused() {
+    use ottla_types::mirror::{Handover, Step};
+    let mut controller = mirroring(&["a"]);
+    let topics = vec![first(&controller, "a").topic.id()];
+    let hand_over = |step, replaces, transition| {
+        let handover = Handover { id: 1, step, topics: ["a".into()].into(), ..Handover::default() };
+        let change = HandoverChange {
+            handover,
+            replaces,
+            topics: topics.clone(),
+            transition: Some(transition),
+            stop_reasons: Vec::new(),
+        };
+        MirrorCommand::HandOver(Box::new(change))
+    };
+    command(&mut controller, hand_over(Step::Drain, vec![], PROMOTE)).unwrap();
+    let promotion = first(&controller, "a").topic.promotion.unwrap();
+    let version = drain_version(&draining(controller.image(), promotion)).unwrap();
+    command(&mut controller, MirrorCommand::EndDrain { promotion, version }).unwrap();
+    let cancel = hand_over(Step::Unfence, vec![(1, Step::Drain)], Transition::CancelPromotion);
+    assert_eq!(command(&mut controller, cancel), Err(ErrorCode::NotController));
+    assert_eq!(controller.image().mirrors()["old"].handovers[&1].step, Step::Stop);
+    controller.handle(0, Request::DeleteTopics { topics: vec![TopicRef::Name("a".into())] });
+    assert!(controller.image().mirrors()["old"].handovers.is_empty());
 }

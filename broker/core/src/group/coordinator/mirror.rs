@@ -19,7 +19,7 @@ pub enum MirroredGroup {
     Unknown,
     /// All its offsets are the source's.
     Copied,
-    /// The group has members here, has committed here, or its topics have failed over or are mirrored back.
+    /// The group has members here, has committed here, or all its topics have failed over or are mirrored back.
     Moved,
 }
 
@@ -49,11 +49,11 @@ fn decide(
     let Some(stored) = stored else { return source.map(|(offset, metadata)| value(offset, metadata, true)) };
     let (is_local, limit) = (is_local(stored, mirrored), mirrored.partition.diverged_offset);
     if stored.mirror_era < mirrored.partition.era && stored.offset > limit {
-        return Some(value(limit, stored.metadata(), !is_local));
+        let copied = source.filter(|(offset, _)| !is_local && *offset <= limit);
+        let (offset, metadata) = copied.unwrap_or((limit, stored.metadata()));
+        return Some(value(offset, metadata, !is_local));
     }
     let (offset, metadata) = source.filter(|_| !is_local)?;
-    // A source that mirrors the topic back returns these offsets late.
-    let offset = if mirrored.topic.has_ended() { offset.max(stored.offset) } else { offset };
     let is_current = (offset, metadata) == (stored.offset, stored.metadata())
         && stored.commit_timestamp_ms >= renew_before;
     (!is_current).then(|| value(offset, metadata, true))
@@ -95,11 +95,12 @@ impl Shard {
         group: &str,
     ) -> Result<MirroredGroup, ErrorCode> {
         self.check_active()?;
-        let has_moved = |(mirrored, value): (Mirrored, &OffsetValue)| {
-            is_local(value, &mirrored) || mirrored.topic.has_left_source()
-        };
         let offsets = || self.offsets_in_mirror(image, mirror, group);
-        Ok(if self.groups.get(group).is_some_and(|it| it.member_count() > 0) || offsets().any(has_moved) {
+        let has_members = self.groups.get(group).is_some_and(|it| it.member_count() > 0);
+        let has_committed = offsets().any(|(mirrored, value)| is_local(value, &mirrored));
+        let has_left_source =
+            offsets().next().is_some() && offsets().all(|(mirrored, _)| mirrored.topic.has_left_source());
+        Ok(if has_members || has_committed || has_left_source {
             MirroredGroup::Moved
         } else if offsets().next().is_some() {
             MirroredGroup::Copied

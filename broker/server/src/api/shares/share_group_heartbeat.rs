@@ -28,6 +28,10 @@ pub async fn handle(
         client: Client { id: &context.client_id, host: &context.client_host() },
     };
     let (shard, mut refusal) = (context.broker.groups.shard_of(&context.image(), group_id)?, None);
+    if let Some(topics) = command.subscribed_topics.as_ref().filter(|_| command.member_epoch == 0) {
+        let topics: Vec<&str> = topics.iter().map(AsRef::as_ref).collect();
+        Box::pin(context.broker.mirrors.admit_worker(group_id, &topics)).await;
+    }
     let pending = shard.heartbeat(
         Some(group_id),
         |machine, call| machine.share_heartbeat(call, &command).map_err(|it| refusal.insert(it).code()),

@@ -7,7 +7,7 @@ use ottla_core::controller::PartitionEvent;
 use ottla_core::mirror::{Append, GapFiller, Objection};
 use ottla_core::replication::FetchResult;
 use ottla_types::mirror::MirrorState;
-use ottla_types::{ErrorCode, TimestampMs, TopicIdPartition};
+use ottla_types::{ErrorCode, Offset, TimestampMs, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::Instant;
@@ -71,8 +71,12 @@ impl SourceFetcher {
 
     /// Returns `append` if it has to wait for a report.
     pub(super) fn append_or_report(&mut self, id: TopicIdPartition, mut append: Append) -> Option<Append> {
-        self.attempt(id, |link, stream| stream.check_tombstones(link, &append))?;
+        let doubt = self.attempt(id, |link, stream| stream.new_doubt(link, &append))?;
         let copy = &self.streams.get(&id)?.copy;
+        if let Some(offset) = doubt {
+            self.reports.push(copy.report(PartitionEvent::Doubted(offset)));
+            return Some(append);
+        }
         let Some(source_epochs) = append.new_epochs(&copy.mirrored.partition, copy.end) else {
             self.append(id, &append);
             return None;
@@ -85,10 +89,14 @@ impl SourceFetcher {
     pub(super) async fn append_reported(&mut self, postponed: Vec<(TopicIdPartition, Append)>) {
         self.send_reports().await;
         for (id, mut append) in postponed {
-            let recorded = self.attempt(id, |_, stream| {
+            let recorded = self.attempt(id, |link, stream| {
                 stream.refresh()?;
-                let missing = append.new_epochs(&stream.copy.mirrored.partition, stream.copy.end);
-                missing.map_or(Ok(()), |_| Err(Objection::Wait("the controller of this cluster".to_owned())))
+                let lacks_epochs =
+                    append.new_epochs(&stream.copy.mirrored.partition, stream.copy.end).is_some();
+                if lacks_epochs || stream.new_doubt(link, &append)?.is_some() {
+                    return Err(Objection::Wait("the controller of this cluster".to_owned()));
+                }
+                Ok(())
             });
             if recorded.is_some() {
                 self.append(id, &append);
@@ -163,16 +171,23 @@ impl Stream {
         });
     }
 
-    fn check_tombstones(&self, link: &Link, append: &Append) -> Result<(), Objection> {
+    /// The offset below which the metadata must doubt the copy before this append, unless it does.
+    fn new_doubt(&self, link: &Link, append: &Append) -> Result<Option<Offset>, Objection> {
         let now = link.broker.clock.wall_ms();
         link.with_progress(&self.copy, |progress| {
             if self.log_start() >= self.copy.end {
                 progress.begin_empty(now);
             }
-            let gap = append.first_gap.zip(self.tombstone_retention_ms());
-            gap.map_or(Ok(()), |(offset, retention_ms)| {
-                progress.check_gap(offset, retention_ms, now).map_err(Objection::Fail)
-            })
+            let Some((gap, retention_ms)) = append.first_gap.zip(self.tombstone_retention_ms()) else {
+                return Ok(None);
+            };
+            if !link.broker.metadata.image().stores_handovers() {
+                return progress.check_gap(gap, retention_ms, now).map(|()| None).map_err(Objection::Fail);
+            }
+            let end = append.batches.last().map_or(gap, |batch| batch.header.next_offset());
+            let is_new = progress.may_miss_tombstone(retention_ms, now)
+                && end > self.copy.mirrored.partition.doubted_below;
+            Ok(is_new.then_some(end.max(self.source_end)))
         })
     }
 

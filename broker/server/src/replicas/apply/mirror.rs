@@ -23,6 +23,7 @@ impl ReplicaApplier {
             tracing::error!(%replica, %error, "cannot forget the producers of the mirror's source");
         }
         state.copied_end_offset = mirrored.as_ref().map_or(0, |it| it.partition.copied_end_offset());
+        state.is_compaction_held = mirrored.as_ref().is_some_and(|it| it.holds_compaction());
         state.mirrored = mirrored.filter(|it| it.state() != MirrorState::Stopped);
         state.confirmed_offset.take_if(|_| state.mirrored.is_none());
         let Some(offset) = pending_alignment(state) else { return true };

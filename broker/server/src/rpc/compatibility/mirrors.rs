@@ -29,7 +29,10 @@ pub(super) fn samples() -> Vec<Sample> {
             starts: Vec::new(),
             until_ms: 7,
             may_truncate: true,
+            consented_ends: Vec::new(),
         }),
+        inherited: [].into(),
+        same_defaults: Vec::new(),
     };
     let report = PartitionReport {
         id: PARTITION,

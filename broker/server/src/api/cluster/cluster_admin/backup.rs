@@ -13,7 +13,7 @@ pub const PERMISSIONS: &[Operation] =
     &[Operation::Alter, Operation::DescribeConfigs, Operation::ClusterAction];
 
 /// The backup includes every change that was acknowledged before the request.
-pub async fn take(context: &Context) -> AdminResponse {
+pub async fn take(context: &Context, with_mirror_credentials: bool) -> AdminResponse {
     let metadata = &context.broker.metadata;
     // Without an authorizer, only the listener separates brokers from clients.
     if !context.broker.authorization.is_enabled()
@@ -30,8 +30,12 @@ pub async fn take(context: &Context) -> AdminResponse {
             "no active controller has confirmed the metadata".to_owned(),
         );
     }
-    let image = metadata.image();
+    let mut image = metadata.image();
+    if !with_mirror_credentials {
+        image = image.without_mirror_secrets(crate::mirror::holds_secret).into();
+    }
     tracing::info!(principal = %context.connection.principal(), offset = image.offset(), "sending a metadata backup");
-    context.audit_change("back up metadata", &format!("offset {}", image.offset()));
+    let extent = if with_mirror_credentials { ", with the credentials of mirrors" } else { "" };
+    context.audit_change("back up metadata", &format!("offset {}{extent}", image.offset()));
     blocking::run_if(true, || AdminResponse::Backup(ottla_core::recovery::encode_backup(&image).into()))
 }

@@ -8,7 +8,7 @@ use ottla_core::mirror::not_found;
 use ottla_protocol::cluster_admin::AdminResponse;
 use ottla_types::ErrorCode;
 use ottla_types::acl::Operation;
-use ottla_types::mirror::{MirrorAction, MirrorRequest, MirrorResponse};
+use ottla_types::mirror::{HandoverMode, HandoverRequest, MirrorAction, MirrorRequest, MirrorResponse};
 
 pub(super) async fn handle(context: &Context, request: MirrorRequest) -> AdminResponse {
     // An administrator acts on all topics of a mirror, and so must see them.
@@ -18,9 +18,12 @@ pub(super) async fn handle(context: &Context, request: MirrorRequest) -> AdminRe
         MirrorRequest::DescribeOrigins {} => {
             let image = context.image();
             let visible = image.mirror_topics().filter(|(topic, _)| context.may_describe_topic(&topic.name));
-            Ok(MirrorResponse::Origins(visible.map(|(topic, copy)| copy.origin(&topic.name)).collect()))
+            Ok(MirrorResponse::Origins(
+                visible.map(|(topic, copy)| image.topic_origin(&topic.name, copy)).collect(),
+            ))
         }
-        MirrorRequest::Alter { name, action } => alter(context, &name, action).await,
+        MirrorRequest::Alter { name, action, consent } => alter(context, &name, action, consent).await,
+        MirrorRequest::HandOver { name, request } => hand_over(context, &name, request).await,
     };
     response.map_or_else(refused, AdminResponse::Mirror)
 }
@@ -41,6 +44,14 @@ async fn describe(
             status.topics.retain(|topic| context.may_describe_topic(&topic.name));
             // These name topics, groups and principals.
             status.started.clear();
+            status.groups_at_source.truncate(1);
+            status.groups_at_source.fill("(needs Alter on the cluster)".to_owned());
+            for handover in &mut status.handovers {
+                handover.topics.retain(|topic| context.may_describe_topic(topic));
+                handover.unknown_loss.retain(|topic, _| context.may_describe_topic(topic));
+                handover.groups.clear();
+                handover.queues.clear();
+            }
             status.warnings.truncate(1);
             status
                 .warnings
@@ -51,7 +62,36 @@ async fn describe(
     Ok(MirrorResponse::Mirrors(mirrors))
 }
 
-async fn alter(context: &Context, name: &str, action: MirrorAction) -> Result<MirrorResponse, ApiError> {
+async fn hand_over(
+    context: &Context,
+    name: &str,
+    request: HandoverRequest,
+) -> Result<MirrorResponse, ApiError> {
+    let is_change = request.mode != HandoverMode::Check;
+    let audit = is_change.then(|| context.begin_audit_of("alter mirror", || format!("{name}: {request:?}")));
+    let report = Box::pin(context.broker.mirrors.hand_over(name, &request)).await;
+    if let Some(audit) = audit
+        && !report.as_ref().is_err_and(may_have_had_effect)
+    {
+        audit.conclude(report.as_ref().is_ok_and(|report| report.blockers.is_empty()));
+    }
+    report.map(|report| MirrorResponse::Handover(Box::new(report))).map_err(|error| match error.code {
+        // A client takes this code for a broker that does not know the request.
+        ErrorCode::InvalidRequest => ApiError { code: ErrorCode::InvalidConfig, ..error },
+        _ => error,
+    })
+}
+
+fn may_have_had_effect(error: &ApiError) -> bool {
+    error.code.is_retriable() && error.code != ErrorCode::UnknownTopicOrPartition
+}
+
+async fn alter(
+    context: &Context,
+    name: &str,
+    action: MirrorAction,
+    consent: Option<String>,
+) -> Result<MirrorResponse, ApiError> {
     // Below the level, the controller may run a build that cannot decode the request.
     let level = context.image().feature(METADATA_VERSION);
     if level < MIRRORS {
@@ -70,12 +110,8 @@ async fn alter(context: &Context, name: &str, action: MirrorAction) -> Result<Mi
         }
         _ => format!("{name}: {action:?}"),
     });
-    let altered = Box::pin(context.broker.mirrors.alter(name, action)).await;
-    // After a retriable error, a part of the action may have taken effect.
-    if !altered
-        .as_ref()
-        .is_err_and(|error| error.code.is_retriable() && error.code != ErrorCode::UnknownTopicOrPartition)
-    {
+    let altered = Box::pin(context.broker.mirrors.alter(name, action, consent.as_deref())).await;
+    if !altered.as_ref().is_err_and(may_have_had_effect) {
         audit.conclude(altered.is_ok());
     }
     altered.map(|it| MirrorResponse::Altered {

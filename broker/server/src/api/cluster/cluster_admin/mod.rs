@@ -74,7 +74,7 @@ fn decode(context: &Context, body: &Bytes) -> Result<AdminRequest, (ErrorCode, S
 
 fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (ErrorCode, String)> {
     let operations = match &request {
-        AdminRequest::BackUpMetadata {} => backup::PERMISSIONS,
+        AdminRequest::BackUpMetadata { .. } => backup::PERMISSIONS,
         // The response has only the topics that the client may describe.
         AdminRequest::Mirror(MirrorRequest::DescribeOrigins {}) | AdminRequest::DescribeActivity(_) => &[],
         AdminRequest::CheckMetadata {}
@@ -92,7 +92,7 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         | AdminRequest::Cordon { .. }
         | AdminRequest::DeclareManaged { .. }
         | AdminRequest::SubmitMovePlan(_)
-        | AdminRequest::Mirror(MirrorRequest::Alter { .. })
+        | AdminRequest::Mirror(MirrorRequest::Alter { .. } | MirrorRequest::HandOver { .. })
         | AdminRequest::AlterMovePlan { .. }
         | AdminRequest::Unregister { .. } => &[Operation::Alter],
     };
@@ -122,7 +122,9 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
             context.broker.activity.managed.replace(kind, resources, context.broker.clock.now_ms());
             return AdminResponse::Done {};
         }
-        AdminRequest::BackUpMetadata {} => return backup::take(context).await,
+        AdminRequest::BackUpMetadata { with_mirror_credentials } => {
+            return backup::take(context, with_mirror_credentials).await;
+        }
         AdminRequest::Disconnect { principal } => return disconnect::close(context, &principal).await,
         AdminRequest::DescribeMovePlans {} => {
             return move_plans::forward(context, Request::DescribeMovePlans).await;

@@ -1,0 +1,167 @@
+//! Observes both clusters for a handover, and submits the change that [`ottla_core::mirror::handover`] decides.
+
+use super::Mirrors;
+use super::admin::{invalid, matching};
+use super::link::{Link, text};
+use super::topics::{Scope, Survey};
+use ottla_client::mirror::Patterns;
+use ottla_core::controller::{ApiError, HandoverChange, MirrorCommand};
+use ottla_core::metadata::MirrorImage;
+use ottla_core::mirror::handover::{self, Facts, Plan, SourceFacts, current_step};
+use ottla_core::mirror::not_found;
+use ottla_types::mirror::{HandoverMode, HandoverReport, HandoverRequest, Intent, SourceTask};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+const MAX_QUIET_PERIOD_MS: u64 = 3_600_000;
+/// A handover that can do without the source waits this long for its first response.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Shorter than the time for which a client waits.
+const OBSERVATION_TIMEOUT: Duration = Duration::from_secs(12);
+
+type Surveyed = Result<(Arc<Link>, Survey), String>;
+
+async fn within<T>(limit: Duration, request: impl Future<Output = Result<T, ApiError>>) -> Result<T, String> {
+    match tokio::time::timeout(limit, Box::pin(request)).await {
+        Ok(result) => result.map_err(text),
+        Err(_) => Err(format!("the source: no response within {limit:?}")),
+    }
+}
+
+impl Mirrors {
+    pub async fn hand_over(&self, name: &str, request: &HandoverRequest) -> Result<HandoverReport, ApiError> {
+        self.confirm_metadata().await?;
+        let mirror = self.broker.metadata.image().mirrors().get(name).cloned().ok_or_else(not_found)?;
+        if (request.mode, request.intent) == (HandoverMode::Check, Some(Intent::Failback)) {
+            return self.try_failback(&mirror, &request.topics).await;
+        }
+        self.advance(&mirror, request).await
+    }
+
+    /// The controller refuses the change if the handovers are no longer those of `mirror`.
+    pub(super) async fn advance(
+        &self,
+        mirror: &MirrorImage,
+        request: &HandoverRequest,
+    ) -> Result<HandoverReport, ApiError> {
+        if request.topics.is_empty() {
+            return Err(invalid("Name the topics; `.*` matches all."));
+        }
+        if request.quiet_period_ms > MAX_QUIET_PERIOD_MS {
+            return Err(invalid("The quiet period is at most one hour."));
+        }
+        let Plan { mut report, change } =
+            Box::pin(self.observe(mirror, request, |facts| handover::check(request, facts))).await?;
+        if request.mode == HandoverMode::Check || !report.blockers.is_empty() {
+            return Ok(report);
+        }
+        if let Some(change) = change {
+            report.warnings.extend(self.submit_change(&mirror.record.name, change).await?);
+            report.has_begun = true;
+        }
+        let image = self.broker.metadata.image();
+        // Below metadata version 8, nothing keeps a drain from ending between the check and its cancellation.
+        if let Some(SourceTask::Unfence { topics }) = &mut report.source_task {
+            topics.retain(|name| {
+                image
+                    .topic_id(name)
+                    .and_then(|id| image.mirror_topic(id))
+                    .is_some_and(|copy| !copy.record.has_ended())
+            });
+        }
+        report.handover.step = current_step(&report.handover, &image);
+        Ok(report)
+    }
+
+    async fn submit_change(&self, mirror: &str, change: HandoverChange) -> Result<Vec<String>, ApiError> {
+        if self.broker.metadata.image().stores_handovers() {
+            return self.broker.submit(mirror, MirrorCommand::HandOver(Box::new(change))).await;
+        }
+        let Some(transition) = change.transition else { return Ok(Vec::new()) };
+        self.broker.submit(mirror, MirrorCommand::Transition { topics: change.topics, transition }).await
+    }
+
+    /// Names what only the source has. A mirror without topics has taken nothing over.
+    pub(super) async fn remainder(&self, mirror: &MirrorImage) -> Vec<String> {
+        if !self.broker.metadata.image().has_mirror_ended(&mirror.record.name) {
+            return Vec::new();
+        }
+        let request = HandoverRequest {
+            intent: Some(Intent::Move),
+            topics: vec![".*".to_owned()],
+            ..HandoverRequest::default()
+        };
+        Box::pin(self.observe(mirror, &request, handover::remainder))
+            .await
+            .unwrap_or_else(|error| vec![text(error)])
+    }
+
+    async fn observe<T>(
+        &self,
+        mirror: &MirrorImage,
+        request: &HandoverRequest,
+        decide: impl FnOnce(&Facts<'_>) -> T,
+    ) -> Result<T, ApiError> {
+        let name = &mirror.record.name;
+        let patterns = Patterns::new(&request.topics).map_err(invalid)?;
+        let surveyed = self.survey_for(name, request).await;
+        let (mut status, last_unmirrored) = self.describe_with_unmirrored(&mirror.record).await;
+        let image = self.broker.metadata.image();
+        let mut selected: BTreeSet<_> = matching(&image, name, &request.topics)?.into_keys().collect();
+        selected.retain(|name| status.topics.binary_search_by_key(&name, |topic| &topic.name).is_ok());
+        let mut unmirrored = surveyed
+            .as_ref()
+            .ok()
+            .map(|(_, survey)| survey.unmirrored(&image).into_keys().collect())
+            .or(last_unmirrored);
+        if let Some(names) = &mut unmirrored {
+            names.retain(|name| patterns.matches(name));
+        }
+        let source = match surveyed {
+            Ok((link, survey)) if is_promotion(request) => {
+                within(OBSERVATION_TIMEOUT, link.source_facts(&survey, request, &selected, &mut status)).await
+            }
+            Ok((_, survey)) => {
+                within(PROBE_TIMEOUT, survey.check_leaders(&selected)).await.map(|()| SourceFacts::default())
+            }
+            Err(error) => Err(error),
+        };
+        Ok(decide(&Facts {
+            image: &image,
+            mirror,
+            status: &status,
+            selected,
+            unmirrored,
+            source,
+            new_id: rand::random(),
+        }))
+    }
+
+    async fn survey_for(&self, mirror: &str, request: &HandoverRequest) -> Surveyed {
+        if request.mode == HandoverMode::Cancel
+            || matches!(request.intent, Some(Intent::Drill | Intent::Failover))
+        {
+            return Err("the source was not asked".to_owned());
+        }
+        let link = self.link(mirror).map_err(text)?;
+        let needs_source = request.fence_source || request.intent == Some(Intent::Switch);
+        let limit = if needs_source { OBSERVATION_TIMEOUT } else { PROBE_TIMEOUT };
+        let discover = async {
+            let survey = link.survey(None).await?;
+            // A promotion includes the topics that the supervisor has not found yet.
+            let (selection, _) = link.select(&survey, Scope::New);
+            if request.mode == HandoverMode::Run && is_promotion(request) && !selection.is_empty() {
+                link.sync_acls(&survey).await?;
+                link.sync(&survey, selection).await?;
+            }
+            Ok(survey)
+        };
+        let survey = within(limit, discover).await?;
+        Ok((link, survey))
+    }
+}
+
+fn is_promotion(request: &HandoverRequest) -> bool {
+    matches!(request.intent, Some(Intent::Move | Intent::Switch))
+}
