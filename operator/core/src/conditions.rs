@@ -7,8 +7,9 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 const MESSAGE_CHARS: usize = 1000;
 
 /// The reasons that another object of the same commit may resolve, and that otherwise need a person.
-const OBSTACLES: [&str; 10] = [
+const OBSTACLES: [&str; 11] = [
     "AuthorizationDisabled",
+    "Blocked",
     "CertificateUnavailable",
     "ClusterMissing",
     "NoListener",

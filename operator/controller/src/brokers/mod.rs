@@ -19,6 +19,7 @@ use ottla_operator_core::mirrors::Fence;
 use ottla_operator_core::observed::BrokersView;
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
+use ottla_types::mirror::{HandoverReport, HandoverRequest};
 use ottla_types::mirror::{MirrorAction, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
 use ottla_types::tolerance::{Tolerance, TopicRules};
@@ -124,6 +125,8 @@ pub trait Brokers: Send + Sync {
     fn mirrors(&self) -> AdminFuture<'_, Option<Vec<MirrorStatus>>>;
     /// Lists the mirror topics that have not been promoted.
     fn mirrored_topics(&self) -> AdminFuture<'_, BTreeSet<String>>;
+    /// Takes a handover of a mirror as far as the brokers can.
+    fn hand_over(&self, name: String, request: HandoverRequest) -> AdminFuture<'_, HandoverReport>;
     /// Changes a mirror, and returns the brokers' warnings.
     fn alter_mirror(&self, name: String, action: MirrorAction) -> AdminFuture<'_, Vec<String>>;
     /// Replaces the topics or users that one broker's console shows as managed.

@@ -1,4 +1,4 @@
-//! Applies the plan of one Mirror: its finalizer, at most one change, and its status with Events.
+//! Applies the plan of one Mirror: its finalizer, its requests, and its status with Events.
 
 use crate::brokers::Brokers;
 use crate::context::{Context, ReconcileError};
@@ -8,7 +8,8 @@ use kube::ResourceExt;
 use ottla_operator_core::conditions;
 use ottla_operator_core::dependent::Dependent;
 use ottla_operator_core::mirror::{Mirror, MirrorStatus};
-use ottla_operator_core::mirrors::{self, MirrorPlan};
+use ottla_operator_core::mirrors::{self, Fence, HandoverPlan, MirrorPlan};
+use ottla_types::mirror::{HandoverReport, SourceTask};
 use std::time::Duration;
 
 /// Bounds the time by which a source that does not respond can delay a failover.
@@ -24,14 +25,14 @@ pub(super) async fn apply(
     // Either write fails if the plan is based on an outdated Mirror.
     let stored = if plan.needs_finalizer && !planned.has_finalizer() {
         set_finalizer(context, planned, true).await?
-    } else if plan.action.is_some() {
+    } else if plan.action.is_some() || !plan.handovers.is_empty() {
         write_status(context, planned).await?
     } else {
         Some(planned.clone())
     };
     let Some(mut stored) = stored else { return Ok(None) };
     if let Some(admin) = admin {
-        match tokio::time::timeout(CHANGE_TIMEOUT, send(context, admin, planned, &plan)).await {
+        match tokio::time::timeout(CHANGE_TIMEOUT, send(context, admin, planned, &mut plan)).await {
             Err(_) => {
                 plan.refuse(planned, "the request timed out; check the source's address and NetworkPolicies")
             }
@@ -51,22 +52,50 @@ async fn send(
     context: &Context,
     admin: &dyn Brokers,
     mirror: &Mirror,
-    plan: &MirrorPlan,
+    plan: &mut MirrorPlan,
 ) -> Result<(), ReconcileError> {
+    for handover in std::mem::take(&mut plan.handovers) {
+        let report = hand_over(context, admin, mirror, &handover).await?;
+        if let Some(note) = plan.record(mirror, &handover, &report) {
+            let losses = report.handover.unknown_loss.iter().map(|(topic, why)| format!("{topic}: {why}"));
+            announce(context, mirror, &note, losses.chain(report.warnings).collect()).await;
+        }
+    }
     let Some(action) = plan.action.clone() else { return Ok(()) };
-    if let Some(fence) = &plan.fence {
-        context.write("fence source", context.connector.fence(fence.clone())).await?;
-        let note = format!("now read-only at the source: {}", fence.topics.join(", "));
-        context.events.normal(mirror, "SourceFenced", &note).await;
-    }
     let warnings = context.write("alter mirror", admin.alter_mirror(mirror.name_any(), action)).await?;
-    if let Some(ready) = conditions::find(&plan.status.conditions, "Ready") {
-        context.events.normal(mirror, "MirrorChanged", &ready.message).await;
-    }
+    let note = conditions::find(&plan.status.conditions, "Ready").map_or("", |ready| &ready.message);
+    announce(context, mirror, note, warnings).await;
+    Ok(())
+}
+
+async fn announce(context: &Context, mirror: &Mirror, note: &str, warnings: Vec<String>) {
+    context.events.normal(mirror, "MirrorChanged", note).await;
     if !warnings.is_empty() {
         context.events.warning(mirror, "MirrorWarning", &warnings.join("; ")).await;
     }
-    Ok(())
+}
+
+/// Fences what the brokers ask for, until they need nothing more.
+async fn hand_over(
+    context: &Context,
+    admin: &dyn Brokers,
+    mirror: &Mirror,
+    handover: &HandoverPlan,
+) -> Result<HandoverReport, ReconcileError> {
+    let mut request = handover.request.clone();
+    loop {
+        let report =
+            context.write("alter mirror", admin.hand_over(mirror.name_any(), request.clone())).await?;
+        let (Some(SourceTask::Fence { topics }), Some(access)) = (&report.source_task, &handover.fence)
+        else {
+            return Ok(report);
+        };
+        let fence = Fence { topics: topics.clone(), ..access.clone() };
+        context.write("fence source", context.connector.fence(fence)).await?;
+        let note = format!("now read-only at the source: {}", topics.join(", "));
+        context.events.normal(mirror, "SourceFenced", &note).await;
+        request.fenced.extend(topics.iter().cloned());
+    }
 }
 
 async fn report(

@@ -15,6 +15,7 @@ use ottla_operator_core::mirrors::Fence;
 use ottla_operator_core::observed::PartitionView;
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
+use ottla_types::mirror::{HandoverReport, HandoverRequest};
 use ottla_types::mirror::{MirrorAction, MirrorState, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
 use ottla_types::tolerance::{Tolerance, TopicRules};
@@ -262,6 +263,17 @@ impl Brokers for FakeAdmin {
             self.this.mirrors.lock().unwrap().all.values().flat_map(|it| it.topics.clone()).collect();
         topics.retain(|topic| topic.state() != MirrorState::Stopped);
         async { Ok(topics.into_iter().map(|topic| topic.name).collect()) }.boxed()
+    }
+
+    fn hand_over(&self, name: String, request: HandoverRequest) -> AdminFuture<'_, HandoverReport> {
+        let mut report = HandoverReport::default();
+        if request.fence_source && request.fenced.is_empty() {
+            report.source_task = Some(ottla_types::mirror::SourceTask::Fence { topics: request.topics });
+            return async { Ok(report) }.boxed();
+        }
+        self.this.mirrors.lock().unwrap().all.get_mut(&name).unwrap().topics[0].partitions[0].state =
+            MirrorState::Stopped;
+        self.this.done(format!("mirror {}", request.intent.unwrap().name()), report)
     }
 
     fn alter_mirror(&self, name: String, action: MirrorAction) -> AdminFuture<'_, Vec<String>> {

@@ -1,6 +1,6 @@
 //! The mirrors of the fake brokers. The source of the mirror `old` has the topic `t`.
 
-use ottla_client::mirror::{MirrorAction, MirrorConfig, MirrorState, MirrorStatus, is_secret};
+use ottla_client::mirror::{MirrorAction, MirrorConfig, MirrorStatus, is_secret};
 use serde_json::{from_value, json};
 use std::collections::BTreeMap;
 
@@ -29,9 +29,6 @@ impl FakeMirrors {
                 mirror.started.extend(topics);
                 let topic = if name == "old" { "t" } else { "other" };
                 mirror.topics = from_value(json!([{"name": topic, "partitions": [{"lag_ms": 0}]}])).unwrap();
-            }
-            MirrorAction::Promote { .. } | MirrorAction::Stop { .. } => {
-                mirror.topics[0].partitions[0].state = MirrorState::Stopped
             }
             MirrorAction::Pause { .. } => mirror.is_paused = true,
             MirrorAction::Delete {} => _ = self.all.remove(&name),

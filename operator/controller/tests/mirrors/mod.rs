@@ -51,7 +51,7 @@ async fn a_mirror_is_started_once_follows_its_secret_and_hands_its_topic_over() 
     assert_eq!(fixture.log.take().iter().find(|line| line.contains("mirror")), None);
 
     edit(&fixture, &operator, &path, ["spec", "promote"], json!([{"topics": ["t"], "fenceSource": true}]));
-    assert_eq!(changes(&fixture).await, ["fence t", "promote"]);
+    assert_eq!(changes(&fixture).await, ["fence t", "move"]);
     assert_eq!([reason(&fixture, &path), reason(&fixture, &topic)], ["Stopped", "Ready"]);
     edit(&fixture, &operator, &path, ["metadata", "deletionTimestamp"], json!("2026-01-01T00:00:00Z"));
     assert_eq!(changes(&fixture).await, ["delete"]);
@@ -68,7 +68,7 @@ async fn a_source_that_hangs_prevents_a_fenced_promotion_but_no_failover() {
     assert!(operator.context.metrics.text().contains(r#"ottla_operator_mirrors{state="not_ready"} 1"#));
     fixture.kubernetes.remove(SECRET);
     edit(&fixture, &operator, &path, ["spec", "promote"], json!([{"topics": ["t"], "force": true}]));
-    assert_eq!(changes(&fixture).await, ["stop"]);
+    assert_eq!(changes(&fixture).await, ["failover"]);
 }
 
 #[tokio::test(start_paused = true)]

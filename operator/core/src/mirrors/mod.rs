@@ -14,6 +14,7 @@ mod status;
 mod tests;
 mod topics;
 
+pub use promotion::HandoverPlan;
 pub use settings::secret_names;
 pub use status::events;
 pub use topics::MirroredTopics;
@@ -43,9 +44,9 @@ pub struct MirrorsView {
 /// The next step for one Mirror.
 #[derive(Debug, Clone, PartialEq)]
 pub struct MirrorPlan {
-    /// This must succeed before `action` is sent.
-    pub fence: Option<Fence>,
     pub action: Option<MirrorAction>,
+    /// Empty if there is an action. [`MirrorPlan::record`] takes the result of each.
+    pub handovers: Vec<HandoverPlan>,
     /// The finalizer is added before the action, and removed afterwards.
     pub needs_finalizer: bool,
     /// The status to write if the action succeeds.
@@ -64,7 +65,8 @@ pub struct Fence {
 #[must_use]
 pub fn plan(mirror: &Mirror, cluster: ClusterState<'_, &MirrorsView>) -> MirrorPlan {
     let status = status::carried_over(mirror);
-    let mut plan = MirrorPlan { fence: None, action: None, needs_finalizer: mirror.has_finalizer(), status };
+    let mut plan =
+        MirrorPlan { action: None, handovers: Vec::new(), needs_finalizer: mirror.has_finalizer(), status };
     let verdict = match cluster {
         _ if mirror.is_of_team() => {
             plan.release(Reason::NotAllowed, "a Mirror must be in the namespace of its Cluster")
@@ -88,7 +90,7 @@ pub fn plan(mirror: &Mirror, cluster: ClusterState<'_, &MirrorsView>) -> MirrorP
 }
 
 impl MirrorPlan {
-    /// Replaces the outcome after the fence or the action has failed.
+    /// Replaces the outcome after a fence or a request has failed.
     pub fn refuse(&mut self, mirror: &Mirror, message: &str) {
         let before = status::carried_over(mirror);
         self.needs_finalizer = true;
@@ -168,12 +170,14 @@ impl MirrorPlan {
         }
         let settings = match Settings::new(mirror, view) {
             // The Secret may be deleted along with a source that is no longer needed.
-            Err(_) if has_stopped(described) => return Ok(progress::health(&self.status, described)),
+            Err(_) if has_stopped(described) => return Ok(progress::health(described)),
             settings => settings?,
         };
-        let change =
-            self.configure(mirror, described, &settings).or_else(|| promotions.drain(self, &settings.config));
-        Ok(change.unwrap_or_else(|| progress::health(&self.status, described)))
+        if let Some(verdict) = self.configure(mirror, described, &settings) {
+            return Ok(verdict);
+        }
+        self.handovers = promotions.moves(&self.status, &settings.config);
+        Ok(progress::health(described))
     }
 
     /// New exclusions take effect before anything more is copied.

@@ -7,8 +7,6 @@ use ottla_types::mirror::{MirrorState, PartitionStatus, TopicStatus};
 
 /// The most failures, warnings, or topics with late records in a status.
 const MAX_LISTED: usize = 10;
-/// A partition has caught up if it has every record that the source had this long ago.
-const CAUGHT_UP_MS: u64 = 10_000;
 
 pub(super) fn report(status: &mut MirrorStatus, described: &Described) {
     let topics = &described.topics;
@@ -23,17 +21,19 @@ pub(super) fn report(status: &mut MirrorStatus, described: &Described) {
     status.late_records = topics.iter().filter_map(late_records).take(MAX_LISTED).collect();
     status.failures = topics.iter().filter_map(|it| failure(&described.name, it)).take(MAX_LISTED).collect();
     status.warnings = described.warnings.iter().take(MAX_LISTED).cloned().collect();
-    let (reason, message) = match topics.iter().find_map(delay) {
-        Some(why) => ("Behind", why),
-        None if topics.is_empty() => ("NoTopics", "no topic is mirrored".to_owned()),
-        None => (CAUGHT_UP, String::new()),
-    };
+    let (reason, message) =
+        match topics.iter().filter(|topic| !topic.is_deleted_at_source()).find_map(TopicStatus::delay) {
+            Some(why) => ("Behind", why),
+            None if topics.is_empty() => ("NoTopics", "no topic is mirrored".to_owned()),
+            None => (CAUGHT_UP, String::new()),
+        };
     status::set(status, CAUGHT_UP, reason == CAUGHT_UP, reason, &message);
 }
 
 /// The condition Ready of a mirror that matches its spec.
-pub(super) fn health(status: &MirrorStatus, described: &Described) -> Verdict {
-    match (status.failures.first(), &described.source_error) {
+pub(super) fn health(described: &Described) -> Verdict {
+    let mut existing = described.topics.iter().filter(|topic| !topic.is_deleted_at_source());
+    match (existing.find_map(|topic| failure(&described.name, topic)), &described.source_error) {
         _ if has_stopped(described) => Reason::Stopped.because("all topics are writable"),
         (Some(PartitionFailure { topic, partition, message, remedy }), _) => {
             Reason::PartitionsFailed.because(format!("{topic}-{partition}: {message}; {remedy}"))
@@ -43,26 +43,12 @@ pub(super) fn health(status: &MirrorStatus, described: &Described) -> Verdict {
     }
 }
 
-/// Describes the first partition that has not caught up.
-pub(super) fn delay(topic: &TopicStatus) -> Option<String> {
-    topic.partitions.iter().filter(|it| !has_ended(it)).find_map(|partition| {
-        let why = match partition.lag_ms {
-            _ if !partition.state.is_copying() => format!("is {}", partition.state),
-            Some(ms) if ms <= CAUGHT_UP_MS => return None,
-            Some(ms) => format!("is {} s behind", ms / 1000),
-            None => "has not reached the source's end".to_owned(),
-        };
-        Some(format!("{}-{} {why}", topic.name, partition.partition))
-    })
-}
-
 fn has_ended(partition: &PartitionStatus) -> bool {
     partition.state >= MirrorState::Stopping
 }
 
 fn late_records(topic: &TopicStatus) -> Option<(String, i64)> {
-    let stopped = topic.partitions.iter().filter(|it| it.stop_offset.is_some());
-    let count = stopped.filter_map(PartitionStatus::lag).fold(0, u64::saturating_add);
+    let count = topic.late_offsets();
     (count > 0).then(|| (topic.name.clone(), signed(count)))
 }
 

@@ -87,6 +87,10 @@ pub(super) fn conclude(status: &mut MirrorStatus, mirror: &Mirror, Verdict(reaso
         generation,
     );
     conditions::set_or_remove(all, "Stalled", reason.is_stalled(), &name, message, generation);
+    restore_times(status, mirror);
+}
+
+pub(super) fn restore_times(status: &mut MirrorStatus, mirror: &Mirror) {
     for before in mirror.status.iter().flat_map(|status| &status.conditions) {
         if let Some(same) =
             status.conditions.iter_mut().find(|it| it.type_ == before.type_ && it.status == before.status)

@@ -18,6 +18,7 @@ use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::{BrokerView, BrokersView, PartitionView, PermitScope};
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
+use ottla_types::mirror::{HandoverReport, HandoverRequest};
 use ottla_types::mirror::{MirrorAction, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
 use ottla_types::tolerance::{Tolerance, TopicRules};
@@ -354,6 +355,10 @@ refused.extend(refusals(results));
 
     fn mirrored_topics(&self) -> AdminFuture<'_, BTreeSet<String>> {
         super::mirrors::read_only_topics(&self.admin).boxed()
+    }
+
+    fn hand_over(&self, name: String, request: HandoverRequest) -> AdminFuture<'_, HandoverReport> {
+        async move { self.admin.hand_over(&name, &request).await.map_err(text) }.boxed()
     }
 
     fn alter_mirror(&self, name: String, action: MirrorAction) -> AdminFuture<'_, Vec<String>> {

@@ -4,6 +4,7 @@ mod settings;
 use super::*;
 use crate::conditions;
 use k8s_openapi::ByteString;
+use ottla_types::mirror::HandoverReport;
 use serde_json::{Value, from_value, json};
 
 const PASSWORD: &str = "hunter2";
@@ -78,10 +79,20 @@ impl World {
 
     /// Stores the outcome of a plan, and returns its action.
     fn step(&mut self) -> Value {
-        let plan = self.plan();
+        self.step_with(&HandoverReport::default())
+    }
+
+    /// The brokers respond to a handover with `report`.
+    fn step_with(&mut self, report: &HandoverReport) -> Value {
+        let mut plan = self.plan();
+        let mut sent = json!(plan.action);
+        for handover in plan.handovers.clone() {
+            plan.record(&self.mirror, &handover, report);
+            sent[handover.request.intent.unwrap().name()] = json!(handover.request.topics);
+        }
         self.mirror.metadata.finalizers = plan.needs_finalizer.then(|| vec![Mirror::FINALIZER.to_owned()]);
         self.mirror.status = Some(plan.status);
-        json!(plan.action)
+        sent
     }
 
     fn fail(&mut self) {
