@@ -9,7 +9,7 @@ use crate::workload::session::sleep_ms;
 use ottla_client::NewTopic;
 use ottla_types::mirror::{ExistingTopics, MirrorAction, MirrorState, Properties};
 
-const MIRROR: &str = "peer";
+pub const MIRROR: &str = "peer";
 
 #[derive(Clone)]
 pub struct Link {
@@ -22,6 +22,10 @@ pub struct Link {
 impl Link {
     pub fn topics(&self) -> Vec<String> {
         vec![self.topic.to_owned()]
+    }
+
+    pub fn opposite(&self) -> Self {
+        Self { site: self.site.other(), ..self.clone() }
     }
 
     /// Visits the copy and the source of each partition.
@@ -38,9 +42,15 @@ impl Link {
         self.all(|copy, _| copy.state.is_some_and(|state| states.contains(&state)))
     }
 
-    /// Sends the action once, and returns whether it was confirmed.
+    /// Sends the action once, and returns whether it was confirmed. The ledgers check what a consent discards.
     pub async fn send(&self, action: MirrorAction) -> bool {
-        let result = self.stage.admin(self.site).await.alter_mirror(MIRROR, action.clone()).await;
+        let admin = self.stage.admin(self.site).await;
+        let mut result = admin.alter_mirror(MIRROR, action.clone()).await;
+        let refusal = result.as_ref().err().map(ToString::to_string).unwrap_or_default();
+        if let Some((_, rest)) = refusal.split_once("--discard ") {
+            let token = rest.split(' ').next().map(str::to_owned);
+            result = admin.alter_mirror_with_consent(MIRROR, action.clone(), token).await;
+        }
         tracing::info!(site = ?self.site, ?action, ?result, "administrator");
         result.is_ok()
     }
@@ -73,7 +83,7 @@ impl Link {
         self.stage.step("a new topic", work).await;
     }
 
-    pub async fn create_mirror(&self) {
+    pub fn settings(&self) -> Properties {
         let source = self.stage.session(self.site.other());
         let servers = (1..=self.stage.brokers).map(|id| source.address(id)).collect::<Vec<_>>().join(",");
         let settings = [
@@ -82,9 +92,12 @@ impl Link {
             ("replication.factor", "3"),
             ("topic.properties.exclude", "flush.messages"),
         ];
-        let config = Properties(settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into());
+        Properties(settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into())
+    }
+
+    pub async fn create_mirror(&self) {
         let work = async {
-            while !self.send(MirrorAction::Create { config: config.clone() }).await {
+            while !self.send(MirrorAction::Create { config: self.settings() }).await {
                 sleep_ms(300).await;
             }
         };

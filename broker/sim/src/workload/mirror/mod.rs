@@ -1,12 +1,14 @@
-//! The workload of two clusters. The applications of the main topic move to the other cluster and back, once
-//! by a promotion and once by a failover. Meanwhile, the source of a second topic loses records.
+//! The workload of two clusters. The applications of the main topic move to the other cluster and back, by
+//! moves, switches and failovers, with drills in between. Meanwhile, the source of a second topic loses records.
 
 mod applications;
 mod consumer;
 mod fragile;
+mod handover;
 mod link;
 mod offsets;
 mod operations;
+mod positions;
 mod producer;
 mod stage;
 mod transactions;
@@ -17,6 +19,7 @@ use super::session::{MAIN_TOPIC, sleep_ms};
 use crate::network::Site;
 use applications::Applications;
 use link::Link;
+use ottla_types::mirror::Intent;
 use rand::random_bool;
 use tokio::task::JoinSet;
 
@@ -42,16 +45,19 @@ pub async fn run(stage: Stage) {
             link.fail_back().await;
         }
         link.catch_up().await;
+        if random_bool(0.3) {
+            link.drill().await;
+        }
         let _groups = offsets::watch(&link, generation - 1).await;
         link.disturb().await;
         let successors = Applications::start(&stage, link.site, generation);
         let predecessors = std::mem::replace(&mut applications, successors);
         if is_planned {
-            link.promote(predecessors).await;
+            link.promote(if random_bool(0.4) { Intent::Switch } else { Intent::Move }, predecessors).await;
         } else {
             link.fail_over(predecessors).await;
         }
-        is_planned = !is_planned;
+        is_planned ^= random_bool(0.7);
         sleep_ms(500).await;
     }
     applications.finish(&stage).await;

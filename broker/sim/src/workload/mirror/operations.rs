@@ -2,14 +2,15 @@
 
 use super::applications::Applications;
 use super::link::Link;
+use super::producer;
 use crate::coverage::Path;
 use crate::invariants::mirrors::copy::is_prefix;
 use crate::invariants::mirrors::stop::transactions_are_whole;
 use crate::workload::maintenance::request_deletion;
 use crate::workload::session::sleep_ms;
 use ottla_types::BrokerId;
-use ottla_types::mirror::MirrorState::{Draining, Mirroring, Paused, Stopped};
-use ottla_types::mirror::{ExistingTopics, MirrorAction};
+use ottla_types::mirror::MirrorState::{Draining, Failed, Mirroring, Paused, Stopped};
+use ottla_types::mirror::{ExistingTopics, HandoverRequest, Intent, MirrorAction, Step};
 use rand::{random_bool, random_range};
 
 /// Longer than any fault can stall a producer.
@@ -59,7 +60,7 @@ impl Link {
     }
 
     /// The drain may begin while the source is still written, and the copy mostly lacks the last records.
-    pub async fn promote(&self, mut applications: Applications) {
+    pub async fn promote(&self, intent: Intent, mut applications: Applications) {
         let promote = |quiet_period_ms| MirrorAction::Promote { topics: self.topics(), quiet_period_ms };
         if random_bool(0.4) {
             self.alter(promote(LONG_QUIET_PERIOD_MS), &[Draining]).await;
@@ -69,12 +70,37 @@ impl Link {
         sleep_ms(random_range(100..800)).await;
         applications.finish(&self.stage).await;
         self.map(|copy, source| copy.promised_end = Some(source.end()));
-        let action = promote(random_range(0..600));
-        self.send(action.clone()).await;
-        sleep_ms(random_range(0..2_000)).await;
-        self.set_outage(Outage::None);
-        self.alter(action, &[Stopped]).await;
+        let position = self.reposition().await;
+        let request = HandoverRequest { fence_source: random_bool(0.3), ..self.request(intent) };
+        let end_outage = async {
+            sleep_ms(random_range(0..2_000)).await;
+            self.set_outage(Outage::None);
+        };
+        tokio::join!(self.hand_over(request, Step::Done), end_outage);
+        assert!(self.is_in(&[Stopped]), "a finished handover has left a partition read-only");
         self.map(|copy, source| transactions_are_whole(copy, source));
+        self.set_outage(Outage::Sites);
+        self.await_positions(position).await;
+        self.set_outage(Outage::None);
+        if intent == Intent::Switch {
+            assert!(
+                self.all(|_, source| !source.is_writable()),
+                "a finished switch has left the source writable"
+            );
+            self.stage.count(Path::MirrorSwitched);
+        }
+    }
+
+    /// Writes to the copy while the source stays in use, and discards those records.
+    pub async fn drill(&self) {
+        self.hand_over(self.request(Intent::Drill), Step::Test).await;
+        let target = self.stage.targets(self.site, self.topic).remove(0);
+        let writer = tokio::spawn(producer::run_plain(self.stage.session(self.site), target));
+        sleep_ms(random_range(0..600)).await;
+        writer.abort();
+        self.truncate().await;
+        self.catch_up().await;
+        self.stage.count(Path::MirrorDrilled);
     }
 
     /// Stops the copy while the source is out of reach and still written, mostly within a transaction.
@@ -85,6 +111,9 @@ impl Link {
         }
         self.set_outage(if random_bool(0.8) { Outage::Sites } else { Outage::None });
         self.map(|copy, _| copy.promised_end = None);
+        if random_bool(0.5) {
+            self.hand_over(self.request(Intent::Failover), Step::Done).await;
+        }
         self.alter(MirrorAction::Stop { topics: self.topics() }, &[Stopped]).await;
         sleep_ms(random_range(0..800)).await;
         applications.finish(&self.stage).await;
@@ -93,12 +122,21 @@ impl Link {
 
     /// Turns the former source into the copy. The administrator agrees to a truncation only if one is needed.
     pub async fn fail_back(&self) {
-        let start = |existing| MirrorAction::Start { topics: self.topics(), existing };
         if self.all(|copy, source| is_prefix(copy, source)) {
-            self.send(start(ExistingTopics::Align)).await;
+            self.send(MirrorAction::Start { topics: self.topics(), existing: ExistingTopics::Align }).await;
         }
+        self.truncate().await;
+    }
+
+    /// A partition fails if it has a record that the administrator has not seen, such as a late marker.
+    async fn truncate(&self) {
         self.map(|copy, _| copy.may_truncate = true);
-        self.alter(start(ExistingTopics::Truncate), &[Mirroring]).await;
+        self.alter(
+            MirrorAction::Start { topics: self.topics(), existing: ExistingTopics::Truncate },
+            &[Mirroring, Failed],
+        )
+        .await;
+        self.alter(MirrorAction::Recover { topics: self.topics(), truncate: true }, &[Mirroring]).await;
     }
 
     fn set_outage(&self, outage: Outage) {

@@ -1,0 +1,58 @@
+//! A group and a queue whose positions change at the source just before a promotion, in either direction.
+
+use super::link::Link;
+use crate::coverage::Path;
+use crate::workload::session::sleep_ms;
+use ottla_client::ClientError;
+use ottla_types::{Offset, TopicPartition};
+use rand::random_range;
+use std::collections::BTreeMap;
+
+const GROUP: &str = "rewound";
+const QUEUE: &str = "jobs";
+
+impl Link {
+    fn first_partition(&self) -> TopicPartition {
+        TopicPartition::new(self.topic, 0)
+    }
+
+    /// Gives both a new position at the source, and returns it.
+    pub async fn reposition(&self) -> Offset {
+        let offset = self
+            .map(|_, source| random_range((source.end() - 20).max(source.log_start_offset)..=source.end()))
+            [0];
+        let offsets = BTreeMap::from([(self.first_partition(), offset)]);
+        let work = async {
+            loop {
+                let admin = self.stage.admin(self.site.other()).await;
+                if admin.commit_group_offsets(GROUP, &offsets).await.is_ok()
+                    && admin.alter_share_group_offsets(QUEUE, &offsets).await.is_ok()
+                {
+                    return;
+                }
+                sleep_ms(100).await;
+            }
+        };
+        self.stage.step("new positions at the source", work).await;
+        offset
+    }
+
+    /// The source must be out of reach, so that only what was copied before the stop counts.
+    pub async fn await_positions(&self, expected: Offset) {
+        let work = async {
+            while self.positions().await != Ok([Some(expected); 2]) {
+                sleep_ms(100).await;
+            }
+        };
+        self.stage.step(&format!("the positions {expected} at {:?}", self.site), work).await;
+        self.stage.count(Path::MirrorMovedPositions);
+    }
+
+    async fn positions(&self) -> Result<[Option<Offset>; 2], ClientError> {
+        let admin = self.stage.admin(self.site).await;
+        let group = admin.group_offsets(GROUP).await?.remove(&self.first_partition());
+        let queue = admin.share_group_offsets(QUEUE).await?.remove(&self.first_partition());
+        tracing::info!(?group, ?queue, "positions");
+        Ok([group.map(|committed| committed.offset), queue.and_then(|found| found.ok()?.start_offset)])
+    }
+}
