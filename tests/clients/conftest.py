@@ -8,7 +8,7 @@ import pytest
 
 pytest.register_assert_rewrite("harness.mirror", "harness.partitions", "harness.transactions")
 
-from harness import brokers, class_archive, secure_suite
+from harness import brokers, class_archive, queues, secure_suite, standby
 from harness.kafka_source import Source
 from harness.mirror import Mirror
 from harness.tools import KafkaTools
@@ -106,6 +106,19 @@ def start_mirror(start_source):
         target_settings = {"mirror.metadata.refresh.interval.ms": 1000, **(target_settings or {})}
         mirror = Mirror(start_source(settings=target_settings, **options), source, settings).create()
         return mirror.start(*topics) if topics else mirror
+
+    return start
+
+
+@pytest.fixture
+def sides(start_source, tmp_path_factory):
+    """Starts the clusters east and west. `in_west` has the settings of west's mirror."""
+
+    def start(in_west=None, refresh_ms=200, **options):
+        settings = {**queues.SETTINGS, standby.REFRESH: refresh_ms}
+        east, west = (start_source(settings=settings, **options) for _ in range(2))
+        folder = tmp_path_factory.mktemp
+        return standby.Side(folder("east"), east, west, None), standby.Side(folder("west"), west, east, in_west)
 
     return start
 

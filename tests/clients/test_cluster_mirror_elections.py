@@ -75,7 +75,7 @@ def test_an_unclean_election_fails_the_partition_unless_the_mirror_follows_it(so
 
     assert strict.wait_failure(name, "diverged")["truncate_to"] == 2
     assert at.text(strict.target, name) == "abcde"
-    strict.recover(name, truncate=True)
+    strict.consent("recover", topics=[name], truncate=True)
     for mirror in (strict, following):
         mirror.wait_copied(name)
         assert at.text(mirror.target, name) == "abvwxyz"

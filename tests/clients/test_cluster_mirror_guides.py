@@ -11,7 +11,7 @@ from confluent_kafka import Consumer
 from harness import acls
 from harness.cli import Shell
 from harness.kafka_source import PASSWORD
-from harness.mirror import Mirror
+from harness.mirror import Mirror, token
 from harness.transactions import Client
 from harness.waiting import eventually
 
@@ -38,6 +38,11 @@ class Guide:
     def _run(self, line):
         if exported := re.fullmatch(r"export (\w+)=(\S+)", line):
             self.shell.environment[exported[1]] = exported[2]
+        if line.endswith("# prints TOKEN"):
+            self.token = token(self.shell(line, status=1).decode())
+            return b""
+        if line.endswith("TOKEN"):
+            line = line.replace("TOKEN", self.token)
         return self.shell(f"{line} | sed '/caught up/q'" if line.endswith("--watch") else line)
 
 
@@ -100,7 +105,7 @@ def test_a_reader_moves_from_kafka_and_takes_each_way_back(start_source, tmp_pat
     assert bill(kafka, 10) == numbers(1, 10)
 
     guide.run("1. Connect")
-    wait_acls(kafka, 4, principal="User:mirror")
+    wait_acls(kafka, 5, principal="User:mirror")
     report = guide.run("2. Check")
     assert re.search(r"orders +1 +100 ", report) and re.search(r"users that are not copied.*shop", report)
     assert "orders-0: equal batches at offsets 0 to 99 (100 records)" in guide.run("3. Copy")

@@ -96,7 +96,7 @@ def test_a_replica_that_missed_a_failback_gets_the_records_of_the_new_primary(st
     at.write(primary, "t", "ab")
     forward = start_mirror(primary, "t")
     forward.wait_copied("t")
-    forward.stop("t")
+    forward.fail_over("t")
     at.elect_next(primary, "t")
     at.write(primary, "t", "lost")
     at.write(forward.target, "t", "uvwxyz")

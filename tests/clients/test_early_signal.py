@@ -6,6 +6,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+
 from harness.brokers import Ottla, clean_environment
 
 AS_PID_1 = ["unshare", "--pid", "--fork", "--kill-child"]

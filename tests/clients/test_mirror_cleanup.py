@@ -91,7 +91,7 @@ def test_a_missed_tombstone_fails_the_partition_until_it_is_copied_again(source,
     clean_until(source, name, lambda found: b"deleted" not in dict(found.values()))
     mirror.resume()
     assert mirror.wait_failure(name, "missed_tombstone")["truncate_to"] == 0
-    assert dict(at.records(mirror.target, name).values()) == {b"deleted": b"1", b"kept": b"2"}
+    assert dict(at.records(mirror.target, name).values()) == {b"deleted": b"1", b"kept": b"2", b"filler": b""}
     mirror.recover(name)
     mirror.wait_failure(name, "missed_tombstone")
     mirror.recover(name, truncate=True)

@@ -56,7 +56,7 @@ def test_a_tail_that_was_lost_and_refilled_has_diverged(source, proxy, mirror, n
     proxy.fault = None
     proxy.disconnect()
     assert_fails(mirror, name, "diverged")
-    mirror.recover(name, truncate=True)
+    mirror.consent("recover", topics=[name], truncate=True)
     mirror.assert_equal(name)
 
 

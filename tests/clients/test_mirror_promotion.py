@@ -107,7 +107,7 @@ def test_drills_switches_and_a_failback_take_no_offset(source, mirror, tmp_path_
         shell("ottla mirror promote old --topics t --quiet-period 200ms --reverse")
         write(standby.target, values)
     mirror.wait_copied("t")
-    mirror.stop("t")
+    mirror.fail_over("t")
     write(east, "LOST", first_sequence=len("fg"))
     assert_holds_only(east, "abcdefgLOST")
     write(west, "hi")

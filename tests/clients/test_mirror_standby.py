@@ -4,68 +4,13 @@ import pytest
 
 from harness import batches
 from harness import partitions as at
-from harness.cli import Shell
-from harness.mirror import Mirror, offset_range
-from harness.queues import ACCEPT, SETTINGS, Member
+from harness.mirror import offset_range
+from harness.queues import ACCEPT, Member
+from harness.standby import COMPACTED, FOR_EVER, OLD, PROMOTE, SWITCH, commit, write_one_key
 from harness.transactions import COMMIT, Client
 from harness.waiting import eventually
 
 pytestmark = pytest.mark.ottla_only("mirrors")
-
-REFRESH = "mirror.metadata.refresh.interval.ms"
-PROMOTE = "ottla mirror promote old --topics '.*' --quiet-period 200ms"
-SWITCH = f"{PROMOTE} --reverse"
-FOR_EVER = {"retention.ms": -1}
-COMPACTED = {"cleanup.policy": "compact", "segment.ms": 1, "min.cleanable.dirty.ratio": 0}
-OLD = [1_000_000]
-
-
-class Side:
-    """A cluster with its mirror of the other one. Calling it runs a command, and returns all output."""
-
-    def __init__(self, folder, cluster, other, settings):
-        self.cluster, self.shell = cluster, Shell(folder, cluster.bootstrap)
-        self.mirror = Mirror(cluster, other, settings).create()
-
-    def __call__(self, line, status=0):
-        return self.shell(f"({line}) 2>&1; [[ $? == {status} ]]").decode()
-
-    def wait_notice(self, text):
-        eventually(lambda: text in self("ottla mirror describe old"))
-
-    def offsets(self, topic="t"):
-        return list(at.records(self.cluster, topic))
-
-    def wait_cleanup(self):
-        """Waits for two passes of retention and of the cleaner."""
-        self.cluster.create("__expired")
-        self.cluster.create("__compacted", configs=COMPACTED)
-        for count in (1, 2):
-            at.write(self.cluster, "__expired", "w", timestamps=OLD)
-            write_one_key(self.cluster, "__compacted")
-            eventually(lambda count=count: offset_range(self.cluster, "__expired") == (count, count))
-            eventually(lambda: len(self.offsets("__compacted")) == 2)
-
-
-@pytest.fixture
-def sides(start_source, tmp_path_factory):
-    def start(in_west=None, refresh_ms=200, **options):
-        east, west = (start_source(settings={**SETTINGS, REFRESH: refresh_ms}, **options) for _ in range(2))
-        folder = tmp_path_factory.mktemp
-        return Side(folder("east"), east, west, None), Side(folder("west"), west, east, in_west)
-
-    return start
-
-
-def commit(group, offset):
-    return f"ottla group reset-offsets {group} -t t --to-offset {offset} --execute"
-
-
-def write_one_key(cluster, topic):
-    """Four values, whose timestamps give each its own segment."""
-    end = offset_range(cluster, topic)[1]
-    for offset in range(end, end + 4):
-        at.write(cluster, topic, [(b"k", b"v")], timestamps=[OLD[0] + offset * 10])
 
 
 @pytest.mark.parametrize(
@@ -124,7 +69,7 @@ def test_a_former_source_keeps_the_records_that_its_standby_never_had(sides, tak
     if takeover == "switch":
         assert "t-0: only the source has the oldest records" in west(SWITCH)
     else:
-        west.mirror.stop("t")
+        west.mirror.fail_over("t")
         if takeover == "truncate":
             east("ottla produce t -k lost v")
         east.mirror.start("t", existing=takeover)
@@ -337,7 +282,8 @@ def test_a_switch_refuses_late_writes_before_it_fences(sides):
     east("ottla produce t late")
     west.wait_notice("late writes")
     assert "has received records in t after its promotion" in west(SWITCH, status=1)
-    east("ottla produce u a && ottla mirror start old --topics t --truncate")
+    east("ottla produce u a")
+    east.mirror.consent("start", topics=["t"], existing="truncate")
     west(SWITCH)
 
 

@@ -30,6 +30,11 @@ def request(wire, body):
     return answer["mirror"]
 
 
+def token(refusal):
+    [found] = re.findall(r"--discard (\w+)", refusal)
+    return found
+
+
 def login_settings(profile):
     """The settings of a mirror for a `security.Profile`."""
     settings = {"security.protocol": profile.protocol}
@@ -133,6 +138,20 @@ class Mirror:
     def stop(self, *topics):
         for topic in self.alter("stop", topics=topics)["topics"]:
             self.wait_state(topic, "STOPPED")
+
+    def fail_over(self, *topics):
+        body = {"name": self.name, "request": {"mode": "run", "intent": "failover", "topics": topics}}
+        for topic in self._request({"hand_over": body})["handover"]["handover"]["topics"]:
+            self.wait_state(topic, "STOPPED")
+
+    def consent(self, action, **fields):
+        """Repeats an action that must be refused, with the token of the refusal."""
+        try:
+            self.alter(action, **fields)
+        except Refused as refusal:
+            self._request({"alter": {"name": self.name, "action": {action: fields}, "consent": token(refusal.message)}})
+        else:
+            raise AssertionError(f"{action} has needed no consent")
 
     def describe(self):
         """Returns the serialized MirrorStatus."""

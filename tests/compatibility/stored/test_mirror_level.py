@@ -7,6 +7,7 @@ from harness import partitions as at
 from harness.brokers import Ottla
 from harness.kafka_source import Source
 from harness.mirror import Mirror, Refused
+from harness.standby import Side
 
 from .archive import REOPENED_MS
 from .usage import reopened
@@ -48,3 +49,23 @@ def test_a_promotion_takes_an_offset_only_below_metadata_version_6():
         for topic, offsets in (("marked", [0, 2]), ("unmarked", [0, 1])):
             at.write(target, topic, "b", producer=(0, 0, 0), timestamps=[target.now_ms()])
             assert list(at.records(target, topic)) == offsets
+
+
+def test_the_commands_of_a_standby_work_at_metadata_version_5_and_warn_of_the_marker(tmp_path):
+    with Source("ottla") as source, reopened(Ottla.binary(), "4633718-stopped", REOPENED_MS, True) as usage:
+        with usage.cluster.anyone() as wire:
+            updates = [{"Feature": METADATA_VERSION, "MaxVersionLevel": 5, "UpgradeType": 1}]
+            succeed([wire.call("UpdateFeatures", {"FeatureUpdates": updates}, 2)])
+        source.create("t")
+        west = Side(tmp_path, usage.cluster, source, None)
+        west.mirror.start("t").wait_copied("t")
+        assert "gets a transaction marker" in west("ottla mirror stop old --topics t")
+        at.write(usage.cluster, "t", "a", timestamps=[usage.cluster.now_ms()])
+        assert "discarding offsets 0 to 1 of t-0" in west("ottla mirror start old --topics t --truncate")
+        west.mirror.wait_state("t", "MIRRORING")
+        promote = "ottla mirror promote old --topics t"
+        west(f"{promote} --fence-source --quiet-period 1h --no-wait && {promote} --cancel --fence-source")
+        at.write(source, "t", "b")
+        assert "gets a transaction marker" in west(f"{promote} --quiet-period 200ms --reverse")
+        Mirror(source, usage.cluster).assert_equal("t")
+        assert "handovers" not in west.mirror.describe()

@@ -265,6 +265,7 @@ def mirrors(tour: Tour) -> None:
         tour.show("mirror list", until=lambda it: is_copied(it[0]) and not it[0]["warnings"])
         eventually(lambda: has_series("ottla_mirror_lag_records"), WAIT_SECONDS)
         tour.show("mirror verify", "old")
+        tour.show("mirror check", "old")
         tour.show("mirror offsets", "old --to-source")
         tour.show("mirror promote", "old --topics copied --quiet-period 100ms")
         eventually(lambda: has_series("ottla_mirror_late_records"), WAIT_SECONDS)

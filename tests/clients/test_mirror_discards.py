@@ -1,0 +1,155 @@
+"""No acknowledged record is discarded without a consent, and no deleted key or credential comes back."""
+
+import shutil
+
+import pytest
+
+from harness import partitions as at
+from harness.brokers import Ottla
+from harness.cli import Shell
+from harness.kafka_source import PASSWORD, Source
+from harness.mirror import Mirror, login_settings, token
+from harness.standby import COMPACTED, PROMOTE
+from harness.waiting import eventually
+
+pytestmark = pytest.mark.ottla_only("mirrors")
+
+TRUNCATE = "ottla mirror start old --topics '.*' --truncate"
+STOP = "ottla mirror stop old --topics t"
+
+
+def copied(sides, configs=None):
+    east, west = sides()
+    east.cluster.create("t", configs=configs)
+    east("ottla produce t --key-separator : a:1 b:2")
+    west.mirror.start().wait_copied("t")
+    return east, west
+
+
+def table(side):
+    return {key: value for key, value in dict(at.records(side.cluster, "t").values()).items() if value}
+
+
+def clean_until(side, condition):
+    """Rolls segments, without which the cleaner does nothing."""
+
+    def is_cleaned():
+        at.write(side.cluster, "t", [(b"filler", b"")])
+        return condition(at.records(side.cluster, "t"))
+
+    eventually(is_cleaned, 60, pause=0.15)
+
+
+@pytest.mark.parametrize(
+    "takeover",
+    [
+        PROMOTE,
+        f"{STOP} --failover",
+        f"{PROMOTE} && {STOP}",
+        f"{STOP} && {STOP} --failover && {STOP}",
+        f"{STOP} --drill && {PROMOTE} --accept-stopped",
+        f"ottla mirror promote old --topics t --quiet-period 1h --no-wait && {STOP}",
+    ],
+)
+def test_only_the_printed_records_of_a_cluster_in_use_are_discarded(sides, takeover):
+    _, west = copied(sides)
+    west(f"{takeover} && ottla produce t 3")
+    refusal = west(TRUNCATE, status=1)
+    assert "offsets 2 to 2 of t-0" in refusal
+    assert token(west("ottla mirror check old --intent failback", status=1)) == token(refusal)
+    west("ottla produce t 4")
+    refusal = west(f"{TRUNCATE} --discard {token(refusal)}", status=1)
+    assert at.text(west.cluster, "t") == "1234"
+    assert "discarding offsets 2 to 3 of t-0" in west(f"{TRUNCATE} --discard {token(refusal)}")
+    west.mirror.assert_equal("t")
+
+
+@pytest.mark.parametrize(("flag", "refusal"), [("", "add --discard"), ("--drill", "is in a drill")])
+def test_the_end_of_a_drill_at_the_wrong_address_discards_nothing(sides, flag, refusal):
+    east, west = copied(sides)
+    west(f"{STOP} {flag} && ottla produce t x y")
+    east("ottla produce t 3")
+    assert refusal in east(TRUNCATE, status=1)
+    assert "discarding offsets 2 to 3 of t-0" in west(TRUNCATE)
+    west.mirror.assert_equal("t")
+    assert at.text(east.cluster, "t") == "123"
+
+
+@pytest.mark.parametrize("ending", ["ottla mirror delete old", f"{PROMOTE} --accept-stopped"])
+def test_a_drill_that_is_kept_does_not_give_up_the_source(sides, ending):
+    east, west = copied(sides)
+    west(f"{STOP} --drill && {ending}")
+    assert "add --discard" in east(f"ottla produce t 3 && {TRUNCATE}", status=1)
+
+
+def test_the_source_is_protected_again_once_the_applications_have_returned(sides):
+    east, west = copied(sides)
+    west(f"{STOP} --failover && ottla produce t 3 && ottla mirror copy-back old")
+    east(f"{TRUNCATE} --discard {token(west(TRUNCATE, status=1))}", status=1)
+    assert at.text(east.cluster, "t") == "123"
+
+
+def test_a_drill_that_overwrites_keys_leaves_a_compacted_copy_whole(sides):
+    east, west = copied(sides, COMPACTED)
+    west(f"{STOP} && ottla produce t -k a x && ottla produce t -k b --tombstone && ottla produce t -k c y")
+    west.wait_cleanup()
+    before = west.mirror.describe()["copied_bytes"]
+    assert "copied again" not in west(TRUNCATE)
+    west.mirror.assert_equal("t")
+    assert (table(west), west.mirror.describe()["copied_bytes"]) == (table(east), before)
+    west(f"{STOP} && ottla produce t -k a x && {STOP} --failover")
+    clean_until(west, lambda found: 0 not in found)
+    assert "compacted partition is copied again" in west(TRUNCATE, status=1)
+
+
+def test_a_copy_that_outlasts_the_tombstones_arrives_unless_a_key_was_deleted(sides):
+    east, west = copied(sides, {**COMPACTED, "delete.retention.ms": 1})
+    west.mirror.pause("t")
+    west.mirror.wait_state("t", "PAUSED")
+    east("ottla produce t --key-separator : a:3 a:4 never-copied:5 && ottla produce t -k never-copied --tombstone")
+    clean_until(east, lambda found: not found.keys() & {0, 2, 4, 5})
+    west.mirror.resume("t")
+    west(f"{PROMOTE} --fence-source")
+    assert table(west) == {b"a": b"4", b"b": b"2"}
+
+
+@pytest.mark.parametrize("size", [None, 3], ids=["standalone", "cluster"])
+def test_a_first_copy_that_outlasts_the_tombstones_is_promoted(sides, size):
+    east, _ = copied(sides, {**COMPACTED, "delete.retention.ms": 0})
+    east("seq 4000 | awk '{printf \"%d:%02000d\\n\", $1 / 2, $1}' | ottla produce t --key-separator :")
+    clean_until(east, lambda found: 3999 not in found)
+    with Source("ottla", size) if size else Ottla() as target:
+        mirror = Mirror(target, east.cluster).create().start("t")
+        mirror.promote("t")
+        assert dict(at.records(target, "t").values()) == dict(at.records(east.cluster, "t").values())
+
+
+def test_the_way_back_deletes_a_key_whose_tombstone_was_removed(sides):
+    east, west = copied(sides, {**COMPACTED, "delete.retention.ms": 1})
+    east("ottla produce t -k kept 3 && ottla topic alter t -c delete.retention.ms=86400000")
+    west(f"{PROMOTE} && ottla topic alter t -c delete.retention.ms=1")
+    west("ottla produce t -k a --tombstone && ottla produce t -k b 4")
+    clean_until(west, lambda found: not found.keys() & {0, 1, 3})
+    west("ottla config set brokers ottla.cleanup.paused=true")
+    for _ in range(2):
+        west("ottla mirror copy-back old")
+        assert table(east) == {b"b": b"4", b"kept": b"3"}
+
+
+def test_a_backup_has_the_login_of_a_source_only_on_request(start_source, start_mirror, tmp_path):
+    source = start_source(secure=True)
+    source.create("t")
+    login = {"bootstrap.servers": source.address("SCRAM"), **login_settings(source.profile("SCRAM"))}
+    mirror = start_mirror(source, "t", settings=login)
+    shell, broker = Shell(tmp_path, mirror.target.bootstrap), mirror.target.brokers[1]
+    shell("ottla cluster backup plain && ottla cluster backup full --with-mirror-credentials")
+    assert [PASSWORD.encode() in (tmp_path / name).read_bytes() for name in ("plain", "full")] == [False, True]
+    broker.stop()
+    shutil.rmtree(broker.data_dirs[0] / "__cluster_metadata-0")
+    shell(f"ottla recover --config {broker.config_path} --from-backup plain --execute")
+    broker.restart()
+    assert "ottla mirror update" in mirror.describe()["source_error"]
+    mirror.update({})
+    mirror.recover("t")
+    at.write(source, "t", "a")
+    mirror.assert_equal("t")
