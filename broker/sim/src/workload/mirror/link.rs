@@ -47,6 +47,10 @@ impl Link {
         let admin = self.stage.admin(self.site).await;
         let mut result = admin.alter_mirror(MIRROR, action.clone()).await;
         let refusal = result.as_ref().err().map(ToString::to_string).unwrap_or_default();
+        // A former primary can have deleted records that its successor still has.
+        if refusal.contains("has unfinished records") {
+            self.reposition().await;
+        }
         if let Some((_, rest)) = refusal.split_once("--discard ") {
             let token = rest.split(' ').next().map(str::to_owned);
             result = admin.alter_mirror_with_consent(MIRROR, action.clone(), token).await;

@@ -16,12 +16,14 @@ impl Link {
         TopicPartition::new(self.topic, 0)
     }
 
-    /// Gives both a new position at the source, and returns it.
+    /// Gives both new positions at the source, and returns that of the first partition.
     pub async fn reposition(&self) -> Offset {
-        let offset = self
-            .map(|_, source| random_range((source.end() - 20).max(source.log_start_offset)..=source.end()))
-            [0];
-        let offsets = BTreeMap::from([(self.first_partition(), offset)]);
+        let chosen = self.map(|copy, source| {
+            let shared_start = copy.log_start_offset.max(source.log_start_offset);
+            (source.end() - random_range(0..20)).max(shared_start).min(source.end())
+        });
+        let partitions = (0..).map(|index| TopicPartition::new(self.topic, index));
+        let offsets: BTreeMap<_, _> = partitions.zip(chosen.iter().copied()).collect();
         let work = async {
             loop {
                 let admin = self.stage.admin(self.site.other()).await;
@@ -34,7 +36,7 @@ impl Link {
             }
         };
         self.stage.step("new positions at the source", work).await;
-        offset
+        chosen[0]
     }
 
     /// The source must be out of reach, so that only what was copied before the stop counts.
