@@ -2,11 +2,14 @@
 
 use super::{PARTITION, Sample, TOPIC_ID, sample};
 use ottla_core::controller::{
-    MirrorCommand, PartitionEvent, PartitionReport, Reply, Request, SharedHistory, SyncedTopic, Transition,
+    HandoverChange, MirrorCommand, PartitionEvent, PartitionReport, Reply, Request, SharedHistory,
+    SyncedTopic, Transition,
 };
 use ottla_core::metadata::record::EpochOffset;
 use ottla_types::LeaderEpoch;
-use ottla_types::mirror::{AbortedTransaction, Failure, FailureCause, Properties, StopPoint};
+use ottla_types::mirror::{
+    AbortedTransaction, Failure, FailureCause, Handover, Intent, Properties, Step, StopPoint, StopReason,
+};
 
 pub(super) fn samples() -> Vec<Sample> {
     let (failure, config) = (
@@ -70,7 +73,17 @@ pub(super) fn samples() -> Vec<Sample> {
             aborted: vec![AbortedTransaction { producer_id: 8, first_offset: 2 }],
         },
     ];
+    let change = HandoverChange {
+        handover: Handover { id: 7, topics: ["t".into()].into(), ..Handover::default() },
+        replaces: vec![(6, Step::Done)],
+        topics: vec![TOPIC_ID],
+        transition: Some(Transition::ResumeCompaction),
+        stop_reasons: vec![(TOPIC_ID, StopReason::Drill)],
+    };
     vec![
+        sample("mirror.handover", MirrorCommand::HandOver(Box::new(change))),
+        sample("mirror.handover_names", (Intent::ALL, Step::ALL, StopReason::ALL)),
+        sample("mirror.doubts", [PartitionEvent::Doubted(3), PartitionEvent::KeysCompared(5)]),
         sample("request.mirror", Request::Mirror { name: "m".into(), at: 7, command: MirrorCommand::Delete }),
         sample("reply.mirror", Reply::Mirror(Ok(vec!["why".into()]))),
         sample("mirror.commands", commands),
