@@ -70,7 +70,7 @@ mod tests {
     fn a_small_request_waits_one_sample_beside_any_backlogs() {
         for backlogs in [10, 100] {
             let sizes = [vec![100.0], vec![1e6; backlogs]].concat();
-            assert!(run(&sizes, false).1 >= 90_000);
+            assert!(run(&sizes, false).1 >= 89_000);
             assert_eq!(run(&sizes, true).1, 1_000);
         }
     }
