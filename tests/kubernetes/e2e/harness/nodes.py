@@ -25,8 +25,8 @@ class Nodes:
         """Whether nodes can be stopped here."""
         return bool(os.environ.get("OTTLA_TEST_KUBE"))
 
-    def _run(self, *args):
-        subprocess.run([self._script, *args], check=True, timeout=120, stdout=subprocess.DEVNULL)
+    def _run(self, *args, timeout=120):
+        subprocess.run([self._script, *args], check=True, timeout=timeout, stdout=subprocess.DEVNULL)
 
     def stop(self, node):
         """Kills the node and all its pods."""
@@ -35,7 +35,13 @@ class Nodes:
         self._run("node-stop", node.removeprefix("node"))
 
     def start(self, node):
-        self._run("node-start", node.removeprefix("node"))
+        number = node.removeprefix("node")
+        try:
+            self._run("node-start", number, timeout=45)
+        except subprocess.TimeoutExpired:
+            # A kubelet exits if containerd is still loading its containers, and no service manager restarts it.
+            self._run("node-stop", number)
+            self._run("node-start", number)
         self._stopped.discard(node)
 
     def drain(self, node, timeout=120):
