@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from harness import brokers
+from harness.applications import karapace
 from harness.schema import libs_dir
 from harness.tools import complete, java_command
 from harness.waiting import eventually
@@ -119,9 +120,8 @@ def test_connect_copies_a_file_and_resumes_after_a_restart(terminal):
 
 
 def test_the_registry_keeps_a_schema_across_a_restart(terminal):
-    if not (python := os.environ.get("OTTLA_TEST_KARAPACE_PYTHON")):
-        pytest.skip("set OTTLA_TEST_KARAPACE_PYTHON to a Python that has Karapace, which is not on PyPI")
-    terminal.install("python3", [python])
+    karapace.skip_if_missing()
+    terminal.install("python3", [karapace.PYTHON])
     prepare, registry = terminal.blocks("Start the registry")
     terminal.run(prepare)
     with terminal.serving(registry) as wait_until:

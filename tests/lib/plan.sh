@@ -28,6 +28,7 @@ prerequisites_of() { # step
     chaos | chaos-tls) echo "$clients go" ;;
     chaos-all | alerts) echo "$clients go prometheus" ;;
     kubernetes* | image | release) echo "$clients busybox go prometheus" ;;
+    registry) echo "$clients busybox go mariadb openssl prometheus" ;;
     *) echo "$clients go jq kcat openssl" ;;
   esac
 }

@@ -13,6 +13,7 @@ declare -A PACKAGES_OF=(
   [jq]=jq
   [kcat]=kcat
   [librdkafka]=librdkafka-dev
+  [mariadb]="mariadb-server-core mariadb-client-core"
   [mvn]=maven
   [node]="nodejs npm"
   [openssl]=openssl
@@ -29,6 +30,7 @@ declare -A DESCRIPTION_OF=(
   [go]="Go 1.26"
   [jdk]="a JDK, version 17 or later"
   [librdkafka]="the headers of librdkafka"
+  [mariadb]="the server and the client of MariaDB"
   [mvn]=Maven
   [node]="Node.js with npm"
   [prometheus]="Prometheus with promtool"
@@ -48,6 +50,7 @@ is_present() { # prerequisite
     chromium) on_path chromium-headless-shell || on_path chromium ;;
     jdk) on_path java && [[ $(javac -version 2>&1) =~ javac\ ([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 17 ] ;;
     librdkafka) echo '#include <librdkafka/rdkafka.h>' | cc -E - >/dev/null 2>&1 ;;
+    mariadb) on_path mariadb && on_path mariadb-install-db && PATH=$PATH:/usr/sbin on_path mariadbd ;;
     node) on_path node && on_path npm ;;
     prometheus) on_path prometheus && on_path promtool ;;
     python) python3 -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 10))' 2>/dev/null ;;

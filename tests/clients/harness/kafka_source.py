@@ -54,6 +54,7 @@ class SourceBroker(Kafka):
     def __init__(self, source, settings, node_id):
         super().__init__(settings, node_id=node_id)
         self.source = source
+        self.bootstrap = f"{source.host}:{self.ports[0]}"
 
     def java(self, *arguments):
         return _java(self.source.version, *arguments)
@@ -86,9 +87,11 @@ class Source(Cluster):
 
     `bootstrap` is always plaintext, and its clients are super users. `secure` adds the listeners of LISTENERS, and the
     SCRAM user USER. With `authorizer`, the principals of `profile` need ACLs, except on the listener TLS.
+    `host` is the local IP address of Kafka's plaintext listeners.
     """
 
-    def __init__(self, version="4", size=1, settings=None, secure=False, authorizer=False):
+    def __init__(self, version="4", size=1, settings=None, secure=False, authorizer=False, host="127.0.0.1"):
+        self.host = host
         self.version, self.authority = version, None
         self.zookeeper = ZooKeeper(node_id=0) if version == "2.8" else None
         self.controllers = [] if self.zookeeper else [1, 2, 3] if size >= 3 else [1]
