@@ -98,6 +98,10 @@ pub enum Path {
     MirrorRefusedWrite,
     MirrorCopiedOffset,
     MirrorKeptLocalOffset,
+    MirrorCompactedCopy,
+    MirrorMissedTombstone,
+    MirrorRevokedAcl,
+    MirrorMovedWaitingJobs,
 }
 
 #[derive(Debug, Default)]

@@ -47,7 +47,7 @@ pub fn observe(history: &mut History, scenario: &Scenario, broker: BrokerId, eve
         Event::ReplicaLog { id, log: Some(log) } => observe_log(history, broker, id, log),
         Event::ReplicaLog { id, log: None } => _ = state.logs.remove(&id),
         Event::Appended { id, epoch, base_offset, batch } => {
-            // The queue of a mirror run has no workers, and its administrator checks the start offsets.
+            // The clients of a mirror run check their queue themselves.
             if scenario.has_queue && history.image.topic_id(SHARE_STATE_TOPIC) == Some(id.topic_id) {
                 queues::state::observe_appended(
                     &mut history.partition(id).share_writes,

@@ -133,12 +133,18 @@ impl Scenario {
                 RetentionLimits { ms: random_range(2_000..9_000), bytes: random_range(1_000..12_000) }
             }),
             has_compaction: matches!(profile, Compaction | Queues)
-                || matches!(profile, LogDirs | Disasters) && random_bool(0.5),
+                || matches!(profile, LogDirs | Disasters) && random_bool(0.5)
+                || profile == Mirror && random_bool(0.35),
             are_moves_slow: profile == LogDirs && random_bool(0.5),
             operations,
             faults,
             fault_interval_ms,
         }
+    }
+
+    /// Whether two clusters hand over a compacted topic with a queue and ACLs, instead of the main topic.
+    pub fn has_service(&self) -> bool {
+        self.profile == Profile::Mirror && self.has_compaction
     }
 
     /// Whether anything but replication changes the logs, which are then checked after every such change.

@@ -60,6 +60,14 @@ const QUEUE_SETTINGS: &[&str] = &[
     "group.share.heartbeat.interval.ms=300",
 ];
 
+/// ACLs are stored and copied, but refuse nothing.
+const SERVICE_SETTINGS: &[&str] = &[
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users=User:ANONYMOUS",
+    "mirror.metadata.refresh.interval.ms=1500",
+    "group.share.record.lock.duration.ms=2000",
+];
+
 pub struct Host {
     pub volume: Volume,
     pub clock: HostClock,
@@ -219,7 +227,10 @@ fn configuration(id: BrokerId, machine: HostId, scenario: &Scenario) -> BrokerCo
         flags.push("controller.listener.names=CONTROLLER".to_owned());
     }
     flags.extend(SETTINGS.iter().map(ToString::to_string));
-    if scenario.has_queue {
+    if scenario.has_service() {
+        flags.extend(SERVICE_SETTINGS.iter().map(ToString::to_string));
+    }
+    if scenario.has_queue || scenario.has_service() {
         flags.extend(QUEUE_SETTINGS.iter().map(ToString::to_string));
     }
     if scenario.has_log_maintenance() {

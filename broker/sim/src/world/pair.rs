@@ -174,6 +174,9 @@ impl Pair {
     ) -> Vec<T> {
         let mut results = Vec::new();
         for (name, ledgers) in &self.stage.mirrors.lock().ledgers {
+            if name.topic == mirror::service::TOPIC {
+                continue;
+            }
             let deleted = ledgers[0].log_start_offset.max(ledgers[1].log_start_offset);
             for (cluster, ledger) in self.clusters.iter().zip(ledgers) {
                 let history = cluster.history.lock();

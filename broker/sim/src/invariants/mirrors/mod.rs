@@ -1,6 +1,7 @@
 //! The properties of topics that two clusters share through a mirror.
 //!
-//! The metadata and the internal topics of each cluster are checked as in the other profiles.
+//! The metadata and the internal topics of each cluster are checked as in the other profiles. The service checks
+//! the records of its compacted topic itself, so only the states of that topic are followed here.
 
 pub mod copy;
 pub mod ledger;
@@ -12,6 +13,7 @@ use crate::history::History;
 use crate::network::Site;
 use crate::records::Record;
 use crate::scenario::Scenario;
+use crate::workload::mirror::service;
 use ledger::{Ledger, is_reset};
 use ottla_core::metadata::{Image, Mirrored};
 use ottla_core::replication::Leader;
@@ -52,8 +54,17 @@ impl Mirrors {
             self.observe_image(site, image);
         }
         let Some(partition) = shared_partition(&history.image, &event) else {
-            return super::observe(history, scenario, broker, event);
+            super::observe(history, scenario, broker, event);
+            let table = history.image.topic_id(service::TOPIC);
+            history.brokers.entry(broker).or_default().changed_logs.retain(|id| Some(id.topic_id) != table);
+            return;
         };
+        if partition.topic == service::TOPIC {
+            if matches!(event, Event::Compacting { .. }) && !self.sides(site, &partition).0.is_writable() {
+                self.coverage.count(Path::MirrorCompactedCopy);
+            }
+            return;
+        }
         let (ledger, source) = self.sides(site, &partition);
         match event {
             Event::Appended { epoch, base_offset, batch, .. } => {
@@ -100,6 +111,7 @@ impl Mirrors {
                     mirror.state()
                 );
                 match mirror.state() {
+                    _ if &*topic.name == service::TOPIC => {}
                     MirrorState::Failed => {
                         copy::failure_has_cause(ledger, source, mirror.partition.to_failure().as_ref())
                     }
@@ -122,6 +134,7 @@ fn shared_partition(image: &Image, event: &Event<'_>) -> Option<TopicPartition> 
     let (Event::Appended { id, .. }
     | Event::LeaderUpdated { id, .. }
     | Event::Acknowledged { id, .. }
+    | Event::Compacting { id, .. }
     | Event::RetentionApplied { id, .. }
     | Event::RecordsDeleted { id, .. }) = event
     else {

@@ -10,6 +10,7 @@ mod offsets;
 mod operations;
 mod positions;
 mod producer;
+pub mod service;
 mod stage;
 mod transactions;
 
@@ -24,6 +25,9 @@ use rand::random_bool;
 use tokio::task::JoinSet;
 
 pub async fn run(stage: Stage) {
+    if stage.has_service {
+        return Box::pin(service::run(stage)).await;
+    }
     let mut link = Link { stage: stage.clone(), site: Site::West, topic: MAIN_TOPIC };
     link.create_source_topic(stage.partitions, 3, Vec::new()).await;
     let mut applications = Applications::start(&stage, Site::East, 0);

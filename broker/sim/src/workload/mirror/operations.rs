@@ -17,7 +17,7 @@ use rand::{random_bool, random_range};
 const LONG_QUIET_PERIOD_MS: u64 = 60_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Outage {
+pub enum Outage {
     None,
     Sites,
     /// Only the first broker, which supervises a drain, still reaches the source.
@@ -129,7 +129,7 @@ impl Link {
     }
 
     /// A partition fails if it has a record that the administrator has not seen, such as a late marker.
-    async fn truncate(&self) {
+    pub async fn truncate(&self) {
         self.map(|copy, _| copy.may_truncate = true);
         self.alter(
             MirrorAction::Start { topics: self.topics(), existing: ExistingTopics::Truncate },
@@ -139,7 +139,7 @@ impl Link {
         self.alter(MirrorAction::Recover { topics: self.topics(), truncate: true }, &[Mirroring]).await;
     }
 
-    fn set_outage(&self, outage: Outage) {
+    pub fn set_outage(&self, outage: Outage) {
         tracing::info!(?outage, "the link between the sites changes");
         let brokers = (1..=self.stage.brokers).map(BrokerId);
         let cut_off = brokers.filter(|id| outage == Outage::Sites || outage == Outage::Leaders && id.0 > 1);

@@ -36,6 +36,7 @@ pub struct Stage {
     pub requests: Arc<Mutex<FaultRequests>>,
     pub(super) brokers: i32,
     pub(super) partitions: i32,
+    pub(super) has_service: bool,
     histories: [SharedHistory; 2],
 }
 
@@ -43,7 +44,14 @@ impl Stage {
     pub fn new(scenario: &Scenario, histories: [SharedHistory; 2]) -> Self {
         let brokers = scenario.shape.brokers;
         let partitions = scenario.partitions;
-        Self { mirrors: Arc::default(), requests: Arc::default(), brokers, partitions, histories }
+        Self {
+            mirrors: Arc::default(),
+            requests: Arc::default(),
+            brokers,
+            partitions,
+            has_service: scenario.has_service(),
+            histories,
+        }
     }
 
     pub(super) fn session(&self, site: Site) -> Session {
@@ -98,6 +106,24 @@ impl Stage {
                 self.requests.lock().calm_until_ms = now_ms() + 200;
             }
         }
+    }
+
+    /// Repeats `attempt` with a new client of `site` until it returns a value.
+    pub(super) async fn retry<T, F: Future<Output = Option<T>>>(
+        &self,
+        what: &str,
+        site: Site,
+        attempt: impl Fn(Admin) -> F,
+    ) -> T {
+        let work = async {
+            loop {
+                if let Some(value) = attempt(self.admin(site).await).await {
+                    return value;
+                }
+                sleep_ms(150).await;
+            }
+        };
+        self.step(&format!("{what} at {site:?}"), work).await
     }
 
     pub(super) async fn until(&self, what: &str, condition: impl Fn() -> bool) {
