@@ -251,3 +251,20 @@ def test_a_drain_ends_although_the_source_deletes_one_of_its_topics(pair):
     west(f"{PROMOTE} --fence-source --no-wait")
     east("ottla topic delete u -y")
     eventually(lambda: steps(west) == [("move", "done", ["t"])], 60)
+
+
+def test_a_queue_returns_with_its_waiting_jobs(pair):
+    east, west = pair
+    add_jobs(east)
+    west.mirror.wait_copied("t")
+    west("ottla consume t --queue q -n 1 && ottla mirror offsets old --to-source")
+    assert queue_start(east) == 6
+    west(PROMOTE)
+    Member(west.cluster.bootstrap, "new", "t").start().close()
+    with Client(west.cluster.bootstrap) as client:
+        producer = client.producer("takes-two-offsets")
+        producer.write("t", "1")
+        producer.finish(COMMIT)
+    west("ottla produce t 2 3 && ottla consume t --queue q -n 3 && ottla mirror copy-back old")
+    assert east.shell("ottla consume t --queue q -n 1") == b"3\n"
+    assert east.shell("ottla consume t --queue new -n 3") == b"1\n2\n3\n"

@@ -222,10 +222,7 @@ pub(crate) async fn fetch_offsets(
 ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
     /// Kafka 2.5 added this version, and Kafka 3.0 the next, which has a list of groups.
     const STABLE_FROM: i16 = 7;
-    let check = |code| {
-        ApiError::check_code(code)
-            .map_err(|error| ClientError::refused(format!("offsets of group {group:?}"), error))
-    };
+    let check = |code| check_offsets(group, code);
     let version = connection.version(ApiKey::OffsetFetch, STABLE_FROM)?;
     let request = OffsetFetchRequest::default()
         .with_group_id(GroupId(text(group)))
@@ -247,6 +244,11 @@ pub(crate) async fn fetch_offsets(
     }
     offsets.retain(|_, committed| committed.offset >= 0);
     Ok(offsets)
+}
+
+pub(crate) fn check_offsets(group: &str, code: i16) -> Result<(), ClientError> {
+    ApiError::check_code(code)
+        .map_err(|error| ClientError::refused(format!("offsets of group {group:?}"), error))
 }
 
 pub(crate) async fn describe(

@@ -5,13 +5,14 @@ use super::control::unexpected;
 use crate::ClientError;
 use crate::mirror::Patterns;
 use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
+use ottla_types::ErrorCode;
 use ottla_types::mirror::{
     HandoverMode, HandoverReport, HandoverRequest, Intent, MirrorAction, MirrorRequest, MirrorResponse,
     MirrorState, SourceTask, Step, TopicStatus,
 };
 
-const OLD_BROKERS: &str = "the brokers run 0.4.0, so each partition gets a transaction marker, and groups and queues \
-                           are not checked; upgrade them first if you can";
+const OLD_BROKERS: &str = "the brokers run 0.4.0, so each partition gets a transaction marker, and only a switch \
+                           checks groups and queues; upgrade them first if you can";
 
 impl Admin {
     /// Returns a refusal as the report's blockers.
@@ -22,10 +23,26 @@ impl Admin {
     ) -> Result<HandoverReport, ClientError> {
         let what = format!("mirror {mirror}");
         let body = MirrorRequest::HandOver { name: mirror.to_owned(), request: request.clone() };
-        match self.control_if_known(&what, &AdminRequest::Mirror(body)).await? {
-            Some(AdminResponse::Mirror(MirrorResponse::Handover(report))) => Ok(*report),
-            Some(other) => Err(unexpected(&what, &other)),
-            None => self.hand_over_by_actions(mirror, request).await,
+        match self.control(&what, &AdminRequest::Mirror(body)).await {
+            Ok(AdminResponse::Mirror(MirrorResponse::Handover(report))) => Ok(*report),
+            Ok(other) => Err(unexpected(&what, &other)),
+            // An unknown request and an invalid one have the same code.
+            Err(error)
+                if error.code() == Some(ErrorCode::InvalidRequest) && !self.knows_handovers().await? =>
+            {
+                self.hand_over_by_actions(mirror, request).await
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// False if the broker runs 0.4.0, and so leaves the steps of a switch to its caller.
+    pub async fn knows_handovers(&self) -> Result<bool, ClientError> {
+        // This is a dry run, and no mirror has the empty name.
+        let probe = MirrorRequest::HandOver { name: String::new(), request: HandoverRequest::default() };
+        match self.control_if_known("a handover", &AdminRequest::Mirror(probe)).await {
+            Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => Ok(true),
+            response => Ok(response?.is_some()),
         }
     }
 
@@ -69,11 +86,17 @@ impl Admin {
                         selected.iter().filter(|topic| topic.state() == MirrorState::Stopped).count();
                     report.handover.step =
                         if stopped == report.handover.topics.len() { Step::Done } else { Step::Drain };
+                    // The promotion may have found further topics at the source.
+                    let topics: Vec<_> =
+                        report.handover.topics.difference(&request.fenced).cloned().collect();
+                    if request.fence_source && !topics.is_empty() {
+                        report.source_task = Some(SourceTask::Fence { topics });
+                    }
                 }
             }
             _ => report
                 .blockers
-                .push("this broker runs 0.4.0; ask an upgraded one, or use the command of 0.4.0".to_owned()),
+                .push("this broker runs 0.4.0, which cannot do this; ask an upgraded one".to_owned()),
         }
         Ok(report)
     }
@@ -107,8 +130,9 @@ fn may_drain(request: &HandoverRequest, topics: &[&TopicStatus], report: &mut Ha
     }
     report.waiting_for = topics.iter().find_map(|topic| topic.delay());
     if report.waiting_for.is_none() {
-        report.source_task =
-            Some(SourceTask::Fence { topics: topics.iter().map(|topic| topic.name.clone()).collect() });
+        let unfenced =
+            topics.iter().map(|topic| topic.name.clone()).filter(|name| !request.fenced.contains(name));
+        report.source_task = Some(SourceTask::Fence { topics: unfenced.collect() });
     }
     false
 }

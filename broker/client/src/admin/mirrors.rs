@@ -3,11 +3,9 @@
 use super::Admin;
 use super::control::unexpected;
 use crate::ClientError;
-use crate::mirror::Altered;
+use crate::mirror::{Altered, Source};
 use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
-use ottla_types::mirror::{
-    FEATURE_LEVEL, MirrorAction, MirrorRequest, MirrorResponse, MirrorStatus, TopicOrigin,
-};
+use ottla_types::mirror::{MirrorAction, MirrorRequest, MirrorResponse, MirrorStatus, TopicOrigin};
 
 impl Admin {
     /// Reports on all mirrors, sorted by name.
@@ -43,14 +41,8 @@ impl Admin {
 
     /// True for a mirror topic that has not become writable.
     pub(super) async fn is_mirror_copy(&self, topic: &str) -> Result<bool, ClientError> {
-        let features = self.describe_features().await?;
-        if !features
-            .iter()
-            .any(|feature| feature.name == "ottla.metadata.version" && feature.finalized >= FEATURE_LEVEL)
-        {
-            return Ok(false);
-        }
-        Ok(self.topic_origins().await?.iter().any(|origin| origin.name == topic && origin.stops.is_none()))
+        let origins = Source::from(self.clone()).origins().await?;
+        Ok(origins.iter().any(|origin| origin.name == topic && origin.stops.is_none()))
     }
 
     /// Returns once the change is stored. A promotion or a stop continues until its topics are `STOPPED`.

@@ -42,6 +42,12 @@ pub fn is_secret(key: &str) -> bool {
     key.ends_with(".password") || matches!(key, "sasl.jaas.config" | "ssl.keystore.key")
 }
 
+/// Like [`is_secret`], and also true for a PEM bundle that is given as certificates, but includes its key.
+#[must_use]
+pub fn holds_secret(key: &str, value: &str) -> bool {
+    is_secret(key) || value.contains("PRIVATE KEY")
+}
+
 /// Remembers the keys that were read, so that all others can be refused.
 struct Reader<'a> {
     properties: &'a Properties,

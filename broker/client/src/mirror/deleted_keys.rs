@@ -90,6 +90,13 @@ impl<'a> DeletedKeys<'a> {
             while head.as_ref().is_some_and(|head| head.offset < record.offset) {
                 head = next_paced(&mut witnessed, pace).await?;
             }
+            if head.as_ref().is_some_and(|head| head.offset == record.offset && head.key != record.key) {
+                // A log that was cut and refilled lacks records for another reason than compaction.
+                return Err(ClientError::Misuse(format!(
+                    "the clusters have different records at offset {} of {}, so its deleted keys are unknown",
+                    record.offset, self.at
+                )));
+            }
             suspects.remove(&record);
             if let (Some(key), Some(_)) = (&record.key, &record.value)
                 && head.as_ref().is_none_or(|head| head.offset != record.offset)

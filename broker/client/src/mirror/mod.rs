@@ -12,7 +12,7 @@ mod source;
 pub mod verify;
 mod window;
 
-pub use config::{MirrorConfig, StartPosition, is_secret};
+pub use config::{MirrorConfig, StartPosition, holds_secret, is_secret};
 pub use ottla_types::mirror::{
     AbortedTransaction, ExistingTopics, Failure, FailureCause, MirrorAction, MirrorState, MirrorStatus,
     PartitionStatus, Properties, StopPoint, TopicOrigin, TopicStatus,

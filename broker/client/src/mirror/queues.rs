@@ -1,9 +1,10 @@
-//! Finds the share groups of mirrored topics.
+//! Finds the share groups of mirrored topics, and returns their start offsets to the source.
 
-use super::Filter;
-use super::groups::{has_members, is_share_group};
+use super::groups::{Returned, has_members, is_share_group};
+use super::{Filter, Source};
 use crate::{Admin, ClientError, Isolation, OffsetSpec};
 use ottla_types::{Offset, TopicPartition};
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,4 +58,26 @@ async fn start_offsets(
 pub async fn with_members(admin: &Admin) -> Result<Vec<String>, ClientError> {
     let listed = admin.list_groups().await?.into_iter();
     Ok(listed.filter(|it| is_share_group(it) && has_members(it)).map(|it| it.id).collect())
+}
+
+impl Source {
+    /// Like [`Self::advance_group`]. Without a start offset, a queue would skip the jobs that were copied back.
+    pub async fn advance_queue(&self, queue: &Queue) -> Result<Returned, ClientError> {
+        let mut current = self.admin().share_group_offsets(&queue.id).await?;
+        let mut returned = Returned::default();
+        for (at, &start) in &queue.start_offsets {
+            let refused = |error| ClientError::refused(format!("share group {:?} in {at}", queue.id), error);
+            let at_source =
+                current.remove(at).transpose().map_err(refused)?.and_then(|found| found.start_offset);
+            match at_source.cmp(&Some(start)) {
+                Ordering::Less => _ = returned.advanced.insert(at.clone(), start),
+                Ordering::Equal => {}
+                Ordering::Greater => returned.kept.push(at.clone()),
+            }
+        }
+        if !returned.advanced.is_empty() {
+            self.admin().alter_share_group_offsets(&queue.id, &returned.advanced).await?;
+        }
+        Ok(returned)
+    }
 }

@@ -202,6 +202,11 @@ impl Image {
         self.mirror_topics.get(&id)
     }
 
+    #[must_use]
+    pub fn mirror_topic_by_name(&self, name: &str) -> Option<&MirrorTopicImage> {
+        self.mirror_topic(self.topic_id(name)?)
+    }
+
     /// True for a topic that was made read-only after its stop, as by `copy-back` or by the fence of a handover.
     #[must_use]
     pub fn has_left_after_stop(&self, name: &str, copy: &MirrorTopicImage) -> bool {

@@ -22,13 +22,16 @@ pub(super) fn invalid(message: impl Into<String>) -> ApiError {
 }
 
 pub(super) async fn in_time<T>(request: impl Future<Output = Result<T, ApiError>>) -> Result<T, ApiError> {
-    let late = || {
-        ApiError::new(
-            ErrorCode::NetworkException,
-            format!("the source: no response within {SOURCE_TIMEOUT:?}"),
-        )
-    };
-    tokio::time::timeout(SOURCE_TIMEOUT, request).await.unwrap_or_else(|_| Err(late()))
+    within(SOURCE_TIMEOUT, request).await
+}
+
+pub(super) async fn within<T>(
+    limit: Duration,
+    request: impl Future<Output = Result<T, ApiError>>,
+) -> Result<T, ApiError> {
+    let late =
+        || ApiError::new(ErrorCode::NetworkException, format!("the source: no response within {limit:?}"));
+    tokio::time::timeout(limit, Box::pin(request)).await.unwrap_or_else(|_| Err(late()))
 }
 
 /// An action has no report, so its blockers become an error.

@@ -43,10 +43,7 @@ impl Link {
         let (source, _) = self.open(Some(&[])).await.ok()?;
         let mut settings = source.settings(&self.config, topics).await.ok()?;
         settings.retain(|name, theirs| {
-            let (ours, copy) = (
-                image.config(&ConfigResource::topic(name)),
-                image.topic_id(name).and_then(|id| image.mirror_topic(id)),
-            );
+            let (ours, copy) = (image.config(&ConfigResource::topic(name)), image.mirror_topic_by_name(name));
             let (Ok(theirs), Some(copy)) = (theirs, copy) else { return false };
             copy.record.settings.iter().all(|key| theirs.copied.get(key) == ours.and_then(|it| it.get(key)))
         });

@@ -1,12 +1,14 @@
-//! Makes requests wait that would otherwise get ahead of a mirror: a group's first member, and a new topic.
+//! Makes requests wait that would otherwise get ahead of a mirror: a group's first consumer, and a new topic.
 //!
 //! Each asks the source for a bounded time, and not at all while that has been silent.
 
 use super::Mirrors;
 use super::link::Link;
 use super::offsets::lower;
+use ottla_client::mirror::Source;
 use ottla_core::group::coordinator::MirroredGroup;
-use ottla_types::ErrorCode;
+use ottla_core::group::offsets::FetchTopic;
+use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -26,6 +28,8 @@ const REFUSAL_DELAY: Duration = Duration::from_millis(200);
 pub(super) struct Arrivals {
     /// Only groups that the source has.
     groups: BTreeMap<String, Arrival>,
+    /// The idle groups that the last round has left out, each with its coordinator at the source.
+    pub resting: BTreeMap<String, i32>,
     pub reached_at: Option<Instant>,
     /// The beginning of the last round that copied all offsets, or else of the first round.
     pub copied_at: Option<Instant>,
@@ -89,6 +93,24 @@ impl Mirrors {
             }
         }
         Ok(())
+    }
+
+    /// A consumer that assigns its own partitions never joins, and may have worked since its idle group was read.
+    pub async fn refresh_idle_group(&self, group: &str, topics: &[FetchTopic<'_>]) {
+        for link in self.links() {
+            let is_mirrored = |name: &str| link.mirrored_partition(&TopicPartition::new(name, 0)).is_some();
+            if !topics.iter().any(|topic| is_mirrored(topic.name))
+                || link.observed.arrivals.lock().is_silent()
+            {
+                continue;
+            }
+            let Some(coordinator) = link.observed.arrivals.lock().resting.remove(group) else { continue };
+            let copy = async {
+                let (source, _) = link.open(Some(&[])).await.ok()?;
+                link.copy_stable_offsets(&source, coordinator, group).await
+            };
+            _ = timeout(SHORT_ATTEMPT, Box::pin(copy)).await;
+        }
     }
 
     /// Those of the new `topics` that a mirror is about to create, each with that mirror.
@@ -176,10 +198,16 @@ impl Link {
             *departure = Some(Departure::HasMembers);
             return None;
         }
+        let is_complete = self.copy_stable_offsets(&source, coordinator, group).await?;
+        is_complete.then(|| *departure = Some(Departure::Complete))
+    }
+
+    /// Returns false if a copy has yet to reach one of the offsets.
+    async fn copy_stable_offsets(&self, source: &Source, coordinator: i32, group: &str) -> Option<bool> {
         let read_at = Instant::now();
         let mut stable = self.mirrored_offsets(source.group_offsets(coordinator, group, true).await.ok()?);
         let mut partitions = stable.keys().copied().collect();
-        self.drop_mirrored_back(&source, &mut partitions).await.ok()?;
+        self.drop_mirrored_back(source, &mut partitions).await.ok()?;
         stable.retain(|id, _| partitions.contains(id));
         let (limits, mut lowered) = (self.limits(partitions).await, stable.clone());
         lower(&mut lowered, &limits);
@@ -188,8 +216,6 @@ impl Link {
         let image = self.broker.metadata.image();
         let has_stopped =
             |id| limits.contains_key(id) && image.mirrored(*id).is_some_and(|it| it.topic.has_ended());
-        let is_complete =
-            stable.iter().all(|(id, offset)| lowered.get(id) == Some(offset) || has_stopped(id));
-        is_complete.then(|| *departure = Some(Departure::Complete))
+        Some(stable.iter().all(|(id, offset)| lowered.get(id) == Some(offset) || has_stopped(id)))
     }
 }

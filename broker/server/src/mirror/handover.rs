@@ -1,8 +1,9 @@
 //! Observes both clusters for a handover, and submits the change that [`ottla_core::mirror::handover`] decides.
 
 use super::Mirrors;
-use super::admin::{invalid, matching};
+use super::admin::{invalid, matching, within};
 use super::link::{Link, text};
+use super::reports::Question;
 use super::topics::{Scope, Survey};
 use ottla_client::mirror::Patterns;
 use ottla_core::controller::{ApiError, HandoverChange, MirrorCommand};
@@ -13,6 +14,7 @@ use ottla_types::mirror::{HandoverMode, HandoverReport, HandoverRequest, Intent,
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 const MAX_QUIET_PERIOD_MS: u64 = 3_600_000;
 /// A handover that can do without the source waits this long for its first response.
@@ -21,13 +23,6 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const OBSERVATION_TIMEOUT: Duration = Duration::from_secs(12);
 
 type Surveyed = Result<(Arc<Link>, Survey), String>;
-
-async fn within<T>(limit: Duration, request: impl Future<Output = Result<T, ApiError>>) -> Result<T, String> {
-    match tokio::time::timeout(limit, Box::pin(request)).await {
-        Ok(result) => result.map_err(text),
-        Err(_) => Err(format!("the source: no response within {limit:?}")),
-    }
-}
 
 impl Mirrors {
     pub async fn hand_over(&self, name: &str, request: &HandoverRequest) -> Result<HandoverReport, ApiError> {
@@ -63,12 +58,8 @@ impl Mirrors {
         let image = self.broker.metadata.image();
         // Below metadata version 8, nothing keeps a drain from ending between the check and its cancellation.
         if let Some(SourceTask::Unfence { topics }) = &mut report.source_task {
-            topics.retain(|name| {
-                image
-                    .topic_id(name)
-                    .and_then(|id| image.mirror_topic(id))
-                    .is_some_and(|copy| !copy.record.has_ended())
-            });
+            topics
+                .retain(|name| image.mirror_topic_by_name(name).is_some_and(|copy| !copy.record.has_ended()));
         }
         report.handover.step = current_step(&report.handover, &image);
         Ok(report)
@@ -105,8 +96,10 @@ impl Mirrors {
     ) -> Result<T, ApiError> {
         let name = &mirror.record.name;
         let patterns = Patterns::new(&request.topics).map_err(invalid)?;
+        let began = Instant::now();
         let surveyed = self.survey_for(name, request).await;
-        let (mut status, last_unmirrored) = self.describe_with_unmirrored(&mirror.record).await;
+        let (mut status, last_unmirrored) =
+            self.describe_with(&mirror.record, Some(Question::Unmirrored)).await;
         let image = self.broker.metadata.image();
         let mut selected: BTreeSet<_> = matching(&image, name, &request.topics)?.into_keys().collect();
         selected.retain(|name| status.topics.binary_search_by_key(&name, |topic| &topic.name).is_ok());
@@ -118,15 +111,26 @@ impl Mirrors {
         if let Some(names) = &mut unmirrored {
             names.retain(|name| patterns.matches(name));
         }
-        let source = match surveyed {
+        let mut source = match surveyed {
             Ok((link, survey)) if is_promotion(request) => {
-                within(OBSERVATION_TIMEOUT, link.source_facts(&survey, request, &selected, &mut status)).await
+                within(OBSERVATION_TIMEOUT, link.source_facts(&survey, request, &selected, &mut status))
+                    .await
+                    .map_err(text)
             }
-            Ok((_, survey)) => {
-                within(PROBE_TIMEOUT, survey.check_leaders(&selected)).await.map(|()| SourceFacts::default())
-            }
+            Ok((_, survey)) => within(PROBE_TIMEOUT, survey.check_leaders(&selected))
+                .await
+                .map(|()| SourceFacts::default())
+                .map_err(text),
             Err(error) => Err(error),
         };
+        // A source that is slow to list its topics is not lost while it serves the records.
+        let waited = began.elapsed();
+        if request.intent.is_none() && source.is_err() && waited >= PROBE_TIMEOUT {
+            let latest = self.describe(&mirror.record).await;
+            if handover::is_source_serving(&latest, &selected) {
+                source = Ok(SourceFacts::default());
+            }
+        }
         Ok(decide(&Facts {
             image: &image,
             mirror,
@@ -157,7 +161,7 @@ impl Mirrors {
             }
             Ok(survey)
         };
-        let survey = within(limit, discover).await?;
+        let survey = within(limit, discover).await.map_err(text)?;
         Ok((link, survey))
     }
 }

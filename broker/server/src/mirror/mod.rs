@@ -18,6 +18,7 @@ mod offsets;
 mod own_cluster;
 mod queues;
 mod readers;
+mod reports;
 mod router;
 mod source_ends;
 mod source_facts;
@@ -27,7 +28,7 @@ mod supervisor;
 mod topics;
 mod transitions;
 
-pub use status::{ReportRequest, holds_secret};
+pub use reports::ReportRequest;
 
 use crate::config::BrokerConfig;
 use crate::groups::GroupCoordinator;

@@ -5,13 +5,14 @@ use super::readers::Batch;
 use crate::coordinator::StateTopic;
 use futures::future::join_all;
 use ottla_client::mirror::Source;
-use ottla_client::{ClientError, CommittedOffset};
+use ottla_client::{ClientError, CommittedOffset, GroupListing};
 use ottla_core::group::CoordinatorResult;
 use ottla_core::group::coordinator::CopiedOffsets;
-use ottla_core::mirror::LocalCommits;
+use ottla_core::mirror::{LocalCommits, Polling};
 use ottla_types::mirror::MirrorState;
 use ottla_types::{ErrorCode, OFFSETS_TOPIC, Offset, TopicId, TopicIdPartition, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -21,10 +22,12 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const CONCURRENT_QUEUES: usize = 16;
 
-/// The result of the last round that has reached all coordinators.
+/// The result of the last round that has read all groups of all coordinators.
 #[derive(Debug, Default)]
 pub(super) struct CopiedPositions {
     pub began: Option<Instant>,
+    /// The metadata that this broker had applied when the round began.
+    pub metadata_offset: u64,
     /// The topics in which a position is missing, each with the condition that it waits for.
     pub obstacles: BTreeMap<TopicId, String>,
 }
@@ -33,7 +36,12 @@ pub(super) struct CopiedPositions {
 struct Round<'a> {
     link: &'a Link,
     began: Instant,
+    /// A handover or a worker waits for this round, so no group rests.
+    is_awaited: bool,
     copied: BTreeSet<String>,
+    /// The idle groups that this round leaves out, each with its coordinator at the source.
+    resting: BTreeMap<String, i32>,
+    polling: &'a mut Polling,
     problem: Option<String>,
     /// Unlike a problem, this leaves the source's offsets known.
     conflict: Option<String>,
@@ -49,12 +57,18 @@ pub(super) async fn run(link: Arc<Link>) {
     let metadata = &link.broker.metadata;
     let mut local = BTreeMap::new();
     let mut queues = BTreeMap::new();
+    let mut polling = Polling::default();
+    let mut is_awaited = false;
     loop {
         metadata.wait_until(|image| !image.topics_of_mirror(&link.name).is_empty()).await;
+        let metadata_offset = metadata.image().offset();
         let mut round = Round {
             link: &link,
             began: Instant::now(),
+            is_awaited,
             copied: BTreeSet::new(),
+            resting: BTreeMap::new(),
+            polling: &mut polling,
             problem: None,
             conflict: None,
             needs_retry: false,
@@ -70,13 +84,16 @@ pub(super) async fn run(link: Arc<Link>) {
         let copied_at = (is_complete && round.conflict.is_none()).then_some(round.began);
         link.observed.arrivals.lock().end_round(copied_at, round.problem.or(round.conflict));
         let next_round = (round.began + INTERVAL).max(Instant::now() + RETRY_PAUSE);
-        if has_read && !round.needs_retry {
-            *link.observed.positions.lock() =
-                CopiedPositions { began: Some(round.began), obstacles: round.obstacles };
-        } else {
+        let has_read_all = round.resting.is_empty();
+        link.observed.arrivals.lock().resting = round.resting;
+        if !has_read || round.needs_retry {
             tokio::time::sleep(RETRY_PAUSE).await;
+        } else if has_read_all {
+            *link.observed.positions.lock() =
+                CopiedPositions { began: Some(round.began), metadata_offset, obstacles: round.obstacles };
+            is_awaited = false;
         }
-        _ = tokio::time::timeout_at(next_round, link.wants_positions.notified()).await;
+        is_awaited |= tokio::time::timeout_at(next_round, link.wants_positions.notified()).await.is_ok();
     }
 }
 
@@ -87,7 +104,7 @@ impl Round<'_> {
         let Ok((source, metadata)) = link.open(Some(&[])).await else { return false };
         link.observed.arrivals.lock().reached_at = Some(Instant::now());
         for listed in source.groups(metadata.brokers.into_keys().collect()).await {
-            let listed = listed.map_err(|error| self.fail_at_source(error)).unwrap_or_default();
+            let listed = listed.map_err(|error| self.fail_listing(error)).unwrap_or_default();
             let selected = listed.into_iter().filter(|group| link.config.groups.selects(&group.id));
             groups.extend(selected.map(|group| (group.id.clone(), group)));
         }
@@ -101,11 +118,53 @@ impl Round<'_> {
         self.needs_retry |= !groups.is_empty() && !all_have_coordinator;
         groups.retain(|id, _| link.broker.groups.shard_of(&image, id).is_ok());
         self.queues.retain(|id, _| groups.contains_key(id));
+        self.polling.retain(|id| groups.contains_key(id));
+        if !self.is_awaited {
+            self.leave_out_idle(&source, &mut groups, image.data_brokers().count()).await;
+        }
         for batch in Batch::all_of(groups.values()) {
             let read = self.read(&source, &batch).await;
             if batch.is_queue { self.store_queues(read).await } else { self.store_groups(read).await }
         }
         true
+    }
+
+    async fn leave_out_idle(
+        &mut self,
+        source: &Source,
+        groups: &mut BTreeMap<String, GroupListing>,
+        brokers: usize,
+    ) {
+        let batches = Batch::all_of(groups.values());
+        let mut requests = Vec::new();
+        for batch in batches.iter().filter(|batch| !batch.is_queue) {
+            requests.extend(batch.requests(source).await);
+        }
+        for id in self.polling.resting(&requests, brokers, self.link.broker.clock.now_ms()) {
+            self.resting.extend(groups.remove(id).map(|group| (group.id, group.coordinator)));
+        }
+    }
+
+    /// A source that refuses to list groups at all is older than share groups.
+    fn fail_listing(&mut self, error: ClientError) {
+        let is_refused = matches!(error, ClientError::Unsupported { .. })
+            || error.code() == Some(ErrorCode::ClusterAuthorizationFailed);
+        self.needs_retry |= !is_refused;
+        self.fail_at_source(error);
+    }
+
+    /// A queue whose offsets are unknown may have waiting jobs in any topic.
+    fn fail_queue(&mut self, group: &str, error: ClientError) {
+        if !error.is_retriable() && error.code() != Some(ErrorCode::GroupIdNotFound) {
+            let obstacle = format!(
+                "the start offsets of share group {group:?} ({error}): let the mirror describe it, or add it to \
+                 groups.exclude"
+            );
+            for (topic, _) in self.link.broker.metadata.image().topics_of_mirror(&self.link.name) {
+                self.obstacles.insert(topic.id, obstacle.clone());
+            }
+        }
+        self.fail_at_source(error);
     }
 
     fn fail(&mut self, reason: &str) {
@@ -119,6 +178,7 @@ impl Round<'_> {
 
     fn check_stored(&mut self, group: &str, stored: Result<(), ErrorCode>) {
         let Err(code) = stored else { return };
+        self.polling.forget(group);
         self.needs_retry |= code.is_retriable();
         if code != ErrorCode::CoordinatorLoadInProgress {
             self.fail(&format!("group {group:?} cannot store them ({code})"));
@@ -133,13 +193,21 @@ impl Round<'_> {
                 Ok(offsets) if batch.is_queue => {
                     read.push((group, link.mirrored_offsets(link.with_added_partitions(offsets))))
                 }
-                Ok(offsets) => read.push((group, link.mirrored_offsets(offsets))),
-                Err(error) => self.fail_at_source(error),
+                Ok(offsets) => {
+                    self.polling.observe(&group, digest(&offsets), link.broker.clock.now_ms());
+                    read.push((group, link.mirrored_offsets(offsets)));
+                }
+                Err(error) if batch.is_queue => self.fail_queue(&group, error),
+                Err(error) => {
+                    self.polling.forget(&group);
+                    self.fail_at_source(error);
+                }
             }
         }
         let mut partitions: BTreeSet<_> =
             read.iter().flat_map(|(_, offsets)| offsets.keys().copied()).collect();
         if let Err(error) = link.drop_mirrored_back(source, &mut partitions).await {
+            self.needs_retry = true;
             self.fail_at_source(error);
             return Vec::new();
         }
@@ -211,6 +279,7 @@ impl Round<'_> {
         let commits = shard.inspect(|it| it.local_commits(&image, &link.name, group)).await.ok()?;
         commits.first()?;
         let kind = self.local.entry(group.to_owned()).or_default().conflict(commits, source)?;
+        self.polling.forget(group);
         self.conflict = Some(format!(
             "some committed offsets are not copied: group {group:?} has committed a {kind} one here; delete it \
              here to follow the source"
@@ -230,8 +299,9 @@ impl Round<'_> {
                 .unwrap_or_default();
             for group in groups {
                 if !self.copied.contains(&*group) {
-                    _ = link.store_offsets(&group, is_complete.then_some(&none), Some(self.began)).await;
-                    if is_complete {
+                    let is_absent = is_complete && !self.resting.contains_key(&*group);
+                    _ = link.store_offsets(&group, is_absent.then_some(&none), Some(self.began)).await;
+                    if is_absent {
                         self.check_local_commits(&group, &none).await;
                     }
                 }
@@ -240,6 +310,14 @@ impl Round<'_> {
         }
         self.local.retain(|group, _| existing.contains(group.as_str()));
     }
+}
+
+fn digest(offsets: &BTreeMap<TopicPartition, CommittedOffset>) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    for (at, committed) in offsets {
+        (at, committed.offset, &committed.metadata).hash(&mut hasher);
+    }
+    hasher.finish()
 }
 
 /// Drops the offsets whose limit is unknown.

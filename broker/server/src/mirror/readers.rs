@@ -48,6 +48,12 @@ impl Batch {
         batches
     }
 
+    /// The groups of each request that [`Self::read`] sends.
+    pub async fn requests(&self, source: &Source) -> std::slice::Chunks<'_, String> {
+        let is_one_by_one = source.reads_many_groups(self.coordinator).await == Ok(false);
+        self.ids.chunks(if is_one_by_one { 1 } else { GROUPS_PER_REQUEST })
+    }
+
     pub async fn read(&self, source: &Source) -> Vec<(String, Positions)> {
         let response = if self.is_queue {
             source.offsets_of_queues(self.coordinator, &self.ids).await

@@ -1,6 +1,6 @@
 //! Reads the source's end offsets of the partitions that drain or do not fetch.
 
-use super::status;
+use super::reports::{self, Freshness};
 use super::supervisor::Supervisor;
 use super::topics::Survey;
 use ottla_client::{Isolation, OffsetSpec};
@@ -9,6 +9,7 @@ use ottla_core::mirror::{SourceEnd, drain_version, draining};
 use ottla_types::mirror::MirrorState;
 use ottla_types::{Offset, TopicId, TopicIdPartition, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 #[derive(Debug, Default)]
 pub(super) struct SourceEnds {
@@ -26,7 +27,7 @@ impl Supervisor {
         let is_draining = |it: &&(TopicPartition, Mirrored)| it.1.state() == MirrorState::Draining;
         let drained: Vec<_> = watched.iter().filter(is_draining).map(|it| it.0.clone()).collect();
         let all: Vec<_> = watched.iter().map(|it| it.0.clone()).collect();
-        let leaders = if drained.is_empty() { BTreeMap::new() } else { status::of_leaders(&link).await };
+        let leaders = if drained.is_empty() { BTreeMap::new() } else { reports::of_leaders(&link).await };
         let (began_ms, source) = (clock.now_ms(), &survey.source);
         let stable =
             source.offsets(&survey.metadata, &drained, OffsetSpec::Latest, Isolation::ReadCommitted).await;
@@ -87,9 +88,10 @@ impl Supervisor {
         self.complete_since.retain(|promotion, _| complete.contains_key(promotion));
         let mut lacking = Vec::new();
         for &promotion in complete.keys() {
-            let since = *self.complete_since.entry(promotion).or_insert_with(tokio::time::Instant::now);
+            let since =
+                *self.complete_since.entry(promotion).or_insert_with(|| Freshness::from_now(&self.link));
             let topics = draining(image, promotion).iter().map(|topic| topic.record.id()).collect();
-            let obstacle = status::positions_obstacle(&self.link, &topics, since.elapsed()).await;
+            let obstacle = self.link.positions_obstacle(&topics, since, Duration::ZERO).await;
             lacking.extend(obstacle.map(|obstacle| (promotion, obstacle)));
         }
         lacking

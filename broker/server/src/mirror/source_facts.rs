@@ -2,7 +2,7 @@
 
 use super::admin::invalid;
 use super::link::{Link, source_error};
-use super::status::positions_obstacle;
+use super::reports::Freshness;
 use super::topics::Survey;
 use ottla_client::mirror::{MirrorConfig, Properties, SourceOffsets};
 use ottla_client::{Isolation, OffsetSpec};
@@ -22,17 +22,16 @@ const POSITIONS_TIME: Duration = Duration::from_secs(3);
 /// Before a fence, the positions only have to show that a drain could end.
 const RECENT_POSITIONS_MS: i64 = 30_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const MAX_UNMIRRORED: usize = 2_000;
 
-fn unanswered(at: &TopicPartition, code: ErrorCode) -> ApiError {
+pub(super) fn unanswered(at: &TopicPartition, code: ErrorCode) -> ApiError {
     ApiError::new(ErrorCode::NetworkException, format!("the source: no offset of {at} ({code})"))
 }
 
 impl Survey {
-    /// The first of the source's topics that have a partition without a copy here, with their partition counts.
+    /// The source's topics that have a partition without a copy here, with their partition counts.
     pub fn unmirrored(&self, image: &Image) -> BTreeMap<String, usize> {
         let lacks_copy = |name: &&String| {
-            let copy = image.topic_id(name).and_then(|id| image.mirror_topic(id));
+            let copy = image.mirror_topic_by_name(name);
             let copy = copy.filter(|copy| copy.record.source_cluster_id == self.metadata.cluster_id);
             match (copy, self.metadata.topic(name)) {
                 (Some(copy), Ok(theirs)) => {
@@ -47,10 +46,10 @@ impl Survey {
             .keys()
             .filter(|name| !is_internal_topic(name) && !self.is_mirrored_back(name));
         let partitions = |name: &str| self.metadata.topic(name).map_or(0, |topic| topic.leaders.len());
-        names.filter(lacks_copy).take(MAX_UNMIRRORED).map(|name| (name.clone(), partitions(name))).collect()
+        names.filter(lacks_copy).map(|name| (name.clone(), partitions(name))).collect()
     }
 
-    async fn offsets(&self, partitions: &[TopicPartition], spec: OffsetSpec) -> SourceOffsets {
+    pub async fn offsets(&self, partitions: &[TopicPartition], spec: OffsetSpec) -> SourceOffsets {
         self.source.offsets(&self.metadata, partitions, spec, Isolation::ReadUncommitted).await
     }
 
@@ -184,22 +183,15 @@ impl Link {
     async fn await_positions(&self, topics: &[&TopicStatus]) -> Option<String> {
         let image = self.broker.metadata.image();
         let copies: Vec<_> =
-            topics.iter().filter_map(|topic| image.mirror_topic(image.topic_id(&topic.name)?)).collect();
+            topics.iter().filter_map(|topic| image.mirror_topic_by_name(&topic.name)).collect();
         let ids = copies.iter().map(|copy| copy.record.id()).collect();
         let mut age_ms = RECENT_POSITIONS_MS;
         if copies.iter().all(|copy| copy.is_writable()) {
             let stopped_ms = copies.iter().map(|copy| copy.record.stopped_ms).max()?;
             age_ms = (self.broker.clock.wall_ms() - stopped_ms).clamp(0, age_ms);
         }
-        let began = Instant::now();
-        loop {
-            let max_age = Duration::from_millis(age_ms.unsigned_abs()) + began.elapsed();
-            let obstacle = positions_obstacle(self, &ids, max_age).await?;
-            if began.elapsed() >= POSITIONS_TIME {
-                return Some(obstacle);
-            }
-            sleep(POLL_INTERVAL).await;
-        }
+        let freshness = Freshness::within(Duration::from_millis(age_ms.unsigned_abs()));
+        self.positions_obstacle(&ids, freshness, POSITIONS_TIME).await
     }
 
     async fn opposite(&self, survey: &Survey, selected: &BTreeSet<String>) -> Result<Opposite, ApiError> {

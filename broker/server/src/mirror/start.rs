@@ -3,9 +3,10 @@
 use super::Mirrors;
 use super::admin::{in_time, invalid, unless_blocked};
 use super::link::Link;
+use super::source_facts::unanswered;
 use super::topics::{Scope, Selection, Survey};
+use ottla_client::OffsetSpec;
 use ottla_client::mirror::{Altered, ExistingTopics, Patterns};
-use ottla_client::{Isolation, OffsetSpec};
 use ottla_core::controller::{ApiError, MirrorCommand};
 use ottla_core::metadata::{ConfigResource, Image, MirrorImage};
 use ottla_core::mirror::shared_history;
@@ -53,8 +54,7 @@ impl Mirrors {
         let (before, image) = (image, self.broker.metadata.image());
         warnings.extend(restored(&before, &image, &reversed));
         let has_ended = |name: &String| {
-            let copy =
-                image.mirror_topic(image.topic_id(name)?).filter(|it| it.record.mirror == link.name)?;
+            let copy = image.mirror_topic_by_name(name).filter(|it| it.record.mirror == link.name)?;
             Some(copy.record.has_ended())
         };
         let stopped =
@@ -143,19 +143,10 @@ async fn read_starts(survey: &Survey, demoted: &mut Selection) -> Result<(), Api
         let count = shared.as_ref().filter(|it| it.starts.is_empty()).map_or(0, |it| it.ends.len() as i32);
         partitions.extend((0..count).map(|index| TopicPartition::new(name, index)));
     }
-    let starts = survey
-        .source
-        .offsets(&survey.metadata, &partitions, OffsetSpec::Earliest, Isolation::ReadUncommitted)
-        .await;
+    let starts = survey.offsets(&partitions, OffsetSpec::Earliest).await;
     for at in partitions {
-        let unknown = |code| {
-            ApiError::new(
-                ErrorCode::NetworkException,
-                format!("the source: no first offset of {at} ({code})"),
-            )
-        };
         if let Some(Some(shared)) = demoted.get_mut(&at.topic) {
-            shared.starts.push(starts[&at].map_err(unknown)?);
+            shared.starts.push(starts[&at].map_err(|code| unanswered(&at, code))?);
         }
     }
     Ok(())

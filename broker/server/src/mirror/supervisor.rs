@@ -3,6 +3,7 @@
 //! Two supervisors may overlap for a moment, because the controller checks each command against its own state.
 
 use super::link::{Link, text};
+use super::reports::Freshness;
 use super::source_ends::SourceEnds;
 use super::topics::{Scope, Survey};
 use ottla_core::controller::{ApiError, MirrorCommand, Transition};
@@ -49,7 +50,7 @@ pub(super) struct Supervisor {
     pub link: Arc<Link>,
     pub drains: BTreeMap<u64, Drain>,
     /// The time since which each promotion has had all its records.
-    pub complete_since: BTreeMap<u64, Instant>,
+    pub complete_since: BTreeMap<u64, Freshness>,
     suspected_since: BTreeMap<TopicId, Instant>,
     logged: BTreeMap<TopicId, MirrorState>,
     discovered: Option<Instant>,

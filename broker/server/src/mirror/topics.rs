@@ -1,11 +1,13 @@
 //! Finds the source's topics that a mirror selects, and has the controller create or update their copies.
 
 use super::link::{Link, source_error};
+use super::reports::{BrokerReport, Question};
 use ottla_client::mirror::{CopiedSettings, Patterns, Source, SourceMetadata, SourceTopic, TopicOrigin};
 use ottla_core::controller::{ApiError, CreateTopic, MirrorCommand, SharedHistory, SyncedTopic};
 use ottla_core::metadata::Image;
 use ottla_core::metadata::record::MirrorTopic;
-use std::collections::BTreeMap;
+use ottla_core::mirror::same_defaults;
+use std::collections::{BTreeMap, BTreeSet};
 
 const TOPICS_PER_REQUEST: usize = 100;
 
@@ -152,15 +154,23 @@ impl Link {
         inherited
     }
 
-    fn same_defaults(&self, inherited: &BTreeMap<String, String>) -> Vec<String> {
+    /// `known` has the keys that the brokers were last asked for, and their responses.
+    async fn compare_defaults(
+        &self,
+        topics: &mut [SyncedTopic],
+        known: &mut (BTreeSet<String>, BrokerReport),
+    ) {
+        let (asked, responses) = known;
+        let mut keys: BTreeSet<String> =
+            topics.iter().flat_map(|topic| topic.inherited.keys().cloned()).collect();
+        if !keys.is_subset(asked) {
+            asked.append(&mut keys);
+            *responses = self.ask_all(Some(Question::Defaults(asked.clone()))).await;
+        }
         let image = self.broker.metadata.image();
-        let config = &self.broker.config;
-        let default = |key: &str| image.topic_default(key, config.node_id, &config.static_settings);
-        inherited
-            .iter()
-            .filter(|(key, value)| default(key).as_ref() == Some(value))
-            .map(|(key, _)| key.clone())
-            .collect()
+        for topic in topics {
+            topic.same_defaults = same_defaults(&image, &topic.name, &topic.inherited, &responses.defaults);
+        }
     }
 
     /// Returns warnings about the topics and settings that were left out.
@@ -171,6 +181,7 @@ impl Link {
             ..CreateTopic::with_defaults("")
         };
         let replication_factor = self.broker.metadata.topic_defaults.apply(template).replication_factor;
+        let mut defaults = Default::default();
         for chunk in names.chunks(TOPICS_PER_REQUEST) {
             let mut topics = Vec::new();
             for (name, settings) in survey.source.settings(&self.config, chunk).await.map_err(source_error)? {
@@ -185,7 +196,7 @@ impl Link {
                 warnings.extend(settings.refused.iter().map(|reason| format!("topic {name}: {reason}")));
                 let inherited = self.inherited(&settings, survey.origins.get(&name));
                 topics.push(SyncedTopic {
-                    same_defaults: self.same_defaults(&inherited),
+                    same_defaults: Vec::new(),
                     inherited,
                     name,
                     source_topic_id: theirs.id,
@@ -196,6 +207,7 @@ impl Link {
                     shared,
                 });
             }
+            self.compare_defaults(&mut topics, &mut defaults).await;
             topics.retain(|topic| !topic.is_applied(&self.broker.metadata.image()));
             if !topics.is_empty() {
                 warnings.extend(

@@ -72,3 +72,18 @@ impl SourceArgs {
         Ok(source)
     }
 }
+
+/// The source's mirror of this cluster. Without a file, it selects the same topics, settings, groups and ACLs.
+pub(super) fn opposite(
+    status: &MirrorStatus,
+    connect: &ConnectArgs,
+    file: Option<&Path>,
+    cluster_id: &str,
+) -> anyhow::Result<Properties> {
+    let mut settings = file.map_or_else(|| of_command(connect), load)?;
+    if file.is_none() {
+        settings.0.extend(stored(status, |key| key.ends_with(".include") || key.ends_with(".exclude"))?.0);
+    }
+    settings.0.insert("source.cluster.id".to_owned(), cluster_id.to_owned());
+    Ok(settings)
+}

@@ -36,8 +36,9 @@ pub(super) async fn run(CopyBackArgs { source, selection }: CopyBackArgs) -> any
         abbreviate(&topic_names(&status))
     );
     let mut progress = Progress::new(false);
-    let copy = plan.run(|at, remaining| progress.show(|| format!("{at}: {remaining} offsets remain")));
-    let (copied, groups) =
+    let copy =
+        plan.run_with_queues(|at, remaining| progress.show(|| format!("{at}: {remaining} offsets remain")));
+    let (copied, groups, queues) =
         copy.await.context("the copy is incomplete; remove the cause and run the command again")?;
     let is_json = selection.target.output.is_json();
     for Copied { at, written, found, deleted } in &copied {
@@ -58,7 +59,9 @@ pub(super) async fn run(CopyBackArgs { source, selection }: CopyBackArgs) -> any
         }
     }
     let report = is_json.then(|| json!({"partitions": copied.iter().map(to_json).collect::<Value>()}));
-    offsets::commit(&source, &groups, report).await.context("the records are copied, but not all offsets")
+    offsets::commit(&source, &groups, &queues, report)
+        .await
+        .context("the records are copied, but not all offsets")
 }
 
 fn to_json(Copied { at, written, found, deleted }: &Copied) -> Value {

@@ -7,6 +7,7 @@ mod copy_back;
 mod describe;
 mod dry_run;
 mod offsets;
+mod old_switch;
 mod promote;
 mod stop;
 mod target;

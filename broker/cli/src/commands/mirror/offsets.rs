@@ -5,8 +5,11 @@ use super::target::{Selection, abbreviate, pattern_list, topic_names};
 use crate::output::{self, count, note};
 use anyhow::ensure;
 use clap::Args;
+use ottla_client::ClientError;
 use ottla_client::mirror::groups::{self, Group, Returned};
+use ottla_client::mirror::queues::{self, Queue};
 use ottla_client::mirror::{Patterns, Source};
+use ottla_types::ErrorCode;
 use serde_json::{Value, json};
 
 #[derive(Debug, Args)]
@@ -28,8 +31,9 @@ pub(super) async fn run(args: OffsetsArgs) -> anyhow::Result<()> {
     let status = args.selection.status(&admin).await?;
     let source = args.source.connect(&status).await?;
     let patterns = Patterns::new(&Patterns::split(&args.groups)).map_err(anyhow::Error::msg)?;
-    let mut groups =
-        groups::of_topics(&admin, &config::filters(&status)?.groups, &topic_names(&status)).await?;
+    let filter = config::filters(&status)?.groups;
+    let topics = topic_names(&status);
+    let mut groups = groups::of_topics(&admin, &filter, &topics).await?;
     groups.retain(|group| patterns.matches(&group.id));
     let shared_ends = status.shared_ends();
     for group in &mut groups {
@@ -45,11 +49,24 @@ pub(super) async fn run(args: OffsetsArgs) -> anyhow::Result<()> {
             }
         }
     }
-    commit(&source, &groups, args.selection.target.output.is_json().then(|| json!({}))).await
+    let mut queues = queues::of_topics(&admin, &filter, &topics).await?;
+    queues.retain(|queue| patterns.matches(&queue.id));
+    for queue in &mut queues {
+        queue.start_offsets.retain(|at, _| shared_ends.contains_key(at));
+        for (at, start) in &mut queue.start_offsets {
+            *start = shared_ends[at].min(*start);
+        }
+    }
+    commit(&source, &groups, &queues, args.selection.target.output.is_json().then(|| json!({}))).await
 }
 
 /// Continues after a group that fails. The results are added to `report`, or without one printed as text.
-pub(super) async fn commit(source: &Source, groups: &[Group], report: Option<Value>) -> anyhow::Result<()> {
+pub(super) async fn commit(
+    source: &Source,
+    groups: &[Group],
+    queues: &[Queue],
+    report: Option<Value>,
+) -> anyhow::Result<()> {
     let (mut results, mut errors) = (Vec::new(), Vec::new());
     for group in groups {
         if group.has_members {
@@ -62,14 +79,37 @@ pub(super) async fn commit(source: &Source, groups: &[Group], report: Option<Val
             Err(error) => errors.push(format!("at the source: {error}")),
         }
     }
+    for queue in queues {
+        if queue.has_members {
+            note!(
+                "warning: share group {} has members here, whose further jobs the source would repeat",
+                queue.id
+            );
+        }
+        match source.advance_queue(queue).await {
+            Ok(returned) if report.is_some() => results.push(to_json(&queue.id, &returned)),
+            Ok(returned) => output::line(&summary(&queue.id, &returned))?,
+            Err(error) if lacks_queues(&error) => {
+                note!(
+                    "warning: share group {} cannot return, because the source has no share groups",
+                    queue.id
+                );
+            }
+            Err(error) => errors.push(format!("at the source: {error}")),
+        }
+    }
     if let Some(mut report) = report {
         report["groups"] = results.into();
         output::json(&report)?;
-    } else if groups.is_empty() {
+    } else if groups.is_empty() && queues.is_empty() {
         note!("no selected group has offsets in these topics");
     }
     ensure!(errors.is_empty(), errors.join("\n"));
     Ok(())
+}
+
+fn lacks_queues(error: &ClientError) -> bool {
+    matches!(error, ClientError::Unsupported { .. }) || error.code() == Some(ErrorCode::UnsupportedVersion)
 }
 
 fn to_json(group: &str, Returned { advanced, kept }: &Returned) -> Value {

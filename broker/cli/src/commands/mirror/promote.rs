@@ -1,7 +1,8 @@
 //! `ottla mirror promote` submits a move or a switch, and makes the changes at the source that the brokers ask for.
 
 use super::config::{self, SourceArgs};
-use super::target::{Selection, abbreviate, required};
+use super::old_switch::Reversal;
+use super::target::{Selection, abbreviate, required, topic_names};
 use super::{alter, wait};
 use crate::output::note;
 use crate::time;
@@ -92,7 +93,12 @@ pub(super) async fn run(args: PromoteArgs) -> anyhow::Result<()> {
         shown: Altered::default(),
         performed: Vec::new(),
     };
-    match caller.follow().await {
+    let outcome = if args.reverse && !caller.admin.knows_handovers().await? {
+        caller.switch_old_brokers().await
+    } else {
+        caller.follow().await
+    };
+    match outcome {
         Ok(done) => alter::print(target, &caller.shown, done),
         Err(error) if caller.request.fenced.is_empty() => Err(error),
         Err(error) => Err(error.context(STILL_FENCED)),
@@ -132,6 +138,25 @@ impl Caller<'_> {
         }
     }
 
+    async fn switch_old_brokers(&mut self) -> anyhow::Result<&'static str> {
+        let admin = self.admin.clone();
+        let source = self.source.clone().context("a switch needs the source")?;
+        let connect = &self.args.selection.target.connect;
+        let file = self.args.reverse_config.as_deref();
+        let mut reversal = Reversal::prepare(&admin, &source, &self.status, connect, file).await?;
+        // The topics that the source copies back are read-only there, however they have stopped here.
+        let mut switched = topic_names(&self.status);
+        switched.retain(|topic| !reversal.pending.contains(topic));
+        self.request.fenced.extend(switched.clone());
+        self.request.accept_stopped = true;
+        self.request.intent = Some(Intent::Move);
+        let done = self.follow().await?;
+        reversal.pending =
+            self.shown.topics.iter().filter(|topic| !switched.contains(topic)).cloned().collect();
+        reversal.finish(&self.status.name, self.request.topics.clone()).await?;
+        Ok(done)
+    }
+
     async fn perform(&mut self, task: SourceTask) -> anyhow::Result<()> {
         let source = self.source.as_ref().context("the handover needs --fence-source")?;
         let is_repeated = self.performed.contains(&task);
@@ -160,25 +185,15 @@ impl Caller<'_> {
         Ok(())
     }
 
-    /// By default, the opposite mirror selects the same topics, settings, groups and ACLs.
     async fn create_mirror(
         &self,
         source: &Source,
         name: &str,
         cluster_id: &str,
     ) -> anyhow::Result<Vec<String>> {
-        let mut config = match &self.args.reverse_config {
-            Some(file) => config::load(file)?,
-            None => {
-                let mut settings = config::of_command(&self.args.selection.target.connect)?;
-                let filters = config::stored(&self.status, |key| {
-                    key.ends_with(".include") || key.ends_with(".exclude")
-                })?;
-                settings.0.extend(filters.0);
-                settings
-            }
-        };
-        config.0.insert("source.cluster.id".to_owned(), cluster_id.to_owned());
+        let connect = &self.args.selection.target.connect;
+        let config =
+            config::opposite(&self.status, connect, self.args.reverse_config.as_deref(), cluster_id)?;
         Ok(source.admin().alter_mirror(name, MirrorAction::Create { config }).await?.warnings)
     }
 }

@@ -9,6 +9,7 @@ mod writer;
 
 use super::fence::set_read_only;
 use super::groups::{self, Group};
+use super::queues::{self, Queue};
 use super::window::{self, LongRanges};
 use super::{Filter, MirrorState, MirrorStatus, Source, TopicOrigin, TopicStatus};
 use crate::{Admin, ClientError};
@@ -105,8 +106,18 @@ impl<'a> CopyBack<'a> {
         self,
         progress: impl FnMut(&TopicPartition, i64),
     ) -> Result<(Vec<Copied>, Vec<Group>), CopyBackError> {
+        let (copied, groups, _) = self.run_with_queues(progress).await?;
+        Ok((copied, groups))
+    }
+
+    /// Like [`Self::run`], and also returns the share groups for [`Source::advance_queue`].
+    pub async fn run_with_queues(
+        self,
+        progress: impl FnMut(&TopicPartition, i64),
+    ) -> Result<(Vec<Copied>, Vec<Group>, Vec<Queue>), CopyBackError> {
         set_read_only(self.admin, &self.topics, true).await?;
         let mut groups = self.idle_groups().await?;
+        let mut queues = queues::of_topics(self.admin, self.filter, &self.topics).await?;
         self.source.unfence(&self.topics).await?;
         let producer = crate::producer::init_producer_id(self.source.admin().client()).await?;
         let long_ranges = &LongRanges::new();
@@ -116,7 +127,8 @@ impl<'a> CopyBack<'a> {
         };
         let copies = self.partitions.iter().map(|partition| {
             let committed = groups.iter().filter_map(|group| group.offsets.get(&partition.at));
-            let offsets: Vec<Offset> = committed.map(|committed| committed.offset).collect();
+            let starts = queues.iter().filter_map(|queue| queue.start_offsets.get(&partition.at)).copied();
+            let offsets: Vec<Offset> = committed.map(|committed| committed.offset).chain(starts).collect();
             async move {
                 let mut cursor =
                     partition.resume(offsets.iter().map(|it| (*it, None)).collect(), long_ranges).await?;
@@ -139,6 +151,9 @@ impl<'a> CopyBack<'a> {
             for committed in groups.iter_mut().filter_map(|group| group.offsets.get_mut(&copied.at)) {
                 committed.offset = translated[&committed.offset];
             }
+            for start in queues.iter_mut().filter_map(|queue| queue.start_offsets.get_mut(&copied.at)) {
+                *start = translated[start];
+            }
         }
         // A group returns as a whole, also in the topics that were not promoted.
         for group in &mut groups {
@@ -149,7 +164,7 @@ impl<'a> CopyBack<'a> {
                 }
             }
         }
-        Ok((finished.into_iter().map(|finished| finished.copied).collect(), groups))
+        Ok((finished.into_iter().map(|finished| finished.copied).collect(), groups, queues))
     }
 }
 

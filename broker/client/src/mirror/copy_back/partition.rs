@@ -152,7 +152,9 @@ impl Partition<'_> {
         }
         writer.flush().await?;
         let mut end = cursor.next_at_source + cursor.tombstones;
-        if self.is_compacted {
+        // A tombstone that was written and removed here has left an offset without a record.
+        let has_gap = cursor.next_at_source < cursor.range.end;
+        if self.is_compacted && has_gap {
             end = self.delete_keys(&mut writer, end).await?;
         }
         Ok(Copied {

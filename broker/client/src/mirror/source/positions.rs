@@ -1,8 +1,9 @@
 //! Reads the positions of many groups in one request.
 
 use super::Source;
-use crate::admin::{groups, text};
-use crate::{ApiError, ClientError, CommittedOffset};
+use crate::admin::groups::{self, check_offsets};
+use crate::admin::text;
+use crate::{ClientError, CommittedOffset};
 use futures::future::join_all;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
@@ -22,6 +23,12 @@ const CONCURRENT_GROUPS: usize = 32;
 type Positions = Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError>;
 
 impl Source {
+    /// False if [`Self::offsets_of_groups`] takes a request for each group.
+    pub async fn reads_many_groups(&self, coordinator: i32) -> Result<bool, ClientError> {
+        let connection = self.admin.client().broker(coordinator).await?;
+        Ok(connection.version(ApiKey::OffsetFetch, MANY_GROUPS_FROM)? == MANY_GROUPS_FROM)
+    }
+
     /// The committed offsets of consumer groups that have one coordinator.
     pub async fn offsets_of_groups(
         &self,
@@ -29,7 +36,7 @@ impl Source {
         ids: &[String],
     ) -> Result<Vec<(String, Positions)>, ClientError> {
         let connection = self.admin.client().broker(coordinator).await?;
-        if connection.version(ApiKey::OffsetFetch, MANY_GROUPS_FROM)? < MANY_GROUPS_FROM {
+        if !self.reads_many_groups(coordinator).await? {
             let mut found = Vec::new();
             for some in ids.chunks(CONCURRENT_GROUPS) {
                 let requests: Vec<_> =
@@ -68,17 +75,12 @@ impl Source {
     }
 }
 
-fn check(group: &str, code: i16) -> Result<(), ClientError> {
-    ApiError::check_code(code)
-        .map_err(|error| ClientError::refused(format!("offsets of group {group:?}"), error))
-}
-
 fn committed_offsets(group: &OffsetFetchResponseGroup) -> Positions {
-    check(&group.group_id, group.error_code)?;
+    check_offsets(&group.group_id, group.error_code)?;
     let mut offsets = BTreeMap::new();
     for topic in &group.topics {
         for partition in &topic.partitions {
-            check(&group.group_id, partition.error_code)?;
+            check_offsets(&group.group_id, partition.error_code)?;
             let committed = CommittedOffset {
                 offset: partition.committed_offset,
                 leader_epoch: partition.committed_leader_epoch,
@@ -94,11 +96,11 @@ fn committed_offsets(group: &OffsetFetchResponseGroup) -> Positions {
 }
 
 fn start_offsets(group: &DescribeShareGroupOffsetsResponseGroup) -> Positions {
-    check(&group.group_id, group.error_code)?;
+    check_offsets(&group.group_id, group.error_code)?;
     let mut offsets = BTreeMap::new();
     for topic in &group.topics {
         for partition in &topic.partitions {
-            check(&group.group_id, partition.error_code)?;
+            check_offsets(&group.group_id, partition.error_code)?;
             let start = CommittedOffset {
                 offset: partition.start_offset.max(-1),
                 leader_epoch: -1,

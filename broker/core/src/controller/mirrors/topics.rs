@@ -73,7 +73,7 @@ impl SyncedTopic {
     /// True if submitting this would change nothing.
     #[must_use]
     pub fn is_applied(&self, image: &Image) -> bool {
-        let Some(topic) = image.topic_id(&self.name).and_then(|id| image.mirror_topic(id)) else {
+        let Some(topic) = image.mirror_topic_by_name(&self.name) else {
             return false;
         };
         let overrides = image.config(&ConfigResource::topic(&self.name));

@@ -15,6 +15,7 @@ mod stop;
 
 pub use discard::{Discard, Permission, check_discards, permission_to_discard};
 pub use remainder::{ahead_here, left_at_source, remainder};
+pub use stop::is_source_serving;
 
 use crate::controller::{HandoverChange, Transition};
 use crate::metadata::record::MirrorPhase;
@@ -135,7 +136,7 @@ pub fn check(request: &HandoverRequest, facts: &Facts<'_>) -> Plan {
 #[must_use]
 pub fn current_step(handover: &Handover, image: &Image) -> Step {
     let any = |holds: fn(&MirrorTopicImage) -> bool| {
-        handover.topics.iter().filter_map(|name| image.mirror_topic(image.topic_id(name)?)).any(holds)
+        handover.topics.iter().filter_map(|name| image.mirror_topic_by_name(name)).any(holds)
     };
     match handover.step {
         Step::CatchUp | Step::Fence | Step::Unfence | Step::Cancelled | Step::Done => handover.step,
@@ -164,7 +165,7 @@ pub fn current_step(handover: &Handover, image: &Image) -> Step {
 impl<'a> Facts<'a> {
     fn all_topics(&self) -> impl Iterator<Item = Topic<'a>> {
         self.status.topics.iter().filter_map(|status| {
-            let copy = self.image.mirror_topic(self.image.topic_id(&status.name)?)?;
+            let copy = self.image.mirror_topic_by_name(&status.name)?;
             Some(Topic { name: &status.name, status, copy })
         })
     }

@@ -81,7 +81,8 @@ pub(super) fn traces(facts: &Facts<'_>) -> Vec<String> {
     for ((key, value), topics) in pinned {
         let names = list(topics).unwrap_or_default();
         warnings.push(format!(
-            "the source's default {key}={value} differs from this cluster's, and stays an override of {names}"
+            "the source's default {key}={value} differs from that of a broker here, or a broker has not \
+             responded, so it stays an override of {names}"
         ));
     }
     warnings

@@ -3,9 +3,23 @@
 use super::{Facts, Plan, Topic, list, names_of};
 use crate::controller::Transition;
 use ottla_types::mirror::{
-    FailureCause, Handover, HandoverReport, HandoverRequest, Intent, MirrorState, Step, StopReason,
+    FailureCause, Handover, HandoverReport, HandoverRequest, Intent, MirrorState, MirrorStatus, Step,
+    StopReason,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Bounds the names of topics without a copy in the metadata.
+const MAX_UNMIRRORED: usize = 2_000;
+/// Longer than an idle fetch, and shorter than the wait for a source that does not answer.
+const RECENT_RESPONSE_MS: u64 = 2_500;
+
+/// True if the source has just responded about every partition of `topics`.
+#[must_use]
+pub fn is_source_serving(status: &MirrorStatus, topics: &BTreeSet<String>) -> bool {
+    let selected = status.topics.iter().filter(|topic| topics.contains(&topic.name));
+    let mut partitions = selected.flat_map(|topic| &topic.partitions);
+    partitions.all(|partition| partition.source_age_ms.is_some_and(|age| age < RECENT_RESPONSE_MS))
+}
 
 pub(super) fn check(request: &HandoverRequest, facts: &Facts<'_>) -> Plan {
     let topics: Vec<_> = facts.topics().collect();
@@ -109,8 +123,13 @@ fn caveats(facts: &Facts<'_>, topics: &[Topic<'_>]) -> Vec<String> {
 /// A stop clears the failures, so a repeated request finds them only in the stored handover.
 fn unknown_loss(facts: &Facts<'_>, topics: &[Topic<'_>]) -> BTreeMap<String, String> {
     let mut loss = BTreeMap::new();
-    for name in facts.unmirrored.iter().flatten() {
-        loss.insert(name.clone(), "the source has partitions that were never copied".to_owned());
+    let unmirrored = facts.unmirrored.as_deref().unwrap_or_default();
+    let mut reason = "the source has partitions that were never copied".to_owned();
+    if let unnamed @ 1.. = unmirrored.len().saturating_sub(MAX_UNMIRRORED) {
+        reason = format!("{reason}, also in {unnamed} further topics");
+    }
+    for name in unmirrored.iter().take(MAX_UNMIRRORED) {
+        loss.insert(name.clone(), reason.clone());
     }
     for topic in topics {
         loss.extend(doubt_about(topic).map(|why| (topic.name.clone(), why.to_owned())));

@@ -32,7 +32,7 @@ pub async fn take(context: &Context, with_mirror_credentials: bool) -> AdminResp
     }
     let mut image = metadata.image();
     if !with_mirror_credentials {
-        image = image.without_mirror_secrets(crate::mirror::holds_secret).into();
+        image = image.without_mirror_secrets(ottla_client::mirror::holds_secret).into();
     }
     tracing::info!(principal = %context.connection.principal(), offset = image.offset(), "sending a metadata backup");
     let extent = if with_mirror_credentials { ", with the credentials of mirrors" } else { "" };

@@ -1,0 +1,94 @@
+"""A handover takes nothing for absent or equal that it could not observe."""
+
+import time
+
+import pytest
+
+from harness import partitions as at
+from harness import queues
+from harness.brokers import Ottla
+from harness.cluster import Cluster
+from harness.source_proxy import SourceProxy
+from harness.standby import PROMOTE, Side
+from harness.waiting import eventually
+
+pytestmark = pytest.mark.ottla_only("mirrors")
+
+GROUP_AUTHORIZATION_FAILED = 30
+
+
+@pytest.fixture
+def proxy(start_source):
+    source = start_source(settings=queues.SETTINGS)
+    source.create("t")
+    at.write(source, "t", "abc")
+    with SourceProxy(source) as item:
+        yield item
+
+
+@pytest.fixture
+def west(proxy, start_source, tmp_path):
+    return Side(tmp_path, start_source(settings=queues.SETTINGS), proxy.source, proxy.settings)
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+def test_a_default_stays_an_override_if_one_broker_has_another(proxy, tmp_path, is_running):
+    def make(settings, node_id):
+        return Ottla({**settings, "log.retention.hours": 1 if node_id == 4 else 168}, node_id=node_id)
+
+    with Cluster(4, make=make) as target:
+        if not is_running:
+            target.brokers[4].stop()
+        west = Side(tmp_path, target, proxy.source, None)
+        west.mirror.start()
+        assert "retention.ms=604800000 differs" in west(PROMOTE)
+        west("ottla config set brokers log.retention.ms=5000000")
+        assert at.settings_of(target, "t")["retention.ms"] == "604800000"
+
+
+def test_a_move_waits_for_a_queue_that_it_may_not_read(proxy, west):
+    def refuse(exchange):
+        if not exchange.is_a("DescribeShareGroupOffsets"):
+            return None
+        return exchange.encode({"Groups": [{"GroupId": "q", "ErrorCode": GROUP_AUTHORIZATION_FAILED}]})
+
+    queues.Member(proxy.source.bootstrap, "q", "t").start().close()
+    at.write(proxy.source, "t", "x")
+    proxy.fault = refuse
+    west.mirror.start()
+    west(f"{PROMOTE} --no-wait")
+    west.wait_notice("let the mirror describe it")
+    proxy.fault = None
+    west(PROMOTE)
+    assert west.shell("ottla consume t --queue q -n 1") == b"x\n"
+
+
+def test_a_source_that_is_slow_to_list_its_topics_is_not_given_up(proxy, west):
+    def delay(exchange):
+        if exchange.is_a("Metadata") and exchange.request()["Topics"] is None:
+            time.sleep(4)
+
+    west.mirror.start().wait_copied("t")
+    proxy.fault = delay
+    assert "so this is a drill" in west("ottla mirror stop old --topics t")
+
+
+def test_an_invalid_request_is_not_taken_for_an_old_broker(proxy, west):
+    west.mirror.start().wait_copied("t")
+    refusal = west("ottla mirror promote old --topics t --fence-source --quiet-period 2h", status=1)
+    assert "at most one hour" in refusal and "0.4.0" not in refusal
+    at.write(proxy.source, "t", "d")
+
+
+def test_all_of_many_topics_without_a_copy_count(proxy, west):
+    def add_topics(exchange):
+        if not exchange.is_a("Metadata") or exchange.request()["Topics"] is not None:
+            return None
+        response = exchange.response()
+        response["Topics"] += [{**response["Topics"][0], "Name": f"x{index:04}"} for index in range(2100)]
+        return exchange.encode(response)
+
+    west.mirror.start("t").wait_copied("t")
+    proxy.fault = add_topics
+    eventually(lambda: "also in 100 further topics" in west("ottla mirror check old --intent failover"))
+    assert "unknown loss: x2099" in west("ottla mirror stop old --topics 't|x2099' --failover")
