@@ -37,13 +37,22 @@ step_upgrade() {
 }
 
 REGISTRY_TEST=test_security_ecosystem.py::test_the_registry_keeps_a_schema_across_a_restart
+MOVE_BY_GUIDE=test_cluster_mirror_applications.py
+MOVE_BY_RESOURCE=test_mirror_applications.py
 
 step_clients-long() {
-  run_clients --all -m long --ignore-glob='*_flink.py' --ignore-glob='*_upstream.py' --deselect "$REGISTRY_TEST"
+  run_clients --all -m long --ignore-glob='*_flink.py' --ignore-glob='*_upstream.py' --deselect "$REGISTRY_TEST" \
+    --ignore "$MOVE_BY_GUIDE"
 }
 
-# Karapace is not on PyPI, so this step is skipped unless OTTLA_TEST_KARAPACE_PYTHON names a Python that has it.
-step_registry() { run_clients --all "$REGISTRY_TEST"; }
+# The tests with Karapace, which is not on PyPI. Unless OTTLA_TEST_KARAPACE_PYTHON names a Python that has it, the other
+# applications move without it, and the tests are reported as skipped.
+step_registry() {
+  local status=0
+  run_clients --all "$REGISTRY_TEST" "$MOVE_BY_GUIDE" || status=$?
+  tests/kubernetes/run --all -- "$MOVE_BY_RESOURCE" ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"} || status=$?
+  return "$status"
+}
 
 step_flink() { run_clients --all test_cluster_transactions_flink.py; }
 
@@ -51,7 +60,9 @@ step_upstream() { run_clients --all test_cluster_transactions_upstream.py test_c
 
 step_sasl-ssl() { OTTLA_TEST_SECURITY=SASL_SSL run_clients; }
 
-step_kubernetes-long() { tests/kubernetes/run --all -- -m long ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}; }
+step_kubernetes-long() {
+  tests/kubernetes/run --all -- -m long --ignore "$MOVE_BY_RESOURCE" ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}
+}
 
 # Builds the image that users get, and installs the chart with it.
 step_image() { tests/kubernetes/run --release -- test_install.py ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}; }

@@ -15,12 +15,17 @@ def _free_address(host):
         return f"{host}:{server.getsockname()[1]}"
 
 
+def host_address(pod):
+    """The IP address of this host on the route to `pod`."""
+    with socket.socket(type=socket.SOCK_DGRAM) as route:
+        route.connect((pod["status"]["podIP"], 9092))
+        return route.getsockname()[0]
+
+
 @contextlib.contextmanager
 def running_kafka(folder, pod):
     """Yields the address, which is on the route to `pod`. A resource without ACLs is open to everyone."""
-    with socket.socket(type=socket.SOCK_DGRAM) as route:
-        route.connect((pod["status"]["podIP"], 9092))
-        address, controller = _free_address(route.getsockname()[0]), _free_address("127.0.0.1")
+    address, controller = _free_address(host_address(pod)), _free_address("127.0.0.1")
     settings = {
         "node.id": 1,
         "process.roles": "broker,controller",
