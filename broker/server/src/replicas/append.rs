@@ -122,7 +122,8 @@ impl Partition {
             }
             return Err(refusal);
         }
-        if is_read_only && !log.is_duplicate(batch.batch()) {
+        let is_fenced = is_read_only || state.is_fenced && origin == AppendOrigin::Client;
+        if is_fenced && !log.is_duplicate(batch.batch()) {
             return Err(ProduceFailed::ReadOnly);
         }
         let batches = std::slice::from_ref(batch.batch());

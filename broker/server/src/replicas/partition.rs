@@ -58,6 +58,9 @@ pub struct ReplicaState {
     pub confirmed_offset: Option<Offset>,
     /// See [`Mirrored::holds_compaction`]. Unlike `mirrored`, this also applies after a stop.
     pub is_compaction_held: bool,
+    /// `ottla.read.only`, as of the same metadata as `mirrored`. A switch replaces that fence by the state of a copy,
+    /// and the topic's settings change before its replicas do.
+    pub is_fenced: bool,
     /// Producers waiting for the high watermark.
     pub committed: OffsetWaiters,
     /// Coordinators waiting for the high watermark. Unlike producers, they keep waiting below min ISR.
@@ -178,6 +181,7 @@ impl Partition {
             copied_end_offset: 0,
             confirmed_offset: None,
             is_compaction_held: false,
+            is_fenced: false,
             committed: OffsetWaiters::default(),
             coordinated: OffsetWaiters::default(),
             flushed: OffsetWaiters::default(),

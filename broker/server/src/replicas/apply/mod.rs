@@ -276,6 +276,7 @@ impl ReplicaApplier {
         if guard.agreed_epoch < partition.unclean_epoch && (guard.is_in_sync || is_empty()) {
             guard.agreed_epoch = partition.unclean_epoch;
         }
+        guard.is_fenced = topic.settings.load().is_read_only;
         if !self.apply_mirror(image, replica, &mut guard) {
             return;
         }
@@ -411,6 +412,8 @@ impl ReplicaApplier {
         let now_ms = self.clock.now_ms();
         for replica in replicas {
             let Some(mut state) = self.lock_or_postpone(&replica) else { continue };
+            // An outdated replica may not know yet that it has become a copy.
+            state.is_fenced = settings.is_read_only || state.is_fenced && self.outdated.contains(&replica.id);
             fail_point!(
                 "follower-ignores-config-change",
                 if state.leader().is_err() {
