@@ -14,6 +14,7 @@ use std::time::Duration;
 
 /// Bounds the time by which a source that does not respond can delay a failover.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
+const TIMED_OUT: &str = "the request timed out; check the source's address and NetworkPolicies";
 
 /// Returns the new status, or `None` if the Mirror no longer exists.
 pub(super) async fn apply(
@@ -32,12 +33,9 @@ pub(super) async fn apply(
     };
     let Some(mut stored) = stored else { return Ok(None) };
     if let Some(admin) = admin {
-        match tokio::time::timeout(CHANGE_TIMEOUT, send(context, admin, planned, &mut plan)).await {
-            Err(_) => {
-                plan.refuse(planned, "the request timed out; check the source's address and NetworkPolicies")
-            }
-            Ok(Err(ReconcileError::Brokers(message))) => plan.refuse(planned, &message),
-            Ok(sent) => sent?,
+        match send(context, admin, planned, &mut plan).await {
+            Err(ReconcileError::Brokers(message)) => plan.refuse(planned, &message),
+            sent => sent?,
         }
     }
     if !plan.needs_finalizer && stored.has_finalizer() {
@@ -48,21 +46,39 @@ pub(super) async fn apply(
     report(context, stored, plan.status).await.map(Some)
 }
 
+/// Each request has its own time, so that a fence is followed by its drain.
+async fn in_time<T>(request: impl Future<Output = Result<T, ReconcileError>>) -> Result<T, ReconcileError> {
+    let late = |_| ReconcileError::Brokers(TIMED_OUT.to_owned());
+    tokio::time::timeout(CHANGE_TIMEOUT, request).await.map_err(late)?
+}
+
 async fn send(
     context: &Context,
     admin: &dyn Brokers,
     mirror: &Mirror,
     plan: &mut MirrorPlan,
 ) -> Result<(), ReconcileError> {
+    let mut refusal = None;
     for handover in std::mem::take(&mut plan.handovers) {
-        let report = hand_over(context, admin, mirror, &handover).await?;
+        let report = match hand_over(context, admin, mirror, &handover).await {
+            // A refused entry does not hold up the others.
+            Err(ReconcileError::Brokers(message)) if message != TIMED_OUT => {
+                refusal.get_or_insert(message);
+                continue;
+            }
+            report => report?,
+        };
         if let Some(note) = plan.record(mirror, &handover, &report) {
             let losses = report.handover.unknown_loss.iter().map(|(topic, why)| format!("{topic}: {why}"));
             announce(context, mirror, &note, losses.chain(report.warnings).collect()).await;
         }
     }
+    if let Some(message) = refusal {
+        return Err(ReconcileError::Brokers(message));
+    }
     let Some(action) = plan.action.clone() else { return Ok(()) };
-    let warnings = context.write("alter mirror", admin.alter_mirror(mirror.name_any(), action)).await?;
+    let warnings =
+        in_time(context.write("alter mirror", admin.alter_mirror(mirror.name_any(), action))).await?;
     let note = conditions::find(&plan.status.conditions, "Ready").map_or("", |ready| &ready.message);
     announce(context, mirror, note, warnings).await;
     Ok(())
@@ -85,13 +101,14 @@ async fn hand_over(
     let mut request = handover.request.clone();
     loop {
         let report =
-            context.write("alter mirror", admin.hand_over(mirror.name_any(), request.clone())).await?;
+            in_time(context.write("alter mirror", admin.hand_over(mirror.name_any(), request.clone())))
+                .await?;
         let (Some(SourceTask::Fence { topics }), Some(access)) = (&report.source_task, &handover.fence)
         else {
             return Ok(report);
         };
         let fence = Fence { topics: topics.clone(), ..access.clone() };
-        context.write("fence source", context.connector.fence(fence)).await?;
+        in_time(context.write("fence source", context.connector.fence(fence))).await?;
         let note = format!("now read-only at the source: {}", topics.join(", "));
         context.events.normal(mirror, "SourceFenced", &note).await;
         request.fenced.extend(topics.iter().cloned());

@@ -137,12 +137,13 @@ impl<'a> Promotions<'a> {
     }
 }
 
-/// Below metadata version 8, only the spec tells a failover from a drill.
+/// If the brokers do not know the intent of a stop, only the spec can declare it a failover.
 fn is_in_drill(topic: &TopicStatus, entries: &[Promotion]) -> bool {
     let mut forced = entries.iter().filter(|entry| entry.force).flat_map(|entry| &entry.topics);
     let matches =
         |pattern: &String| patterns::compile(pattern).is_some_and(|regex| regex.is_match(&topic.name));
-    topic.has_failed_over && topic.stop_reason.map_or_else(|| !forced.any(matches), StopReason::is_drill)
+    let intent = topic.stop_reason.filter(|reason| *reason != StopReason::Kept);
+    topic.has_failed_over && intent.map_or_else(|| !forced.any(matches), StopReason::is_drill)
 }
 
 impl<'a> Open<'a> {

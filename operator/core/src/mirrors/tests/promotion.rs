@@ -37,8 +37,8 @@ fn an_entry_is_submitted_until_the_brokers_let_it_begin() {
 
 #[test]
 fn the_topic_of_a_drill_is_not_promoted_until_a_failover_accepts_it() {
-    use ottla_types::mirror::StopReason::{Drill, Failover, PresumedDrill};
-    for reason in [None, Some(Drill), Some(PresumedDrill)] {
+    use ottla_types::mirror::StopReason::{Drill, Failover, Kept, PresumedDrill};
+    for reason in [None, Some(Drill), Some(PresumedDrill), Some(Kept)] {
         let mut world = World::running();
         world.states("STOPPED", "MIRRORING");
         world.described().topics[0].has_failed_over = true;
@@ -48,7 +48,7 @@ fn the_topic_of_a_drill_is_not_promoted_until_a_failover_accepts_it() {
         world.step_with(&HandoverReport { blockers: vec!["a drill".into()], ..HandoverReport::default() });
         assert_eq!(world.mirror.status.as_ref().unwrap().conditions[2].reason, "Blocked");
         world.set("promote", json!([{"topics": ["a"], "force": true}]));
-        assert_eq!(world.step()["failover"].is_array(), reason.is_some());
+        assert_eq!(world.step()["failover"].is_array(), reason.is_some_and(|reason| reason != Kept));
         world.described().topics[0].stop_reason = reason.and(Some(Failover));
         world.rests_at(&["Mirroring", "CaughtUp", "Promoted"]);
     }
