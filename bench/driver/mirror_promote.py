@@ -59,7 +59,7 @@ def _stop(system: str, options: argparse.Namespace) -> Numbers:
         mirror_source.broker().signal(signal.SIGSTOP)
         try:
             with proc.Cost(*clusters.pids(mirror.cluster)) as cost:
-                mirror.command("stop", "--topics", ".*", "--no-wait")
+                mirror.command("stop", "--topics", ".*", "--failover", "--no-wait")
                 print(file=client.stdin, flush=True)
                 failed = systems.next_report(client)["failed"]
             return {"stop_writable_s": cost.seconds, "stop_cpu_s": cost.cpu, "stop_failed": failed}

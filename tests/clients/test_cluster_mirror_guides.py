@@ -105,7 +105,7 @@ def test_a_reader_moves_from_kafka_and_takes_each_way_back(start_source, tmp_pat
     assert bill(kafka, 10) == numbers(1, 10)
 
     guide.run("1. Connect")
-    wait_acls(kafka, 5, principal="User:mirror")
+    wait_acls(kafka, 6, principal="User:mirror")
     report = guide.run("2. Check")
     assert re.search(r"orders +1 +100 ", report) and re.search(r"users that are not copied.*shop", report)
     assert "orders-0: equal batches at offsets 0 to 99 (100 records)" in guide.run("3. Copy")

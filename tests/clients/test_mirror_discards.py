@@ -5,15 +5,20 @@ import shutil
 import pytest
 
 from harness import partitions as at
+from harness import schema
+from harness.batches import batch
 from harness.brokers import Ottla
 from harness.cli import Shell
 from harness.kafka_source import PASSWORD, Source
-from harness.mirror import Mirror, login_settings, token
-from harness.standby import COMPACTED, PROMOTE
+from harness.mirror import Mirror, login_settings, offset_range, token
+from harness.source_proxy import framed
+from harness.standby import COMPACTED, PROMOTE, SWITCH
+from harness.transactions import COMMIT, Client
 from harness.waiting import eventually
 
 pytestmark = pytest.mark.ottla_only("mirrors")
 
+PARTITIONS = 300
 TRUNCATE = "ottla mirror start old --topics '.*' --truncate"
 STOP = "ottla mirror stop old --topics t"
 
@@ -153,3 +158,58 @@ def test_a_backup_has_the_login_of_a_source_only_on_request(start_source, start_
     mirror.recover("t")
     at.write(source, "t", "a")
     mirror.assert_equal("t")
+
+
+def test_a_failback_names_a_committed_transaction_that_the_failover_has_aborted(sides):
+    east, west = copied(sides)
+    with Client(east.cluster.bootstrap) as client:
+        producer = client.producer("open")
+        producer.write("t", "x")
+        eventually(lambda: offset_range(west.cluster, "t")[1] == 3)
+        west(f"{STOP} --failover")
+        producer.finish(COMMIT)
+    eventually(lambda: at.stable_offset(east.cluster, "t") == 4)
+    assert "offsets 3 to 3 of t-0, and the transactions from offset 2" in east(TRUNCATE)
+
+
+def test_a_forgotten_producer_is_refused_at_every_moment_of_a_switch(sides):
+    east, west = sides()
+    east.cluster.create("t", PARTITIONS)
+    west.mirror.start()
+    east("ottla topic alter t -c ottla.read.only=true")
+    # The broker changes the last partitions last, and must be busy with writes to them meanwhile.
+    writes = [{"Index": index, "Records": batch([(None, b"x")])} for index in range(PARTITIONS - 50, PARTITIONS)]
+    body = {"Acks": 1, "TimeoutMs": 10_000, "TopicData": [{"Name": "t", "PartitionData": writes}]}
+    request = framed(schema.encode_request(schema.key_of("Produce"), 9, body, 1, "forgotten"))
+    with east.cluster.anyone() as wire, west.shell.start(SWITCH) as switch:
+        wire.send_raw(request * 8)
+        while switch.poll() is None:
+            wire.send_raw(request)
+            assert b"read" in wire.read_frame(), "the refusals name the read-only topic"
+        assert switch.returncode == 0
+    assert east.shell("ottla consume t --from-beginning -e") == b""
+
+
+def test_the_way_back_names_the_keys_that_it_cannot_compare(sides):
+    _, west = copied(sides, {"cleanup.policy": "compact,delete"})
+    west(f"{PROMOTE} && ottla produce t -k a --tombstone")
+    assert at.delete_records(west.cluster, "t", 3) == "NONE"
+    assert "may be back in t-0" in west("ottla mirror copy-back old")
+
+
+def test_a_group_returns_within_the_log_of_the_source(sides):
+    east, west = copied(sides)
+    west(f"{PROMOTE} && ottla produce t 3")
+    at.commit(west.cluster, "g", "t", 1)
+    assert at.delete_records(east.cluster, "t", 2) == "NONE"
+    assert "has deleted offsets 1 to 1 of t-0" in west("ottla mirror copy-back old")
+    assert at.committed(east.cluster, "g", "t") == 2
+
+
+def test_the_way_back_names_an_acl_that_was_revoked_only_here(sides):
+    east, west = sides(authorizer=True)
+    grant = "--principal User:former --topic t --operation read"
+    east(f"ottla topic create t && ottla acl add {grant}")
+    west.mirror.start()
+    west(f"{PROMOTE} && ottla acl remove {grant} -y")
+    assert "User:former" in west("ottla mirror copy-back old")

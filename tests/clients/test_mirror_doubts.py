@@ -14,6 +14,7 @@ from harness.waiting import eventually
 
 pytestmark = pytest.mark.ottla_only("mirrors")
 
+NOT_LEADER_OR_FOLLOWER = 6
 GROUP_AUTHORIZATION_FAILED = 30
 
 
@@ -92,3 +93,52 @@ def test_all_of_many_topics_without_a_copy_count(proxy, west):
     proxy.fault = add_topics
     eventually(lambda: "also in 100 further topics" in west("ottla mirror check old --intent failover"))
     assert "unknown loss: x2099" in west("ottla mirror stop old --topics 't|x2099' --failover")
+
+
+@pytest.mark.parametrize(("refusals", "verdict"), [(2, "so this is a drill"), (10_000, "answers only in part")])
+def test_a_partition_without_a_leader_does_not_give_up_the_source(proxy, west, refusals, verdict):
+    def refuse(exchange):
+        if not exchange.is_a("ListOffsets") or len(proxy.seen("ListOffsets")) > refusals:
+            return None
+        response = exchange.response()
+        response["Topics"][0]["Partitions"][0]["ErrorCode"] = NOT_LEADER_OR_FOLLOWER
+        return exchange.encode(response)
+
+    west.mirror.start().wait_copied("t")
+    proxy.exchanges.clear()
+    proxy.fault = refuse
+    assert verdict in west("ottla mirror stop old --topics t")
+    assert west.mirror.describe()["topics"][0]["stop_reason"] != "failover"
+
+
+def test_jobs_from_before_the_copy_are_not_skipped(sides):
+    east, west = sides({"ottla.mirror.start": "latest"})
+    east.cluster.create("t")
+    queues.Member(east.cluster.bootstrap, "q", "t").start().close()
+    east("ottla produce t a b")
+    west.mirror.start()
+    east("ottla produce t c")
+    eventually(lambda: "keeps its position in t-0" in west("ottla mirror offsets old --to-source"))
+    assert east.shell("ottla consume t --queue q -n 1") == b"a\n"
+    eventually(lambda: "has unfinished records" in west("ottla mirror check old", status=1))
+    east.cluster.brokers[1].kill()
+    assert "a queue may need them" in west(f"{PROMOTE} --no-wait", status=1)
+
+
+@pytest.mark.parametrize("reset", ["earliest", "latest"])
+def test_a_queue_without_a_start_offset_follows_its_setting_at_the_source(proxy, west, reset):
+    def hide_start(exchange):
+        """Kafka stores no start offset in a partition that has delivered nothing."""
+        if not exchange.is_a("DescribeShareGroupOffsets"):
+            return None
+        response = exchange.response()
+        response["Groups"][0]["Topics"][0]["Partitions"][0]["StartOffset"] = -1
+        return exchange.encode(response)
+
+    queues.Member(proxy.source.bootstrap, "q", "t").start().close()
+    west(f"ottla config set group/q share.auto.offset.reset={reset} -b {proxy.source.bootstrap}")
+    proxy.fault = hide_start
+    west.mirror.start()
+    assert ("have no start offset" in west(PROMOTE)) == (reset == "latest")
+    if reset == "earliest":
+        assert west.shell("ottla consume t --queue q -n 1") == b"a\n"

@@ -248,9 +248,11 @@ def test_a_drain_ends_although_the_source_deletes_one_of_its_topics(pair):
     east, west = pair
     with Client(east.cluster.bootstrap) as client:
         client.producer("open").write("u", "v")
-    west(f"{PROMOTE} --fence-source --no-wait")
-    east("ottla topic delete u -y")
-    eventually(lambda: steps(west) == [("move", "done", ["t"])], 60)
+    with west.shell.start(f"{PROMOTE} --fence-source") as promotion:
+        west.mirror.wait_state("u", "DRAINING")
+        east("ottla topic delete u -y")
+        assert promotion.wait(60) == 0
+    assert steps(west) == [("move", "done", ["t"])]
 
 
 def test_a_queue_returns_with_its_waiting_jobs(pair):
@@ -268,3 +270,11 @@ def test_a_queue_returns_with_its_waiting_jobs(pair):
     west("ottla produce t 2 3 && ottla consume t --queue q -n 3 && ottla mirror copy-back old")
     assert east.shell("ottla consume t --queue q -n 1") == b"3\n"
     assert east.shell("ottla consume t --queue new -n 3") == b"1\n2\n3\n"
+
+
+def test_a_rewind_at_the_source_is_not_taken_for_progress_here(pair):
+    east, west = pair
+    east(commit("g", 3))
+    at.wait_committed(west.cluster, "g", "t", 3)
+    east(commit("g", 1))
+    assert "further here" not in west("ottla mirror check old")

@@ -47,4 +47,5 @@ def test_a_thousand_idle_groups(start_source, start_mirror, max_version, request
             assert at.committed(mirror.target, GROUPS[-1], "t") == 2
         at.commit(source, GROUPS[-2], "t", 3)
         mirror.promote("t")
-    assert [at.committed(mirror.target, group, "t") for group in GROUPS[-3:]] == [1, 3, 2]
+    for group, offset in zip(GROUPS[-3:], [1, 3, 2], strict=True):
+        at.wait_committed(mirror.target, group, "t", offset)

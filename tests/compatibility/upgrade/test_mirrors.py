@@ -84,3 +84,20 @@ def test_a_backup_of_old_brokers_lacks_the_login_of_the_source(released, release
             broker.kill()
         shutil.rmtree(broker.data_dirs[0] / "__cluster_metadata-0")
         west(f"{released} recover --config {broker.config_path} --from-backup plain --execute")
+
+
+def test_a_switch_moves_the_queues_of_brokers_that_are_not_upgraded_yet(released, released_level, tmp_path):
+    if released_level < MIRROR_LEVEL:
+        pytest.skip("this release has no mirrors")
+    make = functools.partial(BrokerOfBuild, released)
+    with Cluster(make=make) as source, Cluster(make=make) as target:
+        upgraded = target.add(4)
+        source.create("t", 1, 3)
+        groups = [f"q{index}" for index in range(4)]
+        for group in groups:
+            Member(source.bootstrap, group, "t").start().close()
+        at.write(source, "t", "a")
+        west = Side(tmp_path, target, source, None)
+        west.mirror.start().wait_copied("t")
+        west(f"ottla mirror promote old --topics t --reverse --quiet-period 200ms -b {upgraded.bootstrap}")
+        assert [west.shell(f"ottla consume t --queue {group} -n 1") for group in groups] == [b"a\n"] * 4

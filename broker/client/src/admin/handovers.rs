@@ -3,7 +3,7 @@
 use super::Admin;
 use super::control::unexpected;
 use crate::ClientError;
-use crate::mirror::Patterns;
+use crate::mirror::{Altered, Patterns};
 use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
 use ottla_types::ErrorCode;
 use ottla_types::mirror::{
@@ -28,7 +28,8 @@ impl Admin {
             Ok(other) => Err(unexpected(&what, &other)),
             // An unknown request and an invalid one have the same code.
             Err(error)
-                if error.code() == Some(ErrorCode::InvalidRequest) && !self.knows_handovers().await? =>
+                if error.code() == Some(ErrorCode::InvalidRequest)
+                    && !self.knows_handovers(request.intent).await? =>
             {
                 self.hand_over_by_actions(mirror, request).await
             }
@@ -36,10 +37,13 @@ impl Admin {
         }
     }
 
-    /// False if the broker runs 0.4.0, and so leaves the steps of a switch to its caller.
-    pub async fn knows_handovers(&self) -> Result<bool, ClientError> {
+    /// False if the steps of such a handover are left to the caller, because a broker runs 0.4.0.
+    pub async fn knows_handovers(&self, intent: Option<Intent>) -> Result<bool, ClientError> {
         // This is a dry run, and no mirror has the empty name.
-        let probe = MirrorRequest::HandOver { name: String::new(), request: HandoverRequest::default() };
+        let probe = MirrorRequest::HandOver {
+            name: String::new(),
+            request: HandoverRequest { intent, ..HandoverRequest::default() },
+        };
         match self.control_if_known("a handover", &AdminRequest::Mirror(probe)).await {
             Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => Ok(true),
             response => Ok(response?.is_some()),
@@ -71,17 +75,18 @@ impl Admin {
             }
             (HandoverMode::Run, None | Some(Intent::Drill | Intent::Failover)) => {
                 report.warnings.push(OLD_BROKERS.to_owned());
-                report
-                    .handover
-                    .topics
-                    .extend(self.alter_mirror(mirror, MirrorAction::Stop { topics }).await?.topics);
+                for topic in selected.iter().filter(|topic| topic.state() == MirrorState::Failed) {
+                    let reason = "the copy has failed, and may have other records than the source";
+                    report.handover.unknown_loss.insert(topic.name.clone(), reason.to_owned());
+                }
+                add(&mut report, self.alter_mirror(mirror, MirrorAction::Stop { topics }).await?);
                 report.handover.step = Step::Stop;
             }
             (HandoverMode::Run, Some(Intent::Move)) => {
                 report.warnings.push(OLD_BROKERS.to_owned());
                 if may_drain(request, &selected, &mut report) {
                     let promote = MirrorAction::Promote { topics, quiet_period_ms: request.quiet_period_ms };
-                    report.handover.topics.extend(self.alter_mirror(mirror, promote).await?.topics);
+                    add(&mut report, self.alter_mirror(mirror, promote).await?);
                     let stopped =
                         selected.iter().filter(|topic| topic.state() == MirrorState::Stopped).count();
                     report.handover.step =
@@ -94,12 +99,17 @@ impl Admin {
                     }
                 }
             }
-            _ => report
-                .blockers
-                .push("this broker runs 0.4.0, which cannot do this; ask an upgraded one".to_owned()),
+            _ => {
+                report.blockers.push("a broker runs 0.4.0, which cannot do this; upgrade it first".to_owned())
+            }
         }
         Ok(report)
     }
+}
+
+fn add(report: &mut HandoverReport, altered: Altered) {
+    report.handover.topics.extend(altered.topics);
+    report.warnings.extend(altered.warnings);
 }
 
 fn cancelled(request: &HandoverRequest, topics: Vec<String>, report: &mut HandoverReport) {

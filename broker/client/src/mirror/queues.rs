@@ -62,7 +62,16 @@ pub async fn with_members(admin: &Admin) -> Result<Vec<String>, ClientError> {
 
 impl Source {
     /// Like [`Self::advance_group`]. Without a start offset, a queue would skip the jobs that were copied back.
-    pub async fn advance_queue(&self, queue: &Queue) -> Result<Returned, ClientError> {
+    ///
+    /// Also returns the partitions that were left alone, because the source has jobs from before the log's start `here`.
+    pub async fn advance_queue(
+        &self,
+        here: &Admin,
+        queue: &Queue,
+    ) -> Result<(Returned, Vec<TopicPartition>), ClientError> {
+        let partitions: Vec<_> = queue.start_offsets.keys().cloned().collect();
+        let log_starts = here.offsets(&partitions, OffsetSpec::Earliest, Isolation::ReadUncommitted).await?;
+        let mut with_older_jobs = Vec::new();
         let mut current = self.admin().share_group_offsets(&queue.id).await?;
         let mut returned = Returned::default();
         for (at, &start) in &queue.start_offsets {
@@ -70,6 +79,9 @@ impl Source {
             let at_source =
                 current.remove(at).transpose().map_err(refused)?.and_then(|found| found.start_offset);
             match at_source.cmp(&Some(start)) {
+                Ordering::Less if at_source.is_some_and(|theirs| Some(&theirs) < log_starts.get(at)) => {
+                    with_older_jobs.push(at.clone());
+                }
                 Ordering::Less => _ = returned.advanced.insert(at.clone(), start),
                 Ordering::Equal => {}
                 Ordering::Greater => returned.kept.push(at.clone()),
@@ -78,6 +90,6 @@ impl Source {
         if !returned.advanced.is_empty() {
             self.admin().alter_share_group_offsets(&queue.id, &returned.advanced).await?;
         }
-        Ok(returned)
+        Ok((returned, with_older_jobs))
     }
 }

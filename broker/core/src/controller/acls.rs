@@ -43,11 +43,14 @@ impl Controller {
         if existing.memory_bytes() + self.revocation_bytes() + Acls::memory_bytes_of(acl)
             > self.config.max_acl_bytes
         {
-            let message = format!(
+            let mut message = format!(
                 "The cluster's {} ACLs have reached their share of the brokers' memory limit; delete ACLs, use \
                  prefixed patterns, or raise the limit.",
                 existing.len()
             );
+            if self.revocation_bytes() > 0 {
+                message += " Deleted ACLs count until each mirror has seen that its source lacks them, or is deleted.";
+            }
             return Err(ApiError::new(ErrorCode::PolicyViolation, message));
         }
         draft.push(AccessControlEntry::from(acl));

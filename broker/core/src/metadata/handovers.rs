@@ -1,5 +1,6 @@
 //! The stored handovers of a mirror. Each has a topic, and no topic is in two, which bounds their number.
 
+use super::record::FeatureRange;
 use super::{Image, MirrorImage, feature};
 use ottla_types::mirror::{Handover, Intent, Step};
 use std::collections::{BTreeMap, BTreeSet};
@@ -98,6 +99,14 @@ impl Image {
     #[must_use]
     pub fn stores_handovers(&self) -> bool {
         self.feature(feature::METADATA_VERSION) >= feature::HANDOVERS
+    }
+
+    /// Such a broker copies no positions of queues, and no handover waits for those of its groups.
+    #[must_use]
+    pub fn has_broker_without_handovers(&self) -> bool {
+        let knows_handovers =
+            |range: &FeatureRange| range.name == feature::METADATA_VERSION && range.max >= feature::HANDOVERS;
+        self.data_brokers().any(|broker| !broker.features.iter().any(knows_handovers))
     }
 
     pub(super) fn set_handover(&mut self, record: &MirrorHandover) {

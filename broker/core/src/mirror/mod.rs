@@ -7,11 +7,13 @@ mod cleanup;
 mod commits;
 mod defaults;
 mod drain;
+mod gate;
 pub mod handover;
 mod history;
 mod polling;
 mod progress;
 mod queues;
+mod supervision;
 #[cfg(test)]
 mod tests;
 mod validation;
@@ -21,10 +23,12 @@ pub use batches::{Append, GapFiller};
 pub use commits::{LocalCommit, LocalCommits};
 pub use defaults::same_defaults;
 pub use drain::{Drain, SourceEnd, drain_version, draining};
+pub use gate::{Admission, Departure, Gate, Inquiry};
 pub use history::shared_history;
 pub use polling::Polling;
 pub use progress::Progress;
 pub use queues::{QueuePosition, awaits_source, follows_source};
+pub use supervision::{Demand, Discovery, Supervision};
 pub use validation::{EndProbe, Objection, check_end, check_last_batch, check_topic, other_cluster};
 
 use crate::controller::ApiError;

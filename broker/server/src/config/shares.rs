@@ -44,7 +44,6 @@ enum Share {
     Settings,
     Acls,
     Queues,
-    /// This share is reserved.
     Mirrors,
     Console,
 }
@@ -102,6 +101,11 @@ impl MemoryBudget {
     /// The largest request frame, unless `socket.request.max.bytes` is set.
     pub fn frame_bytes(&self) -> usize {
         Share::Frame.of(self.limit_bytes)
+    }
+
+    /// The records that the fetchers of all mirrors request at a time.
+    pub fn mirror_fetch_bytes(&self) -> usize {
+        Share::Mirrors.of(self.limit_bytes).min(16 * MIB)
     }
 
     /// The budget for delayed requests and unsent responses across all connections.
@@ -220,7 +224,8 @@ mod tests {
             Share::Replicas => budget.replicas() * REPLICA_BYTES,
             Share::Settings => budget.setting_bytes(),
             Share::Acls => budget.acl_bytes(),
-            Share::Process | Share::Queues | Share::Mirrors | Share::Console => share.of(budget.limit_bytes),
+            Share::Mirrors => budget.mirror_fetch_bytes(),
+            Share::Process | Share::Queues | Share::Console => share.of(budget.limit_bytes),
         }
     }
 

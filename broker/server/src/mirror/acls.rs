@@ -16,7 +16,10 @@ impl Link {
         let selects = |acl: &_| self.config.acl_exclusion(acl).is_none();
         let source: BTreeSet<_> = match survey.source.acls().await {
             Ok(Some(acls)) => acls.into_iter().filter(selects).collect(),
-            Ok(None) => return Ok(Vec::new()),
+            Ok(None) => {
+                self.forget_revocations(survey).await;
+                return Ok(Vec::new());
+            }
             Err(error) if error.is_retriable() => return Err(source_error(error)),
             Err(error) => return Ok(vec![format!("ACLs are not copied, and groups may be hidden: {error}")]),
         };

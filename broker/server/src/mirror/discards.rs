@@ -1,7 +1,10 @@
 //! Measures the records that a failback or a recovery would discard, and ends the transactions that wrote them.
 
 use super::Mirrors;
+use super::admin::in_time;
+use super::link::source_error;
 use super::topics::{Selection, Survey};
+use ottla_core::controller::ApiError;
 use ottla_core::metadata::{Image, Mirrored};
 use ottla_core::mirror::handover::{Discard, Permission, check_discards, permission_to_discard};
 use ottla_types::mirror::{FailureCause, HandoverReport};
@@ -16,6 +19,24 @@ fn own_markers(copy: &Mirrored) -> Offset {
     copy.partition.aborted.len() as Offset + Offset::from(copy.partition.writable_epoch.is_none())
 }
 
+impl Survey {
+    /// The first offset of the transactions that the source has aborted when it stopped copying this cluster.
+    async fn aborted_at_stop(&self, image: &Image) -> Result<BTreeMap<TopicPartition, Offset>, ApiError> {
+        let mut mirrors = self.source.admin().mirrors().await.map_err(source_error)?;
+        mirrors.retain(|mirror| mirror.source_cluster_id == image.cluster_id());
+        let mut firsts = BTreeMap::new();
+        for topic in mirrors.iter().flat_map(|mirror| &mirror.topics) {
+            for partition in &topic.partitions {
+                let first = partition.aborted.iter().map(|transaction| transaction.first_offset).min();
+                firsts.extend(
+                    first.map(|first| (TopicPartition::new(&topic.name, partition.partition), first)),
+                );
+            }
+        }
+        Ok(firsts)
+    }
+}
+
 impl Mirrors {
     /// Also limits each truncation in `demoted` to what was checked. The leaders compare again once they are read-only.
     pub(super) async fn check_failback(
@@ -25,7 +46,10 @@ impl Mirrors {
         demoted: &mut Selection,
         truncates: bool,
         consent: Option<&str>,
-    ) -> HandoverReport {
+    ) -> Result<HandoverReport, ApiError> {
+        let is_reversal = demoted.values().flatten().any(|shared| !shared.undoes_stop(image));
+        let aborted =
+            if is_reversal { in_time(survey.aborted_at_stop(image)).await? } else { BTreeMap::new() };
         let mut discards = BTreeMap::new();
         for (name, shared) in demoted.iter() {
             let Some((shared, topic)) = shared.as_ref().zip(image.topic_by_name(name)) else { continue };
@@ -44,7 +68,11 @@ impl Mirrors {
                 let start = shared.ends.get(index).map_or(0, |end| end.offset);
                 let markers = image.mirrored(id).filter(|_| undoes_stop).as_ref().map_or(0, own_markers);
                 let at = TopicPartition::new(name, id.partition);
-                discards.insert(id, Discard { at, start, end: None, markers, is_copied_anew, permission });
+                let aborted_from = aborted.get(&at).copied().filter(|_| !undoes_stop);
+                discards.insert(
+                    id,
+                    Discard { at, start, end: None, markers, is_copied_anew, aborted_from, permission },
+                );
             }
         }
         let discards = self.with_ends(discards).await;
@@ -56,7 +84,7 @@ impl Mirrors {
                 shared.may_truncate &= of_topic.iter().any(|discard| discard.end > Some(discard.start));
             }
         }
-        check_discards(image.cluster_id(), &discards, truncates, consent)
+        Ok(check_discards(image.cluster_id(), &discards, truncates, consent))
     }
 
     pub(super) async fn check_recovery(
@@ -78,6 +106,7 @@ impl Mirrors {
                     start,
                     end: None,
                     markers: 0,
+                    aborted_from: None,
                     is_copied_anew: start > 0
                         && copy.record.tombstone_retention_ms.is_some()
                         && !partition.is_shared_part_whole,

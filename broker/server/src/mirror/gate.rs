@@ -8,80 +8,18 @@ use super::offsets::lower;
 use ottla_client::mirror::Source;
 use ottla_core::group::coordinator::MirroredGroup;
 use ottla_core::group::offsets::FetchTopic;
+use ottla_core::mirror::{Admission, Departure, Inquiry};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 /// The time for the source's response about something that is not known to be mirrored,
 const SHORT_ATTEMPT: Duration = Duration::from_secs(1);
 /// and about a group that is.
 const LONG_ATTEMPT: Duration = Duration::from_secs(5);
-/// A source that has not been reached for this long is not asked about unknown names.
-const SILENCE: Duration = Duration::from_secs(5);
-/// A group waits this long for a source that does not respond, or for a copy that lags.
-const PATIENCE: Duration = Duration::from_secs(30);
 /// A refusal is delayed, because some clients repeat their request at once.
 const REFUSAL_DELAY: Duration = Duration::from_millis(200);
-
-#[derive(Debug, Default)]
-pub(super) struct Arrivals {
-    /// Only groups that the source has.
-    groups: BTreeMap<String, Arrival>,
-    /// The idle groups that the last round has left out, each with its coordinator at the source.
-    pub resting: BTreeMap<String, i32>,
-    pub reached_at: Option<Instant>,
-    /// The beginning of the last round that copied all offsets, or else of the first round.
-    pub copied_at: Option<Instant>,
-    pub problem: Option<String>,
-}
-
-#[derive(Debug, Default)]
-struct Arrival {
-    asked_at: Option<Instant>,
-    /// When the final offsets were requested from the source.
-    read_at: Option<Instant>,
-    delayed_since: Option<Instant>,
-}
-
-impl Arrivals {
-    pub fn begin_round(&mut self, now: Instant) {
-        self.groups.retain(|_, it| it.asked_at.max(it.read_at).is_some_and(|at| at.elapsed() < PATIENCE));
-        self.copied_at.get_or_insert(now);
-        self.reached_at.get_or_insert(now);
-    }
-
-    pub fn end_round(&mut self, copied_at: Option<Instant>, problem: Option<String>) {
-        (self.copied_at, self.problem) = (copied_at.or(self.copied_at), problem);
-    }
-
-    pub fn has_read_after(&self, group: &str, at: Instant) -> bool {
-        self.groups.get(group).is_some_and(|it| it.read_at > Some(at))
-    }
-
-    /// The groups whose members were just refused.
-    pub fn held_back(&self) -> impl Iterator<Item = &String> {
-        self.groups
-            .iter()
-            .filter(|(_, it)| {
-                it.asked_at.is_some_and(|at| at.elapsed() < LONG_ATTEMPT * 2) && it.asked_at > it.read_at
-            })
-            .map(|it| it.0)
-    }
-
-    pub fn is_silent(&self) -> bool {
-        self.reached_at.is_some_and(|at| at.elapsed() > SILENCE)
-    }
-}
-
-/// The state of a group at the source.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Departure {
-    HasMembers,
-    /// The final offsets are not stored here yet.
-    Incomplete,
-    Complete,
-}
 
 impl Mirrors {
     /// Fails with `COORDINATOR_LOAD_IN_PROGRESS` while a member that joins would repeat records.
@@ -96,21 +34,18 @@ impl Mirrors {
     }
 
     /// A consumer that assigns its own partitions never joins, and may have worked since its idle group was read.
-    pub async fn refresh_idle_group(&self, group: &str, topics: &[FetchTopic<'_>]) {
+    /// Fails with `COORDINATOR_LOAD_IN_PROGRESS` until its offsets are copied, or the source has fallen silent.
+    pub async fn refresh_idle_group(&self, group: &str, topics: &[FetchTopic<'_>]) -> Result<(), ErrorCode> {
         for link in self.links() {
-            let is_mirrored = |name: &str| link.mirrored_partition(&TopicPartition::new(name, 0)).is_some();
-            if !topics.iter().any(|topic| is_mirrored(topic.name))
-                || link.observed.arrivals.lock().is_silent()
-            {
+            let Some(coordinator) = link.observed.last_round.lock().resting.get(group).copied() else {
                 continue;
-            }
-            let Some(coordinator) = link.observed.arrivals.lock().resting.remove(group) else { continue };
-            let copy = async {
-                let (source, _) = link.open(Some(&[])).await.ok()?;
-                link.copy_stable_offsets(&source, coordinator, group).await
             };
-            _ = timeout(SHORT_ATTEMPT, Box::pin(copy)).await;
+            let is_mirrored = |name: &str| link.mirrored_partition(&TopicPartition::new(name, 0)).is_some();
+            if topics.iter().any(|topic| is_mirrored(topic.name)) && !link.is_source_silent() {
+                Box::pin(link.refresh_idle_group(group, coordinator)).await?;
+            }
         }
+        Ok(())
     }
 
     /// Those of the new `topics` that a mirror is about to create, each with that mirror.
@@ -119,10 +54,7 @@ impl Mirrors {
         for link in self.links() {
             let new = topics.iter().filter(|name| image.topic_id(name).is_none());
             let names: Vec<_> = link.selected(&image, new).into_iter().cloned().collect();
-            if names.is_empty()
-                || image.is_mirror_dormant(&link.name)
-                || link.observed.arrivals.lock().is_silent()
-            {
+            if names.is_empty() || image.is_mirror_dormant(&link.name) || link.is_source_silent() {
                 continue;
             }
             if let Ok(Ok(survey)) = timeout(SHORT_ATTEMPT, Box::pin(link.survey(Some(&names)))).await {
@@ -137,45 +69,55 @@ impl Mirrors {
 }
 
 impl Link {
-    async fn admits(&self, group: &str) -> Result<bool, ErrorCode> {
+    async fn relation(&self, group: &str) -> Result<MirroredGroup, ErrorCode> {
         let image = self.broker.metadata.image();
         let shard = self.broker.groups.shard_of(&image, group)?;
-        let relation = shard.inspect(|machine| machine.mirrored_group(&image, &self.name, group)).await??;
-        let is_known =
-            relation == MirroredGroup::Copied || self.observed.arrivals.lock().groups.contains_key(group);
-        let is_unrelated =
-            || self.observed.arrivals.lock().is_silent() || image.topics_of_mirror(&self.name).is_empty();
-        if relation == MirroredGroup::Moved || !is_known && is_unrelated() {
-            return Ok(true);
+        shard.inspect(|machine| machine.mirrored_group(&image, &self.name, group)).await?
+    }
+
+    async fn refresh_idle_group(&self, group: &str, coordinator: i32) -> Result<(), ErrorCode> {
+        if self.relation(group).await? == MirroredGroup::Moved {
+            return Ok(());
         }
-        let (now, mut departure) = (Instant::now(), is_known.then_some(Departure::Incomplete));
-        _ = timeout(if is_known { LONG_ATTEMPT } else { SHORT_ATTEMPT }, self.depart(group, &mut departure))
-            .await;
-        let Some(departure) =
-            departure.filter(|it| *it != Departure::Complete && self.config.waits_for_groups)
-        else {
-            return Ok(true);
+        let copy = async {
+            let (source, _) = self.open(Some(&[])).await.ok()?;
+            self.copy_stable_offsets(&source, coordinator, group).await
         };
-        let mut arrivals = self.observed.arrivals.lock();
-        let arrival = arrivals.groups.entry(group.to_owned()).or_default();
-        if arrival.asked_at.replace(now).is_none() {
-            tracing::info!(
+        if timeout(LONG_ATTEMPT, copy).await.ok().flatten().is_none() {
+            tokio::time::sleep(REFUSAL_DELAY).await;
+            return Err(ErrorCode::CoordinatorLoadInProgress);
+        }
+        self.observed.last_round.lock().resting.remove(group);
+        Ok(())
+    }
+
+    async fn admits(&self, group: &str) -> Result<bool, ErrorCode> {
+        let relation = self.relation(group).await?;
+        let asked_ms = self.now_ms();
+        let has_topics = !self.broker.metadata.image().topics_of_mirror(&self.name).is_empty();
+        let inquiry = self.observed.gate.lock().inquiry(group, relation, has_topics, asked_ms);
+        let (limit, mut departure) = match inquiry {
+            Inquiry::None => return Ok(true),
+            Inquiry::WhetherMirrored => (SHORT_ATTEMPT, None),
+            Inquiry::WhetherDeparted => (LONG_ATTEMPT, Some(Departure::Incomplete)),
+        };
+        _ = timeout(limit, self.depart(group, &mut departure)).await;
+        let Some(departure) = departure.filter(|_| self.config.waits_for_groups) else { return Ok(true) };
+        let admission = self.observed.gate.lock().decide(group, departure, asked_ms, self.now_ms());
+        match admission {
+            Admission::BeginWaiting => tracing::info!(
                 mirror = self.name,
                 group,
                 "a group waits for its members at the source to leave, and for its final offsets"
-            );
-        }
-        arrival.delayed_since =
-            (departure == Departure::Incomplete).then(|| arrival.delayed_since.unwrap_or(now));
-        let gives_up = arrival.delayed_since.is_some_and(|since| since.elapsed() >= PATIENCE);
-        if gives_up {
-            tracing::warn!(
+            ),
+            Admission::JoinWithoutFinalOffsets => tracing::warn!(
                 mirror = self.name,
                 group,
                 "a group starts without its final offsets, and may repeat records"
-            );
+            ),
+            Admission::Join | Admission::KeepWaiting => {}
         }
-        Ok(gives_up)
+        Ok(matches!(admission, Admission::Join | Admission::JoinWithoutFinalOffsets))
     }
 
     /// Advances `departure` as far as the source responds. It stays `None` for a group without mirrored topics.
@@ -204,14 +146,14 @@ impl Link {
 
     /// Returns false if a copy has yet to reach one of the offsets.
     async fn copy_stable_offsets(&self, source: &Source, coordinator: i32, group: &str) -> Option<bool> {
-        let read_at = Instant::now();
+        let requested_ms = self.now_ms();
         let mut stable = self.mirrored_offsets(source.group_offsets(coordinator, group, true).await.ok()?);
         let mut partitions = stable.keys().copied().collect();
         self.drop_mirrored_back(source, &mut partitions).await.ok()?;
         stable.retain(|id, _| partitions.contains(id));
         let (limits, mut lowered) = (self.limits(partitions).await, stable.clone());
         lower(&mut lowered, &limits);
-        self.observed.arrivals.lock().groups.entry(group.to_owned()).or_default().read_at = Some(read_at);
+        self.observed.gate.lock().read_final_offsets(group, requested_ms);
         self.store_offsets(group, Some(&lowered), None).await.ok()?;
         let image = self.broker.metadata.image();
         let has_stopped =

@@ -27,6 +27,11 @@ type Surveyed = Result<(Arc<Link>, Survey), String>;
 impl Mirrors {
     pub async fn hand_over(&self, name: &str, request: &HandoverRequest) -> Result<HandoverReport, ApiError> {
         self.confirm_metadata().await?;
+        if request.intent == Some(Intent::Switch)
+            && self.broker.metadata.image().has_broker_without_handovers()
+        {
+            return Err(invalid("A broker runs 0.4.0, so the caller must take the steps of a switch."));
+        }
         let mirror = self.broker.metadata.image().mirrors().get(name).cloned().ok_or_else(not_found)?;
         if (request.mode, request.intent) == (HandoverMode::Check, Some(Intent::Failback)) {
             return self.try_failback(&mirror, &request.topics).await;
@@ -117,10 +122,10 @@ impl Mirrors {
                     .await
                     .map_err(text)
             }
-            Ok((_, survey)) => within(PROBE_TIMEOUT, survey.check_leaders(&selected))
-                .await
-                .map(|()| SourceFacts::default())
-                .map_err(text),
+            Ok((link, _)) => {
+                let unserved = link.await_leaders(&selected, PROBE_TIMEOUT).await.err().map(text);
+                Ok(SourceFacts { unserved, ..SourceFacts::default() })
+            }
             Err(error) => Err(error),
         };
         // A source that is slow to list its topics is not lost while it serves the records.
@@ -152,7 +157,11 @@ impl Mirrors {
         let needs_source = request.fence_source || request.intent == Some(Intent::Switch);
         let limit = if needs_source { OBSERVATION_TIMEOUT } else { PROBE_TIMEOUT };
         let discover = async {
-            let survey = link.survey(None).await?;
+            // One broker of the source may have just closed its connections.
+            let survey = match link.survey(None).await {
+                Ok(survey) => survey,
+                Err(_) => link.survey(None).await?,
+            };
             // A promotion includes the topics that the supervisor has not found yet.
             let (selection, _) = link.select(&survey, Scope::New);
             if request.mode == HandoverMode::Run && is_promotion(request) && !selection.is_empty() {

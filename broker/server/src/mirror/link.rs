@@ -1,8 +1,7 @@
 //! One broker's connection to the source of a mirror, and what it has seen there.
 
 use super::Dependencies;
-use super::gate::Arrivals;
-use super::offsets::CopiedPositions;
+use super::offsets::{CopiedPositions, LastRound};
 use super::supervisor::Findings;
 use crate::replicas::mirror::LocalCopy;
 use crate::rpc::connector::SILENCE_TIMEOUT;
@@ -11,7 +10,7 @@ use ottla_client::mirror::{MirrorConfig, Patterns, Properties, Source, SourceMet
 use ottla_core::controller::{ApiError, MirrorCommand};
 use ottla_core::metadata::Image;
 use ottla_core::metadata::record::Mirror;
-use ottla_core::mirror::{Progress, other_cluster};
+use ottla_core::mirror::{Gate, Progress, other_cluster};
 use ottla_types::{ErrorCode, LeaderEpoch, TopicIdPartition, broker_key};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -49,7 +48,8 @@ pub(super) struct Observed {
     pub progress: Mutex<BTreeMap<TopicIdPartition, (LeaderEpoch, Progress)>>,
     /// Present on the supervisor.
     pub findings: Mutex<Option<Findings>>,
-    pub arrivals: Mutex<Arrivals>,
+    pub gate: Mutex<Gate>,
+    pub last_round: Mutex<LastRound>,
     pub positions: Mutex<CopiedPositions>,
     /// The reason why the keys of each doubted partition have not been compared yet.
     pub key_comparisons: Mutex<BTreeMap<TopicIdPartition, String>>,
@@ -126,6 +126,14 @@ impl Link {
             )),
             None => Ok(()),
         }
+    }
+
+    pub fn now_ms(&self) -> u64 {
+        self.broker.clock.now_ms()
+    }
+
+    pub fn is_source_silent(&self) -> bool {
+        self.observed.gate.lock().is_silent(self.now_ms())
     }
 
     pub fn refresh_interval(&self, image: &Image) -> Duration {

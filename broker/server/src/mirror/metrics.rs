@@ -70,7 +70,7 @@ impl Link {
         *sample(&mut all, BYTES, "") = observed.copied_bytes.load(Relaxed) as f64;
         *sample(&mut all, SKIPPED, "") = observed.skipped_offsets.load(Relaxed) as f64;
         *sample(&mut all, OFFSETS_AGE, "") =
-            observed.arrivals.lock().copied_at.map_or(0.0, |at| at.elapsed().as_secs_f64());
+            observed.last_round.lock().copied_at.map_or(0.0, |at| at.elapsed().as_secs_f64());
         let Some(findings) = &*observed.findings.lock() else { return all };
         *sample(&mut all, SOURCE_UP, "") = f64::from(findings.source_error.is_none());
         *sample(&mut all, WARNINGS, "") = findings.all_warnings().count() as f64;

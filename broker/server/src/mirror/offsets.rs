@@ -32,10 +32,19 @@ pub(super) struct CopiedPositions {
     pub obstacles: BTreeMap<TopicId, String>,
 }
 
+#[derive(Debug, Default)]
+pub(super) struct LastRound {
+    /// The idle groups that it has left out, each with its coordinator at the source.
+    pub resting: BTreeMap<String, i32>,
+    pub problem: Option<String>,
+    /// The beginning of the last round without a problem, or else of the first round.
+    pub copied_at: Option<Instant>,
+}
+
 /// One pass over the groups.
 struct Round<'a> {
     link: &'a Link,
-    began: Instant,
+    began_ms: u64,
     /// A handover or a worker waits for this round, so no group rests.
     is_awaited: bool,
     copied: BTreeSet<String>,
@@ -62,9 +71,10 @@ pub(super) async fn run(link: Arc<Link>) {
     loop {
         metadata.wait_until(|image| !image.topics_of_mirror(&link.name).is_empty()).await;
         let metadata_offset = metadata.image().offset();
+        let began = Instant::now();
         let mut round = Round {
             link: &link,
-            began: Instant::now(),
+            began_ms: link.now_ms(),
             is_awaited,
             copied: BTreeSet::new(),
             resting: BTreeMap::new(),
@@ -76,22 +86,26 @@ pub(super) async fn run(link: Arc<Link>) {
             local: &mut local,
             queues: &mut queues,
         };
-        link.observed.arrivals.lock().begin_round(round.began);
+        link.observed.gate.lock().begin_round(round.began_ms);
+        let copied_before = *link.observed.last_round.lock().copied_at.get_or_insert(began);
         let is_active = metadata.image().mirrors().get(&link.name).is_some_and(|it| !it.record.is_paused);
         let has_read = is_active && round.copy_all().await;
         let is_complete = has_read && round.problem.is_none();
         round.visit_others(is_complete).await;
-        let copied_at = (is_complete && round.conflict.is_none()).then_some(round.began);
-        link.observed.arrivals.lock().end_round(copied_at, round.problem.or(round.conflict));
-        let next_round = (round.began + INTERVAL).max(Instant::now() + RETRY_PAUSE);
         let has_read_all = round.resting.is_empty();
-        link.observed.arrivals.lock().resting = round.resting;
+        *link.observed.last_round.lock() = LastRound {
+            copied_at: Some(if is_complete && round.conflict.is_none() { began } else { copied_before }),
+            problem: round.problem.or(round.conflict),
+            resting: round.resting,
+        };
+        let next_round = (began + INTERVAL).max(Instant::now() + RETRY_PAUSE);
         if !has_read || round.needs_retry {
             tokio::time::sleep(RETRY_PAUSE).await;
         } else if has_read_all {
+            // Only another whole round can show that an obstacle has gone.
+            is_awaited = !round.obstacles.is_empty();
             *link.observed.positions.lock() =
-                CopiedPositions { began: Some(round.began), metadata_offset, obstacles: round.obstacles };
-            is_awaited = false;
+                CopiedPositions { began: Some(began), metadata_offset, obstacles: round.obstacles };
         }
         is_awaited |= tokio::time::timeout_at(next_round, link.wants_positions.notified()).await.is_ok();
     }
@@ -102,7 +116,7 @@ impl Round<'_> {
     async fn copy_all(&mut self) -> bool {
         let (link, mut groups) = (self.link, BTreeMap::new());
         let Ok((source, metadata)) = link.open(Some(&[])).await else { return false };
-        link.observed.arrivals.lock().reached_at = Some(Instant::now());
+        link.observed.gate.lock().reach_source(link.now_ms());
         for listed in source.groups(metadata.brokers.into_keys().collect()).await {
             let listed = listed.map_err(|error| self.fail_listing(error)).unwrap_or_default();
             let selected = listed.into_iter().filter(|group| link.config.groups.selects(&group.id));
@@ -140,7 +154,7 @@ impl Round<'_> {
         for batch in batches.iter().filter(|batch| !batch.is_queue) {
             requests.extend(batch.requests(source).await);
         }
-        for id in self.polling.resting(&requests, brokers, self.link.broker.clock.now_ms()) {
+        for id in self.polling.resting(&requests, brokers, self.link.now_ms()) {
             self.resting.extend(groups.remove(id).map(|group| (group.id, group.coordinator)));
         }
     }
@@ -194,7 +208,7 @@ impl Round<'_> {
                     read.push((group, link.mirrored_offsets(link.with_added_partitions(offsets))))
                 }
                 Ok(offsets) => {
-                    self.polling.observe(&group, digest(&offsets), link.broker.clock.now_ms());
+                    self.polling.observe(&group, digest(&offsets), link.now_ms());
                     read.push((group, link.mirrored_offsets(offsets)));
                 }
                 Err(error) if batch.is_queue => self.fail_queue(&group, error),
@@ -224,7 +238,7 @@ impl Round<'_> {
         let link = self.link;
         let writes: Vec<_> = read
             .iter()
-            .map(|(group, offsets)| link.store_offsets(group, Some(offsets), Some(self.began)))
+            .map(|(group, offsets)| link.store_offsets(group, Some(offsets), Some(self.began_ms)))
             .collect();
         for ((group, offsets), stored) in read.iter().zip(join_all(writes).await) {
             self.check_local_commits(group, offsets).await;
@@ -300,7 +314,7 @@ impl Round<'_> {
             for group in groups {
                 if !self.copied.contains(&*group) {
                     let is_absent = is_complete && !self.resting.contains_key(&*group);
-                    _ = link.store_offsets(&group, is_absent.then_some(&none), Some(self.began)).await;
+                    _ = link.store_offsets(&group, is_absent.then_some(&none), Some(self.began_ms)).await;
                     if is_absent {
                         self.check_local_commits(&group, &none).await;
                     }
@@ -376,17 +390,19 @@ impl Link {
         partitions.into_iter().filter_map(limit).collect()
     }
 
-    /// The offsets of a `round` are dropped if an arriving member has read them since that began.
+    /// The offsets of a round are dropped if an arriving member has read them since that began.
     pub async fn store_offsets(
         &self,
         group: &str,
         offsets: Option<&CopiedOffsets>,
-        round: Option<Instant>,
+        round_began_ms: Option<u64>,
     ) -> Result<(), ErrorCode> {
         let image = self.broker.metadata.image();
         let shard = self.broker.groups.shard_of(&image, group)?;
         let stored = shard.request(|machine, call| {
-            if round.is_some_and(|began| self.observed.arrivals.lock().has_read_after(group, began)) {
+            if round_began_ms
+                .is_some_and(|began_ms| self.observed.gate.lock().has_read_since(group, began_ms))
+            {
                 return Ok(CoordinatorResult::without_records(()));
             }
             machine.copy_offsets(call, &image, &self.name, group, offsets)

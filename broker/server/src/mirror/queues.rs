@@ -25,8 +25,7 @@ impl Mirrors {
         for link in self.links() {
             let is_mirrored =
                 topics.iter().any(|topic| link.mirrored_partition(&TopicPartition::new(*topic, 0)).is_some());
-            if !is_mirrored || !link.config.groups.selects(group) || link.observed.arrivals.lock().is_silent()
-            {
+            if !is_mirrored || !link.config.groups.selects(group) || link.is_source_silent() {
                 continue;
             }
             if self.broker.queues.group(group).await.is_ok_and(|found| !found.members.is_empty()) {

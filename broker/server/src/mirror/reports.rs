@@ -131,12 +131,10 @@ impl Link {
             copied_bytes: self.observed.copied_bytes.load(Relaxed),
             ..BrokerReport::default()
         };
-        let arrivals = self.observed.arrivals.lock();
-        let held = arrivals
-            .held_back()
-            .map(|group| format!("group {group:?} waits until its members have left the source"));
-        report.warnings.extend(held.chain(arrivals.problem.clone()));
-        drop(arrivals);
+        for group in self.observed.gate.lock().held_back(now.now_ms) {
+            report.warnings.push(format!("group {group:?} waits until its members have left the source"));
+        }
+        report.warnings.extend(self.observed.last_round.lock().problem.clone());
         if let Some(findings) = &*self.observed.findings.lock() {
             let ends = findings.ends.offsets.iter();
             report.source_ends =

@@ -1,6 +1,6 @@
 //! Reads what a handover must know about the source, with the mirror's own read-only login.
 
-use super::admin::invalid;
+use super::admin::{invalid, within};
 use super::link::{Link, source_error};
 use super::reports::Freshness;
 use super::topics::Survey;
@@ -8,7 +8,7 @@ use ottla_client::mirror::{MirrorConfig, Properties, SourceOffsets};
 use ottla_client::{Isolation, OffsetSpec};
 use ottla_core::controller::ApiError;
 use ottla_core::metadata::Image;
-use ottla_core::mirror::handover::{Opposite, SourceFacts};
+use ottla_core::mirror::handover::{Opposite, Reader, SourceFacts, ahead_here};
 use ottla_types::mirror::settings::RETENTION;
 use ottla_types::mirror::{HandoverRequest, Intent, MirrorState, MirrorStatus, TopicStatus};
 use ottla_types::{ErrorCode, Offset, TopicIdPartition, TopicPartition, is_internal_topic};
@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep};
 
 /// A copy may be fenced if it reaches the source's present end within this time.
 const CATCH_UP_TIME: Duration = Duration::from_secs(4);
+const REWIND_TIME: Duration = Duration::from_secs(1);
 const POSITIONS_TIME: Duration = Duration::from_secs(3);
 /// Before a fence, the positions only have to show that a drain could end.
 const RECENT_POSITIONS_MS: i64 = 30_000;
@@ -62,7 +63,7 @@ impl Survey {
     }
 
     /// Fails unless the source serves every partition that it has of `topics`.
-    pub async fn check_leaders(&self, topics: &BTreeSet<String>) -> Result<(), ApiError> {
+    async fn check_leaders(&self, topics: &BTreeSet<String>) -> Result<(), ApiError> {
         self.ends(topics)
             .await
             .iter()
@@ -92,6 +93,23 @@ impl Survey {
 }
 
 impl Link {
+    /// Like [`Survey::check_leaders`], and outlasts an election at the source.
+    pub async fn await_leaders(&self, topics: &BTreeSet<String>, patience: Duration) -> Result<(), ApiError> {
+        let names: Vec<_> = topics.iter().cloned().collect();
+        let mut last_error = None;
+        let attempts = async {
+            while let Err(error) =
+                async { self.survey(Some(&names)).await?.check_leaders(topics).await }.await
+            {
+                last_error = Some(error);
+                sleep(POLL_INTERVAL).await;
+            }
+            Ok(())
+        };
+        let result = within(patience, attempts).await;
+        result.map_err(|late| last_error.unwrap_or(late))
+    }
+
     /// Also updates the source's ends of the stopped partitions in `status`, so that no late write is missed.
     pub async fn source_facts(
         &self,
@@ -128,6 +146,9 @@ impl Link {
             .filter(|topic| selected.contains(&topic.name) && !topic.is_deleted_at_source())
             .collect();
         facts.copy_starts = survey.copy_starts(&topics).await?;
+        if ahead_here(&facts.local_readers, &facts.readers).is_some() {
+            facts.local_readers = self.settled_readers(&copies, &facts).await;
+        }
         let is_switch = request.intent == Some(Intent::Switch);
         if (request.fence_source || is_switch)
             && !topics.iter().all(|topic| request.fenced.contains(&topic.name))
@@ -145,6 +166,22 @@ impl Link {
             facts.positions_obstacle = self.await_positions(&topics).await;
         }
         Ok(facts)
+    }
+
+    /// The local readers without the positions that only look ahead: a copy of one that the source has just rewound,
+    /// and that of a queue at the start of a late copy.
+    async fn settled_readers(&self, topics: &BTreeSet<String>, facts: &SourceFacts) -> Vec<Reader> {
+        self.positions_obstacle(&BTreeSet::new(), Freshness::within(Duration::ZERO), REWIND_TIME).await;
+        let later = self.local_readers(topics).await.readers;
+        let later: BTreeMap<_, _> = later.iter().map(|reader| (&reader.id, &reader.positions)).collect();
+        let mut readers = facts.local_readers.clone();
+        for reader in &mut readers {
+            reader.positions.retain(|at, position| {
+                let now = later.get(&reader.id).and_then(|positions| positions.get(at));
+                now.is_none_or(|now| now >= position) && facts.copy_starts.get(at) != Some(position)
+            });
+        }
+        readers
     }
 
     /// Describes a partition that does not reach `ends` soon. The age of a lag does not tell how long it will last.

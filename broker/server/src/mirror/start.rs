@@ -35,7 +35,7 @@ impl Mirrors {
             .collect();
         let checked = self
             .check_failback(&image, &survey, &mut demoted, existing == ExistingTopics::Truncate, consent)
-            .await;
+            .await?;
         warnings.extend(unless_blocked(checked)?.warnings);
         in_time(read_starts(&survey, &mut demoted)).await?;
         let reversed: Vec<_> =
@@ -91,7 +91,7 @@ impl Mirrors {
         let survey = in_time(link.survey(None)).await?;
         let image = self.broker.metadata.image();
         let (_, mut demoted) = find_topics(&link, &survey, &image, &compiled, ExistingTopics::Truncate)?;
-        let mut report = self.check_failback(&image, &survey, &mut demoted, true, None).await;
+        let mut report = self.check_failback(&image, &survey, &mut demoted, true, None).await?;
         if demoted.is_empty() {
             report
                 .blockers
@@ -126,8 +126,10 @@ fn find_topics(
             .map(|it| it.partitions.len())
             .filter(|here| shared.is_some() && *here > theirs.leaders.len())
         {
-            let message =
-                format!("Topic {name} has {here} partitions here; add the missing ones at the source first.");
+            let message = format!(
+                "Topic {name} has {here} partitions here; add the missing ones at the source first. After a \
+                 drill, delete the topic here instead, and repeat the command to copy it anew."
+            );
             return Err(ApiError::new(ErrorCode::PolicyViolation, message));
         }
         demoted.extend(shared.map(|shared| (name.clone(), Some(shared))));

@@ -10,18 +10,15 @@ use ottla_core::controller::{ApiError, MirrorCommand, Transition};
 use ottla_core::metadata::record::MirrorPhase;
 use ottla_core::metadata::{Image, MirrorTopicImage};
 use ottla_core::mirror::handover::left_at_source;
-use ottla_core::mirror::{Drain, Objection, check_topic};
+use ottla_core::mirror::{Demand, Discovery, Drain, Supervision, check_topic};
 use ottla_types::mirror::{Failure, FailureCause, MirrorState};
 use ottla_types::{ErrorCode, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 const DRAIN_INTERVAL: Duration = Duration::from_millis(150);
-/// The source lists all its topics no more often than this, unless settings are copied more often.
-const DISCOVERY_INTERVAL: Duration = Duration::from_secs(3);
 const MAX_WARNINGS: usize = 200;
 /// A drill that is never ended must not fill the disks.
 const MAX_COMPACTION_HOLD_MS: i64 = 86_400_000;
@@ -51,11 +48,8 @@ pub(super) struct Supervisor {
     pub drains: BTreeMap<u64, Drain>,
     /// The time since which each promotion has had all its records.
     pub complete_since: BTreeMap<u64, Freshness>,
-    suspected_since: BTreeMap<TopicId, Instant>,
+    supervision: Supervision,
     logged: BTreeMap<TopicId, MirrorState>,
-    discovered: Option<Instant>,
-    /// The last copy of settings and ACLs, and the number of topics and patterns at that time.
-    refreshed: Option<(Instant, usize)>,
     lasting_warnings: Vec<String>,
 }
 
@@ -68,16 +62,13 @@ pub(super) async fn run(link: Arc<Link>) {
     };
     loop {
         metadata.wait_until(is_mine).await;
-        let (drains, suspected_since, logged, discovered, refreshed, lasting_warnings) = Default::default();
         let mut supervisor = Supervisor {
             link: link.clone(),
-            drains,
+            drains: BTreeMap::new(),
             complete_since: BTreeMap::new(),
-            suspected_since,
-            logged,
-            discovered,
-            refreshed,
-            lasting_warnings,
+            supervision: Supervision::default(),
+            logged: BTreeMap::new(),
+            lasting_warnings: Vec::new(),
         };
         while is_mine(&metadata.image()) {
             supervisor.log_states();
@@ -105,18 +96,16 @@ impl Supervisor {
         let survey = self.link.survey(Some(&names)).await?;
         self.check_topics(&image, &survey).await?;
         self.record_reversals(&image, &survey).await?;
-        let size = names.len() + mirror.started.len();
-        let is_stale = self
-            .refreshed
-            .is_none_or(|(at, known)| known != size || at.elapsed() >= self.link.refresh_interval(&image));
         let complete = self.watch_ends(&image, &survey).await;
-        // A promotion takes the last partitions, settings and ACLs along.
-        let is_full = is_stale || !complete.is_empty();
-        if !mirror.is_paused
-            && (is_full || self.discovered.is_none_or(|at| at.elapsed() >= DISCOVERY_INTERVAL))
-        {
-            self.discover(is_full).await?;
-            self.refreshed = is_full.then(|| (Instant::now(), size)).or(self.refreshed);
+        let demand = Demand {
+            size: names.len() + mirror.started.len(),
+            refresh_interval_ms: self.link.refresh_interval(&image).as_millis() as u64,
+            is_paused: mirror.is_paused,
+            ends_drain: !complete.is_empty(),
+        };
+        if let Some(discovery) = self.supervision.due(demand, self.link.now_ms()) {
+            self.discover(discovery == Discovery::Full).await?;
+            self.supervision.complete(discovery, demand, self.link.now_ms());
         }
         // A producer may have woken up meanwhile.
         let complete = if complete.is_empty() { complete } else { self.watch_ends(&image, &survey).await };
@@ -143,20 +132,15 @@ impl Supervisor {
     }
 
     async fn check_topics(&mut self, image: &Image, survey: &Survey) -> Result<(), ApiError> {
-        let before = std::mem::take(&mut self.suspected_since);
+        let mut objections = Vec::new();
         for (topic, copy) in image.topics_of_mirror(&self.link.name) {
             let found = survey.metadata.topic(&topic.name).map(|it| (it.id, it.leaders.len()));
-            match check_topic(&copy.record, copy.partitions.len(), found) {
-                Err(Objection::Fail(failure)) => self.fail(&[copy], failure).await?,
-                Err(Objection::Suspect(failure)) => {
-                    let since = before.get(&topic.id).copied().unwrap_or_else(Instant::now);
-                    self.suspected_since.insert(topic.id, since);
-                    if since.elapsed() >= Duration::from_millis(Objection::PATIENCE_MS) {
-                        self.fail(&[copy], failure).await?;
-                    }
-                }
-                Ok(()) | Err(Objection::Wait(_)) => {}
+            if let Err(objection) = check_topic(&copy.record, copy.partitions.len(), found) {
+                objections.push((topic.id, objection));
             }
+        }
+        for (topic, failure) in self.supervision.judge(objections, self.link.now_ms()) {
+            self.fail(image.mirror_topic(topic).as_slice(), failure).await?;
         }
         Ok(())
     }
@@ -226,7 +210,6 @@ impl Supervisor {
         }
         let unmirrored = survey.unmirrored(&self.link.broker.metadata.image());
         self.note(|findings| findings.unmirrored = Some(unmirrored));
-        self.discovered = Some(Instant::now());
         Ok(())
     }
 

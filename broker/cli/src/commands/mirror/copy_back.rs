@@ -7,9 +7,11 @@ use crate::output::{self, count, note};
 use crate::progress::Progress;
 use anyhow::{Context, ensure};
 use clap::Args;
-use ottla_client::mirror::MirrorState;
-use ottla_client::mirror::copy_back::{Copied, CopyBack};
+use ottla_client::mirror::copy_back::{Copied, CopyBack, Outcome};
+use ottla_client::mirror::{MirrorConfig, MirrorState, Source};
+use ottla_client::{Admin, ClientError};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 #[derive(Debug, Args)]
 pub(super) struct CopyBackArgs {
@@ -38,8 +40,16 @@ pub(super) async fn run(CopyBackArgs { source, selection }: CopyBackArgs) -> any
     let mut progress = Progress::new(false);
     let copy =
         plan.run_with_queues(|at, remaining| progress.show(|| format!("{at}: {remaining} offsets remain")));
-    let (copied, groups, queues) =
+    let Outcome { copied, groups, queues, with_uncompared_keys, .. } =
         copy.await.context("the copy is incomplete; remove the cause and run the command again")?;
+    for at in with_uncompared_keys {
+        note!(
+            "warning: keys that were deleted here may be back in {at}, whose oldest records only the source has"
+        );
+    }
+    if let Err(error) = name_revocations(&admin, &source, &filters).await {
+        note!("warning: cannot compare the ACLs of the two clusters: {error}");
+    }
     let is_json = selection.target.output.is_json();
     for Copied { at, written, found, deleted } in &copied {
         if *deleted > 0 {
@@ -59,9 +69,20 @@ pub(super) async fn run(CopyBackArgs { source, selection }: CopyBackArgs) -> any
         }
     }
     let report = is_json.then(|| json!({"partitions": copied.iter().map(to_json).collect::<Value>()}));
-    offsets::commit(&source, &groups, &queues, report)
+    offsets::commit(&admin, &source, groups, &queues, report)
         .await
         .context("the records are copied, but not all offsets")
+}
+
+async fn name_revocations(admin: &Admin, source: &Source, filters: &MirrorConfig) -> Result<(), ClientError> {
+    let Some(ours) = Source::from(admin.clone()).acls().await? else { return Ok(()) };
+    let ours = BTreeSet::from_iter(ours);
+    for acl in source.acls().await?.into_iter().flatten() {
+        if !ours.contains(&acl) && filters.acl_exclusion(&acl).is_none() {
+            note!("warning: ACL {acl} exists only at the source; remove it there if it was revoked here");
+        }
+    }
+    Ok(())
 }
 
 fn to_json(Copied { at, written, found, deleted }: &Copied) -> Value {

@@ -5,12 +5,13 @@ use super::target::{Selection, abbreviate, pattern_list, topic_names};
 use crate::output::{self, count, note};
 use anyhow::ensure;
 use clap::Args;
-use ottla_client::ClientError;
 use ottla_client::mirror::groups::{self, Group, Returned};
 use ottla_client::mirror::queues::{self, Queue};
 use ottla_client::mirror::{Patterns, Source};
+use ottla_client::{Admin, ClientError, Isolation, OffsetSpec};
 use ottla_types::ErrorCode;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 #[derive(Debug, Args)]
 pub(super) struct OffsetsArgs {
@@ -57,18 +58,22 @@ pub(super) async fn run(args: OffsetsArgs) -> anyhow::Result<()> {
             *start = shared_ends[at].min(*start);
         }
     }
-    commit(&source, &groups, &queues, args.selection.target.output.is_json().then(|| json!({}))).await
+    commit(&admin, &source, groups, &queues, args.selection.target.output.is_json().then(|| json!({}))).await
 }
 
 /// Continues after a group that fails. The results are added to `report`, or without one printed as text.
 pub(super) async fn commit(
+    admin: &Admin,
     source: &Source,
-    groups: &[Group],
+    mut groups: Vec<Group>,
     queues: &[Queue],
     report: Option<Value>,
 ) -> anyhow::Result<()> {
     let (mut results, mut errors) = (Vec::new(), Vec::new());
-    for group in groups {
+    if let Err(error) = raise_to_log_starts(admin, source, &mut groups).await {
+        note!("warning: cannot check that the source still has the groups' next records: {error}");
+    }
+    for group in &groups {
         if group.has_members {
             errors.push(format!("group {} has members here; stop them first", group.id));
             continue;
@@ -86,7 +91,7 @@ pub(super) async fn commit(
                 queue.id
             );
         }
-        match source.advance_queue(queue).await {
+        match advance_queue(admin, source, queue).await {
             Ok(returned) if report.is_some() => results.push(to_json(&queue.id, &returned)),
             Ok(returned) => output::line(&summary(&queue.id, &returned))?,
             Err(error) if lacks_queues(&error) => {
@@ -106,6 +111,45 @@ pub(super) async fn commit(
     }
     ensure!(errors.is_empty(), errors.join("\n"));
     Ok(())
+}
+
+/// A consumer whose offset the source has deleted would be reset, by default past all the records that remain.
+async fn raise_to_log_starts(
+    admin: &Admin,
+    source: &Source,
+    groups: &mut [Group],
+) -> Result<(), ClientError> {
+    let partitions: BTreeSet<_> = groups.iter().flat_map(|group| group.offsets.keys().cloned()).collect();
+    let partitions = Vec::from_iter(partitions);
+    let ours = admin.offsets(&partitions, OffsetSpec::Earliest, Isolation::ReadUncommitted).await?;
+    let theirs =
+        source.admin().offsets(&partitions, OffsetSpec::Earliest, Isolation::ReadUncommitted).await?;
+    for group in groups {
+        for (at, committed) in &mut group.offsets {
+            let Some((&start_here, &start_at_source)) = ours.get(at).zip(theirs.get(at)) else { continue };
+            if (start_here..start_at_source).contains(&committed.offset) {
+                note!(
+                    "warning: group {}: the source has deleted offsets {} to {} of {at}, which only this cluster has",
+                    group.id,
+                    committed.offset,
+                    start_at_source - 1
+                );
+                committed.offset = start_at_source;
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn advance_queue(admin: &Admin, source: &Source, queue: &Queue) -> Result<Returned, ClientError> {
+    let (returned, with_older_jobs) = source.advance_queue(admin, queue).await?;
+    for at in with_older_jobs {
+        note!(
+            "warning: share group {} keeps its position in {at} at the source, which has jobs that this cluster lacks",
+            queue.id
+        );
+    }
+    Ok(returned)
 }
 
 fn lacks_queues(error: &ClientError) -> bool {

@@ -3,7 +3,7 @@
 use super::config::{self, SourceArgs};
 use super::old_switch::Reversal;
 use super::target::{Selection, abbreviate, required, topic_names};
-use super::{alter, wait};
+use super::{alter, verify, wait};
 use crate::output::note;
 use crate::time;
 use anyhow::{Context, bail, ensure};
@@ -93,11 +93,20 @@ pub(super) async fn run(args: PromoteArgs) -> anyhow::Result<()> {
         shown: Altered::default(),
         performed: Vec::new(),
     };
-    let outcome = if args.reverse && !caller.admin.knows_handovers().await? {
+    let has_old_brokers =
+        fence_source && !args.cancel && !caller.admin.knows_handovers(caller.request.intent).await?;
+    let outcome = if args.reverse && has_old_brokers {
         caller.switch_old_brokers().await
     } else {
         caller.follow().await
     };
+    if has_old_brokers && outcome.is_ok() {
+        match caller.not_mirrored().await {
+            Ok(names) if names.is_empty() => {}
+            Ok(names) => note!("warning: not mirrored, and so not promoted: {}", abbreviate(&names)),
+            Err(error) => note!("warning: cannot check for topics that only the source has: {error}"),
+        }
+    }
     match outcome {
         Ok(done) => alter::print(target, &caller.shown, done),
         Err(error) if caller.request.fenced.is_empty() => Err(error),
@@ -136,6 +145,12 @@ impl Caller<'_> {
                 }
             }
         }
+    }
+
+    async fn not_mirrored(&self) -> anyhow::Result<Vec<String>> {
+        let source = self.source.as_ref().context("there is no connection to the source")?;
+        let selection = &self.args.selection;
+        verify::not_mirrored(source, &selection.status(&self.admin).await?, selection).await
     }
 
     async fn switch_old_brokers(&mut self) -> anyhow::Result<&'static str> {

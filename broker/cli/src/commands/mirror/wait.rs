@@ -21,7 +21,7 @@ pub(super) async fn until_stopped(
     name: &str,
     topics: &[String],
 ) -> anyhow::Result<MirrorStatus> {
-    let topics: BTreeSet<_> = topics.iter().collect();
+    let mut topics: BTreeSet<_> = topics.iter().collect();
     let (mut last_progress, mut next_report) = (Instant::now(), Instant::now() + Duration::from_secs(1));
     loop {
         let reasons = match admin.mirror(name).await {
@@ -32,7 +32,15 @@ pub(super) async fn until_stopped(
                     None | Some(MirrorState::Stopped) => return Ok(status),
                     Some(MirrorState::Draining | MirrorState::Stopping) => last_progress = Instant::now(),
                     Some(_) if last_progress.elapsed() < METADATA_DELAY => {}
-                    Some(MirrorState::Failed) => bail!("{}", failures(&status).join("\n")),
+                    Some(MirrorState::Failed) => {
+                        // The drain continues without the topics that the source has deleted.
+                        let deleted = status.topics.iter().filter(|topic| topic.is_deleted_at_source());
+                        deleted.for_each(|topic| _ = topics.remove(&topic.name));
+                        ensure!(
+                            (1..status.topics.len()).contains(&topics.len()),
+                            failures(&status).join("\n")
+                        );
+                    }
                     Some(state) => bail!("the promotion was cancelled, and a topic is {state}"),
                 }
                 status

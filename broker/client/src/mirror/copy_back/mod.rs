@@ -53,6 +53,16 @@ pub struct Copied {
     pub deleted: i64,
 }
 
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Outcome {
+    pub copied: Vec<Copied>,
+    pub groups: Vec<Group>,
+    pub queues: Vec<Queue>,
+    /// The compacted partitions in which the source has older keys than this cluster, which may have deleted them.
+    pub with_uncompared_keys: Vec<TopicPartition>,
+}
+
 /// A copy whose preconditions have been checked.
 pub struct CopyBack<'a> {
     admin: &'a Admin,
@@ -106,7 +116,7 @@ impl<'a> CopyBack<'a> {
         self,
         progress: impl FnMut(&TopicPartition, i64),
     ) -> Result<(Vec<Copied>, Vec<Group>), CopyBackError> {
-        let (copied, groups, _) = self.run_with_queues(progress).await?;
+        let Outcome { copied, groups, .. } = self.run_with_queues(progress).await?;
         Ok((copied, groups))
     }
 
@@ -114,7 +124,7 @@ impl<'a> CopyBack<'a> {
     pub async fn run_with_queues(
         self,
         progress: impl FnMut(&TopicPartition, i64),
-    ) -> Result<(Vec<Copied>, Vec<Group>, Vec<Queue>), CopyBackError> {
+    ) -> Result<Outcome, CopyBackError> {
         set_read_only(self.admin, &self.topics, true).await?;
         let mut groups = self.idle_groups().await?;
         let mut queues = queues::of_topics(self.admin, self.filter, &self.topics).await?;
@@ -134,7 +144,8 @@ impl<'a> CopyBack<'a> {
                     partition.resume(offsets.iter().map(|it| (*it, None)).collect(), long_ranges).await?;
                 let copied = partition.copy(&mut cursor, producer, report).await?;
                 let translated = offsets.iter().map(|it| (*it, cursor.translate(*it))).collect();
-                Ok(Finished { copied, end_here: cursor.range.end, translated })
+                let has_uncompared_keys = partition.has_uncompared_keys(&cursor).await?;
+                Ok(Finished { copied, has_uncompared_keys, end_here: cursor.range.end, translated })
             }
         });
         let finished: Vec<Finished> = in_windows(copies).await?;
@@ -164,13 +175,17 @@ impl<'a> CopyBack<'a> {
                 }
             }
         }
-        Ok((finished.into_iter().map(|finished| finished.copied).collect(), groups, queues))
+        let uncompared = finished.iter().filter(|finished| finished.has_uncompared_keys);
+        let with_uncompared_keys = uncompared.map(|finished| finished.copied.at.clone()).collect();
+        let copied = finished.into_iter().map(|finished| finished.copied).collect();
+        Ok(Outcome { copied, groups, queues, with_uncompared_keys })
     }
 }
 
 /// One partition whose records are at the source.
 struct Finished {
     copied: Copied,
+    has_uncompared_keys: bool,
     /// The end of the log here when the copy began.
     end_here: Offset,
     /// The offset at the source for each offset that a group has committed here.

@@ -57,6 +57,12 @@ impl Cursor<'_> {
         Ok(Some(Record { offset, ..record }))
     }
 
+    /// A tombstone that was written and removed here has left an offset without a record. The cursor must have reached
+    /// its end.
+    fn may_lack_tombstones(&self) -> bool {
+        self.partition.is_compacted && self.next_at_source < self.range.end
+    }
+
     /// The cursor must have reached its end.
     pub(super) fn translate(&self, offset: Offset) -> Offset {
         if offset <= self.partition.stop_offset {
@@ -152,9 +158,7 @@ impl Partition<'_> {
         }
         writer.flush().await?;
         let mut end = cursor.next_at_source + cursor.tombstones;
-        // A tombstone that was written and removed here has left an offset without a record.
-        let has_gap = cursor.next_at_source < cursor.range.end;
-        if self.is_compacted && has_gap {
+        if cursor.may_lack_tombstones() {
             end = self.delete_keys(&mut writer, end).await?;
         }
         Ok(Copied {
@@ -163,6 +167,15 @@ impl Partition<'_> {
             found: first - self.stop_offset,
             deleted: cursor.range.start - self.stop_offset,
         })
+    }
+
+    pub(super) async fn has_uncompared_keys(&self, cursor: &Cursor<'_>) -> Result<bool, CopyBackError> {
+        if !cursor.may_lack_tombstones() {
+            return Ok(false);
+        }
+        let start_here = self.here.log_range(&self.at, Isolation::ReadUncommitted).await?.start;
+        let start_at_source = self.source.log_range(&self.at, Isolation::ReadUncommitted).await?.start;
+        Ok(start_at_source < start_here.min(self.stop_offset))
     }
 
     /// Writes the tombstones that this cluster has already removed, from `offset` on. Returns the next offset.

@@ -58,7 +58,8 @@ impl Source {
             .collect())
     }
 
-    /// The start offsets of share groups that have one coordinator. An offset is -1 until the first fetch.
+    /// The start offsets of share groups that have one coordinator. An offset is -1 until the first delivery, unless
+    /// the group is known to start at the earliest record.
     pub async fn offsets_of_queues(
         &self,
         coordinator: i32,
@@ -71,7 +72,28 @@ impl Source {
             ..Default::default()
         };
         let response = self.admin.client().broker(coordinator).await?.send(request).await?;
-        Ok(response.groups.iter().map(|group| (group.group_id.to_string(), start_offsets(group))).collect())
+        let mut found = Vec::new();
+        for group in &response.groups {
+            found.push((group.group_id.to_string(), self.effective_starts(group).await));
+        }
+        Ok(found)
+    }
+
+    /// Group settings are not copied, so another cluster would start such a partition at its end.
+    async fn effective_starts(&self, group: &DescribeShareGroupOffsetsResponseGroup) -> Positions {
+        let mut starts = start_offsets(group)?;
+        if starts.values().all(|start| start.offset >= 0) {
+            return Ok(starts);
+        }
+        match self.admin.group_setting(&group.group_id, "share.auto.offset.reset").await {
+            Ok(Some(setting)) if setting.value.as_deref() == Some("earliest") => {
+                starts.values_mut().for_each(|start| start.offset = start.offset.max(0));
+            }
+            Err(error) if error.is_retriable() => return Err(error),
+            // A handover warns of the offsets that stay unknown.
+            Ok(_) | Err(_) => {}
+        }
+        Ok(starts)
     }
 }
 

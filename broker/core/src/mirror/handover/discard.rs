@@ -26,6 +26,8 @@ pub struct Discard {
     pub markers: Offset,
     /// Compaction may have replaced earlier records by these, so the partition is copied anew.
     pub is_copied_anew: bool,
+    /// The first offset of the transactions that the source has aborted at its stop. They may be committed here.
+    pub aborted_from: Option<Offset>,
     pub permission: Permission,
 }
 
@@ -113,6 +115,9 @@ impl std::fmt::Display for Discard {
         match self.end {
             Some(end) => write!(f, "offsets {} to {} of {}", self.start, end - 1, self.at)?,
             None => write!(f, "any offsets from {} of {}", self.start, self.at)?,
+        }
+        if let Some(first) = self.aborted_from {
+            write!(f, ", and the transactions from offset {first} that the other cluster has aborted")?;
         }
         if self.is_copied_anew {
             f.write_str(", and all earlier ones until this compacted partition is copied again")?;

@@ -62,6 +62,8 @@ pub struct SourceFacts {
     pub taken_over: BTreeSet<String>,
     /// A partition that would keep fenced producers waiting.
     pub delay: Option<String>,
+    /// A partition that the source does not serve. Read only for a stop without an intent.
+    pub unserved: Option<String>,
     /// Read only for a switch.
     pub opposite: Opposite,
     /// The condition that keeps the positions of groups and queues from being copied, before a fence or after the stop.

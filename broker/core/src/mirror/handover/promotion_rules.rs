@@ -1,7 +1,7 @@
 //! The blockers and the warnings of a move and of a switch.
 
 use super::remainder::{ahead_here, late_writes, left_at_source};
-use super::{Facts, Opposite, SourceFacts, Topic, list, names_of};
+use super::{Facts, Opposite, Reader, SourceFacts, Topic, list, names_of};
 use ottla_types::mirror::{HandoverReport, HandoverRequest, MirrorState, Step};
 
 pub(super) struct Rules<'a> {
@@ -18,6 +18,7 @@ impl Rules<'_> {
     pub fn apply(mut self) {
         self.check_states();
         self.check_stopped();
+        self.check_unknown_backlogs();
         let source = match &self.facts.source {
             Ok(source) => source,
             Err(error) => {
@@ -30,6 +31,7 @@ impl Rules<'_> {
         }
         self.check_members(source);
         self.check_backlogs(source);
+        self.check_unstarted(source);
         self.report.warnings.extend(ahead_here(&source.local_readers, &source.readers));
         self.report.warnings.extend(source.local_readers_error.clone());
         if self.fences {
@@ -121,6 +123,20 @@ impl Rules<'_> {
         }
     }
 
+    /// A drain can begin without the source, but does not look for such queues again.
+    fn check_unknown_backlogs(&mut self) {
+        let lacks_oldest = |topic: &Topic<'_>| {
+            topic.status.state() == MirrorState::Mirroring
+                && topic.status.partitions.iter().any(|partition| partition.missing_offsets > 0)
+        };
+        let error = self.facts.source.as_ref().map_or_else(Some, |source| source.readers_error.as_ref());
+        if let Some((names, error)) = list(names_of(self.topics, lacks_oldest)).zip(error) {
+            self.block(format!(
+                "only the source has the oldest records of {names}, and a queue may need them; try again ({error})"
+            ));
+        }
+    }
+
     /// Finds the readers that need records from before the start of the copy.
     fn check_backlogs(&mut self, source: &SourceFacts) {
         for reader in &source.readers {
@@ -140,6 +156,19 @@ impl Rules<'_> {
                     "group {id} has not read {at} up to offset {start}, where the copy begins"
                 ));
             }
+        }
+    }
+
+    fn check_unstarted(&mut self, source: &SourceFacts) {
+        let copies = names_of(self.topics, |topic| !topic.copy.record.has_ended());
+        let is_unstarted = |reader: &&Reader| {
+            reader.positions.iter().any(|(at, position)| *position < 0 && copies.contains(&at.topic))
+        };
+        if let Some(ids) = list(source.readers.iter().filter(is_unstarted).map(|reader| &reader.id)) {
+            self.warn(format!(
+                "share groups have no start offset in some partitions at the source: {ids}; their \
+                 share.auto.offset.reset here decides whether they skip those records"
+            ));
         }
     }
 
@@ -169,7 +198,7 @@ impl Rules<'_> {
                 }
                 if let Some(names) = list(names_of(self.topics, |topic| unselected.contains(topic.name))) {
                     self.block(format!(
-                        "topics.include and topics.exclude of the opposite mirror do not select {names}"
+                        "topics.include and topics.exclude of mirror {name} at the source do not select {names}"
                     ));
                 }
                 if let Some(keys) = list(copied_retention) {

@@ -45,7 +45,8 @@ pub fn ahead_here(local: &[Reader], source: &[Reader]) -> Option<String> {
     };
     let ids = list(local.iter().filter(is_ahead).map(|reader| &reader.id))?;
     Some(format!(
-        "groups have read further here than at the source: {ids}; if that was a test, stop and delete them here, or they skip those records"
+        "groups have read further here than at the source: {ids}; that is right if they have moved here, but after \
+         a test, stop and delete them here, or they skip those records"
     ))
 }
 
@@ -68,6 +69,12 @@ pub(super) fn traces(facts: &Facts<'_>) -> Vec<String> {
         warnings.push(
             "below ottla.metadata.version 8, the handover and its intent are not stored, and the source's defaults \
              stay overrides of the topics"
+                .to_owned(),
+        );
+    }
+    if facts.image.has_broker_without_handovers() {
+        warnings.push(
+            "a broker runs 0.4.0, so only a switch moves the positions of queues; finish the upgrade first if you can"
                 .to_owned(),
         );
     }

@@ -1,6 +1,6 @@
 //! A drill and a failover, which make topics writable at once. Nothing blocks a failover.
 
-use super::{Facts, Plan, Topic, list, names_of};
+use super::{Facts, Plan, SourceFacts, Topic, list, names_of};
 use crate::controller::Transition;
 use ottla_types::mirror::{
     FailureCause, Handover, HandoverReport, HandoverRequest, Intent, MirrorState, MirrorStatus, Step,
@@ -83,14 +83,17 @@ fn new_reason(
 ) -> Option<StopReason> {
     let record = &topic.copy.record;
     let is_source_lost = request.intent.is_none() && facts.source.is_err();
+    let is_source_impaired = facts.source.as_ref().is_ok_and(|source| source.unserved.is_some());
     match request.intent {
         Some(Intent::Failover) => {
             Some(StopReason::Failover).filter(|reason| record.stop_reason() != Some(*reason))
         }
-        _ if record.has_failed_over() => (is_source_lost && record.is_in_drill()).then_some(StopReason::Kept),
+        _ if record.has_failed_over() => {
+            ((is_source_lost || is_source_impaired) && record.is_in_drill()).then_some(StopReason::Kept)
+        }
         _ if record.has_ended() => Some(StopReason::Kept),
         _ if is_source_lost => Some(StopReason::Failover),
-        _ if is_in_use_here => Some(StopReason::Kept),
+        _ if is_in_use_here || is_source_impaired => Some(StopReason::Kept),
         Some(_) => Some(StopReason::Drill),
         None => Some(StopReason::PresumedDrill),
     }
@@ -101,6 +104,10 @@ fn presumption(facts: &Facts<'_>, has_drill: bool) -> Option<String> {
     const DRILL: &str = "the source answers, so this is a drill, whose records `start --truncate` discards; if the \
                          applications stay here, repeat the command with --failover";
     match &facts.source {
+        Ok(SourceFacts { unserved: Some(error), .. }) => Some(format!(
+            "the source answers only in part ({error}), so neither cluster discards records without a consent; if the \
+             applications stay here, repeat the command with --failover"
+        )),
         Ok(_) => has_drill.then(|| DRILL.to_owned()),
         Err(error) => Some(format!("the source does not answer, so this is a failover ({error})")),
     }

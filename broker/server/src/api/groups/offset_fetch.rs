@@ -40,7 +40,7 @@ async fn fetch(
     context.authorize(Operation::Describe, Resource::group(command.group_id))?;
     let shard = context.broker.groups.shard_of(image, command.group_id)?;
     if let Some(topics) = &command.topics {
-        context.broker.mirrors.refresh_idle_group(command.group_id, topics).await;
+        context.broker.mirrors.refresh_idle_group(command.group_id, topics).await?;
     }
     // The read waits for pending writes, so that it never returns an offset that a failover could lose.
     let mut topics = shard.read(|machine| machine.fetch_offsets(&*context.image(), &command)).await??;

@@ -27,8 +27,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use wire::Wire;
 
-/// The records that all fetchers of a broker request at a time, and the bounds for one of them.
-const BROKER_FETCH_BYTES: usize = 16 << 20;
+/// The records that one fetcher requests at a time.
 const MAX_FETCH_BYTES: usize = 4 << 20;
 const PARTITION_FETCH_BYTES: i32 = 1 << 20;
 const MAX_WAIT: Duration = Duration::from_millis(500);
@@ -179,7 +178,7 @@ impl SourceFetcher {
             if self.assignment.has_changed().unwrap_or(false) {
                 self.apply_assignment();
             }
-            let budget = BROKER_FETCH_BYTES.min(self.link.config.client.max_response_bytes / 2);
+            let budget = self.link.broker.config.memory.mirror_fetch_bytes();
             wire.max_bytes = (budget / (Arc::strong_count(&self.share) - 1)).min(MAX_FETCH_BYTES) as i32;
             self.validate(&mut wire).await?;
             self.send_reports().await;
