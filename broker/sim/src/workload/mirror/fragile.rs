@@ -1,6 +1,6 @@
 //! A topic with one unflushed replica at the source, where a power loss destroys records that were copied.
 
-use super::link::Link;
+use super::link::{Link, MIRROR};
 use super::producer;
 use crate::invariants::mirrors::copy::is_prefix;
 use crate::workload::session::sleep_ms;
@@ -60,6 +60,10 @@ async fn converge(link: &Link) {
             .all(|copy, source| copy.state.is_some() && copy.end() == source.end() && is_prefix(copy, source))
         {
             link.undo_late_pause().await;
+            // After an early failover of the main topic, only a start makes the mirror copy new ones.
+            if link.stage.session(link.site).history.lock().image.is_mirror_dormant(MIRROR) {
+                link.start(&[TOPIC]).await;
+            }
             if link.is_in(&[Failed]) {
                 sleep_ms(random_range(100..500)).await;
                 link.map(|copy, _| copy.may_truncate = true);
