@@ -211,5 +211,5 @@ def test_the_way_back_names_an_acl_that_was_revoked_only_here(sides):
     grant = "--principal User:former --topic t --operation read"
     east(f"ottla topic create t && ottla acl add {grant}")
     west.mirror.start()
-    west(f"{PROMOTE} && ottla acl remove {grant} -y")
+    west(f"{PROMOTE} && ottla acl remove {grant}")
     assert "User:former" in west("ottla mirror copy-back old")

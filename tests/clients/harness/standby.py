@@ -21,7 +21,9 @@ class Side:
         self.mirror = Mirror(cluster, other, settings).create()
 
     def __call__(self, line, status=0):
-        return self.shell(f"({line}) 2>&1; [[ $? == {status} ]]").decode()
+        output, _, exit_code = self.shell(f'({line}) 2>&1; printf " %s" $?').decode().rpartition(" ")
+        assert int(exit_code) == status, f"`{line}` exited with {exit_code}: {output}"
+        return output
 
     def wait_notice(self, text):
         eventually(lambda: text in self("ottla mirror describe old"))

@@ -23,17 +23,10 @@ impl Admin {
     ) -> Result<HandoverReport, ClientError> {
         let what = format!("mirror {mirror}");
         let body = MirrorRequest::HandOver { name: mirror.to_owned(), request: request.clone() };
-        match self.control(&what, &AdminRequest::Mirror(body)).await {
-            Ok(AdminResponse::Mirror(MirrorResponse::Handover(report))) => Ok(*report),
-            Ok(other) => Err(unexpected(&what, &other)),
-            // An unknown request and an invalid one have the same code.
-            Err(error)
-                if error.code() == Some(ErrorCode::InvalidRequest)
-                    && !self.knows_handovers(request.intent).await? =>
-            {
-                self.hand_over_by_actions(mirror, request).await
-            }
-            Err(error) => Err(error),
+        match self.control_if_known(&what, &AdminRequest::Mirror(body)).await? {
+            Some(AdminResponse::Mirror(MirrorResponse::Handover(report))) => Ok(*report),
+            Some(other) => Err(unexpected(&what, &other)),
+            None => self.hand_over_by_actions(mirror, request).await,
         }
     }
 

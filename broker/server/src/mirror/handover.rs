@@ -10,6 +10,7 @@ use ottla_core::controller::{ApiError, HandoverChange, MirrorCommand};
 use ottla_core::metadata::MirrorImage;
 use ottla_core::mirror::handover::{self, Facts, Plan, SourceFacts, current_step};
 use ottla_core::mirror::not_found;
+use ottla_types::ErrorCode;
 use ottla_types::mirror::{HandoverMode, HandoverReport, HandoverRequest, Intent, SourceTask};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,7 +31,8 @@ impl Mirrors {
         if request.intent == Some(Intent::Switch)
             && self.broker.metadata.image().has_broker_without_handovers()
         {
-            return Err(invalid("A broker runs 0.4.0, so the caller must take the steps of a switch."));
+            let message = "A broker runs 0.4.0, so the caller must take the steps of a switch.";
+            return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
         }
         let mirror = self.broker.metadata.image().mirrors().get(name).cloned().ok_or_else(not_found)?;
         if (request.mode, request.intent) == (HandoverMode::Check, Some(Intent::Failback)) {
