@@ -9,7 +9,7 @@ from harness.applications.move import RACKS, Move
 from harness.applications.servers import Servers
 from harness.brokers import Ottla
 from harness.cluster import Cluster
-from harness.kafka_source import USER
+from harness.kafka_source import USER, reader_acls
 from harness.waiting import eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.ottla_only("mirrors are Ottla's own"), pytest.mark.timeout(1800)]
@@ -23,7 +23,7 @@ SETTINGS = {
     **acls.AUTHORIZER,
 }
 EXAMPLE_TOPICS = "orders,payments.*"
-GRANTED_ACLS = 5
+NEEDED_ACLS = {*reader_acls(), acls.Acl(acls.DESCRIBE_CONFIGS, principal=f"User:{USER}")}
 
 
 @pytest.fixture
@@ -37,7 +37,7 @@ def ottla():
 
 def knows_the_mirrors_acls(broker):
     with broker.wire() as wire:
-        return len(acls.describe(wire, acls.EVERY_ACL._replace(principal=f"User:{USER}"))) == GRANTED_ACLS
+        return acls.describe(wire) >= NEEDED_ACLS
 
 
 def test_applications_move_by_the_guide_and_change_only_their_address(start_source, ottla, tmp_path):
