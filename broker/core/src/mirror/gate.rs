@@ -27,7 +27,7 @@ struct Arrival {
     incomplete_since_ms: Option<u64>,
 }
 
-/// What the source must be asked before a member joins.
+/// The question for the source before a member joins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Inquiry {
     None,
