@@ -19,6 +19,7 @@ from harness.wire import create_topic, error_name, produce
 pytestmark = [pytest.mark.ottla_only("the files of a data directory"), pytest.mark.timeout(240)]
 
 SERVICE_USER = 54321
+AS_SERVICE_USER = pytest.mark.own_security("that user cannot read the certificates of the suite")
 # No replica leaves an ISR merely because it lags.
 PATIENT = {"replica.lag.time.max.ms": 600_000, "leader.imbalance.check.interval.seconds": 1}
 
@@ -235,6 +236,7 @@ def with_stray_log():
         yield broker, stray
 
 
+@AS_SERVICE_USER
 def test_root_recovers_as_the_owner_of_the_files(with_stray_log, tmp_path):
     broker, stray = with_stray_log
     recovery.recover(broker, "--adopt-stray", stray, "--execute")
@@ -245,6 +247,7 @@ def test_root_recovers_as_the_owner_of_the_files(with_stray_log, tmp_path):
     recovery.expect(broker.restart(), "t", ["only copy"])
 
 
+@AS_SERVICE_USER
 def test_a_directory_that_only_root_may_read_is_left_alone(with_stray_log):
     broker, _ = with_stray_log
     foreign = broker.data_dirs[0] / "backup-2026"
@@ -254,6 +257,7 @@ def test_a_directory_that_only_root_may_read_is_left_alone(with_stray_log):
 
 
 @pytest.mark.parametrize("fault", ["Permission denied", "is damaged"])
+@AS_SERVICE_USER
 def test_a_note_of_a_recovery_that_cannot_be_read_stops_the_start(with_stray_log, fault):
     broker, stray = with_stray_log
     recovery.recover(broker, "--adopt-stray", stray, "--execute")

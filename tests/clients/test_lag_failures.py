@@ -45,6 +45,7 @@ def describe_after(source, code):
     return status, text, len(queries)
 
 
+@pytest.mark.own_security("the proxy speaks plaintext")
 def test_a_failed_query_is_repeated_or_reported_and_only_an_unknown_one_is_left_out(start_source):
     source = start_source()
     leave_one_record(source.bootstrap)
@@ -67,6 +68,7 @@ def test_only_the_coordinator_reports_the_progress(start_source):
     assert codes == {None, NOT_COORDINATOR}
 
 
+@pytest.mark.own_security("Kafka has its own listeners")
 def test_the_lag_of_a_group_in_kafka(start_source):
     kafka = start_source("4")
     leave_one_record(kafka.bootstrap)

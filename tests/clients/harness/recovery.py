@@ -1,6 +1,7 @@
 """Runs `ottla recover`, and reads and writes the records that a recovery must keep."""
 
 import json
+import os
 import shutil
 import signal
 import subprocess
@@ -15,7 +16,8 @@ METADATA = "__cluster_metadata-0"
 
 def ottla(*arguments, status=0, stream=None):
     command = [Ottla.binary(), *map(str, arguments)]
-    done = subprocess.run(command, capture_output=True, text=True, env=clean_environment(), timeout=60, check=False)
+    login = {key: value for key, value in os.environ.items() if key == "OTTLA_COMMAND_CONFIG"}
+    done = subprocess.run(command, capture_output=True, text=True, env=clean_environment() | login, timeout=60, check=False)
     assert done.returncode == status, done
     return getattr(done, stream or ("stderr" if status else "stdout"))
 
