@@ -21,7 +21,6 @@ from harness.wire import create_topic
 pytestmark = [pytest.mark.ottla_only("Kafka does not measure lag"), pytest.mark.timeout(180)]
 
 MEMBER = "m" * 22
-AN_HOUR_AGO = int(time.time() * 1000) - 3_600_000
 GROUP_METRICS = ("lag", "lag_seconds", "lag_unknown_partitions")
 
 
@@ -29,6 +28,10 @@ def as_json(target, *arguments):
     status, text = ottla(target, *arguments, "-o", "json")
     assert status == 0, text
     return json.loads(text)
+
+
+def an_hour_ago():
+    return int(time.time() * 1000) - 3_600_000
 
 
 def expect_metrics(broker, group, records, is_late, unknown):
@@ -65,7 +68,7 @@ def test_a_partition_without_a_commit_is_unknown_until_new_records_wait(start_br
     assert (described["lag"], described["unknown_partitions"]) == (None, 1)
     assert [row["lag"] for row in described["partitions"]] == [0, None]
     assert "the lag of 1 group is unknown" in ottla(broker, "status", "--max-lag", "60")[1]
-    assert ottla(broker, "produce", "t", "-p", "1", "new", "--timestamp", str(AN_HOUR_AGO))[0] == 0
+    assert ottla(broker, "produce", "t", "-p", "1", "new", "--timestamp", str(an_hour_ago()))[0] == 0
     expect_metrics(broker, "live", 1, True, unknown=1)
     reported(broker, 'group "live" is lagging: 1 records and 3.* with 1 member')
 
@@ -113,7 +116,7 @@ def test_a_long_aborted_transaction_is_no_lag_and_hides_no_record(start_broker):
     def transact(count, end):
         producer.begin_transaction()
         for _ in range(count):
-            producer.produce("txn", b"x", timestamp=AN_HOUR_AGO)
+            producer.produce("txn", b"x", timestamp=an_hour_ago())
         assert producer.flush(60) == 0
         end(30)
 

@@ -211,6 +211,7 @@ def test_state_beyond_the_shares_is_loaded_whole_and_stays_usable(start_broker: 
         for number in range(counts[add_offsets]):
             assert committed(wire, f"offsets{number}", "t")["Metadata"] == "m" * 2_000
             assert add_offsets(wire, number) == "NONE"
-        groups = wire.call("DescribeGroups", {"Groups": [f"members{n}" for n in range(counts[add_member])]})["Groups"]
+        # One response about all groups would exceed the share of unsent responses, unless the socket took it at once.
+        groups = [wire.call("DescribeGroups", Groups=[f"members{n}"])["Groups"][0] for n in range(counts[add_member])]
         assert {(group["GroupState"], len(group["Members"])) for group in groups} == {("Stable", 1)}
         assert {client.producer(f"{n}{PADDING}").epoch for n in range(counts[add_transactional_id])} == {1}
