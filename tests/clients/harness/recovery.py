@@ -17,7 +17,8 @@ METADATA = "__cluster_metadata-0"
 def ottla(*arguments, status=0, stream=None):
     command = [Ottla.binary(), *map(str, arguments)]
     login = {key: value for key, value in os.environ.items() if key == "OTTLA_COMMAND_CONFIG"}
-    done = subprocess.run(command, capture_output=True, text=True, env=clean_environment() | login, timeout=60, check=False)
+    environment = clean_environment() | login
+    done = subprocess.run(command, capture_output=True, text=True, env=environment, timeout=60, check=False)
     assert done.returncode == status, done
     return getattr(done, stream or ("stderr" if status else "stdout"))
 
