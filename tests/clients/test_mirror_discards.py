@@ -190,11 +190,23 @@ def test_a_forgotten_producer_is_refused_at_every_moment_of_a_switch(sides):
     assert east.shell("ottla consume t --from-beginning -e") == b""
 
 
-def test_the_way_back_names_the_keys_that_it_cannot_compare(sides):
-    _, west = copied(sides, {"cleanup.policy": "compact,delete"})
-    west(f"{PROMOTE} && ottla produce t -k a --tombstone")
+def test_the_way_back_needs_consent_for_the_keys_that_it_cannot_compare(sides):
+    east, west = copied(sides, {"cleanup.policy": "compact,delete"})
+    west(f"{PROMOTE} --fence-source && ottla produce t -k a --tombstone")
     assert at.delete_records(west.cluster, "t", 3) == "NONE"
-    assert "may be back in t-0" in west("ottla mirror copy-back old")
+    assert "may be back in t-0" in west("ottla mirror copy-back old", status=1)
+    west("ottla produce t -k c 3")
+    east("ottla produce t -k c 4", status=1)
+    assert "may be back in t-0" in west("ottla mirror copy-back old --accept-differences")
+    assert table(east)[b"c"] == b"3"
+
+
+def test_older_keys_at_the_source_need_no_consent_while_all_tombstones_remain(sides):
+    east, west = copied(sides, {"cleanup.policy": "compact,delete"})
+    west(f"{PROMOTE} && ottla produce t -k a --tombstone")
+    assert at.delete_records(west.cluster, "t", 2) == "NONE"
+    assert "may be back" not in west("ottla mirror copy-back old")
+    assert table(east) == {b"b": b"2"}
 
 
 def test_a_group_returns_within_the_log_of_the_source(sides):
@@ -202,7 +214,8 @@ def test_a_group_returns_within_the_log_of_the_source(sides):
     west(f"{PROMOTE} && ottla produce t 3")
     at.commit(west.cluster, "g", "t", 1)
     assert at.delete_records(east.cluster, "t", 2) == "NONE"
-    assert "has deleted offsets 1 to 1 of t-0" in west("ottla mirror copy-back old")
+    assert "has deleted offsets 1 to 1 of t-0" in west("ottla mirror copy-back old", status=1)
+    assert "has deleted offsets 1 to 1 of t-0" in west("ottla mirror copy-back old --accept-differences")
     assert at.committed(east.cluster, "g", "t") == 2
 
 

@@ -125,16 +125,18 @@ def test_jobs_from_before_the_copy_are_not_skipped(sides):
     assert "a queue may need them" in west(f"{PROMOTE} --no-wait", status=1)
 
 
+def hide_start(exchange):
+    """Kafka stores no start offset in a partition that has delivered nothing."""
+    if not exchange.is_a("DescribeShareGroupOffsets"):
+        return None
+    response = exchange.response()
+    for group in response["Groups"]:
+        group["Topics"][0]["Partitions"][0]["StartOffset"] = -1
+    return exchange.encode(response)
+
+
 @pytest.mark.parametrize("reset", ["earliest", "latest"])
 def test_a_queue_without_a_start_offset_follows_its_setting_at_the_source(proxy, west, reset):
-    def hide_start(exchange):
-        """Kafka stores no start offset in a partition that has delivered nothing."""
-        if not exchange.is_a("DescribeShareGroupOffsets"):
-            return None
-        response = exchange.response()
-        response["Groups"][0]["Topics"][0]["Partitions"][0]["StartOffset"] = -1
-        return exchange.encode(response)
-
     queues.Member(proxy.source.bootstrap, "q", "t").start().close()
     west(f"ottla config set group/q share.auto.offset.reset={reset} -b {proxy.source.bootstrap}")
     proxy.fault = hide_start
@@ -142,3 +144,26 @@ def test_a_queue_without_a_start_offset_follows_its_setting_at_the_source(proxy,
     assert ("have no start offset" in west(PROMOTE)) == (reset == "latest")
     if reset == "earliest":
         assert west.shell("ottla consume t --queue q -n 1") == b"a\n"
+
+
+def test_a_queue_that_will_start_at_the_first_record_keeps_its_older_jobs(proxy, west):
+    west(f"ottla config set group/q share.auto.offset.reset=earliest -b {proxy.source.bootstrap}")
+    west(f"ottla consume t --queue q -n 1 -b {proxy.source.bootstrap}")
+    proxy.fault = hide_start
+    west.mirror.start()
+    west(f"{PROMOTE} && ottla consume t --queue q -n 3")
+    assert at.delete_records(west.cluster, "t", 3) == "NONE"
+    assert "keeps its position in t-0" in west("ottla mirror offsets old --to-source")
+    assert not proxy.seen("AlterShareGroupOffsets")
+
+
+def test_one_request_reads_the_settings_of_all_queues_without_a_start_offset(proxy, west):
+    def described():
+        requests = (exchange.request()["Resources"] for exchange in proxy.seen("DescribeConfigs"))
+        return [[resource["ResourceName"] for resource in resources] for resources in requests]
+
+    for queue in ("q", "r"):
+        queues.Member(proxy.source.bootstrap, queue, "t").start().close()
+    proxy.fault = hide_start
+    west.mirror.start()
+    eventually(lambda: ["q", "r"] in described())

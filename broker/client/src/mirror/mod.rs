@@ -6,6 +6,7 @@ pub mod copy_back;
 mod deleted_keys;
 mod fence;
 pub mod groups;
+mod log_starts;
 pub mod queues;
 mod selection;
 mod source;
@@ -13,6 +14,7 @@ pub mod verify;
 mod window;
 
 pub use config::{MirrorConfig, StartPosition, holds_secret, is_secret};
+pub use log_starts::Unread;
 pub use ottla_types::mirror::{
     AbortedTransaction, ExistingTopics, Failure, FailureCause, MirrorAction, MirrorState, MirrorStatus,
     PartitionStatus, Properties, StopPoint, TopicOrigin, TopicStatus,

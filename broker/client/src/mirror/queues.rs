@@ -2,10 +2,12 @@
 
 use super::groups::{Returned, has_members, is_share_group};
 use super::{Filter, Source};
-use crate::{Admin, ClientError, Isolation, OffsetSpec};
+use crate::{Admin, ClientError, ConfigEntry, Isolation, OffsetSpec};
 use ottla_types::{Offset, TopicPartition};
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
+
+const OFFSET_RESET: &str = "share.auto.offset.reset";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Queue {
@@ -29,29 +31,39 @@ pub async fn of_topics(admin: &Admin, filter: &Filter, topics: &[String]) -> Res
     Ok(queues)
 }
 
-async fn start_offsets(
+/// Where the queue continues in each partition of `topics`, as far as that is known.
+pub(super) async fn start_offsets(
     admin: &Admin,
     group: &str,
     topics: &[String],
 ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
-    let (mut stored, mut starts) = (admin.share_group_offsets(group).await?, BTreeMap::new());
+    let mut stored = admin.share_group_offsets(group).await?;
     let used: BTreeSet<_> = stored.keys().map(|at| at.topic.clone()).collect();
-    let mut added = Vec::new();
+    let mut starts = BTreeMap::new();
+    let mut at_first_record = Vec::new();
+    let mut unstarted = Vec::new();
     for topic in topics.iter().filter(|topic| used.contains(*topic)) {
         for partition in 0..admin.client().topic(topic, false).await?.partitions.len() {
             let at = TopicPartition::new(topic, partition as i32);
             let refused = |error| ClientError::refused(format!("share group {group:?} in {at}"), error);
-            let Some(offset) = stored.remove(&at) else {
-                added.push(at);
-                continue;
-            };
-            let start = offset.map_err(refused)?.start_offset;
-            starts.extend(start.map(|start| (at, start)));
+            match stored.remove(&at).transpose().map_err(refused)?.map(|offset| offset.start_offset) {
+                Some(Some(start)) => _ = starts.insert(at, start),
+                Some(None) => unstarted.push(at),
+                // The partition was added to a topic in use.
+                None => at_first_record.push(at),
+            }
         }
     }
-    // A partition that was added to a topic in use starts at its first record.
-    starts.extend(admin.offsets(&added, OffsetSpec::Earliest, Isolation::ReadUncommitted).await?);
+    if !unstarted.is_empty() && admin.group_setting(group, OFFSET_RESET).await?.iter().any(is_earliest) {
+        at_first_record.append(&mut unstarted);
+    }
+    starts.extend(admin.offsets(&at_first_record, OffsetSpec::Earliest, Isolation::ReadUncommitted).await?);
     Ok(starts)
+}
+
+/// True for the setting with which a queue that has no start offset begins at the first record.
+pub(super) fn is_earliest(setting: &ConfigEntry) -> bool {
+    setting.key == OFFSET_RESET && setting.value.as_deref() == Some("earliest")
 }
 
 /// The ids of the share groups that have members.
@@ -70,16 +82,19 @@ impl Source {
         queue: &Queue,
     ) -> Result<(Returned, Vec<TopicPartition>), ClientError> {
         let partitions: Vec<_> = queue.start_offsets.keys().cloned().collect();
-        let log_starts = here.offsets(&partitions, OffsetSpec::Earliest, Isolation::ReadUncommitted).await?;
-        let mut with_older_jobs = Vec::new();
+        let log_starts = self.log_starts(here, &partitions).await?;
         let mut current = self.admin().share_group_offsets(&queue.id).await?;
+        let mut with_older_jobs = Vec::new();
         let mut returned = Returned::default();
         for (at, &start) in &queue.start_offsets {
             let refused = |error| ClientError::refused(format!("share group {:?} in {at}", queue.id), error);
             let at_source =
                 current.remove(at).transpose().map_err(refused)?.and_then(|found| found.start_offset);
+            let may_have_older_jobs = log_starts[at].has_older_at_source(at_source.unwrap_or(0));
             match at_source.cmp(&Some(start)) {
-                Ordering::Less if at_source.is_some_and(|theirs| Some(&theirs) < log_starts.get(at)) => {
+                Ordering::Less
+                    if may_have_older_jobs && (at_source.is_some() || self.has_start(queue, at).await?) =>
+                {
                     with_older_jobs.push(at.clone());
                 }
                 Ordering::Less => _ = returned.advanced.insert(at.clone(), start),
@@ -91,5 +106,11 @@ impl Source {
             self.admin().alter_share_group_offsets(&queue.id, &returned.advanced).await?;
         }
         Ok((returned, with_older_jobs))
+    }
+
+    /// A queue can have a start without a stored offset. Finding out needs the right to read the group's settings.
+    async fn has_start(&self, queue: &Queue, at: &TopicPartition) -> Result<bool, ClientError> {
+        let starts = start_offsets(self.admin(), &queue.id, std::slice::from_ref(&at.topic)).await?;
+        Ok(starts.contains_key(at))
     }
 }

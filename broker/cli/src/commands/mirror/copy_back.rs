@@ -7,21 +7,27 @@ use crate::output::{self, count, note};
 use crate::progress::Progress;
 use anyhow::{Context, ensure};
 use clap::Args;
-use ottla_client::mirror::copy_back::{Copied, CopyBack, Outcome};
+use ottla_client::mirror::copy_back::{Copied, CopyBack, Differences, Outcome};
 use ottla_client::mirror::{MirrorConfig, MirrorState, Source};
 use ottla_client::{Admin, ClientError};
+use ottla_types::TopicPartition;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 #[derive(Debug, Args)]
 pub(super) struct CopyBackArgs {
+    /// Proceed although deleted keys may be back at the source, or a group would skip records there.
+    #[arg(long)]
+    accept_differences: bool,
     #[command(flatten)]
     source: SourceArgs,
     #[command(flatten)]
     selection: Selection,
 }
 
-pub(super) async fn run(CopyBackArgs { source, selection }: CopyBackArgs) -> anyhow::Result<()> {
+pub(super) async fn run(
+    CopyBackArgs { accept_differences, source, selection }: CopyBackArgs,
+) -> anyhow::Result<()> {
     let admin = selection.target.admin().await?;
     let mut status = selection.status(&admin).await?;
     // A draining topic remains, and is refused, because it is about to become writable.
@@ -33,6 +39,9 @@ pub(super) async fn run(CopyBackArgs { source, selection }: CopyBackArgs) -> any
     let (source, filters) = (source.connect(&status).await?, config::filters(&status)?);
     let plan =
         CopyBack::prepare(&admin, &source, &status, &filters.groups).await.context("nothing was changed")?;
+    if !accept_differences {
+        refuse_differences(&plan).await.context("nothing was changed")?;
+    }
     note!(
         "setting ottla.read.only here, and lifting the source's fence: {}",
         abbreviate(&topic_names(&status))
@@ -42,10 +51,8 @@ pub(super) async fn run(CopyBackArgs { source, selection }: CopyBackArgs) -> any
         plan.run_with_queues(|at, remaining| progress.show(|| format!("{at}: {remaining} offsets remain")));
     let Outcome { copied, groups, queues, with_uncompared_keys, .. } =
         copy.await.context("the copy is incomplete; remove the cause and run the command again")?;
-    for at in with_uncompared_keys {
-        note!(
-            "warning: keys that were deleted here may be back in {at}, whose oldest records only the source has"
-        );
+    for at in &with_uncompared_keys {
+        note!("warning: {}", uncompared_keys(at));
     }
     if let Err(error) = name_revocations(&admin, &source, &filters).await {
         note!("warning: cannot compare the ACLs of the two clusters: {error}");
@@ -69,9 +76,25 @@ pub(super) async fn run(CopyBackArgs { source, selection }: CopyBackArgs) -> any
         }
     }
     let report = is_json.then(|| json!({"partitions": copied.iter().map(to_json).collect::<Value>()}));
-    offsets::commit(&admin, &source, groups, &queues, report)
+    offsets::commit(&admin, &source, groups, queues, report)
         .await
         .context("the records are copied, but not all offsets")
+}
+
+async fn refuse_differences(plan: &CopyBack<'_>) -> anyhow::Result<()> {
+    let Differences { unread, with_uncompared_keys, .. } = plan.differences().await?;
+    let mut lines: Vec<String> = unread.iter().map(ToString::to_string).collect();
+    lines.extend(with_uncompared_keys.iter().map(uncompared_keys));
+    ensure!(
+        lines.is_empty(),
+        "the source would differ from this cluster:\n  {}\nTo proceed, add --accept-differences",
+        lines.join("\n  ")
+    );
+    Ok(())
+}
+
+fn uncompared_keys(at: &TopicPartition) -> String {
+    format!("keys that were deleted here may be back in {at}, whose oldest records only the source has")
 }
 
 async fn name_revocations(admin: &Admin, source: &Source, filters: &MirrorConfig) -> Result<(), ClientError> {

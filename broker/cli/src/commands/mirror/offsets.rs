@@ -8,10 +8,9 @@ use clap::Args;
 use ottla_client::mirror::groups::{self, Group, Returned};
 use ottla_client::mirror::queues::{self, Queue};
 use ottla_client::mirror::{Patterns, Source};
-use ottla_client::{Admin, ClientError, Isolation, OffsetSpec};
+use ottla_client::{Admin, ClientError};
 use ottla_types::ErrorCode;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 
 #[derive(Debug, Args)]
 pub(super) struct OffsetsArgs {
@@ -58,7 +57,7 @@ pub(super) async fn run(args: OffsetsArgs) -> anyhow::Result<()> {
             *start = shared_ends[at].min(*start);
         }
     }
-    commit(&admin, &source, groups, &queues, args.selection.target.output.is_json().then(|| json!({}))).await
+    commit(&admin, &source, groups, queues, args.selection.target.output.is_json().then(|| json!({}))).await
 }
 
 /// Continues after a group that fails. The results are added to `report`, or without one printed as text.
@@ -66,12 +65,15 @@ pub(super) async fn commit(
     admin: &Admin,
     source: &Source,
     mut groups: Vec<Group>,
-    queues: &[Queue],
+    mut queues: Vec<Queue>,
     report: Option<Value>,
 ) -> anyhow::Result<()> {
     let (mut results, mut errors) = (Vec::new(), Vec::new());
-    if let Err(error) = raise_to_log_starts(admin, source, &mut groups).await {
-        note!("warning: cannot check that the source still has the groups' next records: {error}");
+    match source.raise_to_log_starts(admin, &mut groups, &mut queues).await {
+        Ok(unread) => unread.iter().for_each(|records| note!("warning: {records}")),
+        Err(error) => {
+            note!("warning: cannot check that the source still has the groups' next records: {error}")
+        }
     }
     for group in &groups {
         if group.has_members {
@@ -84,7 +86,7 @@ pub(super) async fn commit(
             Err(error) => errors.push(format!("at the source: {error}")),
         }
     }
-    for queue in queues {
+    for queue in &queues {
         if queue.has_members {
             note!(
                 "warning: share group {} has members here, whose further jobs the source would repeat",
@@ -110,34 +112,6 @@ pub(super) async fn commit(
         note!("no selected group has offsets in these topics");
     }
     ensure!(errors.is_empty(), errors.join("\n"));
-    Ok(())
-}
-
-/// A consumer whose offset the source has deleted would be reset, by default past all the records that remain.
-async fn raise_to_log_starts(
-    admin: &Admin,
-    source: &Source,
-    groups: &mut [Group],
-) -> Result<(), ClientError> {
-    let partitions: BTreeSet<_> = groups.iter().flat_map(|group| group.offsets.keys().cloned()).collect();
-    let partitions = Vec::from_iter(partitions);
-    let ours = admin.offsets(&partitions, OffsetSpec::Earliest, Isolation::ReadUncommitted).await?;
-    let theirs =
-        source.admin().offsets(&partitions, OffsetSpec::Earliest, Isolation::ReadUncommitted).await?;
-    for group in groups {
-        for (at, committed) in &mut group.offsets {
-            let Some((&start_here, &start_at_source)) = ours.get(at).zip(theirs.get(at)) else { continue };
-            if (start_here..start_at_source).contains(&committed.offset) {
-                note!(
-                    "warning: group {}: the source has deleted offsets {} to {} of {at}, which only this cluster has",
-                    group.id,
-                    committed.offset,
-                    start_at_source - 1
-                );
-                committed.offset = start_at_source;
-            }
-        }
-    }
     Ok(())
 }
 

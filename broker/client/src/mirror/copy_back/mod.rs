@@ -11,12 +11,12 @@ use super::fence::set_read_only;
 use super::groups::{self, Group};
 use super::queues::{self, Queue};
 use super::window::{self, LongRanges};
-use super::{Filter, MirrorState, MirrorStatus, Source, TopicOrigin, TopicStatus};
+use super::{Filter, MirrorState, MirrorStatus, Source, TopicOrigin, TopicStatus, Unread};
 use crate::{Admin, ClientError};
 use futures::{StreamExt, TryStreamExt, stream};
-use ottla_types::{Offset, TopicId, TopicPartition};
+use ottla_types::{ErrorCode, Offset, TopicId, TopicPartition};
 use partition::Partition;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
@@ -63,6 +63,15 @@ pub struct Outcome {
     pub with_uncompared_keys: Vec<TopicPartition>,
 }
 
+/// The differences that applications would notice at the source after the copy.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Differences {
+    pub unread: Vec<Unread>,
+    /// The partitions that [`Outcome`] will have under this name.
+    pub with_uncompared_keys: Vec<TopicPartition>,
+}
+
 /// A copy whose preconditions have been checked.
 pub struct CopyBack<'a> {
     admin: &'a Admin,
@@ -90,9 +99,12 @@ impl<'a> CopyBack<'a> {
         let partitions = in_windows(lookups).await?.into_iter().flatten().collect();
         let topics: Vec<_> = status.topics.iter().map(|topic| topic.name.clone()).collect();
         let mut shared_ends = admin.mirror(&status.name).await?.shared_ends();
-        shared_ends.retain(|at, _| !topics.contains(&at.topic));
+        let at_source = source.metadata(None).await?;
+        let is_deleted =
+            |name: &str| matches!(at_source.topic(name), Err(ErrorCode::UnknownTopicOrPartition));
+        shared_ends.retain(|at, end| *end > 0 && !topics.contains(&at.topic) && !is_deleted(&at.topic));
         let plan = Self { admin, source, filter, topics, partitions, shared_ends };
-        plan.idle_groups().await?;
+        plan.readers().await?;
         let long_ranges = &LongRanges::new();
         let checks = plan
             .partitions
@@ -108,6 +120,46 @@ impl<'a> CopyBack<'a> {
             Some(group) => Err(CopyBackError::ActiveGroup(group.id.clone())),
             None => Ok(groups),
         }
+    }
+
+    /// Compares the two clusters, and changes nothing.
+    pub async fn differences(&self) -> Result<Differences, CopyBackError> {
+        let (mut groups, mut queues) = self.readers().await?;
+        let mut unread = self.source.raise_to_log_starts(self.admin, &mut groups, &mut queues).await?;
+        // The records after a stop are copied, and a topic that has already returned is read at the source.
+        let stops: BTreeMap<_, _> = self.partitions.iter().map(|it| (&it.at, it.stop_offset)).collect();
+        unread.retain(|records| stops.get(&records.at).is_some_and(|stop| records.offsets.start < *stop));
+        let long_ranges = &LongRanges::new();
+        let checks = self.partitions.iter().map(|partition| async move {
+            let is_uncompared = partition.will_have_uncompared_keys(long_ranges).await?;
+            Ok(is_uncompared.then(|| partition.at.clone()))
+        });
+        let with_uncompared_keys = in_windows(checks).await?.into_iter().flatten().collect();
+        Ok(Differences { unread, with_uncompared_keys })
+    }
+
+    /// The groups and the queues of the topics. Each returns as a whole, also in the mirror's other topics.
+    async fn readers(&self) -> Result<(Vec<Group>, Vec<Queue>), CopyBackError> {
+        let mut groups = self.idle_groups().await?;
+        for group in &mut groups {
+            for (at, mut committed) in self.admin.group_offsets(&group.id).await? {
+                if let Some(&end) = self.shared_ends.get(&at) {
+                    committed.offset = committed.offset.min(end);
+                    group.offsets.insert(at, committed);
+                }
+            }
+        }
+        let other_topics: BTreeSet<_> = self.shared_ends.keys().map(|at| at.topic.clone()).collect();
+        let other_topics = Vec::from_iter(other_topics);
+        let mut queues = queues::of_topics(self.admin, self.filter, &self.topics).await?;
+        for queue in &mut queues {
+            for (at, start) in queues::start_offsets(self.admin, &queue.id, &other_topics).await? {
+                if let Some(&end) = self.shared_ends.get(&at) {
+                    queue.start_offsets.insert(at, start.min(end));
+                }
+            }
+        }
+        Ok((groups, queues))
     }
 
     /// Copies the records, and returns the groups with their offsets translated for [`Source::advance_group`].
@@ -126,8 +178,7 @@ impl<'a> CopyBack<'a> {
         progress: impl FnMut(&TopicPartition, i64),
     ) -> Result<Outcome, CopyBackError> {
         set_read_only(self.admin, &self.topics, true).await?;
-        let mut groups = self.idle_groups().await?;
-        let mut queues = queues::of_topics(self.admin, self.filter, &self.topics).await?;
+        let (mut groups, mut queues) = self.readers().await?;
         self.source.unfence(&self.topics).await?;
         let producer = crate::producer::init_producer_id(self.source.admin().client()).await?;
         let long_ranges = &LongRanges::new();
@@ -164,15 +215,6 @@ impl<'a> CopyBack<'a> {
             }
             for start in queues.iter_mut().filter_map(|queue| queue.start_offsets.get_mut(&copied.at)) {
                 *start = translated[start];
-            }
-        }
-        // A group returns as a whole, also in the topics that were not promoted.
-        for group in &mut groups {
-            for (at, mut committed) in self.admin.group_offsets(&group.id).await? {
-                if let Some(&end) = self.shared_ends.get(&at).filter(|end| **end > 0) {
-                    committed.offset = committed.offset.min(end);
-                    group.offsets.insert(at, committed);
-                }
             }
         }
         let uncompared = finished.iter().filter(|finished| finished.has_uncompared_keys);

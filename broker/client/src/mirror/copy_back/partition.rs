@@ -170,9 +170,23 @@ impl Partition<'_> {
     }
 
     pub(super) async fn has_uncompared_keys(&self, cursor: &Cursor<'_>) -> Result<bool, CopyBackError> {
-        if !cursor.may_lack_tombstones() {
+        Ok(cursor.may_lack_tombstones() && self.has_older_records_at_source().await?)
+    }
+
+    /// Like [`Self::has_uncompared_keys`], before the copy.
+    pub(super) async fn will_have_uncompared_keys(
+        &self,
+        long_ranges: &LongRanges,
+    ) -> Result<bool, CopyBackError> {
+        if !self.is_compacted || !self.has_older_records_at_source().await? {
             return Ok(false);
         }
+        let mut cursor = self.resume(Translations::new(), long_ranges).await?;
+        while cursor.next().await?.is_some() {}
+        Ok(cursor.may_lack_tombstones())
+    }
+
+    async fn has_older_records_at_source(&self) -> Result<bool, CopyBackError> {
         let start_here = self.here.log_range(&self.at, Isolation::ReadUncommitted).await?.start;
         let start_at_source = self.source.log_range(&self.at, Isolation::ReadUncommitted).await?.start;
         Ok(start_at_source < start_here.min(self.stop_offset))

@@ -3,7 +3,8 @@
 use super::Source;
 use crate::admin::groups::{self, check_offsets};
 use crate::admin::text;
-use crate::{ClientError, CommittedOffset};
+use crate::mirror::queues::is_earliest;
+use crate::{ClientError, CommittedOffset, ConfigResource, ResourceKind};
 use futures::future::join_all;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
@@ -13,7 +14,7 @@ use ottla_protocol::newer_messages::DescribeShareGroupOffsetsRequest;
 use ottla_protocol::newer_messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use ottla_protocol::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup;
 use ottla_types::TopicPartition;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The version of OffsetFetch that Kafka 3.0 added (KIP-709).
@@ -72,28 +73,42 @@ impl Source {
             ..Default::default()
         };
         let response = self.admin.client().broker(coordinator).await?.send(request).await?;
-        let mut found = Vec::new();
-        for group in &response.groups {
-            found.push((group.group_id.to_string(), self.effective_starts(group).await));
+        let mut found: Vec<_> =
+            response.groups.iter().map(|group| (group.group_id.to_string(), start_offsets(group))).collect();
+        // Group settings are not copied, so another cluster would start such a partition at its end.
+        let from_earliest = self.unstarted_from_earliest(&found).await?;
+        for (_, starts) in found.iter_mut().filter(|(id, _)| from_earliest.contains(id)) {
+            for start in starts.iter_mut().flat_map(BTreeMap::values_mut) {
+                start.offset = start.offset.max(0);
+            }
         }
         Ok(found)
     }
 
-    /// Group settings are not copied, so another cluster would start such a partition at its end.
-    async fn effective_starts(&self, group: &DescribeShareGroupOffsetsResponseGroup) -> Positions {
-        let mut starts = start_offsets(group)?;
-        if starts.values().all(|start| start.offset >= 0) {
-            return Ok(starts);
+    /// The queues that lack a start offset, and are known to begin at the first record. A handover warns of the others.
+    async fn unstarted_from_earliest(
+        &self,
+        queues: &[(String, Positions)],
+    ) -> Result<BTreeSet<String>, ClientError> {
+        let unstarted: Vec<_> = queues
+            .iter()
+            .filter(|(_, starts)| starts.iter().flat_map(BTreeMap::values).any(|start| start.offset < 0))
+            .map(|(id, _)| ConfigResource { kind: ResourceKind::Group, name: id.clone() })
+            .collect();
+        let mut from_earliest = BTreeSet::new();
+        if unstarted.is_empty() {
+            return Ok(from_earliest);
         }
-        match self.admin.group_setting(&group.group_id, "share.auto.offset.reset").await {
-            Ok(Some(setting)) if setting.value.as_deref() == Some("earliest") => {
-                starts.values_mut().for_each(|start| start.offset = start.offset.max(0));
+        for (queue, settings) in self.admin.describe_configs_of(&unstarted).await? {
+            match settings
+                .map_err(|error| ClientError::refused(format!("share group {:?}", queue.name), error))
+            {
+                Ok(settings) if settings.iter().any(is_earliest) => _ = from_earliest.insert(queue.name),
+                Err(error) if error.is_retriable() => return Err(error),
+                Ok(_) | Err(_) => {}
             }
-            Err(error) if error.is_retriable() => return Err(error),
-            // A handover warns of the offsets that stay unknown.
-            Ok(_) | Err(_) => {}
         }
-        Ok(starts)
+        Ok(from_earliest)
     }
 }
 
