@@ -272,6 +272,58 @@ def test_a_queue_returns_with_its_waiting_jobs(pair):
     assert east.shell("ottla consume t --queue new -n 3") == b"1\n2\n3\n"
 
 
+def test_a_queue_returns_only_after_the_jobs_that_the_source_has_deleted(pair):
+    east, west = pair
+    add_jobs(east)
+    west(f"{PROMOTE} && ottla produce t new")
+    assert at.delete_records(east.cluster, "t", 7) == "NONE"
+    assert "group q: the source has deleted offsets 5 to 6 of t-0" in west("ottla mirror copy-back old", status=1)
+    west("ottla consume t --queue q -n 2 && ottla mirror copy-back old")
+    assert east.shell("ottla consume t --queue q -n 1") == b"new\n"
+
+
+def test_a_promoted_queue_follows_the_work_at_the_source_but_not_its_retention(pair):
+    east, west = pair
+    add_jobs(east)
+    west(PROMOTE)
+    east("ottla consume t --queue q -n 1")
+    eventually(lambda: queue_start(west) == 6)
+    assert at.delete_records(east.cluster, "t", 7) == "NONE"
+    assert queue_start(east) == 7
+    # Each copied commit shows that another round has begun.
+    for offset in (1, 2, 3):
+        at.commit(east.cluster, "g", "u", offset)
+        at.wait_committed(west.cluster, "g", "u", offset)
+    assert queue_start(west) == 6
+
+
+def test_a_queue_returns_as_a_whole(pair):
+    east, west = pair
+    for topic in ("t", "u"):
+        Member(east.cluster.bootstrap, "q", topic).start().close()
+    east("ottla produce u done waiting")
+    west.mirror.wait_copied("u")
+    west("ottla mirror promote old --topics t --fence-source")
+    assert west.shell("ottla consume u --queue q -n 1") == b"done\n"
+    west("ottla mirror copy-back old --topics t")
+    assert east.shell("ottla consume u --queue q -n 1") == b"waiting\n"
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_a_topic_that_has_returned_holds_up_no_other(pair, is_deleted):
+    east, west = pair
+    west(f"{PROMOTE} --fence-source")
+    for topic in ("t", "u"):
+        at.commit(west.cluster, "g", topic, 2)
+    west("ottla mirror copy-back old --topics u")
+    assert at.delete_records(east.cluster, "u", 4) == "NONE"
+    if is_deleted:
+        east("ottla topic delete u -y")
+    at.commit(west.cluster, "g", "t", 3)
+    west("ottla mirror copy-back old --topics t")
+    assert at.committed(east.cluster, "g", "t") == 3
+
+
 def test_a_rewind_at_the_source_is_not_taken_for_progress_here(pair):
     east, west = pair
     east(commit("g", 3))

@@ -249,6 +249,11 @@ impl Round<'_> {
 
     async fn store_queues(&mut self, mut read: Vec<(String, CopiedOffsets)>) {
         read.retain(|(_, offsets)| !offsets.is_empty());
+        for (group, starts) in &mut read {
+            if let Some(previous) = self.queues.get(group) {
+                self.link.drop_expired_starts(starts, previous).await;
+            }
+        }
         for some in read.chunks(CONCURRENT_QUEUES) {
             let writes: Vec<_> = some
                 .iter()

@@ -3,7 +3,8 @@
 use super::Mirrors;
 use super::link::Link;
 use futures::future::try_join_all;
-use ottla_client::CommittedOffset;
+use ottla_client::mirror::SourceOffsets;
+use ottla_client::{CommittedOffset, Isolation, OffsetSpec};
 use ottla_core::controller::ApiError;
 use ottla_core::group::coordinator::CopiedOffsets;
 use ottla_core::group::share::Group;
@@ -55,6 +56,40 @@ impl Link {
             }
         }
         starts
+    }
+
+    /// Retention at the source also advances a start offset, over jobs that a promoted topic still has here. Removes
+    /// such offsets from `starts`, after which the queue no longer follows the source in their partitions.
+    pub async fn drop_expired_starts(&self, starts: &mut CopiedOffsets, previous: &CopiedOffsets) {
+        let image = self.broker.metadata.image();
+        let mut advanced = BTreeMap::new();
+        for (&id, &(offset, _)) in &*starts {
+            if let Some(&(before, _)) = previous.get(&id)
+                && (0..offset).contains(&before)
+                && image.mirrored(id).is_some_and(|copy| copy.topic.has_ended())
+                && let Some(topic) = image.topic(id.topic_id)
+            {
+                advanced.insert(TopicPartition::new(&*topic.name, id.partition), (id, before));
+            }
+        }
+        if advanced.is_empty() {
+            return;
+        }
+        let log_starts = self.log_starts_at_source(&Vec::from_iter(advanced.keys().cloned())).await;
+        for (at, (id, before)) in advanced {
+            match log_starts.as_ref().ok().and_then(|found| found.get(&at)?.ok()) {
+                Some(log_start) if log_start <= before => {}
+                Some(_) => _ = starts.remove(&id),
+                // The next round asks again.
+                None => _ = starts.insert(id, (before, String::new())),
+            }
+        }
+    }
+
+    async fn log_starts_at_source(&self, partitions: &[TopicPartition]) -> Result<SourceOffsets, ApiError> {
+        let topics: BTreeSet<_> = partitions.iter().map(|at| at.topic.clone()).collect();
+        let (source, metadata) = self.open(Some(&Vec::from_iter(topics))).await?;
+        Ok(source.offsets(&metadata, partitions, OffsetSpec::Earliest, Isolation::ReadUncommitted).await)
     }
 
     /// `previous` has the offsets of the last round. A group with members here is left alone, and the result
