@@ -94,7 +94,8 @@ impl Link {
     async fn admits(&self, group: &str) -> Result<bool, ErrorCode> {
         let relation = self.relation(group).await?;
         let asked_ms = self.now_ms();
-        let has_topics = !self.broker.metadata.image().topics_of_mirror(&self.name).is_empty();
+        let has_topics =
+            self.broker.metadata.image().mirror_topics().any(|(_, copy)| copy.record.mirror == self.name);
         let inquiry = self.observed.gate.lock().inquiry(group, relation, has_topics, asked_ms);
         let (limit, mut departure) = match inquiry {
             Inquiry::None => return Ok(true),

@@ -105,6 +105,7 @@ impl Mirrors {
         let patterns = Patterns::new(&request.topics).map_err(invalid)?;
         let began = Instant::now();
         let surveyed = self.survey_for(name, request).await;
+        let waited = began.elapsed();
         let (mut status, last_unmirrored) =
             self.describe_with(&mirror.record, Some(Question::Unmirrored)).await;
         let image = self.broker.metadata.image();
@@ -131,12 +132,9 @@ impl Mirrors {
             Err(error) => Err(error),
         };
         // A source that is slow to list its topics is not lost while it serves the records.
-        let waited = began.elapsed();
-        if request.intent.is_none() && source.is_err() && waited >= PROBE_TIMEOUT {
-            let latest = self.describe(&mirror.record).await;
-            if handover::is_source_serving(&latest, &selected) {
-                source = Ok(SourceFacts::default());
-            }
+        let has_timed_out = source.is_err() && waited >= PROBE_TIMEOUT;
+        if request.intent.is_none() && has_timed_out && handover::is_source_serving(&status, &selected) {
+            source = Ok(SourceFacts::default());
         }
         Ok(decide(&Facts {
             image: &image,
