@@ -12,9 +12,28 @@ use ottla_operator_core::mirrors::{self, Fence, HandoverPlan, MirrorPlan};
 use ottla_types::mirror::{HandoverReport, SourceTask};
 use std::time::Duration;
 
-/// Bounds the time by which a source that does not respond can delay a failover.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
-const TIMED_OUT: &str = "the request timed out; check the source's address and NetworkPolicies";
+/// The brokers ask for another fence if the source has created a topic meanwhile.
+const MAX_FENCES: usize = 3;
+
+/// True once the spec of any Mirror of the cluster has changed, which may be a request for a failover.
+pub(super) type IsOutdated<'a> = &'a (dyn Fn() -> bool + Sync);
+
+enum RequestError {
+    TimedOut,
+    Failed(ReconcileError),
+}
+
+impl From<RequestError> for ReconcileError {
+    fn from(error: RequestError) -> Self {
+        match error {
+            RequestError::TimedOut => Self::Brokers(
+                "the request timed out; check the source's address and NetworkPolicies".to_owned(),
+            ),
+            RequestError::Failed(error) => error,
+        }
+    }
+}
 
 /// Returns the new status, or `None` if the Mirror no longer exists.
 pub(super) async fn apply(
@@ -22,6 +41,7 @@ pub(super) async fn apply(
     admin: Option<&dyn Brokers>,
     planned: &Mirror,
     mut plan: MirrorPlan,
+    is_outdated: IsOutdated<'_>,
 ) -> Result<Option<MirrorStatus>, ReconcileError> {
     // Either write fails if the plan is based on an outdated Mirror.
     let stored = if plan.needs_finalizer && !planned.has_finalizer() {
@@ -33,7 +53,7 @@ pub(super) async fn apply(
     };
     let Some(mut stored) = stored else { return Ok(None) };
     if let Some(admin) = admin {
-        match send(context, admin, planned, &mut plan).await {
+        match send(context, admin, planned, &mut plan, is_outdated).await {
             Err(ReconcileError::Brokers(message)) => plan.refuse(planned, &message),
             sent => sent?,
         }
@@ -47,9 +67,9 @@ pub(super) async fn apply(
 }
 
 /// Each request has its own time, so that a fence is followed by its drain.
-async fn in_time<T>(request: impl Future<Output = Result<T, ReconcileError>>) -> Result<T, ReconcileError> {
-    let late = |_| ReconcileError::Brokers(TIMED_OUT.to_owned());
-    tokio::time::timeout(CHANGE_TIMEOUT, request).await.map_err(late)?
+async fn in_time<T>(request: impl Future<Output = Result<T, ReconcileError>>) -> Result<T, RequestError> {
+    let response = tokio::time::timeout(CHANGE_TIMEOUT, request).await.map_err(|_| RequestError::TimedOut)?;
+    response.map_err(RequestError::Failed)
 }
 
 async fn send(
@@ -57,20 +77,25 @@ async fn send(
     admin: &dyn Brokers,
     mirror: &Mirror,
     plan: &mut MirrorPlan,
+    is_outdated: IsOutdated<'_>,
 ) -> Result<(), ReconcileError> {
     let mut refusal = None;
     for handover in std::mem::take(&mut plan.handovers) {
-        let report = match hand_over(context, admin, mirror, &handover).await {
-            // A refused entry does not hold up the others.
-            Err(ReconcileError::Brokers(message)) if message != TIMED_OUT => {
-                refusal.get_or_insert(message);
-                continue;
+        match hand_over(context, admin, mirror, &handover).await {
+            Ok(report) => {
+                if let Some(note) = plan.record(mirror, &handover, &report) {
+                    let losses =
+                        report.handover.unknown_loss.iter().map(|(topic, why)| format!("{topic}: {why}"));
+                    announce(context, mirror, &note, losses.chain(report.warnings).collect()).await;
+                }
             }
-            report => report?,
-        };
-        if let Some(note) = plan.record(mirror, &handover, &report) {
-            let losses = report.handover.unknown_loss.iter().map(|(topic, why)| format!("{topic}: {why}"));
-            announce(context, mirror, &note, losses.chain(report.warnings).collect()).await;
+            // A refused entry does not hold up the others.
+            Err(RequestError::Failed(ReconcileError::Brokers(message))) => _ = refusal.get_or_insert(message),
+            Err(error) => return Err(error.into()),
+        }
+        // A failover thus waits for one entry at most. The edit starts the next pass.
+        if is_outdated() {
+            break;
         }
     }
     if let Some(message) = refusal {
@@ -97,8 +122,9 @@ async fn hand_over(
     admin: &dyn Brokers,
     mirror: &Mirror,
     handover: &HandoverPlan,
-) -> Result<HandoverReport, ReconcileError> {
+) -> Result<HandoverReport, RequestError> {
     let mut request = handover.request.clone();
+    let mut fences = 0;
     loop {
         let report =
             in_time(context.write("alter mirror", admin.hand_over(mirror.name_any(), request.clone())))
@@ -107,6 +133,12 @@ async fn hand_over(
         else {
             return Ok(report);
         };
+        if fences == MAX_FENCES {
+            let message =
+                format!("the source keeps creating topics that need a fence: {}", topics.join(", "));
+            return Err(RequestError::Failed(message.into()));
+        }
+        fences += 1;
         let fence = Fence { topics: topics.clone(), ..access.clone() };
         in_time(context.write("fence source", context.connector.fence(fence))).await?;
         let note = format!("now read-only at the source: {}", topics.join(", "));

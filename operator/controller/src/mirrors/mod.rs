@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::runtime::controller::Action;
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::decoding::Lenient;
+use ottla_operator_core::dependent::Dependent;
 use ottla_operator_core::mirror::{Mirror, MirrorStatus};
 use ottla_operator_core::mirrors::{self, MirrorsView};
 use ottla_operator_core::user::User;
@@ -56,8 +57,12 @@ async fn reconcile_inner(
     let observed = Observed::read(context, &snapshot, namespace, name, PURPOSE, query).await?;
     let state = observed.state(|observation| &observation.view);
     let admin = observed.response().map(|observation| &*observation.admin);
-    let writes =
-        resources.iter().map(|it| apply::apply(context, admin, it, mirrors::plan(it, state))).collect();
+    let is_planned = |current: &Mirror| resources.iter().any(|planned| planned.spec == current.spec);
+    let is_outdated = || !shared.filter(|it| it.refers_to(namespace, name) && !is_planned(it)).is_empty();
+    let writes = resources
+        .iter()
+        .map(|it| apply::apply(context, admin, it, mirrors::plan(it, state), &is_outdated))
+        .collect();
     let mut failures = Failures::default();
     let statuses: Vec<_> =
         concurrently(writes).await.into_iter().filter_map(|it| failures.keep(it)?).collect();

@@ -267,6 +267,12 @@ impl Brokers for FakeAdmin {
 
     fn hand_over(&self, name: String, request: HandoverRequest) -> AdminFuture<'_, HandoverReport> {
         let mut report = HandoverReport::default();
+        if request.intent == Some(ottla_types::mirror::Intent::Move)
+            && self.this.mirrors.lock().unwrap().source_is_slow
+        {
+            report.waiting_for = Some("the source".to_owned());
+            return tokio::time::sleep(std::time::Duration::from_secs(12)).map(|()| Ok(report)).boxed();
+        }
         if request.fence_source && request.fenced.is_empty() {
             report.source_task = Some(ottla_types::mirror::SourceTask::Fence { topics: request.topics });
             return async { Ok(report) }.boxed();

@@ -10,6 +10,8 @@ pub struct FakeMirrors {
     pub config: Option<MirrorConfig>,
     /// Every request that needs the source remains unanswered.
     pub source_hangs: bool,
+    /// A move takes 12 s, and then reports that it waits.
+    pub source_is_slow: bool,
 }
 
 impl FakeMirrors {

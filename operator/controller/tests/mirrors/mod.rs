@@ -72,6 +72,19 @@ async fn a_source_that_hangs_prevents_a_fenced_promotion_but_no_failover() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_failover_waits_for_one_of_many_slow_promotions() {
+    let (fixture, operator, path) = started().await;
+    changes(&fixture).await;
+    fixture.brokers.mirrors.lock().unwrap().source_is_slow = true;
+    let moves = (0..10).map(|index| json!({"topics": [format!("t|{index}")]})).collect();
+    edit(&fixture, &operator, &path, ["spec", "promote"], moves);
+    seconds(15).await;
+    edit(&fixture, &operator, &path, ["spec", "promote"], json!([{"topics": ["t"], "force": true}]));
+    seconds(20).await;
+    assert!(fixture.log.take().contains(&"mirror failover".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_selected_topic_is_not_created_before_the_mirror_has_started() {
     let (fixture, _operator, _) = started().await;
     fixture.brokers.mirrors.lock().unwrap().source_hangs = true;
