@@ -1,6 +1,7 @@
 """Revocation lists: what they refuse and close, and what a broker does with a bad one."""
 
 import base64
+from types import SimpleNamespace
 
 import pytest
 from test_groups_metrics import scrape
@@ -92,6 +93,24 @@ def test_an_intermediate_ca_revokes_and_is_revoked(ca, lists, is_trusted):
         eventually(lambda: not any("CN=issuing" in series for series in scrape(broker)))
         assert not admits(broker, ca, alice)
         await_problem(broker, "no longer has the revocation list of 'CN=issuing'")
+
+
+@pytest.mark.parametrize("trusted", ["policy", "issuing", "policy issuing", "policy issuing alice"])
+def test_a_revocation_reaches_through_the_trusted_certificates_below_it(ca, lists, trusted):
+    policy = ca.intermediate("policy")
+    issuing = policy.intermediate("issuing")
+    alice = issuing.issue("alice")
+    names = trusted.split()
+    sent = [issuing] * ("issuing" not in names) + [policy] * ("policy" not in names)
+    alice.keystore.write_text(alice.keystore.read_text() + "".join(authority.pem for authority in sent))
+    known = {"policy": policy, "issuing": issuing, "alice": SimpleNamespace(pem=alice.certificate.read_text())}
+    with checking(ca, lists, *(known[name] for name in names)) as broker:
+        with Wire(broker.addresses["SSL"], tls=ca.context(alice)) as wire:
+            assert is_open(wire)
+            lists.write_text(ca.revocation_list(policy))
+            eventually(lambda: not is_open(wire))
+        assert not admits(broker, ca, alice)
+        assert admits(broker, ca, ca.issue("bob"))
 
 
 def test_the_last_good_list_outlasts_a_bad_one(ca, lists, tmp_path):

@@ -4,6 +4,7 @@
 //! [`TlsSettings::parse`] reads the settings, [`TlsSettings::read`] the files that they name, and
 //! [`Stores::decode`] the keys and certificates in those.
 
+mod ancestry;
 mod ber;
 mod client;
 mod inline;

@@ -3,6 +3,7 @@
 //! The answers are Java's, which differ from those for the public web: a leaf may have version 1, be marked as a CA,
 //! or be in the trust store itself. `docs/security/tls.md` lists the deliberate differences from Java.
 
+use super::ancestry::Ancestry;
 use super::names::{Name, is_self_issued};
 use super::refusal::{Refusal, quote, require};
 use super::usage::{self, Role};
@@ -31,12 +32,15 @@ impl Search<'_> {
     pub fn verify(&self, leaf: &X509Certificate<'_>) -> Found {
         if self.trusted.all().any(|trusted| **trusted == *leaf.as_raw()) {
             check_validity(leaf, self.now)?;
-            self.revoked.check(leaf)?;
-            return Ok(vec![CertificateId::of(leaf)]);
+            return self.ancestry().check(leaf);
         }
         self.check(leaf)?;
         usage::check_leaf(leaf, self.role)?;
         self.extend(&[leaf], &mut 0)
+    }
+
+    const fn ancestry(&self) -> Ancestry<'_> {
+        Ancestry { trusted: Some(self.trusted), revoked: self.revoked, sent: self.intermediates }
     }
 
     /// Continues `path`, which begins with the leaf, to a trusted CA.
@@ -92,8 +96,7 @@ impl Search<'_> {
             below.iter().map(|certificate| CertificateId::of(certificate)).collect();
         // A trust store often has an intermediate CA beside the root that can revoke it.
         if !is_self_issued(trusted) {
-            self.revoked.check(trusted)?;
-            ids.push(CertificateId::of(trusted));
+            ids.extend(self.ancestry().check(trusted)?);
         }
         Ok(ids)
     }

@@ -3,10 +3,11 @@
 //! A broker cannot see the trust stores of others, so some checks fail for stores that work. A renewal is therefore
 //! refused only for a check that the stores in use pass. This module reads neither files nor clocks.
 
+use super::ancestry::Ancestry;
 use super::keys::Wishes;
 use super::names;
 use super::refusal::{Refusal, quote};
-use super::sent_chain::{ascend, check_issuers, intermediates, is_issued_within, leaf_of, top_of};
+use super::sent_chain::{check_issuers, intermediates, is_issued_within, leaf_of, top_of};
 use super::settings::KEYSTORE;
 use super::usage::{self, Role};
 use super::verifier::Verifier;
@@ -92,6 +93,15 @@ impl Demands {
             .into_iter()
             .find_map(|chain| check_validity(stores, chain, now).err())?;
         Some(TlsError::new(KEYSTORE, refusal))
+    }
+
+    /// The checks of a renewal that `stores` fail. Peers with other settings may accept the stores nevertheless.
+    #[must_use]
+    pub fn failed_checks(&self, stores: &Stores, now: SystemTime) -> Vec<TlsError> {
+        self.faults(stores, unix_time(now))
+            .into_values()
+            .map(|reason| TlsError::new(KEYSTORE, reason))
+            .collect()
     }
 
     /// True if other nodes refuse new connections with this one, because its certificate or a CA of it is revoked.
@@ -235,17 +245,6 @@ fn check_validity(stores: &Stores, chain: &[CertificateDer<'_>], now: UnixTime) 
 }
 
 fn check_revocation(stores: &Stores, chain: &[CertificateDer<'_>]) -> Result<(), Refusal> {
-    if stores.revoked.is_empty() {
-        return Ok(());
-    }
-    // A peer follows the chain only as far as the first root that it trusts.
-    let is_trusted = |issuer: &X509Certificate<'_>| {
-        let name = names::Name::of(issuer.subject());
-        let mut namesakes = stores.trusted.iter().flat_map(|trusted| trusted.named(&name));
-        namesakes
-            .any(|known| names::is_self_issued(&known) && known.public_key().raw == issuer.public_key().raw)
-    };
-    let path = ascend(chain, |issuer| stores.revoked.check(issuer).is_ok());
-    let issuers = path[1..].iter().take_while(|issuer| !is_trusted(issuer));
-    path[..1].iter().chain(issuers).try_for_each(|certificate| stores.revoked.check(certificate))
+    let ancestry = Ancestry { trusted: stores.trusted.as_ref(), revoked: &stores.revoked, sent: &chain[1..] };
+    ancestry.check(&leaf_of(chain)).map(drop)
 }

@@ -29,7 +29,7 @@ pub(super) fn is_issued_within(certificate: &X509Certificate<'_>, chain: &[Certi
 }
 
 /// The certificates that a peer can follow from the leaf upwards. Of several issuers, it takes a valid one.
-pub(super) fn ascend<'a>(
+fn ascend<'a>(
     chain: &'a [CertificateDer<'a>],
     is_valid: impl Fn(&X509Certificate<'_>) -> bool,
 ) -> Vec<X509Certificate<'a>> {

@@ -1,5 +1,6 @@
 //! Verifies the peer's certificate for rustls: its chain, its host name, and its signature of the handshake.
 
+use super::ancestry::Ancestry;
 use super::path::Search;
 use super::refusal::Refusal;
 use super::usage::Role;
@@ -88,6 +89,9 @@ impl Verifier {
             |trusted| Search { trusted, revoked: &self.revoked, intermediates, role, now }.verify(leaf);
         search(&self.trusted).or_else(|refusal| match &self.peers {
             Some(peers) if peers.certificates.contains(&Fingerprint::of(leaf.as_raw())) => {
+                // The new trust store may have the CA that shows a revocation.
+                Ancestry { trusted: Some(&self.trusted), revoked: &self.revoked, sent: intermediates }
+                    .check(leaf)?;
                 search(&peers.trusted)
             }
             _ => Err(refusal),
