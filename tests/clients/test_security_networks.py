@@ -40,3 +40,7 @@ def test_a_malformed_network_is_refused_and_a_host_name_is_reported(broker):
     assert codes == [ERRORS["INVALID_REQUEST"]] * 4 + [0]
     status, text = run([broker.binary(), "cluster", "health", "-b", broker.bootstrap], check=False)
     assert status == 0 and "matches no client" in text and "from db.test" in text
+    entry = ["--principal", "User:alice", "--cluster", "--operation", "describe", "--deny", "--host", "db.test"]
+    assert run([broker.binary(), "acl", "add", *entry, "-b", broker.bootstrap], check=False)[0] == 2
+    run([broker.binary(), "acl", "remove", *entry, "-b", broker.bootstrap])
+    assert "db.test" not in run([broker.binary(), "acl", "list", "-b", broker.bootstrap])

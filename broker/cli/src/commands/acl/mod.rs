@@ -65,6 +65,8 @@ struct AddArgs {
 }
 
 #[derive(Debug, Args)]
+// Kafka's tools can store a host that is no address.
+#[command(mut_arg("host", |arg| arg.value_parser(clap::value_parser!(String))))]
 struct RemoveArgs {
     #[command(flatten)]
     entry: EntryArgs,
