@@ -1,5 +1,7 @@
 """A renewal that would cut a broker off is refused and reported, and the nodes can still reconnect."""
 
+import shutil
+import ssl
 import textwrap
 import time
 
@@ -12,6 +14,7 @@ from harness.distance import DistantCluster
 from harness.logins import Gate, serves
 from harness.tools import run
 from harness.waiting import eventually
+from harness.wire import Wire
 
 pytestmark = [pytest.mark.ottla_only("Kafka does not reload stores by itself"), pytest.mark.timeout(300)]
 
@@ -71,10 +74,12 @@ def test_brokers_reconnect_after_a_wrong_subject_and_after_the_removal_of_their_
     visitor = cluster.old.context(cluster.old.issue("admin"))
     cluster.renew(1, cluster.old, "/O=Shop/CN=broker-1")
     cluster.await_health("User:CN=broker-1,O=Shop, which is not in super.users")
+    eventually(lambda: "may not start again" in cluster.ottla("cluster", "can-restart", 1, check=False)[1])
     assert serves(cluster.brokers[1].bootstrap, visitor)
     cluster.trust(1, cluster.new)
     cluster.await_health("applies only to clients")
     assert not serves(cluster.brokers[1].bootstrap, visitor)
+    assert cluster.ottla("user", "disconnect", "CN=broker-2", check=False)[0] == 1
     cluster.reconnect(2)
 
 
@@ -130,6 +135,23 @@ def test_a_broker_that_changes_its_ca_first_waits_for_the_others(cluster):
     cluster.reconnect(3)
 
 
+def test_a_disconnection_waits_until_the_former_certificate_of_a_node_is_refused(tmp_path):
+    cluster = Secured(tmp_path)
+    leaked = cluster.new.issue("broker-1")
+    shutil.copy(leaked.keystore, cluster.brokers[1].settings["ssl.keystore.location"])
+    cluster.brokers[2].settings["ottla.tls.reload.interval.ms"] = 600_000
+    for number in cluster.brokers:
+        cluster.trust(number, cluster.old, cluster.new)
+    with cluster:
+        cluster.create("t", 6)
+        cluster.renew(1, cluster.old)
+        eventually(lambda: "reloaded the TLS" in cluster.brokers[1].log_path.read_text())
+        assert serves(cluster.brokers[2].bootstrap, cluster.old.context(leaked))
+        cluster.trust(2, cluster.old)
+        cluster.ottla("user", "disconnect", "CN=anyone")
+        assert not serves(cluster.brokers[2].bootstrap, cluster.old.context(leaked))
+
+
 def test_the_health_check_names_a_dedicated_controller_that_refuses_a_renewal(tmp_path):
     cluster = DistantCluster({"ottla.tls.reload.interval.ms": 50}, tmp_path, has_dedicated=True)
     (controller,) = cluster.dedicated
@@ -143,6 +165,43 @@ def test_the_health_check_names_a_dedicated_controller_that_refuses_a_renewal(tm
         eventually(lambda: finding in run(health, check=False)[1], 30)
         store.write_text(content)
         eventually(lambda: run(health, check=False)[0] == 0, 30)
+
+
+def test_a_controller_admits_the_brokers_of_a_removed_ca_until_they_have_renewed(tmp_path):
+    old, new = Authority(tmp_path, "old"), Authority(tmp_path, "new")
+    cluster = DistantCluster({"ottla.tls.reload.interval.ms": 50}, has_dedicated=True)
+    (controller,) = cluster.dedicated
+    trusted = tmp_path / "trusted.pem"
+    trusted.write_text(old.pem + new.pem)
+    former = old.issue("broker")
+    store = tmp_path / "broker.pem"
+    shutil.copy(former.keystore, store)
+    for node in cluster.nodes.values():
+        node.settings |= new.broker_settings(new.issue("controller"), "required")
+        node.settings["listener.security.protocol.map"] = "CLIENT:PLAINTEXT,PEER:SSL,CONTROLLER:SSL"
+        node.settings["ssl.truststore.location"] = trusted
+    for broker in cluster.brokers.values():
+        broker.settings["ssl.keystore.location"] = store
+
+    def admits(certificate):
+        try:
+            with Wire(cluster.proxies[controller.node_id].address, tls=new.context(certificate)) as wire:
+                return "ApiKeys" in wire.call("ApiVersions", version=0)
+        except (ConnectionError, ssl.SSLError):
+            return False
+
+    with cluster:
+        eventually(lambda: "all 3 other running nodes" in controller.log_path.read_text(), 60)
+        trusted.write_text(new.pem)
+        eventually(lambda: "node 1 could not connect again" in controller.log_path.read_text())
+        assert admits(former)
+        assert not admits(old.issue("visitor"))
+        cluster.proxies[controller.node_id].reset()
+        cluster.create("t", 3)
+        new.issue("broker").keystore.replace(store)
+        eventually(lambda: not admits(former), 60)
+        health = [brokers.Ottla.binary(), "cluster", "health", "-b", cluster.bootstrap]
+        eventually(lambda: run(health, check=False)[0] == 0, 60)
 
 
 def test_a_listener_for_clients_keeps_its_host_and_its_intermediate_ca(tmp_path):

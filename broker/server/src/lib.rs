@@ -39,4 +39,4 @@ mod tls;
 mod transactions;
 
 pub use bootstrap::error::StartError;
-pub use broker::{Broker, check, check_dirs, run};
+pub use broker::{Broker, Checked, check, check_dirs, run};

@@ -155,8 +155,15 @@ impl InterBrokerApi {
             ApiKey::PeerQuorum => self.quorum_message(request.connection.id, request.body),
             ApiKey::PeerWakeFetch => self.wake_fetch(&request.body),
             ApiKey::PeerPoll => self.poll(&request).await.unwrap_or(Response::Close),
-            ApiKey::PeerHandshake => match wire::from_json(&request.body) {
-                Ok(handshake) => reply(&request.header, &self.handshake(&handshake)),
+            ApiKey::PeerHandshake => match wire::from_json::<Handshake>(&request.body) {
+                Ok(handshake) => {
+                    if let Some(certificate) = request.connection.certificate.get()
+                        && !handshake.is_trial
+                    {
+                        certificate.note_owner(handshake.from, request.connection.id);
+                    }
+                    reply(&request.header, &self.handshake(&handshake))
+                }
                 Err(_) => Response::Close,
             },
             ApiKey::PeerForward => match wire::from_json(&request.body) {

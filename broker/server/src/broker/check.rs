@@ -7,12 +7,22 @@ use crate::tls::Tls;
 use ottla_storage::{DirsError, FsDisk, MetaProperties, refuse_kafka_dirs};
 use std::path::PathBuf;
 
-/// Returns the errors that a start would meet, and the configuration as far as it is coherent.
-pub fn check(sources: &Sources) -> (Option<BrokerConfig>, ConfigErrors) {
+pub struct Checked {
+    /// The configuration as far as it is coherent.
+    pub config: Option<BrokerConfig>,
+    /// The errors that a start would meet.
+    pub errors: ConfigErrors,
+    pub warnings: Vec<String>,
+}
+
+pub fn check(sources: &Sources) -> Checked {
     let (config, mut errors) = BrokerConfig::load_partly(sources);
+    let mut warnings = config.as_ref().map(BrokerConfig::warnings).unwrap_or_default();
     if let Some(config @ BrokerConfig { settings, .. }) = &config {
         let clock = Host::local().clock;
-        errors.note(Tls::load(config, clock));
+        if let Some(tls) = errors.note(Tls::load(config, clock)) {
+            warnings.extend(tls.warnings());
+        }
         errors.note(
             Levels::new(&config.log_level)
                 .map_err(|error| settings.problem("ottla.log.level", error.to_string())),
@@ -29,7 +39,7 @@ pub fn check(sources: &Sources) -> (Option<BrokerConfig>, ConfigErrors) {
             }
         }
     }
-    (config, errors)
+    Checked { config, errors, warnings }
 }
 
 /// Fails if one of `dirs` belongs to Kafka.

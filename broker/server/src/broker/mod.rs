@@ -10,7 +10,7 @@ mod check;
 mod components;
 mod console;
 
-pub use check::{check, check_dirs};
+pub use check::{Checked, check, check_dirs};
 
 use crate::api::inter_broker::InterBrokerApi;
 use crate::api::services::Services;

@@ -106,7 +106,7 @@ impl BrokerConfig {
             _ if PLUGINS.contains(&name) && setting.default != Some(value) => {
                 Some("Ottla cannot load Java classes; remove the setting")
             }
-            REVOCATION_LISTS if !self.verifies_certificates(scope) => {
+            REVOCATION_LISTS if self.tls.is_complete && !self.verifies_certificates(scope) => {
                 Some("no listener that it applies to verifies certificates; see ssl.client.auth")
             }
             "ssl.client.auth" if value == "none" => None,

@@ -27,6 +27,8 @@ pub struct TlsConfig {
     pub listeners: BTreeMap<String, ListenerTlsConfig>,
     /// The controller listener with its name, if it uses TLS and this node only connects to it.
     to_controllers: Option<(String, ListenerTlsConfig)>,
+    /// False if a listener is missing because of an error in its settings, so that nothing follows from its absence.
+    pub(super) is_complete: bool,
     pub inter_broker_mode: InterBrokerTlsMode,
     pub handshakes: HandshakeLimits,
     pub reload_interval: Duration,
@@ -47,10 +49,12 @@ impl TlsConfig {
         controller: Option<&ControllerListener>,
         errors: &mut ConfigErrors,
     ) -> Self {
+        let mut is_complete = true;
         let mut parse = |(name, protocol): (&str, SecurityProtocol)| {
             let settings = protocol.uses_tls().then(|| settings.for_listener(name))?;
             let parsed = listener(&settings, name, protocol)
                 .map_err(|error| settings.problem(error.key, error.reason));
+            is_complete &= parsed.is_ok();
             Some((name.to_owned(), errors.note(parsed)?))
         };
         let console = has_console_tls(settings).then_some((CONSOLE, SecurityProtocol::Ssl));
@@ -61,6 +65,7 @@ impl TlsConfig {
         Self {
             to_controllers: remote.and_then(|listener| parse((&listener.name, listener.protocol))),
             listeners,
+            is_complete,
             inter_broker_mode: match settings.text("ottla.inter.broker.tls.mode") {
                 "allow" => InterBrokerTlsMode::Allow,
                 "prefer" => InterBrokerTlsMode::Prefer,

@@ -65,6 +65,7 @@ impl BrokerConfig {
         warnings.extend(self.access_warnings());
         warnings.extend(self.console.as_ref().and_then(super::ConsoleConfig::warning));
         warnings.extend(self.quorum_principal_warning());
+        warnings.extend(self.anonymous_link_warnings());
         warnings
     }
 
@@ -109,6 +110,22 @@ impl BrokerConfig {
         })
     }
 
+    /// On an SSL listener that asks for no certificate, the other nodes have no name.
+    fn anonymous_link_warnings(&self) -> Vec<String> {
+        let Some(authorizer) = &self.authorizer else { return Vec::new() };
+        let admits_anonymous = authorizer.super_users.iter().any(|user| user.as_str() == "User:ANONYMOUS");
+        if admits_anonymous || !self.quorum.names_other_than(self.node_id) {
+            return Vec::new();
+        }
+        let links = self.tls.listeners.iter().filter(|(name, _)| self.connects_to(name));
+        links
+            .filter(|(_, tls)| tls.principals.is_some() && tls.client_auth == ClientAuth::None)
+            .map(|(name, _)| {
+                format!("other nodes are User:ANONYMOUS on listener {name}, which super.users lacks; see ssl.client.auth")
+            })
+            .collect()
+    }
+
     /// Whether every client of this listener has to prove its identity.
     pub(super) fn authenticates(&self, listener: &str) -> bool {
         self.sasl.listeners.contains_key(listener)
@@ -122,6 +139,7 @@ impl BrokerConfig {
             .iter()
             .flat_map(|it| &it.advertised)
             .find(|at| !self.authenticates(&at.name))
+            && self.tls.is_complete
             && self.advertised_listeners.iter().any(|at| self.authenticates(&at.name))
         {
             warnings.push(format!(

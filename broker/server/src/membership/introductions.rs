@@ -1,8 +1,8 @@
 //! Shows this node's certificate once to each process of the cluster.
 //!
 //! After a CA was removed too early, a node admits only the certificates of that CA that it has seen on other nodes.
-//! Two nodes may otherwise first connect much later, for a new partition or a new controller. A renewed certificate
-//! is shown by its trial.
+//! Two nodes may otherwise first connect much later, for a new partition or a new controller. After a reload, the
+//! certificate is shown again, because a controller takes that of the newest connection for the one in use.
 
 use crate::metadata::Metadata;
 use crate::rpc::Peers;
@@ -19,12 +19,19 @@ type Process = (BrokerId, BrokerEpoch);
 
 pub async fn run(me: BrokerId, tls: Arc<Tls>, peers: Arc<Peers>, metadata: Arc<Metadata>) {
     let mut introduced: BTreeSet<Process> = BTreeSet::new();
+    let mut shown_reloads = 0;
     loop {
         tokio::time::sleep(INTERVAL).await;
+        let running = other_processes(me, &metadata);
+        tls.set_running_nodes(running.iter().map(|(node, _)| *node).collect());
         if !tls.presents_certificate() {
             continue;
         }
-        let running = other_processes(me, &metadata);
+        let reloads = tls.reloads();
+        if reloads != shown_reloads {
+            shown_reloads = reloads;
+            introduced.clear();
+        }
         introduced.retain(|process| running.contains(process));
         let strangers: Vec<Process> = running.difference(&introduced).copied().collect();
         let attempts: Vec<_> = strangers.iter().map(|(peer, _)| peers.introduce_to(*peer)).collect();

@@ -42,7 +42,7 @@ impl TrialPeers for Peers {
         let current = options_for(plane);
         let mut trials = JoinSet::new();
         for (peer, address) in plane.addresses().all().into_iter().filter(|(peer, _)| *peer != self.me) {
-            let request = Handshake::new(self.me, self.cluster_id());
+            let request = Handshake { is_trial: true, ..Handshake::new(self.me, self.cluster_id()) };
             let current = current.clone();
             let renewed = ClientOptions { tls: Some(renewed.clone()), ..current.clone() };
             trials.spawn(async move {

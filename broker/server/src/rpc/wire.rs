@@ -28,6 +28,9 @@ pub struct Handshake {
     /// The sender's address, if it is the active controller. An empty node whose seeds are empty too joins it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub controller_address: Option<String>,
+    /// The connection may have a certificate that the sender does not use yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_trial: bool,
 }
 
 impl Handshake {
@@ -39,6 +42,7 @@ impl Handshake {
             candidate: None,
             wants_grant: false,
             controller_address: None,
+            is_trial: false,
         }
     }
 }

@@ -5,11 +5,13 @@ use super::watched::Files;
 use crate::config::{BrokerConfig, InterBrokerTlsMode, ListenerTlsConfig};
 use crate::network::{CloseReason, ConnectionInfo, Connections, TlsListener};
 use ottla_security::tls::{
-    ClientAuth, ClientTls, Demands, Fingerprint, KnownPeers, Link, TlsError, TlsSettings, client_verifier,
-    server_config,
+    ClientAuth, ClientTls, Demands, Fingerprint, KnownPeers, Link, Stores, TlsError, TlsSettings,
+    client_verifier, explain, server_config,
 };
-use ottla_types::broker_key;
 use ottla_types::security::AUDIT_TARGET;
+use ottla_types::{BrokerId, broker_key};
+use rustls::pki_types::UnixTime;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -52,6 +54,7 @@ impl Endpoints {
             let listener =
                 TlsListener::new(rustls, verifier, config.principals.clone(), broker.tls.handshakes)
                     .serving_brokers(is_link)
+                    .keeping_chains(broker.controller_listener.as_ref().is_some_and(|it| it.name == name))
                     .accepting_plaintext(mode != InterBrokerTlsMode::Require);
             server = Some(Arc::new(listener));
         }
@@ -65,6 +68,10 @@ impl Endpoints {
 
     pub fn verifies_clients(&self) -> bool {
         self.server.is_some() && self.client_auth != ClientAuth::None
+    }
+
+    pub fn knows_certificates_of_nodes(&self) -> bool {
+        self.server.as_ref().is_some_and(|server| !server.nodes.all().is_empty())
     }
 
     /// Gives the stores to new connections.
@@ -84,6 +91,31 @@ impl Endpoints {
         }
         if let Some(client) = &self.client {
             client.replace_with(&ClientTls::new(&self.settings, &reloader.connecting_stores())?);
+        }
+        Ok(())
+    }
+
+    /// Fails if the listener admits one of `nodes` with `current`, but not with `renewed`. A controller has no
+    /// connection to a broker on which it could try that.
+    pub fn try_on_callers(
+        &self,
+        nodes: &BTreeSet<BrokerId>,
+        current: &Stores,
+        renewed: &Stores,
+    ) -> Result<(), String> {
+        let verifier_of = |stores: &Stores| {
+            client_verifier(&self.settings, stores, self.client_auth, None).map_err(|error| error.to_string())
+        };
+        let Some(server) = &self.server else { return Ok(()) };
+        let Some((before, after)) = verifier_of(current)?.zip(verifier_of(renewed)?) else { return Ok(()) };
+        let now = UnixTime::now();
+        for &node in nodes {
+            if let Some([leaf, issuers @ ..]) = server.nodes.chain_of(node).as_deref()
+                && let Err(error) = after.verify_client(leaf, issuers, now)
+                && before.verify_client(leaf, issuers, now).is_ok()
+            {
+                return Err(format!("node {node} could not connect again: {}", explain(&error)));
+            }
         }
         Ok(())
     }

@@ -19,15 +19,16 @@ use crate::process::clock::Clock;
 use endpoints::Endpoints;
 use logging::{log_problems, log_stores, warn_of_other_names, warn_of_weak_settings};
 use ottla_security::tls::ClientTls;
+use ottla_types::BrokerId;
 use parking_lot::Mutex;
 use reload::Reloader;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 use watched::Files;
 
-/// The pause between the two polls of a reload on request.
+/// The pause between the polls of a reload on request.
 const SETTLE_TIME: Duration = Duration::from_millis(100);
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -53,10 +54,14 @@ pub struct Tls {
     reloaders: Mutex<Vec<Reloader>>,
     /// Set once the listeners accept connections.
     connections: OnceLock<Connections>,
+    /// The other nodes that are not fenced.
+    running_nodes: Mutex<BTreeSet<BrokerId>>,
     clock: Clock,
     reload_interval: Duration,
     /// Lets one poll run at a time.
     polling: Arc<tokio::sync::Mutex<()>>,
+    /// Ends the pause before the next poll and its trials.
+    wants_trials: tokio::sync::Notify,
 }
 
 impl Tls {
@@ -79,9 +84,11 @@ impl Tls {
             endpoints,
             reloaders: Mutex::new(reloaders),
             connections: OnceLock::new(),
+            running_nodes: Mutex::default(),
             clock,
             reload_interval: config.tls.reload_interval,
             polling: Arc::default(),
+            wants_trials: tokio::sync::Notify::new(),
         }))
     }
 
@@ -103,6 +110,15 @@ impl Tls {
         self.reloaders.lock().iter().any(Reloader::presents_certificate)
     }
 
+    pub fn set_running_nodes(&self, nodes: BTreeSet<BrokerId>) {
+        *self.running_nodes.lock() = nodes;
+    }
+
+    /// Grows whenever a store in use changes.
+    pub fn reloads(&self) -> u64 {
+        self.reloaders.lock().iter().map(|one| one.reloads).sum()
+    }
+
     pub fn report_to(self: &Arc<Self>, metrics: &Metrics) {
         if !self.endpoints.is_empty() {
             let tls = self.clone();
@@ -121,6 +137,20 @@ impl Tls {
         problems
     }
 
+    /// A sentence for each check of a renewal that the files fail, although a start accepts them.
+    pub fn warnings(&self) -> Vec<String> {
+        let mut listeners: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for reloader in self.reloaders.lock().iter() {
+            for error in reloader.failed_checks(self.clock.wall()) {
+                listeners.entry(error.to_string()).or_default().insert(reloader.name.clone());
+            }
+        }
+        listeners
+            .into_iter()
+            .map(|(error, names)| format!("{error} (on {})", Vec::from_iter(names).join(", ")))
+            .collect()
+    }
+
     /// Reloads changed stores, and closes the connections of revoked certificates, until it is cancelled.
     pub async fn watch(
         self: Arc<Self>,
@@ -137,7 +167,7 @@ impl Tls {
                 self.reloaders.lock().iter().any(|one| one.is_revoked_for_nodes(self.clock.wall()));
             status.is_revoked.store(is_revoked, Ordering::Relaxed);
             status.has_problems.store(!self.problems().is_empty(), Ordering::Relaxed);
-            tokio::time::sleep(self.reload_interval).await;
+            _ = tokio::time::timeout(self.reload_interval, self.wants_trials.notified()).await;
             self.clone().poll().await;
             self.run_trials(&*peers).await;
         }
@@ -154,6 +184,9 @@ impl Tls {
                     Ok(renewed) => peers.try_tls(&endpoints.name, renewed).await,
                     Err(error) => Err(error.to_string()),
                 };
+                let nodes = self.running_nodes.lock().clone();
+                let current = self.reloaders.lock()[index].peer_stores();
+                let result = result.and_then(|()| endpoints.try_on_callers(&nodes, &current, &stores));
                 for trial in self.reloaders.lock()[index].trials() {
                     trial.record(&stores, &result, self.clock.wall());
                 }
@@ -163,12 +196,19 @@ impl Tls {
 
     /// Reloads changed stores at once, and returns whether clients are now verified with what the files hold.
     pub async fn refresh(self: &Arc<Self>) -> bool {
-        let twice = async {
+        let settled = async {
             self.clone().poll().await;
-            tokio::time::sleep(SETTLE_TIME).await;
-            self.clone().poll().await
+            loop {
+                tokio::time::sleep(SETTLE_TIME).await;
+                self.clone().poll().await;
+                if !self.reloaders.lock().iter().any(Reloader::awaits_trust_trial) {
+                    // The periodic poll may have ended the trial since.
+                    return self.clone().poll().await;
+                }
+                self.wants_trials.notify_one();
+            }
         };
-        self.endpoints.is_empty() || tokio::time::timeout(REFRESH_TIMEOUT, twice).await.unwrap_or(false)
+        self.endpoints.is_empty() || tokio::time::timeout(REFRESH_TIMEOUT, settled).await.unwrap_or(false)
     }
 
     async fn poll(self: Arc<Self>) -> bool {
@@ -201,6 +241,7 @@ impl Tls {
             }
             log_problems(reloader, now);
             is_current &= !endpoints.verifies_clients() || reloader.has_current_trust();
+            is_current &= !(reloader.has_former_peer_trust() && endpoints.knows_certificates_of_nodes());
         }
         is_current
     }

@@ -184,7 +184,7 @@ impl Reloader {
 
     fn take_peer_trust(&mut self, now: SystemTime) -> bool {
         let renewed = self.with_newest_trust();
-        let is_new = self.peer_trust.is_some() && self.peer_trust != renewed.trusted;
+        let is_new = self.has_former_peer_trust();
         let mut checked = Ok(None);
         if is_new {
             checked = self.demands.judge(&self.peer_stores(), &renewed, now).map(|()| Some(renewed.clone()));
@@ -220,6 +220,22 @@ impl Reloader {
         let each =
             [empty, self.demands.certain_fault(&self.peer_stores(), now), self.stores.revoked.expiry(now)];
         each.into_iter().flatten().collect()
+    }
+
+    /// The reasons for which a running broker would not take the files in use.
+    pub fn failed_checks(&self, now: SystemTime) -> Vec<TlsError> {
+        let mut failed = self.demands.failed_checks(&self.peer_stores(), now);
+        failed.extend(self.stores.revoked.expiry(now));
+        failed
+    }
+
+    /// True while the certificates of nodes still pass with the former trust store, and no failure says so.
+    pub fn awaits_trust_trial(&self) -> bool {
+        self.has_former_peer_trust() && self.refusals.peer_trust.is_none()
+    }
+
+    pub fn has_former_peer_trust(&self) -> bool {
+        self.peer_trust.is_some() && self.peer_trust != self.with_newest_trust().trusted
     }
 
     pub fn is_revoked_for_nodes(&self, now: SystemTime) -> bool {

@@ -5,7 +5,7 @@ use crate::args::OutputArgs;
 use crate::output;
 use anyhow::ensure;
 use clap::Args;
-use ottla_server::config::BrokerConfig;
+use ottla_server::Checked;
 use serde_json::json;
 
 const EXAMPLES: &str = "\
@@ -28,8 +28,7 @@ pub(crate) fn run(args: CheckArgs) -> anyhow::Result<()> {
         !args.broker.secure,
         "--secure generates its files at the start; check the configuration without it"
     );
-    let (config, errors) = ottla_server::check(&args.broker.sources());
-    let warnings = config.as_ref().map(BrokerConfig::warnings).unwrap_or_default();
+    let Checked { config, errors, warnings } = ottla_server::check(&args.broker.sources());
     let is_valid = errors.0.is_empty();
     if args.output.is_json() {
         let entries = config.iter().flat_map(|it| {

@@ -96,7 +96,7 @@ impl BrokerArgs {
 pub(crate) fn run(args: BrokerArgs) -> anyhow::Result<()> {
     let (is_secure, sources) = (args.secure, args.sources());
     // The check adds the problems that a start would meet only after these were fixed.
-    let load = || BrokerConfig::load(&sources).map_err(|_| ottla_server::check(&sources).1);
+    let load = || BrokerConfig::load(&sources).map_err(|_| ottla_server::check(&sources).errors);
     ottla_server::run(
         if is_secure { secure::configure(sources.clone())? } else { load()? },
         Some(ottla_console::start),

@@ -11,6 +11,7 @@ use serde_json::json;
 use std::time::{Duration, Instant};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The policy for partitions whose only replica is on the restarting broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -181,7 +182,24 @@ pub(super) async fn can_restart(args: CanRestartArgs) -> anyhow::Result<()> {
     if refused > 0 {
         bail!("broker {} may not restart now: {}", args.broker, output::count(refused, "reason"));
     }
+    warn_of_lost_credentials(&admin, args.broker).await;
     Ok(())
+}
+
+/// These are no reason for a refusal, because a restart with corrected settings may be the remedy.
+async fn warn_of_lost_credentials(admin: &Admin, broker: i32) {
+    // A broker that is down has no report, and nothing in memory to lose.
+    let Ok(Ok(report)) = tokio::time::timeout(REPORT_TIMEOUT, admin.broker_report(broker)).await else {
+        return;
+    };
+    for (listener, cause) in &report.tls_problems {
+        note!("warning: broker {broker} may not start again with the files of listener {listener}: {cause}");
+    }
+    for listener in &report.listeners_with_stale_signing_keys {
+        note!(
+            "warning: after a restart, listener {listener} refuses all tokens until the identity provider responds"
+        );
+    }
 }
 
 pub(super) async fn permit(command: PermitCommand) -> anyhow::Result<()> {
@@ -217,7 +235,10 @@ pub(super) async fn permit(command: PermitCommand) -> anyhow::Result<()> {
             let admin = Admin::new(connect.connect().await?);
             let permit = request_with_retries(&admin, ask, Duration::from_secs(wait)).await?;
             match show(broker, &permit, &output)? {
-                0 => Ok(()),
+                0 => {
+                    warn_of_lost_credentials(&admin, broker).await;
+                    Ok(())
+                }
                 refused => {
                     bail!("restart permit refused for broker {broker}: {}", output::count(refused, "reason"))
                 }

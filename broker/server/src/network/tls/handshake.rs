@@ -13,6 +13,7 @@ use arc_swap::ArcSwap;
 use ottla_runtime::TcpStream;
 use ottla_security::certificates::{CertificateError, CertificateInfo};
 use ottla_security::tls::{CertificateId, ClientVerifier, Fingerprint, PrincipalMapper, explain};
+use ottla_types::BrokerId;
 use ottla_types::security::{AUDIT_TARGET, Principal};
 use rustls::ServerConfig;
 use rustls::pki_types::UnixTime;
@@ -20,7 +21,7 @@ use tokio::io::ReadBuf;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use super::node_certificates::NodeCertificates;
+use super::node_certificates::{Chain, NodeCertificates};
 use super::{HANDSHAKE_RECORD, Session};
 use crate::network::registry::{MemoryUsage, Registration, Signal};
 use crate::network::transport::Transport;
@@ -47,6 +48,7 @@ pub struct TlsListener {
     principals: Option<PrincipalMapper>,
     accepts_plaintext: bool,
     serves_brokers: bool,
+    keeps_chains: bool,
     timeout: Duration,
     slots: Semaphore,
     pub(crate) nodes: Arc<NodeCertificates>,
@@ -58,6 +60,8 @@ pub struct ClientCertificate {
     fingerprint: Fingerprint,
     /// The certificate and its CAs; empty if the listener has no revocation lists.
     path: Vec<CertificateId>,
+    /// `None` unless the listener keeps chains.
+    chain: Option<Chain>,
     /// Those of the listener.
     nodes: Arc<NodeCertificates>,
 }
@@ -65,6 +69,12 @@ pub struct ClientCertificate {
 impl ClientCertificate {
     pub(crate) fn note_as_node(&self) {
         self.nodes.note(self.fingerprint);
+    }
+
+    pub(crate) fn note_owner(&self, node: BrokerId, connection: u64) {
+        if let Some(chain) = &self.chain {
+            self.nodes.note_chain(node, connection, chain);
+        }
     }
 }
 
@@ -106,6 +116,7 @@ impl TlsListener {
             principals,
             accepts_plaintext: false,
             serves_brokers: false,
+            keeps_chains: false,
             timeout: limits.timeout,
             slots: Semaphore::new(limits.concurrent),
             nodes: Arc::default(),
@@ -122,6 +133,12 @@ impl TlsListener {
     #[must_use]
     pub fn serving_brokers(self, serves_brokers: bool) -> Self {
         Self { serves_brokers, ..self }
+    }
+
+    /// Remembers the chain of each node that connects, so that a new trust store can be tried on it.
+    #[must_use]
+    pub fn keeping_chains(self, keeps_chains: bool) -> Self {
+        Self { keeps_chains, ..self }
     }
 
     /// Uses `config` for new connections. Established ones are not affected.
@@ -216,14 +233,20 @@ impl TlsListener {
         &self,
         state: &rustls::CommonState,
     ) -> io::Result<Option<ClientCertificate>> {
-        let Some([leaf, issuers @ ..]) = state.peer_certificates() else { return Ok(None) };
+        let Some(sent @ [leaf, issuers @ ..]) = state.peer_certificates() else { return Ok(None) };
         let path = match &**self.verifier.load() {
             Some(verifier) if !verifier.revocation_lists().is_empty() => {
                 verifier.verify_client(leaf, issuers, UnixTime::now()).map_err(io::Error::other)?
             }
             _ => Vec::new(),
         };
-        Ok(Some(ClientCertificate { fingerprint: Fingerprint::of(leaf), path, nodes: self.nodes.clone() }))
+        let chain = self.keeps_chains.then(|| Chain::from(sent));
+        Ok(Some(ClientCertificate {
+            fingerprint: Fingerprint::of(leaf),
+            path,
+            chain,
+            nodes: self.nodes.clone(),
+        }))
     }
 
     pub(crate) fn is_revoked(&self, certificate: &ClientCertificate) -> bool {
