@@ -66,12 +66,15 @@ def test_a_new_key_is_fetched_as_soon_as_the_provider_is_back(provider, tmp_path
             sasl.log_in(wire, "OAUTHBEARER", "", second.token())
         assert broker.accepts(first.token())
         assert "cannot fetch its signing keys" in broker.ottla("cluster", "health").stderr
+        assert "refuses all tokens" in broker.ottla("cluster", "permit", "ask", "1", "--force").stderr
         provider.keys = [second]
         eventually(lambda: not broker.accepts(first.token()), 30)
         assert broker.accepts(second.token())
 
 
-def test_a_listener_is_unhealthy_until_it_has_a_key(provider):
+@pytest.mark.parametrize("status", [200, 503])
+def test_a_listener_is_unhealthy_until_it_has_a_key(provider, status):
+    provider.status_without_keys = status
     (key,) = provider.keys
     provider.keys = []
     with validating(provider.url, provider.trust) as broker:

@@ -47,7 +47,9 @@ def key_set(*keys: SigningKey) -> str:
 
 
 class JwksEndpoint(http.server.ThreadingHTTPServer):
-    """Serves `keys` over HTTPS and counts the `requests`. Without keys, it responds with an error."""
+    """Serves `keys` over HTTPS and counts the `requests`. Without keys, it responds with `status_without_keys`."""
+
+    status_without_keys = 503
 
     def __init__(self, own: Certificate, keys: list[SigningKey]):
         super().__init__(("127.0.0.1", 0), _Handler)
@@ -66,7 +68,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.server.requests += 1
         body = key_set(*self.server.keys).encode()
-        self.send_response(200 if self.server.keys else 503)
+        self.send_response(200 if self.server.keys else self.server.status_without_keys)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)

@@ -112,11 +112,11 @@ impl Jwks {
             let fetching = self.fetching.lock().await;
             let has_succeeded = self.refresh(FETCH_TIMEOUT).await;
             drop(fetching);
-            if has_succeeded {
+            if has_succeeded && !self.lacks_keys() {
                 backoff = first_backoff;
-                // A fetch for an unknown key that fails is repeated like a periodic one.
-                let has_failed =
-                    tokio::time::timeout(interval, failing.wait_for(|is_failing| *is_failing)).await.is_ok();
+                // A fetch for an unknown key that fails, or finds no key at all, is repeated like a periodic one.
+                let failure = failing.wait_for(|is_failing| *is_failing || self.lacks_keys());
+                let has_failed = tokio::time::timeout(interval, failure).await.is_ok();
                 if !has_failed {
                     continue;
                 }
