@@ -83,7 +83,7 @@ step_kubernetes() { tests/kubernetes/run -- ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"
 # The client tests with the mark `smoke`, for one broker and for three. They need no program beyond a JDK and Maven.
 step_smoke() {
   install_python && install_kafka && install_java_programs && select_broker || return
-  pytest_in clients -n "${OTTLA_TEST_JOBS:-3}" -m smoke
+  pytest_in clients -n "${OTTLA_TEST_JOBS:-4}" -m smoke
 }
 
 # Real clients against a real broker process.
@@ -110,7 +110,7 @@ run_console_script() { # name
 }
 
 # The data of released builds opens whole, and the public surface has lost nothing.
-step_compatibility() { run_pytest compatibility -n "${OTTLA_TEST_JOBS:-3}" --dist loadfile stored surface; }
+step_compatibility() { run_pytest compatibility -n "${OTTLA_TEST_JOBS:-4}" --dist loadfile stored surface; }
 
 # Real brokers under real faults for a short time, the same faults each time; set OTTLA_CHAOS_SECONDS and
 # OTTLA_CHAOS_SEED for others. This seed kills a rack, then a broker while a coordinator is cut off, and then all
@@ -127,7 +127,7 @@ run_chaos() { # arguments of tests/chaos/run
   [ "$status" = 77 ] || return "$status"
 }
 
-run_clients() { run_pytest clients -n "${OTTLA_TEST_JOBS:-3}" "$@"; }
+run_clients() { run_pytest clients -n "${OTTLA_TEST_JOBS:-4}" "$@"; }
 
 run_pytest() { # directory in tests, and arguments of pytest in front of the caller's own
   install_python && install_kafka && install_go_programs && install_java_programs || return
