@@ -125,6 +125,17 @@ def test_jobs_from_before_the_copy_are_not_skipped(sides):
     assert "a queue may need them" in west(f"{PROMOTE} --no-wait", status=1)
 
 
+def test_a_late_copy_is_not_promoted_while_its_start_is_unknown(proxy, tmp_path):
+    with Cluster(3) as target:
+        west = Side(tmp_path, target, proxy.source, {"ottla.mirror.start": "latest", "replication.factor": 1})
+        west.mirror.start()
+        eventually(lambda: target.is_whole("t"))
+        leader = target.partitions("t")[0]["LeaderId"]
+        target.brokers[leader].kill()
+        target.wait_unlisted(leader)
+        assert "where the copy of t begins" in west(f"{PROMOTE} --no-wait", status=1)
+
+
 def hide_start(exchange):
     """Kafka stores no start offset in a partition that has delivered nothing."""
     if not exchange.is_a("DescribeShareGroupOffsets"):

@@ -98,10 +98,13 @@ impl<'a> CopyBack<'a> {
         });
         let partitions = in_windows(lookups).await?.into_iter().flatten().collect();
         let topics: Vec<_> = status.topics.iter().map(|topic| topic.name.clone()).collect();
-        let mut shared_ends = admin.mirror(&status.name).await?.shared_ends();
-        let at_source = source.metadata(None).await?;
+        let mirror = admin.mirror(&status.name).await?;
+        // A list of all topics would also lack those that the caller may not describe.
+        let names: Vec<_> = mirror.topics.iter().map(|topic| topic.name.clone()).collect();
+        let at_source = source.metadata(Some(&names)).await?;
         let is_deleted =
             |name: &str| matches!(at_source.topic(name), Err(ErrorCode::UnknownTopicOrPartition));
+        let mut shared_ends = mirror.shared_ends();
         shared_ends.retain(|at, end| *end > 0 && !topics.contains(&at.topic) && !is_deleted(&at.topic));
         let plan = Self { admin, source, filter, topics, partitions, shared_ends };
         plan.readers().await?;

@@ -19,6 +19,7 @@ impl Rules<'_> {
         self.check_states();
         self.check_stopped();
         self.check_unknown_backlogs();
+        self.check_unknown_starts();
         let source = match &self.facts.source {
             Ok(source) => source,
             Err(error) => {
@@ -133,6 +134,24 @@ impl Rules<'_> {
         if let Some((names, error)) = list(names_of(self.topics, lacks_oldest)).zip(error) {
             self.block(format!(
                 "only the source has the oldest records of {names}, and a queue may need them; try again ({error})"
+            ));
+        }
+    }
+
+    /// Only the leader of a partition knows where a late copy begins. A fence waits for the leaders anyway.
+    fn check_unknown_starts(&mut self) {
+        let start = self.facts.status.config.get("ottla.mirror.start").and_then(Option::as_deref);
+        if self.fences || start.is_none_or(|start| start == "earliest") {
+            return;
+        }
+        let has_silent_leader = |topic: &Topic<'_>| {
+            topic.status.state() == MirrorState::Mirroring
+                && topic.status.partitions.iter().any(|partition| partition.end_offset.is_none())
+        };
+        if let Some(names) = list(names_of(self.topics, has_silent_leader)) {
+            self.block(format!(
+                "a leader here has not reported where the copy of {names} begins, and a queue may need older records; \
+                 try again"
             ));
         }
     }
