@@ -91,8 +91,11 @@ def test_a_shared_group_shows_only_the_lag_and_traffic_of_permitted_topics(shop,
     eventually(admin_sees_all, PATIENCE, pause=0.5)
     paths = ["/", "/topics", "/groups", f"/topics/{own}/traffic", lag, f"/groups/members?id={name}"]
     paths.append(f"/groups/reset?id={name}&to=latest&preview=on")
+    # Each page has the random id of the cluster, so a unit counts only after a number.
+    megabytes = {f"{digit} {unit}" for digit in range(10) for unit in ("MB", "MiB")}
+    assert leaks(admin, megabytes, ["/"])
     for visitor in map(user.at, shop.cluster.nodes):
-        assert leaks(visitor, {hidden, "7,013", "7,000", "Produce latency", "MB", "MiB"}, paths) == set()
+        assert leaks(visitor, {hidden, "7,013", "7,000", "Produce latency", *megabytes}, paths) == set()
         assert peak(visitor, lag, "Lag") == "13"
         assert visitor.get(f"/topics/{noise}/traffic").status == 403
 
