@@ -113,6 +113,56 @@ def test_a_revocation_reaches_through_the_trusted_certificates_below_it(ca, list
         assert admits(broker, ca, ca.issue("bob"))
 
 
+@pytest.mark.parametrize("detour", ["dead end", "cycle", "new key"])
+def test_no_detour_outweighs_the_revocation_of_a_ca(ca, lists, tmp_path, detour):
+    policy = ca.intermediate("policy")
+    issuing = policy.intermediate("policy" if detour == "new key" else "issuing")
+    signers = {"dead end": [Authority(tmp_path, "stranger")], "cycle": [issuing], "new key": []}[detour]
+    users = [issuing.issue("alice"), policy.issue("bob")]
+    with checking(ca, lists, *(signer.certify(policy) for signer in signers), issuing, policy) as broker:
+        assert [admits(broker, ca, user) for user in users] == [True, True]
+        with Wire(broker.addresses["SSL"], tls=ca.context(users[0])) as wire:
+            assert is_open(wire)
+            lists.write_text(ca.revocation_list(policy) + issuing.revocation_list())
+            eventually(lambda: not is_open(wire))
+        assert [admits(broker, ca, user) for user in users] == [False, False]
+
+
+@pytest.mark.parametrize("trusted_levels", [0, 1, 2])
+def test_a_ca_that_was_certified_again_outlives_its_former_certificate(ca, lists, tmp_path, trusted_levels):
+    root = Authority(tmp_path, "root")
+    policy = root.intermediate("policy")
+    former = policy.intermediate("issuing")
+    current = policy.certify(former)
+    alice = former.issue("alice")
+    lists.write_text(policy.revocation_list(former))
+    with checking(ca, lists, former, current, *[policy, root][:trusted_levels]) as broker:
+        assert admits(broker, ca, alice)
+        lists.write_text(policy.revocation_list(former, current))
+        eventually(lambda: not admits(broker, ca, alice))
+
+
+@pytest.mark.parametrize("limit", [{"days": 0}, {"extension": "nameConstraints=permitted;DNS:other"}])
+def test_an_expired_or_constrained_certificate_of_a_ca_does_not_replace_the_revoked_one(ca, lists, limit):
+    issuing = ca.intermediate("issuing")
+    alice = issuing.issue("alice")
+    with checking(ca, lists, ca.certify(issuing, **limit), issuing) as broker:
+        assert admits(broker, ca, alice)
+        lists.write_text(ca.revocation_list(issuing))
+        eventually(lambda: not admits(broker, ca, alice))
+
+
+def test_a_ca_that_is_added_later_shows_the_revocation_of_an_open_connection(ca, lists):
+    policy = ca.intermediate("policy")
+    issuing = policy.intermediate("issuing")
+    lists.write_text(ca.revocation_list(policy))
+    context = ca.context(issuing.issue("alice"))
+    with checking(ca, lists, issuing) as broker, Wire(broker.addresses["SSL"], tls=context) as wire:
+        assert is_open(wire)
+        broker.settings["ssl.truststore.location"].write_text(ca.pem + issuing.pem + policy.pem)
+        eventually(lambda: not is_open(wire))
+
+
 def test_the_last_good_list_outlasts_a_bad_one(ca, lists, tmp_path):
     leaver, stayer = ca.issue("leaver"), ca.issue("stayer")
     older = ca.revocation_list(issued_days=-3)

@@ -1,5 +1,6 @@
 """Certificate authorities, certificates and key stores for tests, made with `openssl`."""
 
+import copy
 import itertools
 import os
 import shutil
@@ -85,6 +86,16 @@ class Authority:
                          "-subj", f"/CN={name}", "-addext", "keyUsage=keyCertSign")
         issuing.certificate.write_text(signed)
         return issuing
+
+    def certify(self, other: "Authority", days=30, extension="") -> "Authority":
+        """The name and the key of `other`, with a further certificate from this CA."""
+        twin = copy.copy(other)
+        twin.certificate, request, extensions = (other.directory / f"{next(_serials)}.{end}" for end in ("crt", "csr", "cnf"))
+        extensions.write_text(f"basicConstraints=critical,CA:true\n{extension}\n")
+        openssl("x509", "-x509toreq", "-in", other.certificate, "-key", other.key, "-out", request)
+        openssl("x509", "-req", "-in", request, "-CA", self.certificate, "-CAkey", self.key, "-extfile", extensions,
+                "-days", days, "-out", twin.certificate)
+        return twin
 
     def revocation_list(
         self, *revoked: "Certificate | Authority", issued_days=0.0, days=2.0, number=None, base=None

@@ -30,6 +30,7 @@ mod trusted;
 mod usage;
 mod verifier;
 
+pub use ancestry::Lineage;
 pub use client::ClientTls;
 pub use inline::inline_stores;
 pub use keys::Keys;
@@ -37,13 +38,14 @@ pub use names::matches_wildcards;
 pub use principal::PrincipalMapper;
 pub use refusal::explain;
 pub use renewal::{Demands, Link};
-pub use revocation::{CertificateId, RevocationLists};
+pub use revocation::RevocationLists;
 pub use server::{ClientAuth, ClientVerifier, client_verifier, server_config};
 pub use settings::{FileContent, REVOCATION_LISTS, StoreContents, TlsSettings};
 pub use stores::Stores;
 pub use trusted::Trusted;
 pub use verifier::{Fingerprint, KnownPeers, Verifier};
 
+use revocation::CertificateId;
 use rustls::pki_types::UnixTime;
 use std::time::SystemTime;
 

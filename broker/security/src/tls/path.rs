@@ -3,7 +3,7 @@
 //! The answers are Java's, which differ from those for the public web: a leaf may have version 1, be marked as a CA,
 //! or be in the trust store itself. `docs/security/tls.md` lists the deliberate differences from Java.
 
-use super::ancestry::Ancestry;
+use super::ancestry::{Ancestry, Lineage, is_root};
 use super::names::{Name, is_self_issued};
 use super::refusal::{Refusal, quote, require};
 use super::usage::{self, Role};
@@ -25,8 +25,7 @@ pub(super) struct Search<'a> {
     pub now: UnixTime,
 }
 
-/// The certificates of a valid path that can be revoked, leaf first.
-type Found = Result<Vec<CertificateId>, Refusal>;
+type Found = Result<Lineage, Refusal>;
 
 impl Search<'_> {
     pub fn verify(&self, leaf: &X509Certificate<'_>) -> Found {
@@ -40,7 +39,12 @@ impl Search<'_> {
     }
 
     const fn ancestry(&self) -> Ancestry<'_> {
-        Ancestry { trusted: Some(self.trusted), revoked: self.revoked, sent: self.intermediates }
+        Ancestry {
+            trusted: Some(self.trusted),
+            revoked: self.revoked,
+            sent: self.intermediates,
+            now: self.now,
+        }
     }
 
     /// Continues `path`, which begins with the leaf, to a trusted CA.
@@ -92,13 +96,16 @@ impl Search<'_> {
         vouch(trusted.is_ca() || is_old_root, trusted, below, "it is not a CA")?;
         check_issuer(trusted, below, false)?;
         policies::check(below)?;
-        let mut ids: Vec<CertificateId> =
-            below.iter().map(|certificate| CertificateId::of(certificate)).collect();
-        // A trust store often has an intermediate CA beside the root that can revoke it.
-        if !is_self_issued(trusted) {
-            ids.extend(self.ancestry().check(trusted)?);
+        // A trust store often has an intermediate CA beside the root that can revoke it. One walk begins below the
+        // trusted CA, so that it weighs all certificates of that CA.
+        let (highest, others) = below.split_last().expect("a path begins with its leaf");
+        let mut lineage = self.ancestry().check(highest)?;
+        lineage.ids.extend(others.iter().map(|certificate| CertificateId::of(certificate)));
+        // Another certificate of the CA may have other constraints, and so cannot stand in for a revoked one.
+        if !is_root(trusted) {
+            lineage.append(self.ancestry().check(trusted)?);
         }
-        Ok(ids)
+        Ok(lineage)
     }
 
     fn pass(&self, issuer: &X509Certificate<'_>, below: &[&X509Certificate<'_>], tried: &mut usize) -> Found {

@@ -107,8 +107,9 @@ impl Demands {
     /// True if other nodes refuse new connections with this one, because its certificate or a CA of it is revoked.
     #[must_use]
     pub fn is_revoked_for_nodes(&self, stores: &Stores, now: SystemTime) -> bool {
-        let chains = self.chains_in_use(stores, unix_time(now));
-        self.link.is_some() && chains.into_iter().any(|chain| check_revocation(stores, chain).is_err())
+        let now = unix_time(now);
+        let chains = self.chains_in_use(stores, now);
+        self.link.is_some() && chains.into_iter().any(|chain| check_revocation(stores, chain, now).is_err())
     }
 
     fn chains_in_use<'a>(&self, stores: &'a Stores, now: UnixTime) -> Vec<&'a [CertificateDer<'static>]> {
@@ -241,10 +242,11 @@ impl Link {
 
 fn check_validity(stores: &Stores, chain: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Refusal> {
     path::check_validity(&leaf_of(chain), now)?;
-    check_revocation(stores, chain)
+    check_revocation(stores, chain, now)
 }
 
-fn check_revocation(stores: &Stores, chain: &[CertificateDer<'_>]) -> Result<(), Refusal> {
-    let ancestry = Ancestry { trusted: stores.trusted.as_ref(), revoked: &stores.revoked, sent: &chain[1..] };
+fn check_revocation(stores: &Stores, chain: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Refusal> {
+    let ancestry =
+        Ancestry { trusted: stores.trusted.as_ref(), revoked: &stores.revoked, sent: &chain[1..], now };
     ancestry.check(&leaf_of(chain)).map(drop)
 }

@@ -20,6 +20,10 @@ fn algorithms_named(used: &Oid<'_>) -> Vec<Algorithm> {
     ALL.iter().filter(is_used).copied().collect()
 }
 
+pub(super) fn is_supported(certificate: &X509Certificate<'_>) -> bool {
+    !algorithms_named(&certificate.signature_algorithm.algorithm).is_empty()
+}
+
 pub(super) fn has_signed_list(issuer: &X509Certificate<'_>, list: &CertificateRevocationList<'_>) -> bool {
     let algorithms = algorithms_named(&list.signature_algorithm.algorithm);
     has_signed(issuer, &algorithms, list.tbs_cert_list.as_ref(), &list.signature_value.data)

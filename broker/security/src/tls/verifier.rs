@@ -1,10 +1,10 @@
 //! Verifies the peer's certificate for rustls: its chain, its host name, and its signature of the handshake.
 
-use super::ancestry::Ancestry;
+use super::ancestry::{Ancestry, Lineage};
 use super::path::Search;
 use super::refusal::Refusal;
 use super::usage::Role;
-use super::{CertificateId, ClientAuth, RevocationLists, TlsSettings, Trusted, names, signature};
+use super::{ClientAuth, RevocationLists, TlsSettings, Trusted, names, signature};
 use crate::certificates;
 use aws_lc_rs::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -64,17 +64,22 @@ impl Verifier {
     }
 
     #[must_use]
-    pub const fn revocation_lists(&self) -> &RevocationLists {
-        &self.revoked
+    pub fn has_revocation_lists(&self) -> bool {
+        !self.revoked.is_empty()
     }
 
-    /// Verifies a client's chain, and returns the certificates whose revocation ends its connection.
+    /// True if a client that an earlier verifier has admitted is revoked now.
+    #[must_use]
+    pub fn is_revoked(&self, lineage: &Lineage, now: UnixTime) -> bool {
+        Ancestry { trusted: Some(&self.trusted), revoked: &self.revoked, sent: &[], now }.is_revoked(lineage)
+    }
+
     pub fn verify_client(
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
-    ) -> Result<Vec<CertificateId>, Error> {
+    ) -> Result<Lineage, Error> {
         Ok(self.find_path(&parse(leaf)?, intermediates, Role::Client, now)?)
     }
 
@@ -84,13 +89,13 @@ impl Verifier {
         intermediates: &[CertificateDer<'_>],
         role: Role,
         now: UnixTime,
-    ) -> Result<Vec<CertificateId>, Refusal> {
+    ) -> Result<Lineage, Refusal> {
         let search =
             |trusted| Search { trusted, revoked: &self.revoked, intermediates, role, now }.verify(leaf);
         search(&self.trusted).or_else(|refusal| match &self.peers {
             Some(peers) if peers.certificates.contains(&Fingerprint::of(leaf.as_raw())) => {
                 // The new trust store may have the CA that shows a revocation.
-                Ancestry { trusted: Some(&self.trusted), revoked: &self.revoked, sent: intermediates }
+                Ancestry { trusted: Some(&self.trusted), revoked: &self.revoked, sent: intermediates, now }
                     .check(leaf)?;
                 search(&peers.trusted)
             }

@@ -27,7 +27,7 @@ const OBJECT_IDENTIFIER_TAG: u8 = 6;
 
 /// The facts by which a list names a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CertificateId {
+pub(super) struct CertificateId {
     issuer: Issuer,
     serial: BigUint,
 }
@@ -239,8 +239,12 @@ impl RevocationLists {
         self.lists.is_empty()
     }
 
-    #[must_use]
-    pub fn contains(&self, id: &CertificateId) -> bool {
+    /// True if the CA of the certificate has a list.
+    pub(super) fn covers(&self, id: &CertificateId) -> bool {
+        self.lists.keys().any(|series| series.issuer.may_be(&id.issuer))
+    }
+
+    pub(super) fn contains(&self, id: &CertificateId) -> bool {
         let is_listed = self
             .lists
             .iter()
@@ -331,14 +335,14 @@ fn read(parsed: &CertificateRevocationList<'_>, trusted: Option<&Trusted>) -> Re
     Ok((series, list))
 }
 
-fn authority_key_id(extensions: &[X509Extension<'_>]) -> Option<Vec<u8>> {
+pub(super) fn authority_key_id(extensions: &[X509Extension<'_>]) -> Option<Vec<u8>> {
     extensions.iter().find_map(|extension| match extension.parsed_extension() {
         ParsedExtension::AuthorityKeyIdentifier(id) => Some(id.key_identifier.as_ref()?.0.to_vec()),
         _ => None,
     })
 }
 
-fn subject_key_id(certificate: &X509Certificate<'_>) -> Option<Vec<u8>> {
+pub(super) fn subject_key_id(certificate: &X509Certificate<'_>) -> Option<Vec<u8>> {
     certificate.extensions().iter().find_map(|extension| match extension.parsed_extension() {
         ParsedExtension::SubjectKeyIdentifier(id) => Some(id.0.to_vec()),
         _ => None,

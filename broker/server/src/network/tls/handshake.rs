@@ -12,7 +12,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use ottla_runtime::TcpStream;
 use ottla_security::certificates::{CertificateError, CertificateInfo};
-use ottla_security::tls::{CertificateId, ClientVerifier, Fingerprint, PrincipalMapper, explain};
+use ottla_security::tls::{ClientVerifier, Fingerprint, Lineage, PrincipalMapper, explain};
 use ottla_types::BrokerId;
 use ottla_types::security::{AUDIT_TARGET, Principal};
 use rustls::ServerConfig;
@@ -59,7 +59,7 @@ pub struct TlsListener {
 pub struct ClientCertificate {
     fingerprint: Fingerprint,
     /// The certificate and its CAs; empty if the listener has no revocation lists.
-    path: Vec<CertificateId>,
+    lineage: Lineage,
     /// `None` unless the listener keeps chains.
     chain: Option<Chain>,
     /// Those of the listener.
@@ -234,16 +234,16 @@ impl TlsListener {
         state: &rustls::CommonState,
     ) -> io::Result<Option<ClientCertificate>> {
         let Some(sent @ [leaf, issuers @ ..]) = state.peer_certificates() else { return Ok(None) };
-        let path = match &**self.verifier.load() {
-            Some(verifier) if !verifier.revocation_lists().is_empty() => {
+        let lineage = match &**self.verifier.load() {
+            Some(verifier) if verifier.has_revocation_lists() => {
                 verifier.verify_client(leaf, issuers, UnixTime::now()).map_err(io::Error::other)?
             }
-            _ => Vec::new(),
+            _ => Lineage::default(),
         };
         let chain = self.keeps_chains.then(|| Chain::from(sent));
         Ok(Some(ClientCertificate {
             fingerprint: Fingerprint::of(leaf),
-            path,
+            lineage,
             chain,
             nodes: self.nodes.clone(),
         }))
@@ -251,7 +251,7 @@ impl TlsListener {
 
     pub(crate) fn is_revoked(&self, certificate: &ClientCertificate) -> bool {
         let Some(verifier) = &**self.verifier.load() else { return false };
-        certificate.path.iter().any(|id| verifier.revocation_lists().contains(id))
+        verifier.is_revoked(&certificate.lineage, UnixTime::now())
     }
 
     /// The configuration for a new connection.
