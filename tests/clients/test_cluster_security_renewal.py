@@ -8,7 +8,7 @@ import time
 import pytest
 
 from harness import acls, brokers
-from harness.certificates import Authority, openssl
+from harness.certificates import Authority
 from harness.cluster import Cluster
 from harness.distance import DistantCluster
 from harness.logins import Gate, serves
@@ -135,6 +135,46 @@ def test_a_broker_that_changes_its_ca_first_waits_for_the_others(cluster):
     cluster.reconnect(3)
 
 
+@pytest.mark.parametrize("isolation", ["dropped", "closed"])
+@pytest.mark.parametrize("has_dedicated", [False, True])
+def test_an_isolated_node_keeps_the_stores_with_which_it_can_return(tmp_path, has_dedicated, isolation):
+    old, new = Authority(tmp_path, "old"), Authority(tmp_path, "new")
+    cluster = DistantCluster({"ottla.tls.reload.interval.ms": 50}, has_dedicated=has_dedicated)
+    protocols = "PEER:PLAINTEXT,CONTROLLER:SSL" if has_dedicated else "PEER:SSL"
+    for node in cluster.nodes.values():
+        has_tls_listener = node in cluster.dedicated or not has_dedicated
+        node.settings |= old.broker_settings(old.issue("node"), "required" if has_tls_listener else "none")
+        node.settings["listener.security.protocol.map"] = f"CLIENT:PLAINTEXT,{protocols}"
+    broker = cluster.brokers[1]
+    trusted = broker.settings["ssl.truststore.location"] = tmp_path / "trusted.pem"
+    trusted.write_text(old.pem)
+    with cluster:
+        eventually(lambda: f"all {len(cluster.nodes) - 1} other running nodes" in broker.log_path.read_text(), 60)
+        (unused_port,) = brokers.free_ports(1)
+        for proxy in cluster.proxies.values():
+            proxy.is_blocked = isolation == "dropped"
+            proxy.target_port = unused_port
+            proxy.reset()
+        trusted.write_text(new.pem)
+        new.issue("node").keystore.replace(broker.settings["ssl.keystore.location"])
+        eventually(lambda: "does not respond to a trial connection" in broker.log_path.read_text(), 30)
+        for number, proxy in cluster.proxies.items():
+            proxy.is_blocked = False
+            proxy.target_port = cluster.nodes[number].ports[2]
+            proxy.reset()
+        eventually(lambda: "it refuses the certificate" in broker.log_path.read_text(), 30)
+        eventually(lambda: all(cluster.sees(number) == {1, 2, 3} for number in cluster.brokers), 60)
+        cluster.create("t", 3)
+        eventually(lambda: cluster.is_whole("t"), 60)
+
+
+def test_a_broker_that_is_down_holds_up_no_renewal_and_is_not_taken_for_checked(cluster):
+    cluster.brokers[3].kill()
+    cluster.renew(1, cluster.old)
+    eventually(lambda: "reloaded the TLS" in cluster.brokers[1].log_path.read_text(), 60)
+    eventually(lambda: "of broker 3 were not checked" in cluster.ottla("cluster", "can-restart", 3, check=False)[1])
+
+
 def test_a_disconnection_waits_until_the_former_certificate_of_a_node_is_refused(tmp_path):
     cluster = Secured(tmp_path)
     leaked = cluster.new.issue("broker-1")
@@ -224,11 +264,7 @@ def test_a_renewal_keeps_every_level_of_the_chain_valid(tmp_path):
     root = Authority(tmp_path)
     upper = root.intermediate("upper")
     issuing = upper.intermediate("issuing")
-    request = tmp_path / "upper.csr"
-    openssl("x509", "-x509toreq", "-in", upper.certificate, "-key", upper.key, "-out", request)
-    (tmp_path / "extensions").write_text("basicConstraints=critical,CA:true\n")
-    by_root = ["-CA", root.certificate, "-CAkey", root.key, "-extfile", tmp_path / "extensions"]
-    expired = openssl("x509", "-req", "-in", request, *by_root, "-days", 0)
+    expired = root.certify(upper, days=0).pem
     time.sleep(1)  # It is valid only in the second of its issue.
     store = tmp_path / "store.pem"
     store.write_text(issuing.issue("broker").keystore.read_text() + issuing.pem + upper.pem)
@@ -274,5 +310,6 @@ def test_a_setting_allows_other_names(tmp_path, setting, renewal, is_allowed):
         "ottla.tls.reload.interval.ms": 20,
     }
     with broker:
+        assert "User:CN=broker, which is not in super.users (on SSL)" in broker.log_path.read_text()
         ca.issue(*renewal).keystore.replace(own.keystore)
         eventually(lambda: ("reloaded the TLS" if is_allowed else "cannot reload") in broker.log_path.read_text())

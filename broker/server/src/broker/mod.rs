@@ -117,7 +117,7 @@ impl Broker {
             Host { disk: Arc::new(WatchedDisk { inner: host.disk, dirs: activities.clone() }), ..host };
         let config = rack::resolve(config, &*host.disk).await?;
         let clock = host.clock;
-        let tls = Tls::load(&config, clock)?;
+        let tls = Tls::start(&config, clock)?;
         let listeners = bind_all(&config)?;
         let http = bind_http(&config)?;
         let config = Arc::new(config.with_bound_ports(&listeners));

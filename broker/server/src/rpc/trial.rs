@@ -3,14 +3,15 @@
 use super::plane::Plane;
 use super::wire::Handshake;
 use super::{Peers, handshake};
-use crate::tls::TrialPeers;
+use crate::tls::{Response, TrialPeers};
 use ottla_client::{ClientError, ClientOptions, ClientTls, Connection};
 use ottla_types::BrokerId;
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// The limit for each step of a connection. A node that is slower counts as down.
+/// The limit for each step of a connection. A node that is slower counts as silent.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
 enum Outcome {
@@ -36,27 +37,40 @@ impl Peers {
 }
 
 impl TrialPeers for Peers {
-    async fn try_tls(&self, listener: &str, renewed: ClientTls) -> Result<(), String> {
+    async fn try_tls(&self, listener: &str, renewed: ClientTls) -> BTreeMap<BrokerId, Response> {
         let planes = [&self.control, &self.data];
-        let Some(plane) = planes.into_iter().find(|plane| plane.listener == listener) else { return Ok(()) };
+        let Some(plane) = planes.into_iter().find(|plane| plane.listener == listener) else {
+            return BTreeMap::new();
+        };
         let current = options_for(plane);
         let mut trials = JoinSet::new();
         for (peer, address) in plane.addresses().all().into_iter().filter(|(peer, _)| *peer != self.me) {
             let request = Handshake { is_trial: true, ..Handshake::new(self.me, self.cluster_id()) };
             let current = current.clone();
             let renewed = ClientOptions { tls: Some(renewed.clone()), ..current.clone() };
-            trials.spawn(async move {
-                let Outcome::Refused(cause) = attempt(&address, &renewed, &request).await else {
-                    return None;
-                };
-                let is_regression = matches!(attempt(&address, &current, &request).await, Outcome::Served);
-                is_regression.then_some((peer, cause))
-            });
+            trials.spawn(async move { (peer, compare(&address, &current, &renewed, &request).await) });
         }
-        match trials.join_all().await.into_iter().flatten().min() {
-            Some((peer, cause)) => Err(format!("a trial connection to node {peer} fails: {cause}")),
-            None => Ok(()),
-        }
+        trials.join_all().await.into_iter().collect()
+    }
+}
+
+async fn compare(
+    address: &str,
+    current: &ClientOptions,
+    renewed: &ClientOptions,
+    request: &Handshake,
+) -> Response {
+    let refusal = match attempt(address, renewed, request).await {
+        Outcome::Served => None,
+        Outcome::Refused(cause) => Some(cause),
+        Outcome::Silent => return Response::Silent,
+    };
+    match (attempt(address, current, request).await, refusal) {
+        (Outcome::Refused(_), None) => Response::ServesOnlyRenewed,
+        (Outcome::Refused(_), Some(_)) => Response::RefusesBoth,
+        (_, None) => Response::ServesRenewed,
+        (Outcome::Served, Some(cause)) => Response::RefusesOnlyRenewed(cause),
+        (Outcome::Silent, Some(_)) => Response::Silent,
     }
 }
 
@@ -72,6 +86,9 @@ async fn attempt(address: &str, options: &ClientOptions, request: &Handshake) ->
     let connection = match Connection::open_raw(address, options).await {
         Ok(connection) => connection,
         Err(ClientError::Connect { .. } | ClientError::TimedOut { .. }) => return Outcome::Silent,
+        // A proxy in front of an unreachable node accepts a connection, and then closes it. During a login, the
+        // same error can be the refusal of a certificate.
+        Err(ClientError::Closed { .. }) if !completes_tls(address, options).await => return Outcome::Silent,
         Err(error) => return Outcome::Refused(error.to_string()),
     };
     // In TLS 1.3, only a response shows that the peer has accepted the certificate.
@@ -83,4 +100,9 @@ async fn attempt(address: &str, options: &ClientOptions, request: &Handshake) ->
         }
         Err(_) => Outcome::Refused("it refuses the certificate; its audit log has the cause".to_owned()),
     }
+}
+
+async fn completes_tls(address: &str, options: &ClientOptions) -> bool {
+    let without_login = ClientOptions { sasl: None, ..options.clone() };
+    Connection::open_raw(address, &without_login).await.is_ok()
 }

@@ -18,7 +18,7 @@ use crate::network::{Connections, TlsListener};
 use crate::process::clock::Clock;
 use endpoints::Endpoints;
 use logging::{log_problems, log_stores, warn_of_other_names, warn_of_weak_settings};
-use ottla_security::tls::ClientTls;
+use ottla_security::tls::{ClientTls, Stores};
 use ottla_types::BrokerId;
 use parking_lot::Mutex;
 use reload::Reloader;
@@ -28,14 +28,20 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 use watched::Files;
 
+pub use trial::Response;
+
 /// The pause between the polls of a reload on request.
 const SETTLE_TIME: Duration = Duration::from_millis(100);
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The other nodes, on which new stores are tried before the links depend on them.
 pub trait TrialPeers {
-    /// Fails if the `listener` of a node serves this one with the stores in use, but not with `renewed`.
-    fn try_tls(&self, listener: &str, renewed: ClientTls) -> impl Future<Output = Result<(), String>> + Send;
+    /// Has an entry for each other node that is known to have this listener.
+    fn try_tls(
+        &self,
+        listener: &str,
+        renewed: ClientTls,
+    ) -> impl Future<Output = BTreeMap<BrokerId, Response>> + Send;
 }
 
 /// The findings of the last poll that concern this node's heartbeats.
@@ -54,8 +60,8 @@ pub struct Tls {
     reloaders: Mutex<Vec<Reloader>>,
     /// Set once the listeners accept connections.
     connections: OnceLock<Connections>,
-    /// The other nodes that are not fenced.
-    running_nodes: Mutex<BTreeSet<BrokerId>>,
+    /// The other nodes that are not fenced; `None` until the metadata is open.
+    running_nodes: Mutex<Option<BTreeSet<BrokerId>>>,
     clock: Clock,
     reload_interval: Duration,
     /// Lets one poll run at a time.
@@ -65,6 +71,13 @@ pub struct Tls {
 }
 
 impl Tls {
+    /// Like [`Self::load`], and logs the warnings.
+    pub fn start(config: &BrokerConfig, clock: Clock) -> Result<Arc<Self>, ConfigError> {
+        let tls = Self::load(config, clock)?;
+        tls.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
+        Ok(tls)
+    }
+
     /// Reads all stores, and fails if one is unusable.
     pub fn load(config: &BrokerConfig, clock: Clock) -> Result<Arc<Self>, ConfigError> {
         let mut endpoints = Vec::new();
@@ -111,7 +124,7 @@ impl Tls {
     }
 
     pub fn set_running_nodes(&self, nodes: BTreeSet<BrokerId>) {
-        *self.running_nodes.lock() = nodes;
+        *self.running_nodes.lock() = Some(nodes);
     }
 
     /// Grows whenever a store in use changes.
@@ -175,23 +188,40 @@ impl Tls {
 
     /// The next poll acts on the results.
     async fn run_trials(&self, peers: &impl TrialPeers) {
-        for (index, endpoints) in self.endpoints.iter().enumerate() {
+        for index in 0..self.endpoints.len() {
             let due = self.reloaders.lock()[index].trials().map(|trial| trial.due(self.clock.wall()));
             for stores in due.into_iter().flatten() {
-                let result = match ClientTls::new(&endpoints.settings, &stores) {
-                    // This node still connects in plaintext.
-                    _ if endpoints.client.is_none() => Ok(()),
-                    Ok(renewed) => peers.try_tls(&endpoints.name, renewed).await,
-                    Err(error) => Err(error.to_string()),
-                };
-                let nodes = self.running_nodes.lock().clone();
-                let current = self.reloaders.lock()[index].peer_stores();
-                let result = result.and_then(|()| endpoints.try_on_callers(&nodes, &current, &stores));
+                let result = self.try_stores(index, &stores, peers).await;
                 for trial in self.reloaders.lock()[index].trials() {
                     trial.record(&stores, &result, self.clock.wall());
                 }
             }
         }
+    }
+
+    async fn try_stores(
+        &self,
+        index: usize,
+        renewed: &Stores,
+        peers: &impl TrialPeers,
+    ) -> Result<(), String> {
+        let endpoints = &self.endpoints[index];
+        let running = self.running_nodes.lock().clone();
+        // Otherwise this node still connects in plaintext.
+        if endpoints.client.is_some() {
+            let client = ClientTls::new(&endpoints.settings, renewed).map_err(|error| error.to_string())?;
+            let responses = peers.try_tls(&endpoints.name, client).await;
+            // A trial takes effect one poll later, and the next trial two polls later.
+            let next_chance = self.clock.wall() + 2 * self.reload_interval;
+            let awaited = if self.reloaders.lock()[index].is_urgent(renewed, next_chance) {
+                BTreeSet::new()
+            } else {
+                running.clone().unwrap_or_else(|| responses.keys().copied().collect())
+            };
+            trial::conclude(&responses, &awaited)?;
+        }
+        let current = self.reloaders.lock()[index].peer_stores();
+        endpoints.try_on_callers(&running.unwrap_or_default(), &current, renewed)
     }
 
     /// Reloads changed stores at once, and returns whether clients are now verified with what the files hold.

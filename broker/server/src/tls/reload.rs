@@ -10,9 +10,11 @@ use super::trial::{Trial, Verdict};
 use super::watched::{Files, Watched};
 use ottla_security::tls::{Demands, Keys, RevocationLists, Stores, TlsError, Trusted};
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 const TRUSTSTORE: &str = "ssl.truststore.location";
+/// Leaves time for several trials before clients would see an expired certificate.
+const EXPIRY_MARGIN: Duration = Duration::from_mins(1);
 
 /// The stores of one use: a listener, the connections to that listener of other nodes, or both.
 pub(super) struct Reloader {
@@ -162,6 +164,12 @@ impl Reloader {
 
     pub fn presents_certificate(&self) -> bool {
         self.demands.link.as_ref().is_some_and(|link| link.asks_for_certificate)
+    }
+
+    /// True if `renewed` replaces a certificate that is revoked or about to expire, and so cannot wait for a silent node.
+    pub fn is_urgent(&self, renewed: &Stores, now: SystemTime) -> bool {
+        renewed.keys != self.stores.keys
+            && self.demands.certain_fault(&self.peer_stores(), now + EXPIRY_MARGIN).is_some()
     }
 
     fn decide_on_keys(&mut self, now: SystemTime) -> Verdict {

@@ -3,9 +3,11 @@
 #![allow(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 use super::reload::{self, Reloader};
+use super::trial::{Response, conclude};
 use super::watched::Files;
 use ottla_security::certificates::{CertificateAuthority, LeafRequest, Usage, Validity};
 use ottla_security::tls::{Demands, Link, PrincipalMapper, TlsError, TlsSettings, Trusted};
+use ottla_types::BrokerId;
 use ottla_types::security::Principal;
 use std::time::{Duration, SystemTime};
 
@@ -179,4 +181,30 @@ fn an_expired_certificate_is_a_fault_until_a_pair_of_another_ca_replaces_it() {
     poll(&mut uses, &stores(&authority("new"), "a", 20), day(20));
     assert_eq!(uses[0].faults(day(20)), []);
     assert_eq!(failures(&uses[0]), "");
+}
+
+#[test]
+fn silence_is_no_consent_unless_the_node_is_fenced_or_the_renewal_mends_a_link() {
+    let is_accepted = |responses: [Response; 2], awaited: &[i32]| {
+        let responses = [BrokerId(2), BrokerId(3)].into_iter().zip(responses).collect();
+        conclude(&responses, &awaited.iter().copied().map(BrokerId).collect()).is_ok()
+    };
+    assert!(!is_accepted([Response::Silent, Response::Silent], &[2, 3]));
+    assert!(!is_accepted([Response::ServesRenewed, Response::Silent], &[2, 3]));
+    assert!(!is_accepted([Response::RefusesBoth, Response::Silent], &[2, 3]));
+    assert!(is_accepted([Response::RefusesBoth, Response::RefusesBoth], &[2, 3]));
+    assert!(is_accepted([Response::ServesRenewed, Response::Silent], &[2]));
+    assert!(is_accepted([Response::ServesOnlyRenewed, Response::Silent], &[2, 3]));
+    assert!(!is_accepted([Response::ServesOnlyRenewed, Response::RefusesOnlyRenewed(String::new())], &[]));
+}
+
+#[test]
+fn only_the_successor_of_an_expiring_certificate_is_urgent() {
+    let ca = authority("ca");
+    let [current] = start(&stores(&ca, "a", 0), [between_brokers()]);
+    let [renewed] = start(&stores(&ca, "a", 5), [between_brokers()]);
+    let last_second = day(10) - Duration::from_secs(1);
+    assert!(!current.is_urgent(&renewed.stores, day(9)));
+    assert!(current.is_urgent(&renewed.stores, last_second));
+    assert!(!current.is_urgent(&current.stores, last_second));
 }

@@ -1,10 +1,43 @@
 //! The state of a question that only the other nodes can answer: whether connections to them work with some stores.
 
 use ottla_security::tls::{Stores, TlsError};
+use ottla_types::BrokerId;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 /// An answer is renewed at this interval while it is needed, because the files of the other nodes change too.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The result of connecting to one node with the renewed stores, and with those in use.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Response {
+    ServesRenewed,
+    ServesOnlyRenewed,
+    RefusesOnlyRenewed(String),
+    /// The renewal cannot make this link worse.
+    RefusesBoth,
+    Silent,
+}
+
+/// Fails if the renewed stores break a link, or if one of the `awaited` nodes has not responded.
+pub(super) fn conclude(
+    responses: &BTreeMap<BrokerId, Response>,
+    awaited: &BTreeSet<BrokerId>,
+) -> Result<(), String> {
+    for (node, response) in responses {
+        if let Response::RefusesOnlyRenewed(cause) = response {
+            return Err(format!("a trial connection to node {node} fails: {cause}"));
+        }
+    }
+    // A silent node is fenced only by a quorum, which may need the renewal to mend a link.
+    if responses.values().any(|response| *response == Response::ServesOnlyRenewed) {
+        return Ok(());
+    }
+    match awaited.iter().find(|node| responses.get(node) == Some(&Response::Silent)) {
+        Some(node) => Err(format!("node {node} does not respond to a trial connection, which is repeated")),
+        None => Ok(()),
+    }
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Verdict {

@@ -11,7 +11,7 @@ use serde_json::json;
 use std::time::{Duration, Instant};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The policy for partitions whose only replica is on the restarting broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -188,9 +188,11 @@ pub(super) async fn can_restart(args: CanRestartArgs) -> anyhow::Result<()> {
 
 /// These are no reason for a refusal, because a restart with corrected settings may be the remedy.
 async fn warn_of_lost_credentials(admin: &Admin, broker: i32) {
-    // A broker that is down has no report, and nothing in memory to lose.
-    let Ok(Ok(report)) = tokio::time::timeout(REPORT_TIMEOUT, admin.broker_report(broker)).await else {
-        return;
+    let unchecked = format!("warning: the certificates and signing keys of broker {broker} were not checked");
+    let report = match tokio::time::timeout(REPORT_TIMEOUT, admin.registered_broker_report(broker)).await {
+        Ok(Ok(report)) => report,
+        Ok(Err(error)) => return note!("{unchecked}: {error}"),
+        Err(_) => return note!("{unchecked}: no response within {REPORT_TIMEOUT:?}"),
     };
     for (listener, cause) in &report.tls_problems {
         note!("warning: broker {broker} may not start again with the files of listener {listener}: {cause}");
