@@ -254,6 +254,22 @@ def test_mutations_beyond_the_quota_are_refused(connect, name):
     assert errors(automatic) in ([ERRORS["LEADER_NOT_AVAILABLE"]], [ERRORS["UNKNOWN_TOPIC_OR_PARTITION"]])
 
 
+@pytest.mark.ottla_only("ottla topic")
+def test_the_command_line_waits_for_the_mutation_quota():
+    with brokers.Ottla({"controller.quota.window.num": 1}) as broker, broker.wire() as wire:
+
+        def topic(line):
+            return run([broker.binary(), "topic", *line.split(), "-b", broker.bootstrap], check=False)
+
+        set_quota(wire, {"client-id": None}, controller_mutation_rate=4)
+        for line in ["create a b --partitions 6", "alter a --partitions 8", "delete a b --yes"]:
+            status, text = topic(line)
+            assert status == 0, text
+        set_quota(wire, {"client-id": None}, controller_mutation_rate=0.001)
+        status, text = topic("create c d")
+        assert status == 1 and "THROTTLING_QUOTA_EXCEEDED" in text
+
+
 def test_old_versions_of_mutations_are_only_delayed(connect, name):
     old = connect(controller_mutation_rate=0.01)
     answer = old.call("CreateTopics", create_request(name, f"{name}-b", partitions=2), 5)

@@ -1,6 +1,7 @@
 //! Batched operations, for callers such as the operator that manage many topics.
 
 use super::configs::{entries, op_code};
+use super::mutation_quota::Attempt;
 use super::{Admin, AlterOp, ConfigEntry, ConfigResource, check_error, text};
 use crate::error::{ApiError, ClientError};
 use kafka_protocol::messages::create_partitions_request::{
@@ -29,6 +30,10 @@ impl Admin {
         &self,
         topics: &[PartitionGrowth],
     ) -> Result<Vec<(String, Result<(), ApiError>)>, ClientError> {
+        self.within_quota(topics.to_vec(), |growth| &growth.topic, |topics| self.grow_once(topics)).await
+    }
+
+    async fn grow_once(&self, topics: Vec<PartitionGrowth>) -> Result<Attempt<()>, ClientError> {
         let assignment = |ids: &Vec<i32>| {
             let brokers = ids.iter().copied().map(BrokerId).collect();
             CreatePartitionsAssignment::default().with_broker_ids(brokers)
@@ -53,7 +58,7 @@ impl Admin {
         let each = results.map(|result| {
             (result.name.as_str().to_owned(), check_error(result.error_code, result.error_message.as_ref()))
         });
-        Ok(each.collect())
+        Ok(Attempt { results: each.collect(), throttle_time_ms: response.throttle_time_ms })
     }
 
     /// Describes the configuration of several resources and returns a result for each.

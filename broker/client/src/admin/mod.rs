@@ -15,6 +15,7 @@ mod handovers;
 mod hanging;
 mod mirrors;
 mod move_plans;
+mod mutation_quota;
 mod offsets;
 mod placement;
 mod producers;

@@ -1,5 +1,6 @@
 //! Creates, describes and deletes topics.
 
+use super::mutation_quota::Attempt;
 use super::{Admin, PartitionGrowth, check_error, missing, text};
 use crate::error::{ApiError, ClientError};
 use kafka_protocol::messages::create_topics_request::{
@@ -62,6 +63,19 @@ impl Admin {
         topics: &[NewTopic],
         validate_only: bool,
     ) -> Result<Vec<(String, Result<CreatedTopic, ApiError>)>, ClientError> {
+        self.within_quota(
+            topics.to_vec(),
+            |topic| &topic.name,
+            |topics| self.create_once(topics, validate_only),
+        )
+        .await
+    }
+
+    async fn create_once(
+        &self,
+        topics: Vec<NewTopic>,
+        validate_only: bool,
+    ) -> Result<Attempt<CreatedTopic>, ClientError> {
         let request = CreateTopicsRequest::default()
             .with_topics(topics.iter().map(creatable).collect())
             .with_timeout_ms(TIMEOUT_MS)
@@ -80,7 +94,7 @@ impl Admin {
             let name = topic.name.as_str().to_owned();
             (name, check_error(topic.error_code, topic.error_message.as_ref()).map(|()| created))
         });
-        Ok(each.collect())
+        Ok(Attempt { results: each.collect(), throttle_time_ms: response.throttle_time_ms })
     }
 
     /// Deletes topics and returns a result for each.
@@ -88,6 +102,10 @@ impl Admin {
         &self,
         names: &[String],
     ) -> Result<Vec<(String, Result<(), ApiError>)>, ClientError> {
+        self.within_quota(names.to_vec(), String::as_str, |names| self.delete_once(names)).await
+    }
+
+    async fn delete_once(&self, names: Vec<String>) -> Result<Attempt<()>, ClientError> {
         let connection = self.client.controller().await?;
         let (_, offered) = connection.offered(ottla_protocol::ApiKey::DeleteTopics).unwrap_or((0, 0));
         let mut request = DeleteTopicsRequest::default().with_timeout_ms(TIMEOUT_MS);
@@ -106,10 +124,10 @@ impl Admin {
             let name = topic.name.as_ref().map(|name| name.as_str().to_owned()).unwrap_or_default();
             (name, check_error(topic.error_code, topic.error_message.as_ref()))
         });
-        for name in names {
+        for name in &names {
             self.client.invalidate(name).await;
         }
-        Ok(each.collect())
+        Ok(Attempt { results: each.collect(), throttle_time_ms: response.throttle_time_ms })
     }
 
     /// Increases a topic's partition count to `count`. `assignments` lists the replicas of each new
