@@ -38,7 +38,8 @@ pub(super) struct LogStarts {
 impl LogStarts {
     /// The records that a reader at `position` would get here, but not at the source.
     fn only_here(self, position: Offset) -> Option<Range<Offset>> {
-        (self.here..self.at_source).contains(&position).then_some(position..self.at_source)
+        let offsets = position.max(self.here)..self.at_source;
+        (!offsets.is_empty()).then_some(offsets)
     }
 
     /// True if a reader at `position` would get records at the source that this cluster lacks.
@@ -115,7 +116,10 @@ mod tests {
     #[test]
     fn a_difference_ends_at_the_later_start() {
         let later_at_source = LogStarts { here: 2, at_source: 5 };
-        assert_eq!([4, 5].map(|position| later_at_source.only_here(position)), [Some(4..5), None]);
+        assert_eq!(
+            [0, 4, 5].map(|position| later_at_source.only_here(position)),
+            [Some(2..5), Some(4..5), None]
+        );
         let later_here = LogStarts { here: 5, at_source: 2 };
         assert_eq!([0, 4, 5].map(|position| later_here.has_older_at_source(position)), [true, true, false]);
     }

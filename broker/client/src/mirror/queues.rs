@@ -37,6 +37,9 @@ pub(super) async fn start_offsets(
     group: &str,
     topics: &[String],
 ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
+    if topics.is_empty() {
+        return Ok(BTreeMap::new());
+    }
     let mut stored = admin.share_group_offsets(group).await?;
     let used: BTreeSet<_> = stored.keys().map(|at| at.topic.clone()).collect();
     let mut starts = BTreeMap::new();
@@ -85,6 +88,7 @@ impl Source {
         let log_starts = self.log_starts(here, &partitions).await?;
         let mut current = self.admin().share_group_offsets(&queue.id).await?;
         let mut with_older_jobs = Vec::new();
+        let mut unstored = Vec::new();
         let mut returned = Returned::default();
         for (at, &start) in &queue.start_offsets {
             let refused = |error| ClientError::refused(format!("share group {:?} in {at}", queue.id), error);
@@ -92,25 +96,26 @@ impl Source {
                 current.remove(at).transpose().map_err(refused)?.and_then(|found| found.start_offset);
             let may_have_older_jobs = log_starts[at].has_older_at_source(at_source.unwrap_or(0));
             match at_source.cmp(&Some(start)) {
-                Ordering::Less
-                    if may_have_older_jobs && (at_source.is_some() || self.has_start(queue, at).await?) =>
-                {
-                    with_older_jobs.push(at.clone());
-                }
+                Ordering::Less if may_have_older_jobs && at_source.is_none() => unstored.push((at, start)),
+                Ordering::Less if may_have_older_jobs => with_older_jobs.push(at.clone()),
                 Ordering::Less => _ = returned.advanced.insert(at.clone(), start),
                 Ordering::Equal => {}
                 Ordering::Greater => returned.kept.push(at.clone()),
+            }
+        }
+        // A queue can have a start without a stored offset. Finding out needs the right to read the group's settings.
+        let topics: BTreeSet<_> = unstored.iter().map(|(at, _)| at.topic.clone()).collect();
+        let implied = start_offsets(self.admin(), &queue.id, &Vec::from_iter(topics)).await?;
+        for (at, start) in unstored {
+            if implied.contains_key(at) {
+                with_older_jobs.push(at.clone());
+            } else {
+                returned.advanced.insert(at.clone(), start);
             }
         }
         if !returned.advanced.is_empty() {
             self.admin().alter_share_group_offsets(&queue.id, &returned.advanced).await?;
         }
         Ok((returned, with_older_jobs))
-    }
-
-    /// A queue can have a start without a stored offset. Finding out needs the right to read the group's settings.
-    async fn has_start(&self, queue: &Queue, at: &TopicPartition) -> Result<bool, ClientError> {
-        let starts = start_offsets(self.admin(), &queue.id, std::slice::from_ref(&at.topic)).await?;
-        Ok(starts.contains_key(at))
     }
 }

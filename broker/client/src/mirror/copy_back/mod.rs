@@ -144,8 +144,10 @@ impl<'a> CopyBack<'a> {
     /// The groups and the queues of the topics. Each returns as a whole, also in the mirror's other topics.
     async fn readers(&self) -> Result<(Vec<Group>, Vec<Queue>), CopyBackError> {
         let mut groups = self.idle_groups().await?;
-        for group in &mut groups {
-            for (at, mut committed) in self.admin.group_offsets(&group.id).await? {
+        let lookups = groups.iter().map(|group| async { Ok(self.admin.group_offsets(&group.id).await?) });
+        let all_offsets = in_windows(lookups).await?;
+        for (group, offsets) in groups.iter_mut().zip(all_offsets) {
+            for (at, mut committed) in offsets {
                 if let Some(&end) = self.shared_ends.get(&at) {
                     committed.offset = committed.offset.min(end);
                     group.offsets.insert(at, committed);
