@@ -1,6 +1,7 @@
 """A handover takes nothing for absent or equal that it could not observe."""
 
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -8,6 +9,7 @@ from harness import partitions as at
 from harness import queues
 from harness.brokers import Ottla
 from harness.cluster import Cluster
+from harness.mirror import Refused
 from harness.source_proxy import SourceProxy
 from harness.standby import PROMOTE, Side
 from harness.waiting import eventually
@@ -16,6 +18,7 @@ pytestmark = pytest.mark.ottla_only("mirrors")
 
 NOT_LEADER_OR_FOLLOWER = 6
 GROUP_AUTHORIZATION_FAILED = 30
+UNKNOWN_START = "a queue may need older records than the copy of t-0 has"
 
 
 @pytest.fixture
@@ -125,15 +128,52 @@ def test_jobs_from_before_the_copy_are_not_skipped(sides):
     assert "a queue may need them" in west(f"{PROMOTE} --no-wait", status=1)
 
 
-def test_a_late_copy_is_not_promoted_while_its_start_is_unknown(proxy, tmp_path):
-    with Cluster(3) as target:
-        west = Side(tmp_path, target, proxy.source, {"ottla.mirror.start": "latest", "replication.factor": 1})
-        west.mirror.start()
+def test_a_topic_with_a_queue_is_not_promoted_while_the_start_of_its_copy_is_unknown(proxy, tmp_path):
+    with Cluster(3, queues.SETTINGS) as target:
+        west = Side(tmp_path, target, proxy.source, {"replication.factor": 1})
+        west.mirror.start().wait_copied("t")
         eventually(lambda: target.is_whole("t"))
         leader = target.partitions("t")[0]["LeaderId"]
         target.brokers[leader].kill()
         target.wait_unlisted(leader)
-        assert "where the copy of t begins" in west(f"{PROMOTE} --no-wait", status=1)
+        assert UNKNOWN_START not in west("ottla mirror check old")
+        queues.Member(proxy.source.bootstrap, "q", "t").start().close()
+        with ThreadPoolExecutor() as pool:
+            waiting = pool.submit(west, PROMOTE, status=1)
+            west.wait_notice("the move of t waits to catch up")
+            west("ottla mirror promote old --topics t --cancel")
+            assert UNKNOWN_START in waiting.result() and "was cancelled" in waiting.result()
+            waiting = pool.submit(west, PROMOTE)
+            west.wait_notice("the move of t waits to catch up")
+            target.brokers[leader].restart()
+            assert "promoted" in waiting.result()
+
+
+def test_a_new_leader_does_not_hide_the_late_start_of_a_copy(sides):
+    east, west = sides({"ottla.mirror.start": "latest"})
+    east.cluster.create("t")
+    queues.Member(east.cluster.bootstrap, "q", "t").start().close()
+    east("ottla produce t a b")
+    west.mirror.start().wait_for("t", lambda row: row["missing_offsets"] == 2)
+    east.cluster.brokers[1].stop()
+    west.cluster.brokers[1].stop()
+    west.cluster.brokers[1].restart()
+    assert "has compared the first offsets of t" in west("ottla mirror check old --intent failover")
+    with pytest.raises(Refused, match=UNKNOWN_START):
+        west.mirror.promote("t")
+    assert "waits to catch up" not in west("ottla mirror describe old")
+    assert UNKNOWN_START in west(f"{PROMOTE} --no-wait", status=1)
+    east.cluster.brokers[1].restart()
+    eventually(lambda: "has unfinished records" in west(PROMOTE, status=1))
+
+
+def test_the_jobs_in_a_partition_that_no_worker_has_seen_are_not_skipped(sides):
+    east, west = sides({"ottla.mirror.start": "latest"})
+    east.cluster.create("t")
+    queues.Member(east.cluster.bootstrap, "q", "t").start().close()
+    east("ottla topic alter t --partitions 2 && ottla produce t -p 1 a b")
+    west.mirror.start()
+    assert "has unfinished records in t-1" in west(PROMOTE, status=1)
 
 
 def hide_start(exchange):

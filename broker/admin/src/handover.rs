@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 /// Says what a handover does or waits for, as in `the move of orders drains`.
 pub fn progress(handover: &Handover) -> String {
     let step = match handover.step {
-        Step::CatchUp => "waits to catch up before its fence",
+        Step::CatchUp => "waits to catch up",
         Step::Fence => "waits for a caller to fence the source",
         Step::Drain => "drains",
         Step::Stop => "waits for its replicas",
@@ -29,6 +29,9 @@ pub fn next_action(mirror: &str, handover: &Handover) -> Option<String> {
     let promote = format!("ottla mirror promote {mirror} --topics TOPICS");
     let flag = if handover.intent == Intent::Switch { "--reverse" } else { "--fence-source" };
     Some(match handover.step {
+        Step::CatchUp if handover.intent == Intent::Move && !handover.may_be_fenced => {
+            format!("`{promote}` with its earlier flags continues it, and `--cancel` ends it")
+        }
         Step::CatchUp | Step::Fence | Step::Reverse => {
             format!("`{promote} {flag}` continues it, and `--cancel --fence-source` ends it")
         }

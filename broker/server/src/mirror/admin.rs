@@ -103,7 +103,7 @@ impl Mirrors {
                     accept_stopped: true,
                     ..run
                 };
-                return unless_blocked(self.advance(&mirror?, &request).await?);
+                return unless_blocked(self.begin_drain(&mirror?, &request).await?);
             }
             MirrorAction::Stop { topics } => {
                 return unless_blocked(self.advance(&mirror?, &HandoverRequest { topics, ..run }).await?);

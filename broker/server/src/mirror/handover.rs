@@ -4,6 +4,7 @@ use super::Mirrors;
 use super::admin::{invalid, matching, within};
 use super::link::{Link, text};
 use super::reports::Question;
+use super::status::Description;
 use super::topics::{Scope, Survey};
 use ottla_client::mirror::Patterns;
 use ottla_core::controller::{ApiError, HandoverChange, MirrorCommand};
@@ -22,6 +23,9 @@ const MAX_QUIET_PERIOD_MS: u64 = 3_600_000;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Shorter than the time for which a client waits.
 const OBSERVATION_TIMEOUT: Duration = Duration::from_secs(12);
+/// The time that the leaders of a new copy get to reach the source.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 type Surveyed = Result<(Arc<Link>, Survey), String>;
 
@@ -47,14 +51,48 @@ impl Mirrors {
         mirror: &MirrorImage,
         request: &HandoverRequest,
     ) -> Result<HandoverReport, ApiError> {
+        let plan = self.plan(mirror, request).await?;
+        self.carry_out(mirror, request, plan).await
+    }
+
+    /// Like [`Self::advance`], for a caller that cannot follow a wait. A wait that lasts is a blocker, and is not stored.
+    pub(super) async fn begin_drain(
+        &self,
+        mirror: &MirrorImage,
+        request: &HandoverRequest,
+    ) -> Result<HandoverReport, ApiError> {
+        let deadline = Instant::now() + LEADER_TIMEOUT;
+        let mut plan = self.plan(mirror, request).await?;
+        while plan.report.waiting_for.is_some()
+            && plan.report.blockers.is_empty()
+            && Instant::now() < deadline
+        {
+            tokio::time::sleep(LEADER_POLL_INTERVAL).await;
+            plan = self.plan(mirror, request).await?;
+        }
+        if let Some(reason) = plan.report.waiting_for.take() {
+            plan.report.blockers.push(format!("{reason}; try again"));
+        }
+        self.carry_out(mirror, request, plan).await
+    }
+
+    async fn plan(&self, mirror: &MirrorImage, request: &HandoverRequest) -> Result<Plan, ApiError> {
         if request.topics.is_empty() {
             return Err(invalid("Name the topics; `.*` matches all."));
         }
         if request.quiet_period_ms > MAX_QUIET_PERIOD_MS {
             return Err(invalid("The quiet period is at most one hour."));
         }
-        let Plan { mut report, change } =
-            Box::pin(self.observe(mirror, request, |facts| handover::check(request, facts))).await?;
+        Box::pin(self.observe(mirror, request, |facts| handover::check(request, facts))).await
+    }
+
+    async fn carry_out(
+        &self,
+        mirror: &MirrorImage,
+        request: &HandoverRequest,
+        plan: Plan,
+    ) -> Result<HandoverReport, ApiError> {
+        let Plan { mut report, change } = plan;
         if request.mode == HandoverMode::Check || !report.blockers.is_empty() {
             return Ok(report);
         }
@@ -106,7 +144,7 @@ impl Mirrors {
         let began = Instant::now();
         let surveyed = self.survey_for(name, request).await;
         let waited = began.elapsed();
-        let (mut status, last_unmirrored) =
+        let Description { mut status, unmirrored: last_unmirrored, unknown_starts } =
             self.describe_with(&mirror.record, Some(Question::Unmirrored)).await;
         let image = self.broker.metadata.image();
         let mut selected: BTreeSet<_> = matching(&image, name, &request.topics)?.into_keys().collect();
@@ -142,6 +180,7 @@ impl Mirrors {
             status: &status,
             selected,
             unmirrored,
+            unknown_starts,
             source,
             new_id: rand::random(),
         }))

@@ -7,23 +7,26 @@ use ottla_client::mirror::holds_secret;
 use ottla_core::metadata::Mirrored;
 use ottla_core::metadata::record::Mirror;
 use ottla_core::mirror::handover::current_step;
-use ottla_types::Offset;
 use ottla_types::mirror::{
     AbortedTransaction, Handover, MirrorState, MirrorStatus, PartitionStatus, TopicStatus,
 };
-use std::collections::BTreeMap;
+use ottla_types::{Offset, TopicPartition};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(super) struct Description {
+    pub status: MirrorStatus,
+    /// For [`Question::Unmirrored`], the source's topics without a copy, as the supervisor last saw them.
+    pub unmirrored: Option<Vec<String>>,
+    /// The copies whose leader is silent, or has not reached the source.
+    pub unknown_starts: BTreeSet<TopicPartition>,
+}
 
 impl Mirrors {
     pub async fn describe(&self, mirror: &Mirror) -> MirrorStatus {
-        self.describe_with(mirror, None).await.0
+        self.describe_with(mirror, None).await.status
     }
 
-    /// For [`Question::Unmirrored`], also returns the source's topics without a copy, as the supervisor last saw them.
-    pub(super) async fn describe_with(
-        &self,
-        mirror: &Mirror,
-        question: Option<Question>,
-    ) -> (MirrorStatus, Option<Vec<String>>) {
+    pub(super) async fn describe_with(&self, mirror: &Mirror, question: Option<Question>) -> Description {
         let own =
             self.link(&mirror.name).map(|link| link.answer(question.as_ref())).unwrap_or_else(|error| {
                 let message = format!(
@@ -35,9 +38,16 @@ impl Mirrors {
         let mut all = gather(&self.broker, &mirror.name, question, own).await;
         let (mut led, ends) = (BTreeMap::from_iter(all.led), BTreeMap::from_iter(all.source_ends));
         let (mut obstacles, image) = (BTreeMap::from_iter(all.obstacles), self.broker.metadata.image());
-        let mut status = |it: Mirrored| {
+        let mut unknown_starts = BTreeSet::new();
+        let mut status = |topic: &str, it: Mirrored| {
             let id = it.partition.id();
-            partition_status(&it, led.remove(&id), ends.get(&id), obstacles.remove(&id))
+            let of_leader = led.remove(&id);
+            let has_reached_source =
+                of_leader.as_ref().is_some_and(|status| status.source_end_offset.is_some());
+            if !has_reached_source && !it.topic.has_ended() {
+                unknown_starts.insert(TopicPartition::new(topic, id.partition));
+            }
+            partition_status(&it, of_leader, ends.get(&id), obstacles.remove(&id))
         };
         let topics = image.topics_of_mirror(&mirror.name).into_iter();
         let mut topics: Vec<_> = topics
@@ -45,7 +55,7 @@ impl Mirrors {
                 name: topic.name.to_string(),
                 has_failed_over: copy.record.has_failed_over(),
                 stop_reason: copy.record.stop_reason(),
-                partitions: copy.mirrored().map(&mut status).collect(),
+                partitions: copy.mirrored().map(|it| status(&topic.name, it)).collect(),
             })
             .collect();
         topics.sort_by(|a, b| a.name.cmp(&b.name));
@@ -88,7 +98,7 @@ impl Mirrors {
                 .filter_map(|(name, partitions)| (copied(&name) < Some(partitions)).then_some(name))
                 .collect()
         };
-        (status, all.unmirrored.map(still_unmirrored))
+        Description { status, unmirrored: all.unmirrored.map(still_unmirrored), unknown_starts }
     }
 }
 

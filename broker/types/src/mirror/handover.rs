@@ -39,7 +39,7 @@ impl Intent {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Step {
-    /// A fence would stop the producers for too long.
+    /// A fence would stop the producers for too long, or a drain could skip the oldest jobs of a queue.
     #[default]
     CatchUp = 0,
     Fence = 1,

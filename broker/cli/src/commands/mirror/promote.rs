@@ -14,7 +14,7 @@ use ottla_client::Admin;
 use ottla_client::mirror::{Altered, MirrorAction, MirrorStatus, Source};
 use ottla_types::mirror::{HandoverMode, HandoverRequest, Intent, SourceTask, Step};
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The topics that the source creates during a drain need a further one.
 const MAX_DRAINS: usize = 5;
@@ -22,6 +22,8 @@ const MAX_DRAINS: usize = 5;
 const MAX_TASKS: usize = 50;
 const TASK_PAUSE: Duration = Duration::from_millis(200);
 const WAIT_PAUSE: Duration = Duration::from_secs(1);
+/// Applies with `--no-wait` and without a fence.
+const DRAIN_START_TIMEOUT: Duration = Duration::from_secs(10);
 const STILL_FENCED: &str =
     "the source stays fenced; run the command again, or end the handover with --cancel --fence-source";
 
@@ -120,12 +122,18 @@ impl Caller<'_> {
         let target = &self.args.selection.target;
         let mut drains = 0;
         let mut last_wait = None;
+        let began = Instant::now();
         loop {
             let report = target.hand_over(&self.admin, &self.request, &mut self.shown).await?;
             self.request.has_begun |= report.has_begun;
             match (report.source_task, report.waiting_for, report.handover.step) {
                 (Some(task), ..) => self.perform(task).await?,
                 (None, Some(reason), _) => {
+                    let is_patient = !self.args.no_wait || self.request.fence_source;
+                    ensure!(
+                        is_patient || began.elapsed() < DRAIN_START_TIMEOUT,
+                        "{reason}; try again, or end the move with --cancel"
+                    );
                     if last_wait.replace(reason.clone()).as_ref() != Some(&reason) {
                         note!("waiting: {reason}");
                     }

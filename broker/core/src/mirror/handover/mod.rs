@@ -40,6 +40,8 @@ pub struct Facts<'a> {
     pub selected: BTreeSet<String>,
     /// The source's matching topics that lack a copy of some partition, or `None` if no broker has listed them.
     pub unmirrored: Option<Vec<String>>,
+    /// The partitions whose leader is silent or has not reached the source, so that `status` may omit missing offsets.
+    pub unknown_starts: BTreeSet<TopicPartition>,
     /// The reason, if the source was not asked or has not answered.
     pub source: Result<SourceFacts, String>,
     /// The id for a new handover.
@@ -78,6 +80,15 @@ pub struct Reader {
     /// The topics that it has members for.
     pub active_in: BTreeSet<String>,
     pub positions: BTreeMap<TopicPartition, Offset>,
+}
+
+impl Reader {
+    /// A queue has no position in a partition that was added to its topic, and starts at the first record there.
+    fn position_in(&self, at: &TopicPartition) -> Option<Offset> {
+        let first_of_topic = self.positions.range(TopicPartition::new(&at.topic, 0)..).next();
+        let uses_topic = first_of_topic.is_some_and(|(first, _)| first.topic == at.topic);
+        self.positions.get(at).copied().or((self.is_queue && uses_topic).then_some(0))
+    }
 }
 
 /// The source's mirror of this cluster.

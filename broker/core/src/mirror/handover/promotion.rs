@@ -3,7 +3,10 @@
 use super::promotion_rules::Rules;
 use super::{Facts, Opposite, Plan, SourceFacts, Topic, list, names_of};
 use crate::controller::Transition;
-use ottla_types::mirror::{Handover, HandoverReport, HandoverRequest, Intent, SourceTask, Step, StopReason};
+use ottla_types::TopicPartition;
+use ottla_types::mirror::{
+    Handover, HandoverReport, HandoverRequest, Intent, MirrorState, SourceTask, Step, StopReason,
+};
 use std::collections::BTreeSet;
 
 /// Bounds the names of groups, and those of queues, in the metadata.
@@ -36,6 +39,8 @@ pub(super) fn check(request: &HandoverRequest, intent: Intent, facts: &Facts<'_>
         is_fenced: unfenced.is_empty(),
         ..Handover::default()
     };
+    // A fence waits for all leaders anyway.
+    let start_obstacle = if fences { None } else { start_obstacle(facts, &pending) };
     let mut transition = None;
     match &facts.source {
         Err(error) if is_switch || fences && !unfenced.is_empty() => {
@@ -52,6 +57,10 @@ pub(super) fn check(request: &HandoverRequest, intent: Intent, facts: &Facts<'_>
         Ok(source) if fences && !unfenced.is_empty() => fence(source, unfenced, &mut report),
         Ok(source) if is_switch && topics.iter().all(|topic| topic.copy.is_writable()) => {
             transition = reverse(request, facts, source, &pending, &mut report);
+        }
+        _ if start_obstacle.is_some() => {
+            report.handover.step = Step::CatchUp;
+            report.waiting_for = start_obstacle;
         }
         _ => {
             report.handover.step = Step::Drain;
@@ -90,6 +99,28 @@ fn without_deleted<'a>(facts: &Facts<'a>, report: &mut HandoverReport) -> Vec<To
             .push(format!("deleted at the source, and so not promoted: {names}; delete or stop them here"));
     }
     others
+}
+
+/// Names a partition in which a drain could skip the oldest jobs of a queue, because its copy has an unknown start.
+fn start_obstacle(facts: &Facts<'_>, topics: &[Topic<'_>]) -> Option<String> {
+    let may_have_queue = |at: &TopicPartition| match &facts.source {
+        Ok(source) if source.readers_error.is_none() => {
+            source.readers.iter().any(|reader| reader.is_queue && reader.position_in(at).is_some())
+        }
+        _ => true,
+    };
+    for topic in topics.iter().filter(|topic| topic.status.state() == MirrorState::Mirroring) {
+        for partition in &topic.status.partitions {
+            let at = TopicPartition::new(topic.name, partition.partition);
+            if facts.unknown_starts.contains(&at) && may_have_queue(&at) {
+                let cause = partition.waiting_for.as_deref().unwrap_or("the source");
+                return Some(format!(
+                    "a queue may need older records than the copy of {at} has; the comparison waits for {cause}"
+                ));
+            }
+        }
+    }
+    None
 }
 
 fn is_mirrored_back(topic: &Topic<'_>, source: Option<&SourceFacts>) -> bool {

@@ -19,7 +19,6 @@ impl Rules<'_> {
         self.check_states();
         self.check_stopped();
         self.check_unknown_backlogs();
-        self.check_unknown_starts();
         let source = match &self.facts.source {
             Ok(source) => source,
             Err(error) => {
@@ -138,30 +137,12 @@ impl Rules<'_> {
         }
     }
 
-    /// Only the leader of a partition knows where a late copy begins. A fence waits for the leaders anyway.
-    fn check_unknown_starts(&mut self) {
-        let start = self.facts.status.config.get("ottla.mirror.start").and_then(Option::as_deref);
-        if self.fences || start.is_none_or(|start| start == "earliest") {
-            return;
-        }
-        let has_silent_leader = |topic: &Topic<'_>| {
-            topic.status.state() == MirrorState::Mirroring
-                && topic.status.partitions.iter().any(|partition| partition.end_offset.is_none())
-        };
-        if let Some(names) = list(names_of(self.topics, has_silent_leader)) {
-            self.block(format!(
-                "a leader here has not reported where the copy of {names} begins, and a queue may need older records; \
-                 try again"
-            ));
-        }
-    }
-
     /// Finds the readers that need records from before the start of the copy.
     fn check_backlogs(&mut self, source: &SourceFacts) {
         for reader in &source.readers {
             let mut starts = source.copy_starts.iter();
             let unread = starts.find(|(at, start)| {
-                reader.positions.get(at).is_some_and(|position| (0..**start).contains(position))
+                reader.position_in(at).is_some_and(|position| (0..**start).contains(&position))
             });
             let Some((at, start)) = unread else { continue };
             let id = reader.id.escape_debug();

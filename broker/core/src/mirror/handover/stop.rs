@@ -124,6 +124,11 @@ fn caveats(facts: &Facts<'_>, topics: &[Topic<'_>]) -> Vec<String> {
     if let Some(names) = list(names_of(topics, lacks_oldest)) {
         warnings.push(format!("only the source has the oldest records of {names}"));
     }
+    let uncompared: BTreeSet<&String> = facts.unknown_starts.iter().map(|at| &at.topic).collect();
+    if let Some(names) = list(uncompared.into_iter().filter(|name| facts.selected.contains(*name))) {
+        warnings
+            .push(format!("no running leader has compared the first offsets of {names} with the source's"));
+    }
     warnings
 }
 

@@ -4,7 +4,7 @@ use super::{MAX_BACKOFF, PARTITION_FETCH_BYTES, SourceFetcher, Stream};
 use crate::mirror::link::Link;
 use bytes::Bytes;
 use ottla_core::controller::PartitionEvent;
-use ottla_core::mirror::{Append, GapFiller, Objection};
+use ottla_core::mirror::{Append, GapFiller, Objection, Progress};
 use ottla_core::replication::FetchResult;
 use ottla_types::mirror::MirrorState;
 use ottla_types::{ErrorCode, Offset, TimestampMs, TopicIdPartition};
@@ -164,11 +164,16 @@ impl Stream {
         self.replica.follow_log_start(&self.copy, self.log_start());
         link.with_progress(&self.copy, |progress| {
             progress.waiting_for = None;
-            let ahead = self.log_start() - self.source_start;
-            (progress.missing_offsets, progress.kept_offsets) =
-                (ahead.max(0).unsigned_abs(), ahead.min(0).unsigned_abs());
-            progress.observe(self.source_end, self.copy.high_watermark, at);
+            self.record_offsets(progress, at);
         });
+    }
+
+    /// A status that has the source's end also has the difference between the two starts.
+    pub(super) fn record_offsets(&self, progress: &mut Progress, at: TimestampMs) {
+        let ahead = self.log_start() - self.source_start;
+        progress.missing_offsets = ahead.max(0).unsigned_abs();
+        progress.kept_offsets = ahead.min(0).unsigned_abs();
+        progress.observe(self.source_end, self.copy.high_watermark, at);
     }
 
     /// The offset below which the metadata must doubt the copy before this append, unless it does.

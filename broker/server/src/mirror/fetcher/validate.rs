@@ -53,9 +53,7 @@ impl SourceFetcher {
         self.compare_last_batches(wire, &mut streams).await?;
         self.find_start(wire, &mut streams).await?;
         for stream in streams {
-            self.link.with_progress(&stream.copy, |it| {
-                it.observe(stream.source_end, stream.copy.high_watermark, began_ms)
-            });
+            self.link.with_progress(&stream.copy, |progress| stream.record_offsets(progress, began_ms));
             let (id, position) = stream.fetch_at(stream.position, PARTITION_FETCH_BYTES);
             self.waiting.remove(&id);
             self.session.set(id, position);
