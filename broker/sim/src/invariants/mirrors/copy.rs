@@ -22,6 +22,10 @@ pub fn continues_source(copy: &Ledger, source: &Ledger, record: &Record) {
         return;
     }
     assert!(record.offset == end, "{name} skips the offsets from {end} to {record:?}");
+    // After a failback, the source may hold a placeholder for a record that was deleted here before it was copied.
+    if source.committed.get(&(end - 1)).is_some_and(|theirs| is_deleted_marker(copy, theirs)) {
+        return;
+    }
     if let Some(previous) = copy.committed.get(&(end - 1))
         && copy.copying_epochs.contains(&record.epoch)
     {
@@ -58,4 +62,33 @@ pub fn is_prefix(copy: &Ledger, source: &Ledger) -> bool {
 
 fn is_deleted_marker(source: &Ledger, record: &Record) -> bool {
     is_reset(record) && record.offset < source.log_start_offset
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::records::{RecordId, parse_batch};
+    use ottla_records::control::reset_marker;
+    use ottla_types::Offset;
+
+    /// The source has skipped offset 0 while it was the copy, and has then written offset 1.
+    fn fail_back(log_start_offset: Offset) {
+        let placeholder = parse_batch(&reset_marker(0, 0).expect("a marker is small"))[0];
+        let skipped = Record { id: RecordId::Produced { producer: 1, sequence: 0 }, ..placeholder };
+        let next = Record { offset: 1, ..skipped };
+        let source = Ledger { committed: [(0, placeholder), (1, next)].into(), ..Ledger::default() };
+        let copy = Ledger {
+            committed: [(0, skipped)].into(),
+            copying_epochs: [next.epoch].into(),
+            log_start_offset,
+            ..Ledger::default()
+        };
+        continues_source(&copy, &source, &next);
+    }
+
+    #[test]
+    fn a_placeholder_at_the_source_stands_only_for_a_record_that_the_copy_has_deleted() {
+        let is_accepted = |log_start_offset| std::panic::catch_unwind(|| fail_back(log_start_offset)).is_ok();
+        assert_eq!([0, 1].map(is_accepted), [false, true]);
+    }
 }
