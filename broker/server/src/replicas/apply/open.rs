@@ -57,6 +57,18 @@ impl ReplicaApplier {
             self.fetchers.unfollow(&replica.id);
             let log = self.acquire_log(image, topic, replica.id, partition);
             replica.replace_log(&mut replica.lock(), log, &self.replicas.dirs);
+        } else if self.can_recreate_empty(image, partition) {
+            self.repeat_placement(topic, replica.id);
+        }
+    }
+
+    /// The controller refuses the directory of a recreated log if the partition has lost its leader meanwhile.
+    fn repeat_placement(&self, topic: &Topic, id: TopicIdPartition) {
+        let name = TopicPartition::new(&*topic.name, id.partition);
+        if self.dirs.is_intact(&name)
+            && let Some(directory) = self.dirs.directory_of(&name)
+        {
+            self.outbox.report_location(id, ReplicaLocation::Placed(directory));
         }
     }
 
