@@ -260,9 +260,10 @@ def test_a_listener_for_clients_keeps_its_host_and_its_intermediate_ca(tmp_path)
             assert serves(broker.addresses["SSL"], root.context())
 
 
-def test_a_renewal_keeps_every_level_of_the_chain_valid(tmp_path):
+@pytest.mark.parametrize("name", ["upper", "test-ca"], ids=["intermediate CA", "new key of the root"])
+def test_a_renewal_keeps_every_level_of_the_chain_valid(tmp_path, name):
     root = Authority(tmp_path)
-    upper = root.intermediate("upper")
+    upper = root.intermediate(name)
     issuing = upper.intermediate("issuing")
     expired = root.certify(upper, days=0).pem
     time.sleep(1)  # It is valid only in the second of its issue.
@@ -270,8 +271,8 @@ def test_a_renewal_keeps_every_level_of_the_chain_valid(tmp_path):
     store.write_text(issuing.issue("broker").keystore.read_text() + issuing.pem + upper.pem)
     with Gate({"ssl.keystore.location": store, "ottla.tls.reload.interval.ms": 20}, {"SSL": "SSL"}) as broker:
         for above, outcome in [
-            ("", "lacks the intermediate CA 'CN=upper'"),
-            (expired, "'CN=upper' expired"),
+            ("", f"lacks the intermediate CA 'CN={name}'"),
+            (expired, f"'CN={name}' expired"),
             (upper.pem + root.pem, "reloaded the TLS"),
         ]:
             store.write_text(issuing.issue("broker").keystore.read_text() + issuing.pem + above)

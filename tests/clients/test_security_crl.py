@@ -128,6 +128,23 @@ def test_no_detour_outweighs_the_revocation_of_a_ca(ca, lists, tmp_path, detour)
         assert [admits(broker, ca, user) for user in users] == [False, False]
 
 
+def test_the_list_of_a_new_key_outlasts_its_place_in_the_trust_store(ca, lists):
+    new_key = ca.intermediate("test-ca")
+    alice, bob = new_key.issue("alice"), new_key.issue("bob")
+    for own in (alice, bob):
+        own.keystore.write_text(own.keystore.read_text() + new_key.pem)
+    witness = Authority(ca.directory, "witness")
+    lists.write_text(ca.revocation_list() + new_key.revocation_list(alice))
+    with checking(ca, lists, new_key) as broker:
+        assert [admits(broker, ca, user) for user in (alice, bob)] == [False, True]
+        broker.settings["ssl.truststore.location"].write_text(ca.pem + witness.pem)
+        carol = witness.issue("carol")
+        eventually(lambda: admits(broker, ca, carol))
+        lists.write_text(ca.revocation_list() + witness.revocation_list(carol))
+        eventually(lambda: not admits(broker, ca, carol))
+        assert [admits(broker, ca, user) for user in (alice, bob)] == [False, True]
+
+
 @pytest.mark.parametrize("trusted_levels", [0, 1, 2])
 def test_a_ca_that_was_certified_again_outlives_its_former_certificate(ca, lists, tmp_path, trusted_levels):
     root = Authority(tmp_path, "root")

@@ -143,9 +143,11 @@ pub(super) fn is_root(certificate: &X509Certificate<'_>) -> bool {
     if !is_self_issued(certificate) {
         return false;
     }
-    // Many roots have signed themselves with SHA-1, so the signature decides only if the keys are not named.
-    match subject_key_id(certificate).zip(authority_key_id(certificate.extensions())) {
+    // Many roots have signed themselves with SHA-1, which cannot be verified here.
+    let looks_self_signed = match subject_key_id(certificate).zip(authority_key_id(certificate.extensions()))
+    {
         Some((own, signer)) => own == signer,
-        None => !signature::is_supported(certificate) || signature::check(certificate, certificate).is_ok(),
-    }
+        None => !signature::is_supported(certificate),
+    };
+    looks_self_signed || signature::check(certificate, certificate).is_ok()
 }

@@ -3,7 +3,7 @@
 //! A broker cannot see the trust stores of others, so some checks fail for stores that work. A renewal is therefore
 //! refused only for a check that the stores in use pass. This module reads neither files nor clocks.
 
-use super::ancestry::Ancestry;
+use super::ancestry::{Ancestry, is_root};
 use super::keys::Wishes;
 use super::names;
 use super::refusal::{Refusal, quote};
@@ -207,8 +207,7 @@ impl Demands {
                 || (had_intermediates && is_trusted(&before.cert) && !is_trusted(&after.cert))
         } else {
             // A root that was cross-signed looks like an intermediate CA, unless the own trust store has it.
-            let ends_at_root =
-                names::is_self_issued(&top) || (renewed.trusted.is_some() && is_trusted(&after.cert));
+            let ends_at_root = is_root(&top) || (renewed.trusted.is_some() && is_trusted(&after.cert));
             is_issued_within(&top, &before.cert) && !ends_at_root
         };
         is_lost.then(|| format!("the chain lacks the intermediate CA {}", quote(top.issuer())))

@@ -1,6 +1,6 @@
 //! Examines the chain of a key store on its own, because the trust stores of its peers are unknown.
 
-use super::names::is_self_issued;
+use super::ancestry::is_root;
 use super::path::{self, MAX_PATH_LENGTH};
 use super::refusal::{Refusal, quote, require};
 use super::signature;
@@ -20,7 +20,7 @@ fn authorities<'a>(chain: &'a [CertificateDer<'a>]) -> impl Iterator<Item = X509
 pub(super) fn intermediates<'a>(
     chain: &'a [CertificateDer<'a>],
 ) -> impl Iterator<Item = X509Certificate<'a>> {
-    authorities(chain).filter(|authority| !is_self_issued(authority))
+    authorities(chain).filter(|authority| !is_root(authority))
 }
 
 /// True if an intermediate CA of `chain` has signed the certificate.
@@ -34,11 +34,11 @@ fn ascend<'a>(
     is_valid: impl Fn(&X509Certificate<'_>) -> bool,
 ) -> Vec<X509Certificate<'a>> {
     let issuer_of = |certificate: &X509Certificate<'a>| {
-        if is_self_issued(certificate) {
+        if is_root(certificate) {
             return None;
         }
         let issuers = authorities(chain).filter(|issuer| signature::check(certificate, issuer).is_ok());
-        issuers.max_by_key(|issuer| (is_self_issued(issuer), is_valid(issuer)))
+        issuers.max_by_key(|issuer| (is_root(issuer), is_valid(issuer)))
     };
     std::iter::successors(Some(leaf_of(chain)), issuer_of).take(MAX_PATH_LENGTH).collect()
 }
@@ -53,7 +53,7 @@ pub(super) fn check_issuers(chain: &[CertificateDer<'_>], role: Role, now: UnixT
     let path = ascend(chain, |issuer| check_issuer(issuer, role, now).is_ok());
     if let [leaf] = &path[..]
         && chain.len() > 1
-        && !is_self_issued(leaf)
+        && !is_root(leaf)
     {
         let reason =
             format!("has a chain without the intermediate CA {} that signed it", quote(leaf.issuer()));
@@ -64,7 +64,7 @@ pub(super) fn check_issuers(chain: &[CertificateDer<'_>], role: Role, now: UnixT
 
 fn check_issuer(issuer: &X509Certificate<'_>, role: Role, now: UnixTime) -> Result<(), Refusal> {
     // Peers use their own copy of a root.
-    if is_self_issued(issuer) {
+    if is_root(issuer) {
         return Ok(());
     }
     require(issuer.is_ca() && usage::may_sign_certificates(issuer), issuer, "may not sign certificates")?;

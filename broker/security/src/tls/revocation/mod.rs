@@ -5,7 +5,8 @@
 
 mod omissions;
 
-use super::names::{Name, is_self_issued};
+use super::ancestry::is_root;
+use super::names::Name;
 use super::pem::{self, Pem};
 use super::refusal::{Refusal, quote};
 use super::settings::REVOCATION_LISTS;
@@ -241,7 +242,11 @@ impl RevocationLists {
 
     /// True if the CA of the certificate has a list.
     pub(super) fn covers(&self, id: &CertificateId) -> bool {
-        self.lists.keys().any(|series| series.issuer.may_be(&id.issuer))
+        self.has_list_of(&id.issuer)
+    }
+
+    fn has_list_of(&self, issuer: &Issuer) -> bool {
+        self.lists.keys().any(|series| series.issuer.may_be(issuer))
     }
 
     pub(super) fn contains(&self, id: &CertificateId) -> bool {
@@ -277,8 +282,7 @@ impl RevocationLists {
         parsed.filter(|certificate| certificate.is_ca()).filter_map(|certificate| {
             let issuer =
                 Issuer { name: Name::of(certificate.subject()), key_id: subject_key_id(&certificate) };
-            let has_list = self.lists.keys().any(|series| series.issuer.may_be(&issuer));
-            (!has_list).then(|| quote(certificate.subject()))
+            (!self.has_list_of(&issuer)).then(|| quote(certificate.subject()))
         })
     }
 
@@ -324,7 +328,7 @@ fn read(parsed: &CertificateRevocationList<'_>, trusted: Option<&Trusted>) -> Re
         number: parsed.crl_number().cloned(),
         next_update: parsed.next_update(),
         signer: signer.map(|signer| signer.public_key().raw.to_vec()),
-        is_of_root: signer.is_some_and(is_self_issued),
+        is_of_root: signer.is_some_and(is_root),
         serials: entries.map(|entry| entry.serial().clone()).collect(),
     };
     let series = Series {
