@@ -109,6 +109,41 @@ fn a_refilled_replica_joins_from_its_new_disk() {
 }
 
 #[test]
+fn the_new_disk_of_a_replica_is_recorded_only_while_the_partition_has_a_leader() {
+    let mut controller = cluster(2);
+    let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
+    controller.handle(8_000, Request::BrokerHeartbeat(heartbeat(&controller, 1)));
+    controller.tick(9_000);
+    let wiped = RegisterBroker {
+        incarnation_id: Uuid::from_u128(9),
+        directories: vec![directory(50), directory(51)],
+        metadata_directory: directory(50),
+        ..registration(2)
+    };
+    controller.handle(9_000, Request::RegisterBroker(wiped));
+    controller.handle(16_000, Request::BrokerHeartbeat(heartbeat(&controller, 2)));
+    controller.tick(17_000);
+    let report = AssignReplicas {
+        broker: BrokerId(2),
+        epoch: controller.image().broker(BrokerId(2)).unwrap().epoch,
+        replicas: vec![(key, directory(51))],
+        found: [].into(),
+        moved_in: [].into(),
+        uncreated: [].into(),
+        stalled: [].into(),
+    };
+    let refused = controller.handle(17_000, Request::AssignReplicas(report.clone()));
+    assert_eq!(refused.reply, Reply::AssignReplicas(Ok(vec![(key, Err(ErrorCode::KafkaStorageError))])));
+
+    controller.handle(17_000, Request::BrokerHeartbeat(heartbeat(&controller, 1)));
+    shrink(&mut controller, key, 1, &[1, 2]);
+    assert!(partition(&controller, key).directory(BrokerId(2)).is_zero());
+    controller.handle(17_000, Request::AssignReplicas(report));
+    assert_eq!(partition(&controller, key).directory(BrokerId(2)), directory(51));
+    assert_eq!(state(&controller, key), (1, vec![1, 2], vec![]));
+}
+
+#[test]
 fn a_replica_on_a_replaced_disk_is_not_eligible_any_more() {
     let mut controller = cluster(3);
     let key = create(&mut controller, "t", &[&[1, 2, 3]], &[("min.insync.replicas", "3")])[0];

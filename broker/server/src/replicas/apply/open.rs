@@ -58,17 +58,19 @@ impl ReplicaApplier {
             let log = self.acquire_log(image, topic, replica.id, partition);
             replica.replace_log(&mut replica.lock(), log, &self.replicas.dirs);
         } else if self.can_recreate_empty(image, partition) {
-            self.repeat_placement(topic, replica.id);
+            self.repeat_placement(topic, replica);
         }
     }
 
-    /// The controller refuses the directory of a recreated log if the partition has lost its leader meanwhile.
-    fn repeat_placement(&self, topic: &Topic, id: TopicIdPartition) {
-        let name = TopicPartition::new(&*topic.name, id.partition);
-        if self.dirs.is_intact(&name)
-            && let Some(directory) = self.dirs.directory_of(&name)
-        {
-            self.outbox.report_location(id, ReplicaLocation::Placed(directory));
+    /// The controller refuses the directory of a recreated log if the partition has lost its leader meanwhile. Without
+    /// another report, it would not know which of several disks has the replica when that joins the ISR.
+    fn repeat_placement(&self, topic: &Topic, replica: &Partition) {
+        let name = TopicPartition::new(&*topic.name, replica.id.partition);
+        let is_intact = replica
+            .lock_unless_hung()
+            .is_some_and(|state| state.log().is_ok_and(|log| log.damage().is_none()));
+        if is_intact && let Some(directory) = self.dirs.directory_of(&name) {
+            self.outbox.report_location(replica.id, ReplicaLocation::Placed(directory));
         }
     }
 
