@@ -1,5 +1,5 @@
 # Five rack-aware brokers across three zones, with volumes that are retained when the Cluster is deleted.
-# Before Kubernetes 1.35, racks need the chart value operator.readNodes=true: see docs/kubernetes-zones.md.
+# Before Kubernetes 1.35, racks need the chart value operator.readNodes=true: see docs/kubernetes/zones.md.
 apiVersion: ottla.dev/v1
 kind: Cluster
 metadata:

@@ -1,5 +1,5 @@
 # Runs `ottla recover` on the volume of broker 0 while the Cluster demo hibernates.
-# See docs/recovery-kubernetes.md#repair-a-log.
+# See docs/troubleshoot/recovery-kubernetes.md#repair-a-log.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -62,8 +62,8 @@ jobs:
   podLabels: {}
 
 rollbackGuard:
-  # Refuse an unsafe `helm rollback` through an admission webhook; see docs/upgrades.md. With auto, it is installed
-  # if Helm installs other cluster-scoped objects too: crds.install, operator.clusterWide or operator.readNodes.
+  # Refuse an unsafe `helm rollback` through an admission webhook; see docs/kubernetes/upgrade.md. With auto, it is
+  # installed if Helm installs other cluster-scoped objects too: crds.install, operator.clusterWide or operator.readNodes.
   enabled: auto
   # Fail refuses every rollback while the operator is unreachable, and Ignore admits it. By default, it is Fail
   # from the second upgrade of a release that started without the guard.
@@ -94,7 +94,7 @@ cluster:
   # Create and update a Cluster from these values. Turning this off leaves an existing Cluster running.
   enabled: false
   # Require TLS and SCRAM on port 9093, enable ACLs, and create the User NAME-admin. spec.listeners replaces that
-  # listener. To secure a cluster that already has clients, follow docs/security/kubernetes.md.
+  # listener. To secure a cluster that already has clients, follow docs/kubernetes/listeners.md.
   secure: false
   # Delete the Cluster named below. Its storage.retention decides whether the volumes are kept.
   remove: false
@@ -105,7 +105,7 @@ cluster:
   # Annotations of the Cluster.
   annotations: {}
   console:
-    # Serve the web console at the Service NAME-console, with HTTPS and a login; see docs/console-kubernetes.md.
+    # Serve the web console at the Service NAME-console, with HTTPS and a login; see docs/kubernetes/console.md.
     # `kubectl port-forward` reaches it without this.
     enabled: false
     # Refuse every change in the console, with or without its Service.

@@ -1,4 +1,4 @@
-"""Cells of the durability table in docs/guarantees.md that need replicas in a known state."""
+"""Cells of the durability table in docs/concepts/guarantees.md that need replicas in a known state."""
 
 import shutil
 

@@ -1,4 +1,4 @@
-"""Known limits of docs/guarantees.md that need a wrong clock or a changed file."""
+"""Known limits of docs/concepts/guarantees.md that need a wrong clock or a changed file."""
 
 import pytest
 from confluent_kafka import Consumer, KafkaError, TopicPartition

@@ -1,4 +1,4 @@
-"""Real applications move from three Kafka brokers to six of Ottla, by the commands of docs/move-from-kafka.md."""
+"""Real applications move from three Kafka brokers to six of Ottla, as in docs/migrate/live-migration.md."""
 
 import pytest
 from test_cluster_mirror_guides import Guide, write_logins
@@ -42,7 +42,8 @@ def knows_the_mirrors_acls(broker):
 
 def test_applications_move_by_the_guide_and_change_only_their_address(start_source, ottla, tmp_path):
     kafka = start_source("4", size=3, secure=True, authorizer=True)
-    guide = Guide("move-from-kafka.md", tmp_path, {"kafka:9093": kafka.address("SCRAM"), "ottla:9092": ottla.bootstrap})
+    addresses = {"kafka:9093": kafka.address("SCRAM"), "ottla:9092": ottla.bootstrap}
+    guide = Guide("migrate/live-migration.md", tmp_path, addresses)
     write_logins(guide, kafka, tmp_path)
 
     def promote(patterns):

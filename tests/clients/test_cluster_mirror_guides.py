@@ -1,4 +1,4 @@
-"""Runs every command of docs/move-from-kafka.md and docs/standby.md, with only the addresses replaced."""
+"""Runs every command of docs/migrate/live-migration.md and docs/operate/standby.md, with other addresses."""
 
 import json
 import re
@@ -96,7 +96,7 @@ def wait_acls(cluster, count, **fields):
 def test_a_reader_moves_from_kafka_and_takes_each_way_back(start_source, tmp_path):
     kafka, ottla = start_source("4", secure=True, authorizer=True), start_source(authorizer=True)
     addresses = {"kafka:9093": kafka.address("SCRAM"), "ottla:9092": ottla.bootstrap}
-    guide = Guide("move-from-kafka.md", tmp_path, addresses)
+    guide = Guide("migrate/live-migration.md", tmp_path, addresses)
     shell, shop = guide.shell, f"ottla produce orders -b {kafka.address('SCRAM')} --command-config old-shop.properties"
     write_logins(guide, kafka, tmp_path)
     kafka.create("orders")
@@ -140,7 +140,7 @@ def test_a_reader_moves_from_kafka_and_takes_each_way_back(start_source, tmp_pat
 
 def test_a_standby_survives_a_drill_a_failover_a_failback_and_a_switch(start_source, tmp_path):
     east, west = start_source(), start_source()
-    guide = Guide("standby.md", tmp_path, {"east:9092": east.bootstrap, "west:9092": west.bootstrap})
+    guide = Guide("operate/standby.md", tmp_path, {"east:9092": east.bootstrap, "west:9092": west.bootstrap})
     in_east, in_west = Mirror(east, west, name="standby"), Mirror(west, east, name="standby")
 
     def produce(cluster, values, status=0):

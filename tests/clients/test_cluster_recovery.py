@@ -1,4 +1,4 @@
-"""The procedures of docs/recovery.md that involve several brokers."""
+"""The procedures of docs/troubleshoot/recovery.md that involve several brokers."""
 
 import contextlib
 import select

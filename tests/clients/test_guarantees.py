@@ -1,4 +1,4 @@
-"""Statements of docs/guarantees.md about what is not protected. A change in any of them must reach that page."""
+"""Statements of docs/concepts/guarantees.md about what is not protected. A change in one must reach that page."""
 
 from test_groups_wire import code, commit, committed, group, stable  # noqa: F401, a fixture
 from test_produce import init_producer

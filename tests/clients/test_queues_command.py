@@ -1,4 +1,4 @@
-"""Share groups from the command line: `consume --queue`, `group` and the examples of docs/queues.md."""
+"""Share groups from the command line: `consume --queue`, `group` and the examples of docs/develop/queues.md."""
 
 import json
 import os
@@ -72,7 +72,7 @@ def queue(server, tmp_path, name):
 
 def test_the_examples_of_the_guide_print_what_it_describes(start_broker, tmp_path):
     shell = Shell(tmp_path, start_broker().bootstrap)
-    guide = (Path(__file__).parents[2] / "docs/queues.md").read_text()
+    guide = (Path(__file__).parents[2] / "docs/develop/queues.md").read_text()
     blocks = re.findall(r"```sh\n(.*?)```", guide, re.DOTALL)
     first, _, letters, delayed = (shell(f"set -e\n{block}").decode() for block in blocks)
     assert "\none\ntwo\nGroup        workers (share)\n" in first

@@ -1,4 +1,4 @@
-"""The procedures of docs/recovery.md on a single broker."""
+"""The procedures of docs/troubleshoot/recovery.md on a single broker."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/connect.md against Kafka Connect and Karapace. Only their ports are replaced."""
+"""Runs the commands of docs/develop/connect.md against Kafka Connect and Karapace. Only their ports are replaced."""
 
 import contextlib
 import json
@@ -20,7 +20,7 @@ from harness.waiting import eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.ottla_only("Ottla's own commands"), pytest.mark.timeout(900)]
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/connect.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/develop/connect.md"
 DEADLINE_SECONDS = 180
 
 

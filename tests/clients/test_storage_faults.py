@@ -1,4 +1,4 @@
-"""Full disks, log directories and the damaged log of a single broker, as docs/storage-faults.md describes them."""
+"""Full disks, log directories and the damaged log of a single broker, as docs/troubleshoot/disks.md describes them."""
 
 import os
 import shutil

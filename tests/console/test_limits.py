@@ -1,4 +1,4 @@
-"""The limits that docs/console.md lists."""
+"""The limits that docs/develop/console.md lists."""
 
 import contextlib
 import socket

@@ -1,4 +1,4 @@
-"""The archive, its systemd unit, and the cluster of docs/production.md."""
+"""The archive, its systemd unit, and the cluster of docs/operate/production.md."""
 
 import contextlib
 import re
@@ -80,7 +80,7 @@ def test_a_broker_is_not_ready_while_it_is_down_or_lacks_a_quorum(ottla, tmp_pat
 
 def test_the_cluster_of_the_manual_keeps_a_record_through_a_rolling_restart(ottla, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    page = (ROOT / "docs/production.md").read_text().replace("/etc/ottla", str(tmp_path))
+    page = (ROOT / "docs/operate/production.md").read_text().replace("/etc/ottla", str(tmp_path))
     server, client = re.findall(r"```properties\n(.*?)```", page, re.DOTALL)
     certificates = re.search(r"```sh\n(openssl.*?)```", page, re.DOTALL)[1]
     run("sh", "-ec", certificates.replace("DNS:$host", "IP:127.0.0.1"))

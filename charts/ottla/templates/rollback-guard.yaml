@@ -1,4 +1,4 @@
-{{- /* The operator reviews the Secret with which Helm starts a rollback of this release. See docs/upgrades.md. */}}
+{{- /* The operator reviews the Secret with which Helm starts a rollback of this release. See docs/kubernetes/upgrade.md. */}}
 {{- if include "ottla.hasGuard" . }}
 {{- $name := include "ottla.guard" . }}
 {{- $allPods := printf "%s-guard" (include "ottla.fullname" .) }}

@@ -1,4 +1,4 @@
-"""Anomalies of a share group, by the promises of docs/queues.md."""
+"""Anomalies of a share group, by the promises of docs/develop/queues.md."""
 
 from collections.abc import Iterator
 

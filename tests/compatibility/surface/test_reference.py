@@ -48,5 +48,6 @@ def test_a_broker_advertises_the_listed_versions():
 
 def test_the_index_links_to_every_page():
     docs = ROOT / "docs"
-    pages = {str(page.relative_to(docs)) for page in docs.rglob("*.md") if page.parent.name != "decisions"}
+    current = [page for page in docs.rglob("*.md") if not page.read_text().startswith("# This page has moved\n")]
+    pages = {str(page.relative_to(docs)) for page in current if page.parent.name != "decisions"}
     assert pages - set(re.findall(r"\]\(([^)#]+)", (docs / "README.md").read_text())) == {"README.md"}

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[3]
-GUIDE = (ROOT / "docs" / "kubernetes-troubleshooting.md").read_text()
+GUIDE = (ROOT / "docs/troubleshoot/kubernetes.md").read_text()
 CORE = ROOT / "operator" / "core" / "src"
 
 

@@ -183,7 +183,7 @@ def test_roles_are_in_each_watched_namespace_or_cluster_wide():
 
 
 def test_rbac_rules_match_the_documentation():
-    documented = (ROOT / "docs" / "kubernetes.md").read_text()
+    documented = (ROOT / "docs/reference/operator.md").read_text()
     section = documented.split("### Permissions")[1].split("###")[0]
     rules = render()["Role", "ottla-operator"]["rules"]
     rows = [[set(cell.replace(",", " ").split()) for cell in line.split("|")[2:4]] for line in section.splitlines() if line.startswith("|")]
@@ -235,7 +235,7 @@ def test_every_panel_has_a_description():
 
 
 def test_every_metric_in_alerts_and_dashboards_is_documented():
-    documented = (ROOT / "docs" / "metrics.md").read_text() + (ROOT / "docs" / "kubernetes.md").read_text()
+    documented = (ROOT / "docs/reference/metrics.md").read_text() + (ROOT / "docs/reference/operator.md").read_text()
     text = "".join(path.read_text() for path in [CHART / "files" / "rules.yaml", *(CHART / "files" / "dashboards").glob("*.json")])
     for metric in sorted(set(re.findall(r"\b(?:ottla|process)_[a-z_]+", text))):
         assert f"`{re.sub('_bucket$', '', metric)}`" in documented, metric

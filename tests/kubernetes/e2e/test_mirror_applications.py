@@ -1,4 +1,4 @@
-"""Real applications move from three Kafka brokers to a Cluster in three zones, as in docs/mirroring-kubernetes.md.
+"""Real applications move from three Kafka brokers to a Cluster in three zones, as in docs/kubernetes/mirrors.md.
 
 Kafka and the applications run on the host of the tests, and are those of the client tests.
 """

@@ -1,4 +1,4 @@
-"""The procedures of docs/recovery-kubernetes.md: lost volumes, copies of volumes, and metadata backups."""
+"""The procedures of docs/troubleshoot/recovery-kubernetes.md: lost volumes, copies of volumes, and metadata backups."""
 
 import shutil
 import subprocess

@@ -63,6 +63,6 @@ fn stuck_mirror(mirror: &MirrorStatus) -> Option<Problem> {
     });
     let error =
         mirror.source_error.as_ref().filter(|_| mirror.topics.iter().any(|it| it.state().is_copying()));
-    let next = "check the source; if it is lost, fail over as docs/standby.md describes";
+    let next = "check the source; if it is lost, fail over as docs/operate/standby.md describes";
     failed.or(error.map(|error| problem(format!("mirror {name} cannot read its source"), error, next)))
 }

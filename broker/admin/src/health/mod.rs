@@ -69,7 +69,8 @@ fn failed_check(error: &ClientError) -> Problem {
         let next = "repeat the check as a user with the permission Describe on the cluster";
         return problem("the cluster cannot be checked", error.to_string(), next);
     }
-    let next = "check --bootstrap, and the processes and logs of the brokers; after lost disks, see docs/recovery.md";
+    let next = "check --bootstrap, and the processes and logs of the brokers; after lost disks, see \
+                docs/troubleshoot/recovery.md";
     problem("the cluster does not respond", error.to_string(), next)
 }
 
@@ -188,7 +189,8 @@ fn notices(reports: &BTreeMap<i32, BrokerReport>) -> Vec<Problem> {
         problem("retention and compaction are paused", "the logs grow without limit", next)
     });
     let strays = reports.iter().filter(|(_, report)| !report.stray_logs.is_empty()).map(|(id, report)| {
-        let next = "they may hold the only copy of some records; see docs/recovery.md#stray-logs";
+        let next =
+            "they may hold the only copy of some records; see docs/troubleshoot/recovery.md#stray-logs";
         problem(format!("broker {id} has stray logs"), &report.stray_logs, next)
     });
     paused.into_iter().chain(strays).chain(security::notices(reports)).collect()
@@ -231,7 +233,9 @@ fn unserved(id: i32, report: &BrokerReport, status: &ClusterStatus) -> impl Iter
         problem(
             format!("broker {id} does not serve partitions that it leads, because {cause}"),
             names,
-            format!("look for these partitions in the log of broker {id}, and see docs/recovery.md"),
+            format!(
+                "look for these partitions in the log of broker {id}, and see docs/troubleshoot/recovery.md"
+            ),
         )
     }))
 }
@@ -243,7 +247,8 @@ fn rival_cluster(id: i32, report: &BrokerReport) -> Option<Problem> {
         format!(
             "it is broker {controller} of cluster {cluster_id}, which may have the records that clients expect here"
         ),
-        "if this cluster was founded on empty disks, see docs/recovery.md#most-voters-are-lost; otherwise correct the \
+        "if this cluster was founded on empty disks, see \
+         docs/troubleshoot/recovery.md#most-voters-are-lost; otherwise correct the \
          controller.quorum settings of that broker",
     ))
 }

@@ -27,7 +27,7 @@ pub(super) async fn of_fenced_brokers(admin: &Admin, status: &ClusterStatus) -> 
 pub(super) fn problems(id: i32, report: &BrokerReport) -> impl Iterator<Item = Problem> {
     let full = report.full_directories.iter().map(move |path| full_directory(id, path, report));
     let offline = report.offline_directories.iter().map(move |(path, cause)| {
-        let next = "repair or replace the disk and restart the broker; see docs/storage-faults.md";
+        let next = "repair or replace the disk and restart the broker; see docs/troubleshoot/disks.md";
         problem(format!("log directory {path} of broker {id} is offline"), cause, next)
     });
     let unlisted = report.listing_error.iter().map(move |error| {
@@ -52,7 +52,8 @@ pub(super) fn problems(id: i32, report: &BrokerReport) -> impl Iterator<Item = P
         )
     });
     let offline_logs = report.offline_logs.iter().map(move |(partition, cause)| {
-        let next = "remove the cause and restart the broker, or see docs/storage-faults.md#the-last-replica-is-damaged";
+        let next = "remove the cause and restart the broker, or see \
+                    docs/troubleshoot/disks.md#the-last-replica-is-damaged";
         problem(format!("the log of {partition} on broker {id} is offline"), cause, next)
     });
     full.chain(offline).chain(offline_logs).chain(unlisted).chain(uncleanable).chain(without_descriptors)

@@ -18,7 +18,7 @@ pub enum StartPosition {
     At(TimestampMs),
 }
 
-/// The parsed settings of one mirror, which `docs/mirroring.md` describes.
+/// The parsed settings of one mirror, which `docs/reference/mirrors.md` describes.
 #[derive(Debug, Clone)]
 pub struct MirrorConfig {
     pub bootstrap_servers: String,

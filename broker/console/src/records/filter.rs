@@ -1,4 +1,4 @@
-//! The language of a search (see `docs/console.md`). It executes nothing, and matches in linear time.
+//! The language of a search (see `docs/develop/console.md`). It executes nothing, and matches in linear time.
 
 use super::json;
 use ottla_records::RecordRef;

@@ -151,7 +151,7 @@ impl Adopter {
         }
         let message = format!(
             "The log of {} is too far ahead of the cluster's metadata. Stop all brokers and run `ottla recover` on \
-             this one (see docs/recovery.md).",
+             this one (see docs/troubleshoot/recovery.md).",
             log.partition
         );
         Err(ApiError::new(ErrorCode::InvalidRegistration, message))

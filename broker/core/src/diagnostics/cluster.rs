@@ -185,7 +185,7 @@ impl Change {
             Self::Election => (format!("leader election for {partitions}"), None),
             Self::UncleanElection => (
                 format!("unclean leader election for {partitions}"),
-                Some("acknowledged records may be lost: see docs/recovery.md"),
+                Some("acknowledged records may be lost: see docs/troubleshoot/recovery.md"),
             ),
             Self::Offline => (
                 format!("offline: no leader for {partitions}"),

@@ -5,7 +5,7 @@
 //! only after a majority of the voters has confirmed the result.
 //!
 //! The protocol evolves by addition: readers ignore unknown fields, and unknown requests get an error.
-//! `docs/cluster-admin-api.md` is the specification.
+//! `docs/reference/cluster-admin-api.md` is the specification.
 
 pub mod activity;
 mod report;

@@ -59,7 +59,7 @@ pub enum DiscoveryError {
     #[error(
         "this broker's data belongs to cluster {ours}, but broker {peer} at {address} belongs to cluster {theirs}: \
          check log.dirs and the controller.quorum settings. Keep this data: if the others have lost their disks and \
-         founded a new cluster, it may be the last copy (see docs/recovery.md)"
+         founded a new cluster, it may be the last copy (see docs/troubleshoot/recovery.md)"
     )]
     OtherCluster { ours: String, theirs: String, peer: BrokerId, address: String },
     #[error(
@@ -186,7 +186,8 @@ impl Election<'_> {
             self.warn_at = Instant::now() + WARNING_INTERVAL;
             tracing::error!(
                 "this controller is empty, and founds no cluster because broker {broker} already has one. Check \
-                 log.dirs and start the other controllers, or see \"All controllers are lost\" in docs/recovery.md"
+                 log.dirs and start the other controllers, or see \"All controllers are lost\" in \
+                 docs/troubleshoot/recovery.md"
             );
         } else if Instant::now() >= self.warn_at {
             self.warn_at = Instant::now() + WARNING_INTERVAL;

@@ -50,13 +50,13 @@ pub enum StartError {
     #[error(
         "this broker is the only voter of its metadata log, but broker {0} has a newer log, so this one is an older \
          copy. If the cluster has a controller, run `ottla recover --rejoin` here; otherwise stop all brokers and \
-         run `ottla recover` on broker {0} (see docs/recovery.md)"
+         run `ottla recover` on broker {0} (see docs/troubleshoot/recovery.md)"
     )]
     Behind(BrokerId),
     #[error(
         "this broker is the only voter of its metadata log, but broker {0} runs another quorum of the same cluster. \
          To join that quorum, run `ottla recover --rejoin` here; to complete a recovery on this broker, stop the \
-         others and start this one first (see docs/recovery.md)"
+         others and start this one first (see docs/troubleshoot/recovery.md)"
     )]
     SecondQuorum(BrokerId),
     #[error(

@@ -59,7 +59,7 @@ fn warn_of_other_clusters(request: &Handshake, responses: &[(String, HandshakeRe
         {
             tracing::warn!(
                 "broker {} at {address} belongs to another cluster, {theirs}. If it has founded that cluster on an \
-                 empty disk, see \"Most voters are lost\" in docs/recovery.md",
+                 empty disk, see \"Most voters are lost\" in docs/troubleshoot/recovery.md",
                 response.node
             );
         }

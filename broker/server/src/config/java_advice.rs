@@ -66,7 +66,10 @@ const REPLACEMENTS: &[(&[&str], &str)] = &[
         &["-Dlog4j", "-Dkafka.logs.dir", "-Djavax.net.debug"],
         "set ottla.log.level, and ottla.audit.log.file for the audit log",
     ),
-    (&["-Xm", "-XX:MaxRAM"], "the budgets follow the memory limit of the process; see docs/limits.md"),
+    (
+        &["-Xm", "-XX:MaxRAM"],
+        "the budgets follow the memory limit of the process; see docs/reference/limits.md",
+    ),
 ];
 
 impl JavaOption {

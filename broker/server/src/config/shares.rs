@@ -1,4 +1,4 @@
-//! Divides the memory limit among everything that a broker holds (see `docs/limits.md`).
+//! Divides the memory limit among everything that a broker holds (see `docs/reference/limits.md`).
 //!
 //! The shares add up to the limit at most, so a new use of memory takes its share from another one. A share
 //! bounds growth only: stored state is loaded whatever its size.

@@ -166,7 +166,8 @@ impl Metadata {
             if warned.elapsed() >= WARNING_INTERVAL {
                 warned = Instant::now();
                 tracing::info!(
-                    "no controller is available yet; if most voters are lost for good, see `ottla recover` in docs/recovery.md"
+                    "no controller is available yet; if most voters are lost for good, see `ottla recover` \
+                     in docs/troubleshoot/recovery.md"
                 );
             }
         }

@@ -1,4 +1,4 @@
-//! The broker's Prometheus metrics. `docs/metrics.md` lists them with their Kafka equivalents.
+//! The broker's Prometheus metrics. `docs/reference/metrics.md` lists them with their Kafka equivalents.
 //!
 //! The request path only increments relaxed atomics, through handles that are resolved once per API or topic.
 //! Values derived from the broker's state are read by callbacks at scrape time. Both kinds are written

@@ -179,10 +179,13 @@ fn every_family_is_in_the_documentation() {
     metrics.set_partition_source(Arc::new(TwoPartitions));
     metrics.connection_opened("A");
     metrics.connection_closed("A", CloseReason::Idle);
-    let documentation = include_str!("../../../../docs/metrics.md");
+    let documentation = include_str!("../../../../docs/reference/metrics.md");
     for line in metrics.render().lines() {
         if let Some(family) = line.strip_prefix("# TYPE ").and_then(|rest| rest.split(' ').next()) {
-            assert!(documentation.contains(&format!("`{family}`")), "{family} is not in docs/metrics.md");
+            assert!(
+                documentation.contains(&format!("`{family}`")),
+                "{family} is not in docs/reference/metrics.md"
+            );
         }
     }
 }

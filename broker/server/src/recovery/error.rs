@@ -27,7 +27,7 @@ pub enum RecoverError {
     SaveExport(Box<dyn std::error::Error + Send + Sync>),
     #[error(
         "this broker has no controller listener, so it cannot become a voter; recover a controller instead. If all \
-         controllers are lost, use --export-metadata here (see docs/recovery.md)"
+         controllers are lost, use --export-metadata here (see docs/troubleshoot/recovery.md)"
     )]
     CannotVote,
     #[error("{} is not a stray log of this broker; `ottla recover` lists them", .0.display())]

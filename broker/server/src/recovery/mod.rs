@@ -71,7 +71,8 @@ pub enum Source {
     None,
 }
 
-/// The findings and the plan. `docs/recovery.md` describes the fields, which are the command's JSON output.
+/// The findings and the plan. `docs/troubleshoot/recovery.md` describes the fields, which are the
+/// command's JSON output.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
     pub outcome: Outcome,

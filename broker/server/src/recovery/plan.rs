@@ -79,7 +79,7 @@ pub(super) fn rejoin(survey: &Survey, report: &mut Report) -> Result<Replacement
     if survey.notes.is_forked {
         report.warnings.push(
             "topics that the running cluster lacks will not be served; if its controllers started empty, see \
-             \"All controllers are lost\" in docs/recovery.md instead".to_owned(),
+             \"All controllers are lost\" in docs/troubleshoot/recovery.md instead".to_owned(),
         );
     }
     Ok(replacement)

@@ -144,7 +144,7 @@ impl Maintenance {
             && LIMIT.pass(()).is_some()
         {
             tracing::warn!(
-                "retention and compaction are paused by ottla.cleanup.paused; see docs/recovery.md"
+                "retention and compaction are paused by ottla.cleanup.paused; see docs/troubleshoot/recovery.md"
             );
         }
         let now = self.clock.now();

@@ -1,4 +1,4 @@
-//! Injects faults, within the limits under which docs/guarantees.md promises that no record is lost.
+//! Injects faults, within the limits under which docs/concepts/guarantees.md promises that no record is lost.
 
 use super::{Trigger, World};
 use crate::coverage;

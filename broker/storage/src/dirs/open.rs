@@ -44,7 +44,7 @@ pub enum DirsError {
     #[error(
         "{} is a data directory of Apache Kafka, and was left unchanged. Give Ottla an empty directory, which needs no \
          kafka-storage format. To move the data, use MirrorMaker 2, or copy the partition directories and run \
-         `ottla recover` (see docs/from-kafka.md#move-the-data)",
+         `ottla recover` (see docs/migrate/offline-copy.md)",
         dir.display()
     )]
     OfKafka { dir: PathBuf },
@@ -166,7 +166,7 @@ fn lock_dir(disk: &dyn Disk, path: &Path) -> Result<Result<LockedDir, DiskError>
                 path: path.join(names::META_PROPERTIES),
                 reason: format!(
                     "the file is missing although the directory holds the {} log {}; restore it, or see \
-                     `ottla recover` in docs/recovery.md",
+                     `ottla recover` in docs/troubleshoot/recovery.md",
                     if log.ends_with(names::METADATA_DIR) { "metadata" } else { "partition" },
                     log.display()
                 ),

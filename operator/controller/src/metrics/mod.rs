@@ -1,4 +1,4 @@
-//! The operator's Prometheus metrics, which `docs/kubernetes.md` lists.
+//! The operator's Prometheus metrics, which `docs/reference/operator.md` lists.
 
 mod readiness;
 

@@ -3,7 +3,7 @@
 use crate::conditions;
 use crate::group::{Group, GroupStatus};
 
-/// The reasons of a Group's Ready condition, which `docs/kubernetes-troubleshooting.md` explains.
+/// The reasons of a Group's Ready condition, which `docs/troubleshoot/kubernetes.md` explains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reason {
     Ready,

@@ -7,7 +7,7 @@ use crate::mirror::{Mirror, MirrorStatus};
 pub(super) const CAUGHT_UP: &str = "CaughtUp";
 pub(super) const PROMOTED: &str = "Promoted";
 
-/// The reasons of a Mirror's Ready condition, which `docs/mirroring-kubernetes.md` explains.
+/// The reasons of a Mirror's Ready condition, which `docs/kubernetes/mirrors.md` explains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reason {
     Mirroring,

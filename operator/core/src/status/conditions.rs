@@ -1,4 +1,4 @@
-//! The conditions of a Cluster. `docs/kubernetes-troubleshooting.md` lists every reason.
+//! The conditions of a Cluster. `docs/troubleshoot/kubernetes.md` lists every reason.
 
 use super::{PlanOutcome, Refusal, RefusalReason, features, overdue};
 use crate::cluster::{ClusterStatus, RestartUnit};

@@ -5,7 +5,7 @@ use crate::conditions;
 use crate::observed::PartitionView;
 use crate::topic::{Topic, TopicPartitions, TopicStatus};
 
-/// The reasons of a Topic's conditions, which `docs/kubernetes-troubleshooting.md` explains.
+/// The reasons of a Topic's conditions, which `docs/troubleshoot/kubernetes.md` explains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason {
     Ready,

@@ -1,4 +1,4 @@
-//! The reasons of a User's Ready condition, which `docs/security/users.md` explains.
+//! The reasons of a User's Ready condition, which `docs/kubernetes/users.md` explains.
 
 use crate::conditions;
 use crate::user::{User, UserStatus};

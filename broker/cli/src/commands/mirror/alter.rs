@@ -12,7 +12,7 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub(super) struct ConfigureArgs {
-    /// File with bootstrap.servers and the login of the source, and the other settings in docs/mirroring.md.
+    /// File with bootstrap.servers and the login of the source, and the other settings in docs/reference/mirrors.md.
     #[arg(long, value_name = "FILE")]
     mirror_config: PathBuf,
     #[command(flatten)]

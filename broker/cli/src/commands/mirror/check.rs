@@ -15,7 +15,7 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub(super) struct CheckArgs {
-    /// File with bootstrap.servers and the login of the source, and the other settings in docs/mirroring.md.
+    /// File with bootstrap.servers and the login of the source, and the other settings in docs/reference/mirrors.md.
     #[arg(long, value_name = "FILE", required_unless_present = "name", conflicts_with_all = ["name", "intent", "fence_source", "accept_stopped"])]
     mirror_config: Option<PathBuf>,
     #[command(flatten)]

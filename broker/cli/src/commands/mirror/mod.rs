@@ -20,7 +20,7 @@ use ottla_client::mirror::MirrorAction::{Create, Pause, Resume, Update};
 
 const GUIDES: &str = "\
 A migration runs check, create, start, describe, verify, promote and delete, in this order. The guides are \
-docs/move-from-kafka.md and docs/standby.md.";
+docs/migrate/live-migration.md and docs/operate/standby.md.";
 
 #[derive(Debug, Args)]
 #[command(after_help = GUIDES)]

@@ -22,7 +22,7 @@ Examples:
   ottla recover --from-backup metadata.bak --execute  the same, with the metadata of a backup
   ottla recover --keep-intact-prefix orders-0         plan to cut a damaged log without a replica
 
-Nothing is deleted. See docs/recovery.md for the procedures.";
+Nothing is deleted. See docs/troubleshoot/recovery.md for the procedures.";
 
 const MAX_TOKEN_CHARS: usize = 128;
 /// The text output names this many items of a list.

@@ -36,7 +36,8 @@ impl Running {
             }
             Err(error @ StepError::Forked { .. }) if LIMIT.pass().is_some() => {
                 tracing::error!(
-                    "{error}, so its messages are ignored; see \"Volume snapshots\" or \"All controllers are lost\" in docs/recovery.md"
+                    "{error}, so its messages are ignored; see \"Volume snapshots\" or \"All controllers \
+                     are lost\" in docs/troubleshoot/recovery.md"
                 );
             }
             Err(error @ StepError::Unreadable) if LIMIT.pass().is_some() => {

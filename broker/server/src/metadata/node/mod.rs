@@ -91,7 +91,8 @@ pub struct Node {
 
 /// The remedy for a metadata log that is damaged or incomplete.
 pub const DAMAGE_ADVICE: &str = "No data was deleted. If the other brokers have a controller, run \
-    `ottla recover --rejoin`; otherwise `ottla recover` shows how to bring the cluster back (see docs/recovery.md)";
+    `ottla recover --rejoin`; otherwise `ottla recover` shows how to bring the cluster back (see \
+    docs/troubleshoot/recovery.md)";
 
 /// A fatal error of the metadata node.
 #[derive(Debug, thiserror::Error)]
@@ -104,7 +105,8 @@ pub enum NodeError {
     #[error(
         "this broker's metadata log has another history than the cluster's, as after restoring volumes from \
          different moments. No data was deleted. If the controllers lost their disks and started empty, this may be \
-         the last copy: see \"All controllers are lost\" in docs/recovery.md. Otherwise `ottla recover --rejoin` \
+         the last copy: see \"All controllers are lost\" in docs/troubleshoot/recovery.md. Otherwise `ottla \
+         recover --rejoin` \
          shows how it can join"
     )]
     Forked,

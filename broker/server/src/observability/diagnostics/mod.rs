@@ -183,7 +183,7 @@ impl Diagnostics {
     fn hang(&self, dir: &std::path::Path) -> Option<String> {
         let seconds = Some(self.replicas.dirs.of(dir)).filter(|dir| dir.is_hung())?.stall().as_secs();
         Some(format!(
-            "a write has hung for {seconds} s; the directory resumes if it returns (see docs/storage-faults.md)"
+            "a write has hung for {seconds} s; the directory resumes if it returns (see docs/troubleshoot/disks.md)"
         ))
     }
 

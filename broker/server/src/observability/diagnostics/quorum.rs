@@ -115,7 +115,8 @@ impl QuorumMonitor {
             if !has_log && had_controller.elapsed() >= UNFENCING_TIME && LIMIT.pass("no log").is_some() {
                 tracing::warn!(
                     "waiting for the metadata: the data directory belongs to a cluster but has no metadata log, and no \
-                     controller has sent one. Start the other nodes; if none has the log, see docs/recovery.md"
+                     controller has sent one. Start the other nodes; if none has the log, see \
+                     docs/troubleshoot/recovery.md"
                 );
             }
             let epoch = self.registration.epoch();

@@ -56,7 +56,7 @@ impl Guard {
         }
         let message = format!(
             "this rollback is not safe, and nothing was changed:\n- {}\nUse helm upgrade with the values that \
-             you want, or see docs/upgrades.md",
+             you want, or see docs/kubernetes/upgrade.md",
             objections.join("\n- ")
         );
         json!({"uid": uid, "allowed": false, "status": {"code": 403, "message": message}})

@@ -42,7 +42,7 @@ fn has_reserved_port(listener: &Value) -> bool {
 fn listener(kafka: &mut Manifest, at: &str, annotates_services: bool) -> Converted<Option<Value>> {
     let of = |field: &str| format!("{at}/{field}");
     let Some(authentication) = authentication(kafka, &of("authentication"))? else {
-        kafka.omit(at, "its authentication has no automatic equivalent; see docs/security/kubernetes.md");
+        kafka.omit(at, "its authentication has no automatic equivalent; see docs/kubernetes/listeners.md");
         return Ok(None);
     };
     let kind = kind(kafka, at, annotates_services)?;
