@@ -260,6 +260,25 @@ def test_a_listener_for_clients_keeps_its_host_and_its_intermediate_ca(tmp_path)
             assert serves(broker.addresses["SSL"], root.context())
 
 
+def test_renewals_follow_the_key_rollover_of_a_root_to_its_end(tmp_path):
+    former = Authority(tmp_path / "former")
+    current = Authority(tmp_path / "current")
+    links = former.certify(current).pem + current.certify(former).pem
+    store, trusted = tmp_path / "store.pem", tmp_path / "trusted.pem"
+    store.write_text(current.issue("broker").keystore.read_text() + links)
+    trusted.write_text(Authority(tmp_path, "clients").pem)
+    settings = {"ssl.keystore.location": store, "ssl.truststore.location": trusted, "ottla.tls.reload.interval.ms": 20}
+    with Gate(settings, {"SSL": "SSL"}) as broker:
+        store.write_text(current.issue("broker").keystore.read_text() + links)
+        eventually(lambda: "reloaded the TLS" in broker.log_path.read_text())
+        store.write_text(current.issue("broker").keystore.read_text())
+        eventually(lambda: "lacks the intermediate CA 'CN=test-ca'" in broker.log_path.read_text())
+        assert serves(broker.addresses["SSL"], former.context())
+        trusted.write_text(current.pem)
+        eventually(lambda: not serves(broker.addresses["SSL"], former.context()))
+        assert serves(broker.addresses["SSL"], current.context())
+
+
 @pytest.mark.parametrize("name", ["upper", "test-ca"], ids=["intermediate CA", "new key of the root"])
 def test_a_renewal_keeps_every_level_of_the_chain_valid(tmp_path, name):
     root = Authority(tmp_path)

@@ -92,7 +92,7 @@ impl Search<'_> {
     /// As in Java, the dates and the path length of a trusted CA do not matter.
     fn end_at(&self, trusted: &X509Certificate<'_>, below: &[&X509Certificate<'_>]) -> Found {
         // A certificate of version 1 cannot declare that it is a CA.
-        let is_old_root = trusted.version() == X509Version::V1 && is_self_issued(trusted);
+        let is_old_root = trusted.version() == X509Version::V1 && is_root(trusted);
         vouch(trusted.is_ca() || is_old_root, trusted, below, "it is not a CA")?;
         check_issuer(trusted, below, false)?;
         policies::check(below)?;

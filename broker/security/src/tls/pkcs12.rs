@@ -3,9 +3,8 @@
 //! The library does all decryption, but takes only DER and one password. A store in BER, as Bouncy Castle writes
 //! it, or one whose key has a password of its own, is passed to it part by part.
 
-use super::ancestry::is_root;
 use super::ber::{FIELD_0, OCTETS, SEQUENCE, Value, der};
-use super::names::Name;
+use super::names::{Name, is_self_issued};
 use super::signature;
 use super::stores::{Entries, KeyEntry};
 use crate::certificates;
@@ -109,7 +108,7 @@ fn key_entry(key: &PrivateKeyBag, bags: &[CertificateBag]) -> Option<KeyEntry> {
 /// cannot be verified here is still sent if there is no other, because the peer may support its algorithm.
 fn issuer_of<'a>(bag: &CertificateBag, bags: &'a [CertificateBag]) -> Option<&'a CertificateBag> {
     let issued = certificates::parse(bag.cert.as_der()).ok()?;
-    if is_root(&issued) {
+    if is_self_issued(&issued) && signature::check(&issued, &issued).is_ok() {
         return None;
     }
     let wanted = Name::of(issued.issuer());
@@ -120,7 +119,7 @@ fn issuer_of<'a>(bag: &CertificateBag, bags: &'a [CertificateBag]) -> Option<&'a
         }
         let has_signed = signature::check(&issued, &issuer).is_ok();
         // A cross-signed certificate also leads to the root that it stands for.
-        let is_cross_signed = !is_root(&issuer);
+        let is_cross_signed = !is_self_issued(&issuer);
         Some(((has_signed, !candidate.trusted, is_cross_signed, issuer.validity().not_after), candidate))
     });
     candidates.max_by_key(|(merits, _)| *merits).map(|(_, candidate)| candidate)

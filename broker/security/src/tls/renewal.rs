@@ -11,7 +11,7 @@ use super::sent_chain::{check_issuers, intermediates, is_issued_within, leaf_of,
 use super::settings::KEYSTORE;
 use super::usage::{self, Role};
 use super::verifier::Verifier;
-use super::{PrincipalMapper, Stores, TlsError, TlsSettings, path, server, unix_time};
+use super::{PrincipalMapper, Stores, TlsError, TlsSettings, path, server, signature, unix_time};
 use crate::certificates::rfc2253;
 use ottla_types::security::Principal;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -201,14 +201,16 @@ impl Demands {
         let after = served(renewed)?;
         let top = top_of(&after.cert);
         let is_trusted = |chain| self.check_trust(renewed, chain, Role::Server, now).is_ok();
+        // The top of a chain still has an issuer in it if two keys of a CA have signed each other.
+        let is_issuer_dropped = is_issued_within(&top, &before.cert) && !is_issued_within(&top, &after.cert);
+        // A root that was cross-signed looks like an intermediate CA, unless the own trust store has it.
         let is_lost = if after.cert.len() == 1 {
             let had_intermediates = intermediates(&before.cert).next().is_some();
-            is_issued_within(&top, &before.cert)
+            (is_issuer_dropped && !is_signed_by_trusted_root(&top, renewed))
                 || (had_intermediates && is_trusted(&before.cert) && !is_trusted(&after.cert))
         } else {
-            // A root that was cross-signed looks like an intermediate CA, unless the own trust store has it.
             let ends_at_root = is_root(&top) || (renewed.trusted.is_some() && is_trusted(&after.cert));
-            is_issued_within(&top, &before.cert) && !ends_at_root
+            is_issuer_dropped && !ends_at_root
         };
         is_lost.then(|| format!("the chain lacks the intermediate CA {}", quote(top.issuer())))
     }
@@ -237,6 +239,12 @@ impl Link {
             format!("other brokers would deny the requests of {principal}, which is not in super.users");
         Some((Check::Rights((!self.allows_other_principal).then_some(principal)), reason))
     }
+}
+
+fn is_signed_by_trusted_root(certificate: &X509Certificate<'_>, stores: &Stores) -> bool {
+    let name = names::Name::of(certificate.issuer());
+    let mut issuers = stores.trusted.iter().flat_map(|trusted| trusted.named(&name));
+    issuers.any(|issuer| is_root(&issuer) && signature::check(certificate, &issuer).is_ok())
 }
 
 fn check_validity(stores: &Stores, chain: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Refusal> {
