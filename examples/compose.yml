@@ -1,4 +1,4 @@
-# Three brokers for development, with the variables of the apache/kafka image. docs/start/install.md builds the image.
+# Three brokers for development, with the variables of the apache/kafka image. docs/start/docker.md builds the image.
 #
 #   docker compose -f examples/compose.yml up --wait
 #

@@ -27,7 +27,7 @@ def test_every_reason_is_in_the_guide(path, after):
 
 def test_commands_name_the_api_group():
     """Other operators define kinds called Cluster and Topic, too."""
-    paths = [ROOT / "README.md", *ROOT.glob("docs/*.md"), *ROOT.glob("examples/*"), *ROOT.glob("charts/ottla/**/*.*")]
+    paths = [ROOT / "README.md", *ROOT.glob("docs/**/*.md"), *ROOT.glob("examples/*"), *ROOT.glob("charts/ottla/**/*.*")]
     bare = re.compile(r"kubectl (?:(?!/ottla)[^`\n])*[ ,](?:cluster|topic)s?(?:[ ,/`]|\.spec|$)", re.MULTILINE)
     found = [match for path in paths for match in bare.findall(path.read_text())]
     assert found == []
