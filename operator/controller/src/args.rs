@@ -4,7 +4,7 @@ use crate::recovery::PodTask;
 use crate::release::{ApplyHook, Hook};
 use clap::{Parser, Subcommand, ValueEnum};
 
-/// The Kubernetes operator for Ottla Clusters and Topics.
+/// The Kubernetes operator for Ottla.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "ottla-operator", version, max_term_width = 110, args_conflicts_with_subcommands = true)]
 pub struct Cli {
@@ -17,9 +17,9 @@ pub struct Cli {
 /// The commands of the chart's hook Jobs, and of the init containers of a recovery.
 #[derive(Debug, Clone, Subcommand)]
 pub enum Command {
-    /// Apply the Cluster and the Topics of a Helm release's values.
+    /// Apply the Cluster and the other resources of a Helm release's values.
     Apply(ApplyHook),
-    /// Delete the Cluster and the Topics of a release that Helm is uninstalling.
+    /// Delete the Cluster and the other resources of a release that Helm is uninstalling.
     Remove(Hook),
     /// Inspect or recover the volume of a broker pod.
     #[command(hide = true)]

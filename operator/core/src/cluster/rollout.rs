@@ -25,6 +25,7 @@ pub struct Rollout {
     pub keep_zone_tolerance: bool,
     /// Restarts brokers without first asking the scheduler, through a small pod, whether they would get a node
     /// again. The operator asks only if the spec or a node has changed in a way that could prevent that.
+    /// This also skips the checks of the image, the Secrets, admission and quotas.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_scheduling_check: bool,
     /// Whether existing partitions are rebalanced onto new brokers after a scale-up.
