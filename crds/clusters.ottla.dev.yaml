@@ -3745,7 +3745,8 @@ spec:
                     description: >-
                       Restarts brokers without first asking the scheduler, through a small pod,
                       whether they would get a node again. The operator asks only if the spec or a node has
-                      changed in a way that could prevent that.
+                      changed in a way that could prevent that. This also skips the checks of the
+                      image, the Secrets, admission and quotas.
                     type: boolean
                   spread:
                     default: true
