@@ -247,9 +247,8 @@ fn rival_cluster(id: i32, report: &BrokerReport) -> Option<Problem> {
         format!(
             "it is broker {controller} of cluster {cluster_id}, which may have the records that clients expect here"
         ),
-        "if this cluster was founded on empty disks, see \
-         docs/troubleshoot/recovery.md#most-voters-are-lost; otherwise correct the \
-         controller.quorum settings of that broker",
+        "if this cluster was founded on empty disks, see docs/troubleshoot/recovery.md#most-voters-are-lost; \
+         otherwise correct the controller.quorum settings of that broker",
     ))
 }
 

@@ -66,13 +66,18 @@ pub struct CommittedOffset {
 }
 
 impl Admin {
-    /// Lists the groups of all brokers, sorted by id. Fails if any broker does.
+    /// Lists the groups of all brokers, sorted by id. Waits for a broker that loads its groups, and fails after any
+    /// other error.
     pub async fn list_groups(&self) -> Result<Vec<GroupListing>, ClientError> {
         let mut groups = BTreeMap::new();
         for broker in self.client.broker_ids().await? {
-            groups.extend(
-                self.groups_of(broker, &[]).await?.into_iter().map(|group| (group.id.clone(), group)),
-            );
+            // Only the outer error is retried, so that an unreachable broker fails the call at once.
+            let attempt = async || match self.groups_of(broker, &[]).await {
+                Err(error) if error.code() == Some(ErrorCode::CoordinatorLoadInProgress) => Err(error),
+                listed => Ok(listed),
+            };
+            let listed = self.with_retries(attempt).await??;
+            groups.extend(listed.into_iter().map(|group| (group.id.clone(), group)));
         }
         Ok(groups.into_values().collect())
     }

@@ -135,7 +135,7 @@ impl Link {
             facts.local_readers = local.readers;
             facts.local_readers_error = local.error;
         }
-        let found = self.readers(&survey.source, &survey.metadata, selected, true).await;
+        let found = self.source_readers(&survey.source, &survey.metadata, selected).await;
         facts.readers = found.readers;
         facts.readers_error = found.error;
         let ends = survey.ends(&(selected - &facts.mirrored_back)).await;

@@ -105,9 +105,8 @@ pub enum NodeError {
     #[error(
         "this broker's metadata log has another history than the cluster's, as after restoring volumes from \
          different moments. No data was deleted. If the controllers lost their disks and started empty, this may be \
-         the last copy: see \"All controllers are lost\" in docs/troubleshoot/recovery.md. Otherwise `ottla \
-         recover --rejoin` \
-         shows how it can join"
+         the last copy: see \"All controllers are lost\" in docs/troubleshoot/recovery.md. Otherwise \
+         `ottla recover --rejoin` shows how it can join"
     )]
     Forked,
     #[error("the cluster was recovered on another broker; start this broker again, and it joins")]
