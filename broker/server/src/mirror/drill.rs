@@ -34,7 +34,7 @@ impl Link {
             )];
         }
         let local = self.local_readers(topics).await;
-        let read = Box::pin(self.source_readers(&survey.source, &survey.metadata, topics));
+        let read = Box::pin(self.readers(&survey.source, &survey.metadata, topics, true));
         let Ok(source) = timeout(COMPARISON_TIMEOUT, read).await else {
             return vec![format!("the source has not listed its groups within {COMPARISON_TIMEOUT:?}")];
         };

@@ -9,7 +9,6 @@ use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 
 const GROUPS_PER_REQUEST: usize = 250;
 const CONCURRENT_GROUPS: usize = 64;
@@ -17,9 +16,6 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// The interval grows with the groups that have members, because each takes its own requests.
 const INTERVAL_PER_GROUP: Duration = Duration::from_millis(400);
 const LOCAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The wait for a coordinator at the source, which leaves time for the rest of a command's checks.
-const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(3);
-const COORDINATOR_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_REPORTED: usize = 1_000;
 
 pub(super) type Positions = Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError>;
@@ -74,7 +70,7 @@ pub(super) struct Readers {
     /// The first reason why a group could not be read.
     pub error: Option<String>,
     /// A coordinator was loading its groups, or had just moved.
-    awaits_coordinator: bool,
+    pub awaits_coordinator: bool,
     described: u32,
 }
 
@@ -122,26 +118,8 @@ impl Link {
         Readers { error, ..found.unwrap_or_default() }
     }
 
-    /// Like [`Self::readers`], but waits for a coordinator that loads. A switch can cause that itself, because the
-    /// opposite mirror creates the source's offsets topic.
-    pub async fn source_readers(
-        &self,
-        source: &Source,
-        metadata: &SourceMetadata,
-        topics: &BTreeSet<String>,
-    ) -> Readers {
-        let deadline = Instant::now() + COORDINATOR_TIMEOUT;
-        loop {
-            let found = self.readers(source, metadata, topics, true).await;
-            if !found.awaits_coordinator || Instant::now() >= deadline {
-                return found;
-            }
-            tokio::time::sleep(COORDINATOR_BACKOFF).await;
-        }
-    }
-
     /// The selected groups that have a position or an assignment in one of `topics`.
-    async fn readers(
+    pub async fn readers(
         &self,
         source: &Source,
         metadata: &SourceMetadata,

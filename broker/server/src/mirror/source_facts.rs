@@ -135,9 +135,10 @@ impl Link {
             facts.local_readers = local.readers;
             facts.local_readers_error = local.error;
         }
-        let found = self.source_readers(&survey.source, &survey.metadata, selected).await;
+        let found = self.readers(&survey.source, &survey.metadata, selected, true).await;
         facts.readers = found.readers;
         facts.readers_error = found.error;
+        facts.awaits_coordinator = found.awaits_coordinator;
         let ends = survey.ends(&(selected - &facts.mirrored_back)).await;
         update_stopped(status, &ends);
         let topics: Vec<_> = status

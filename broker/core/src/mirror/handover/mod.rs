@@ -56,6 +56,9 @@ pub struct SourceFacts {
     pub local_readers_error: Option<String>,
     /// The reason why `readers` may be incomplete.
     pub readers_error: Option<String>,
+    /// A coordinator was loading its groups, or had just moved. A switch can cause that itself, because the opposite
+    /// mirror creates the source's offsets topic.
+    pub awaits_coordinator: bool,
     /// The first offset of each copy that lacks the source's oldest records.
     pub copy_starts: BTreeMap<TopicPartition, Offset>,
     /// The topics that the source copies from this cluster,

@@ -39,6 +39,9 @@ pub(super) fn check(request: &HandoverRequest, intent: Intent, facts: &Facts<'_>
         is_fenced: unfenced.is_empty(),
         ..Handover::default()
     };
+    if report.waiting_for.is_some() {
+        return Plan { report, change: None };
+    }
     // A fence waits for all leaders anyway.
     let start_obstacle = if fences { None } else { start_obstacle(facts, &pending) };
     let mut transition = None;

@@ -49,6 +49,15 @@ impl Rules<'_> {
         self.report.blockers.push(message);
     }
 
+    /// For a rule that cannot be checked without all groups of the source.
+    fn require_groups(&mut self, message: String) {
+        if self.facts.source.as_ref().is_ok_and(|source| source.awaits_coordinator) {
+            self.report.waiting_for = Some("a coordinator at the source is loading its groups".to_owned());
+        } else {
+            self.block(message);
+        }
+    }
+
     fn warn(&mut self, message: String) {
         self.report.warnings.push(message);
     }
@@ -111,7 +120,9 @@ impl Rules<'_> {
             self.report.warnings.extend(left_at_source(active().map(|reader| &reader.id)));
             return;
         }
-        self.report.blockers.extend(unchecked);
+        if let Some(message) = unchecked {
+            self.require_groups(message);
+        }
         if let Some(ids) = list(active().filter(|reader| !reader.is_queue).map(|reader| &reader.id)) {
             self.block(format!(
                 "groups have members at the source: {ids}; move or stop them first, because the opposite mirror would \
@@ -131,7 +142,7 @@ impl Rules<'_> {
         };
         let error = self.facts.source.as_ref().map_or_else(Some, |source| source.readers_error.as_ref());
         if let Some((names, error)) = list(names_of(self.topics, lacks_oldest)).zip(error) {
-            self.block(format!(
+            self.require_groups(format!(
                 "only the source has the oldest records of {names}, and a queue may need them; try again ({error})"
             ));
         }
