@@ -196,15 +196,23 @@ GROUPS = [
 
 QUEUE = "{{group}}: {{topic}}"
 QUEUES = [
+    ("Due jobs", [
+        graph("Due", "short", "Jobs that a worker could start now: not delayed, paused, over the limit or behind their key.",
+              {"{{group}}": top(gauge("ottla_share_group_due_records", "group", GROUP, "max"))}),
+        graph("Age of the oldest due job", "s", "The time since the job was produced or its delay ended.",
+              {"{{group}}": top(gauge("ottla_share_group_oldest_due_seconds", "group", GROUP, "max"))}),
+        graph("Paused or blocked", "none", "A line is at 1 while its queue is paused, or a limit of a broker stops it.",
+              {"{{group}} " + state: top(gauge(f"ottla_share_group_{state}", "group", GROUP, "max")) for state in ("paused", "blocked")}),
+    ]),
     ("Groups", [
         *(graph(title, "short", description,
                 {QUEUE: top(gauge("ottla_share_group_records", "group, topic", f'{GROUP}, state="{state}"', "max"))})
           for title, state, description in (
-              ("Backlog", "available", "Records that wait for a consumer."),
+              ("Backlog", "available", "Records that wait for a consumer, a pause, a limit or their key."),
               ("In flight", "in_flight", "Records that are locked for a consumer."),
               ("Delayed", "delayed", "Records that wait for a retry or for their time of delivery."),
               ("Archiving", "archiving", "Records whose dead letters are not written yet."))),
-        graph("Given up", "ops", "Records that were rejected, reached the delivery limit or expired.",
+        graph("Given up", "ops", "Records that were rejected, reached the delivery limit, expired or were removed.",
               {QUEUE: top(zero_only_if(ALL_PARTITIONS_REPORT, rate("ottla_share_group_dead_records_total", "group, topic", GROUP)))}),
         graph("Members", "none", "A share group at zero has no running consumer.",
               {"{{group}}": top(gauge("ottla_group_members", "group", GROUP, "max")
@@ -225,6 +233,8 @@ QUEUES = [
               {f"{BROKER} {name}": gauge(f"ottla_share_{name}", "broker") for name in ("sessions", "partitions")}),
         graph("Failed state calls", "ops", "Acknowledgements wait meanwhile. A few failures are routine during restarts.",
               {BROKER: rate("ottla_share_state_failures_total")}),
+        graph("Space for unfinished jobs", "percentunit", "Above 100% of ottla.retention.unfinished.bytes in a partition, retention may delete jobs.",
+              {"{{topic}}": top(zero_only_if(ALL_BROKERS_ANSWER, gauge("ottla_share_retained_ratio", "topic", how="max")))}),
     ]),
 ]
 

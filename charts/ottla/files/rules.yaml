@@ -93,7 +93,10 @@ groups:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlauncleanleaderelection
           summary: 'Cluster {{ $labels.cluster }} has elected a leader that may lack acknowledged records'
       - alert: OttlaConsumerLag
-        expr: max by (namespace, cluster, group) (ottla_group_lag_seconds{group!~"console-consumer-.*"}) > 600
+        # The queue alerts use `unless`, so that they also work with brokers that report no due jobs.
+        expr: >-
+          max by (namespace, cluster, group) (ottla_group_lag_seconds{group!~"console-consumer-.*|console-share-consumer"}) > 600
+          unless on (namespace, cluster, group) ottla_share_group_due_records == 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -123,6 +126,8 @@ groups:
           max by (namespace, cluster, group, topic) (ottla_share_group_records{state="available"} > 0
           and resets(ottla_share_group_records{state="available"}[5m]) == 0)
           and on (namespace, cluster, group) ottla_group_members > 0
+          unless on (namespace, cluster, group) ottla_share_group_due_records == 0
+          unless on (namespace, cluster, group) ottla_share_group_oldest_due_seconds < 60
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -133,6 +138,7 @@ groups:
           max by (namespace, cluster, group, topic)
           (ottla_share_group_records{state="available", group!="console-share-consumer"}) > 0
           and on (namespace, cluster, group) ottla_group_members == 0
+          unless on (namespace, cluster, group) ottla_share_group_due_records == 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -144,6 +150,29 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueuerecordsgivenup
           summary: 'Share group {{ $labels.group }} of cluster {{ $labels.cluster }} has given up records of {{ $labels.topic }}'
+      - alert: OttlaQueueJobsRemoved
+        # The second part covers jobs that a broker counted before its first scrape.
+        expr: >-
+          sum by (namespace, cluster) (increase(ottla_share_outcomes_total{outcome="removed"}[15m]) > 0
+          or ottla_share_outcomes_total{outcome="removed"} > 0 and ignoring (outcome) time() - process_start_time_seconds < 900)
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueuejobsremoved
+          summary: 'Cluster {{ $labels.cluster }} has removed jobs that a share group had not finished'
+      - alert: OttlaQueueRetentionNearLimit
+        expr: max by (namespace, cluster, topic) (ottla_share_retained_ratio) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueueretentionnearlimit
+          summary: 'Topic {{ $labels.topic }} of cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its space for unfinished jobs'
+      - alert: OttlaQueueBlocked
+        expr: max by (namespace, cluster, group) (ottla_share_group_blocked) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueueblocked
+          summary: 'Share group {{ $labels.group }} of cluster {{ $labels.cluster }} is blocked by a limit of a broker'
       - alert: OttlaDeadLettersFail
         expr: increase(ottla_share_dead_letter_failures_total[2m]) > 0
         for: 10m

@@ -11,8 +11,8 @@ Labels = dict[str, str]
 SETTLED = DETECTION + 5
 # A run has no operator and no mirror.
 WITHOUT_SOURCE = re.compile(r"ottla_(operator|mirror)_")
-# These series exist only during or after trouble.
-RARE = re.compile(r"unhealthy_partitions|request_errors|failed_produce")
+# These series exist only during or after trouble, or for a topic that keeps unfinished jobs.
+RARE = re.compile(r"unhealthy_partitions|request_errors|failed_produce|share_retained_ratio")
 
 
 @dataclass(frozen=True)
@@ -74,6 +74,11 @@ def _lacks_partition(moment: Moment, labels: Labels) -> bool:
     return is_affected or _lacks_coordinator(moment, labels)
 
 
+def _lacks_queue_partition(moment: Moment, labels: Labels) -> bool:
+    """These series have no topic, but a run has only one queue."""
+    return _lacks_partition(moment, labels | {"topic": "chaos-queue"})
+
+
 # The first pattern that matches a metric selects the condition under which its value is unknown.
 UNKNOWN_IF: dict[str, Callable[[Moment, Labels], bool]] = {
     "ottla_active_controller": _hides_controller,
@@ -82,6 +87,7 @@ UNKNOWN_IF: dict[str, Callable[[Moment, Labels], bool]] = {
     "ottla_under_(min_isr|replicated)_partitions": _lacks_leader,
     "ottla_follower_lag_.*": _lacks_follower,
     "ottla_group_(members|state|lag_unknown_partitions)": _lacks_coordinator,
+    "ottla_share_group_(due_records|oldest_due_seconds)": _lacks_queue_partition,
     "ottla_group_(topic_|partition_)?lag(_seconds)?|ottla_share_group_.*": _lacks_partition,
     # A sum over all brokers lacks the share of each one that is not scraped.
     ".*": _lacks_broker,

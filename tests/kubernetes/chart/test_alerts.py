@@ -59,6 +59,9 @@ WORKERS = series("ottla_group_members", group="workers")
 GIVEN_UP = series("ottla_share_group_dead_records_total", **QUEUE)
 LETTER_FAILURES, STATE_FAILURES, QUEUE_MEMORY = (
     series(f"ottla_share_{name}", broker=1) for name in ("dead_letter_failures_total", "state_failures_total", "memory_bytes"))
+REMOVED = series("ottla_share_outcomes_total", broker=1, outcome="removed")
+RETAINED = series("ottla_share_retained_ratio", broker=1, topic="jobs")
+BLOCKED = series("ottla_share_group_blocked", broker=1, group="workers")
 OLD = {"mirror": "old"}
 
 
@@ -113,6 +116,11 @@ HEALTHY = {
     LETTER_FAILURES: lambda minute: minute > 70,
     STATE_FAILURES: restarts,
     QUEUE_MEMORY: 500,
+    REMOVED: 0,
+    series("ottla_share_outcomes_total", broker=1, outcome="accepted"): lambda minute: minute,
+    RETAINED: lambda minute: 0.9 if 300 <= minute < 303 else 0.5,
+    BLOCKED: lambda minute: minute == 300,
+    series("ottla_group_lag_seconds", group="console-share-consumer"): lambda minute: 60 * minute,
     series("ottla_share_memory_limit_bytes", broker=1): 1000,
     FREE: lambda minute: 800 - minute % 60,
     series("ottla_data_dir_total_bytes", broker=1, dir="/d"): 1000,
@@ -191,6 +199,10 @@ INCIDENTS = [
       for value in (40, counter)),
     ("QueueWithoutConsumers", 16, {BACKLOG: 40, WORKERS: 0}, QUEUE, "Share group workers of cluster prod has no consumer for 40 records of jobs"),
     ("QueueRecordsGivenUp", 6, {GIVEN_UP: lambda minute: minute > 5}, QUEUE, "Share group workers of cluster prod has given up records of jobs"),
+    *(("QueueJobsRemoved", minutes, {REMOVED: value}, {}, "Cluster prod has removed jobs that a share group had not finished")
+      for minutes, value in ((1, 10), (31, lambda minute: minute > 30))),
+    ("QueueRetentionNearLimit", 5, {RETAINED: 0.85}, {"topic": "jobs"}, "Topic jobs of cluster prod uses 85% of its space for unfinished jobs"),
+    ("QueueBlocked", 5, {BLOCKED: 1}, {"group": "workers"}, "Share group workers of cluster prod is blocked by a limit of a broker"),
     ("DeadLettersFail", 12, {LETTER_FAILURES: counter}, {"broker": "1"}, "Broker 1 of cluster prod cannot write dead letters"),
     ("QueueStateFails", 12, {STATE_FAILURES: counter}, {"broker": "1"}, "Broker 1 of cluster prod cannot store the state of share groups"),
     ("QueueMemoryLow", 5, {QUEUE_MEMORY: 750}, {"broker": "1"}, "Broker 1 of cluster prod uses 75% of its memory for share groups"),
@@ -279,6 +291,32 @@ def test_an_incident_raises_its_alert_and_no_other(tmp_path, incident):
     expected = {"exp_labels": labels, "exp_annotations": {**rule["annotations"], "summary": summary}}
     check = {"alertname": rule["alert"], "eval_time": f"{minutes}m", "exp_alerts": [expected]}
     evaluate(tmp_path, {**HEALTHY, **changed}, minutes, fired=[rule["alert"]], alert_rule_test=[check])
+
+
+def queue(workers, due=0, age=0, **records):
+    """The series of a queue whose brokers report due jobs. Those of HEALTHY and INCIDENTS do not, like 0.4.0."""
+    states = {series("ottla_share_group_records", state=state, **QUEUE): records.get(state, 0) for state in ("available", "in_flight", "delayed")}
+    ages = {series(name, group="workers"): age for name in ("ottla_group_lag_seconds", "ottla_share_group_oldest_due_seconds")}
+    return {**states, **ages, WORKERS: workers, series("ottla_share_group_due_records", group="workers"): due}
+
+
+QUEUES = {
+    "overdue beside workers": (queue(3, available=40, due=40, age=900), ["OttlaConsumerLag", "OttlaQueueStalled"]),
+    "overdue without workers": (queue(0, available=40, due=40, age=900), ["OttlaConsumerLag", "OttlaQueueWithoutConsumers"]),
+    "paused beside workers": (queue(3, available=counter), []),
+    "paused and scaled to zero": (queue(0, available=counter), []),
+    "delayed": (queue(0, delayed=1000), []),
+    "jobs run for hours": (queue(3, in_flight=3), []),
+    "long jobs fill the limit": (queue(3, in_flight=2, available=40, age=900), []),
+    "a long job holds its key while others flow": (queue(3, in_flight=2, available=counter, due=1, age=0.2), []),
+    "empty and scaled to zero": (queue(0), []),
+}
+
+
+@pytest.mark.parametrize("case", QUEUES)
+def test_only_overdue_jobs_raise_the_alerts_about_a_backlog(tmp_path, case):
+    inputs, fired = QUEUES[case]
+    evaluate(tmp_path, {series("ottla_operator_leader"): 1, **inputs}, 120, fired)
 
 
 def node_drains(is_restarting):

@@ -76,6 +76,7 @@ def prometheus(cluster, release, load, tmp_path):
     if not shutil.which("prometheus"):
         pytest.skip("there is no prometheus here (package prometheus)")
     cluster.ottla("group", "reset-offsets", "billing", "--topic", load.topic, "--to-earliest", "--execute")
+    cluster.ottla("config", "set", f"topic/{load.topic}", "ottla.retention.unfinished.bytes=1073741824")
     cluster.ottla("consume", load.topic, "--queue", "workers", "--count", "1")
     processes, jobs = [], []
     try:
