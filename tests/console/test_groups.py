@@ -145,6 +145,5 @@ def test_a_queue_before_its_first_fetch_is_not_caught_up(page, data, topic):
     queues.configure(data.wire, topic)
     with queues.Member(data.addresses[0], topic, topic).client:
         page.goto(f"/groups/show?id={topic}")
-        shows(page, "The lag leaves out 1 partition from which no worker has fetched yet")
+        expect(page.locator("dl.figures dd").first).to_have_text("1")
         assert "Caught up" not in page.inner_text("main")
-        assert page.locator("dl.figures dd").all_inner_texts() == ["\N{EN DASH}"] * 5

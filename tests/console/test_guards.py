@@ -62,8 +62,9 @@ def test_a_read_only_console_neither_offers_nor_makes_changes():
         for path, fields in CHANGES.items():
             for reply in (visitor.get(path, **fields), visitor.post(path, **fields)):
                 assert reply.status == 403 and "read-only" in reply.text, path
+        data.reject("mailers", "orders", 1)
         pages = ["/topics", "/topics/orders/settings", "/topics/orders/record?partition=0&offset=0"]
-        for path in [*pages, "/groups/show?id=readers", "/access", "/access/quotas"]:
+        for path in [*pages, "/groups/show?id=readers", "/groups/show?id=mailers", "/access", "/access/quotas"]:
             reply = visitor.get(path)
             assert reply.status == 200 and not set(re.findall('href="([^"?]*)', reply.body)) & set(CHANGES), path
         assert visitor.search("orders")["status"] == "4 records"

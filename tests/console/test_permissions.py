@@ -107,6 +107,13 @@ def test_a_user_who_may_describe_everything_can_change_nothing(admin, user_with)
     assert {path: (reply.status, reply.body) for path, reply in replies.items() if reply.status != 403} == {}
 
 
+def test_the_filter_of_a_queue_is_unknown_without_describe_configs(admin, user_with):
+    user = user_with(Acl(DESCRIBE, TOPIC, "*"), Acl(DESCRIBE, GROUP, "mailers"))
+    assert "Filter None" in admin.get("/groups/show", id="mailers").text
+    text = user.get("/groups/show", id="mailers").text
+    assert "Paused No" in text and "Filter Unknown" in text and "Order per key Unknown" in text
+
+
 def test_producing_needs_write(leader, user_with, name):
     reply = user_with(Acl(DESCRIBE, TOPIC, name)).post(f"/topics/{name}/produce", value="unwanted")
     assert reply.status == 403 and "needs Write on the topic" in reply.body

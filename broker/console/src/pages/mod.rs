@@ -71,7 +71,7 @@ pub async fn change(visit: &Visit) -> Result<Done> {
 
 /// The page of a form and its change, of which the caller runs one.
 fn form(visit: &Visit) -> Result<(Handler<'_, Page>, Handler<'_, Done>)> {
-    use groups::{dead_letters, reset};
+    use groups::{dead_letters, delivery, reset};
     use topics::{lifecycle, settings};
     macro_rules! both {
         ($page:path, $change:path $(, $topic:ident)?) => {
@@ -87,6 +87,9 @@ fn form(visit: &Visit) -> Result<(Handler<'_, Page>, Handler<'_, Done>)> {
         ["topics", topic, "resend"] => both!(produce::resend_form, produce::resend, topic),
         ["groups", "reset"] => both!(reset::reset_form, reset::reset),
         ["groups", "delete"] => both!(groups::delete_form, groups::delete),
+        ["groups", "pause"] => both!(delivery::pause_form, delivery::pause),
+        ["groups", "limit"] => both!(delivery::limit_form, delivery::limit),
+        ["groups", "filter"] => both!(delivery::filter_form, delivery::filter),
         ["groups", "redrive"] => both!(dead_letters::redrive_form, dead_letters::redrive),
         ["transactions", "terminate"] => both!(transactions::terminate_form, transactions::terminate),
         ["transactions", "abort"] => both!(transactions::abort_form, transactions::abort),

@@ -5,7 +5,7 @@ use super::reader::Seen;
 use crate::view::{Tone, badge, format};
 use maud::{Markup, html};
 use ottla_admin::escape;
-use ottla_types::share::DEAD_LETTER_HEADER_PREFIX;
+use ottla_types::share::{DEAD_LETTER_HEADER_PREFIX, RANGE_COUNT_HEADER, RANGE_LAST_OFFSET_HEADER};
 
 const PREVIEW_BYTES: usize = 240;
 
@@ -19,6 +19,8 @@ pub struct Row {
     value: Option<Vec<u8>>,
     /// The reason in a dead letter.
     cause: Option<Vec<u8>>,
+    /// The removed records that a dead letter without a value stands for.
+    range: Option<String>,
 }
 
 pub fn prefix(bytes: &[u8], length: usize) -> &[u8] {
@@ -40,15 +42,30 @@ pub fn record_url(topic: &str, page: &str, partition: i32, offset: i64) -> Strin
     format!("/topics/{topic}/{page}?partition={partition}&offset={offset}")
 }
 
+/// Returns `None` unless the headers are those of a dead letter for a range.
+fn removed_range(header: impl Fn(&str) -> Option<Vec<u8>>) -> Option<String> {
+    let number = |name: &str| String::from_utf8(header(name)?).ok()?.parse::<i64>().ok();
+    let records = format::count(number(RANGE_COUNT_HEADER)?, "record");
+    let first = number("offset")?;
+    let last = number(RANGE_LAST_OFFSET_HEADER)?;
+    let offsets =
+        if first == last { format!("offset {first}") } else { format!("offsets {first} to {last}") };
+    Some(format!("{records} of {}-{}, {offsets}", line(&header("topic")?), number("partition")?))
+}
+
 impl Row {
     pub fn of(partition: i32, seen: &Seen<'_>) -> Self {
         let Seen { offset, time_ms, label, record, batch } = *seen;
         let preview =
             |bytes: &[u8]| prefix(bytes, if batch.is_control() { 0 } else { PREVIEW_BYTES }).to_vec();
-        let causes = record
-            .headers()
-            .filter(|(name, _)| name.strip_prefix(DEAD_LETTER_HEADER_PREFIX.as_bytes()) == Some(b"message"));
-        let cause = causes.last().and_then(|(_, value)| value).map(preview);
+        let letter_header = |wanted: &str| {
+            let named = record.headers().filter(|(name, _)| {
+                name.strip_prefix(DEAD_LETTER_HEADER_PREFIX.as_bytes()) == Some(wanted.as_bytes())
+            });
+            named.last().and_then(|(_, value)| value).map(preview)
+        };
+        let cause = letter_header("message");
+        let range = if record.value.is_none() { removed_range(letter_header) } else { None };
         Self {
             partition,
             offset,
@@ -57,6 +74,7 @@ impl Row {
             key: record.key.map(preview),
             value: record.value.map(preview),
             cause,
+            range,
         }
     }
 
@@ -74,7 +92,8 @@ impl Row {
                     span.value {
                         @if let Some(label) = self.label { (badge(Tone::Warning, label)) " " }
                         @if let Some(cause) = &self.cause { (badge(Tone::Bad, &line(cause))) " " }
-                        (nullable(self.value.as_deref()))
+                        @if let Some(range) = &self.range { bdi { (range) } }
+                        @else { (nullable(self.value.as_deref())) }
                     }
                 }
                 div.detail { p.muted { "Loading the record…" } }

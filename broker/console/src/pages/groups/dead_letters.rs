@@ -13,7 +13,7 @@ use crate::visit::{Done, Visit};
 use maud::html;
 use ottla_client::{Redrive, RedriveOptions, RedriveReport};
 use ottla_types::TopicPartition;
-use ottla_types::share::{DEAD_LETTER_HEADER_PREFIX, DEAD_LETTER_TOPIC};
+use ottla_types::share::{DEAD_LETTER_HEADER_PREFIX, DEAD_LETTER_TOPIC, GROUP_HEADER_ENABLE};
 use serde_json::json;
 
 const MAX_RECORDS: u64 = 10_000;
@@ -43,7 +43,7 @@ pub async fn page(visit: &Visit) -> Result<Page> {
                 &url(&format!("/topics/{topic}/search"), &[("q", &search)]),
                 empty(
                     "No dead letters",
-                    "A record comes here when it is rejected, expires or runs out of deliveries.",
+                    "A record comes here when it is rejected, expires, runs out of deliveries or is removed.",
                 ),
             ))
         } @else {
@@ -62,6 +62,7 @@ pub async fn page(visit: &Visit) -> Result<Page> {
 async fn prepare(visit: &Visit, dry_run: bool) -> Result<Redrive> {
     let mut options = RedriveOptions::default();
     options.dry_run = dry_run;
+    options.only_this_group = visit.params.is_on("only_this_group");
     options.max_records = Some(MAX_RECORDS);
     options.delivery_timeout = Some(DELIVERY_TIMEOUT);
     Ok(visit.patient_admin().await?.redrive(visit.params.text("id"), &options).await?)
@@ -73,9 +74,16 @@ async fn finish(redrive: &mut Redrive) -> Result<()> {
 }
 
 fn skipped(report: &RedriveReport) -> String {
-    match report.missing.values().chain(report.malformed.values()).map(Vec::len).sum::<usize>() {
+    let missing = match report.missing.values().chain(report.malformed.values()).map(Vec::len).sum::<usize>()
+    {
         0 => String::new(),
         letters => format!(" For {}, the record no longer exists.", count(letters, "letter")),
+    };
+    match report.removed {
+        0 => missing,
+        records => {
+            format!("{missing} {} removed before delivery cannot be redriven.", count(records, "record"))
+        }
     }
 }
 
@@ -93,7 +101,8 @@ pub async fn redrive_form(visit: &Visit) -> Result<Page> {
         p {
             "This produces "
             b { (count(total, "record")) }
-            " again. Every group of these topics reads them as new records." (skipped(report))
+            " again. Every group of these topics reads them as new records, unless you choose otherwise below."
+            (skipped(report))
         }
         @if total == MAX_RECORDS {
             (notice(Tone::Neutral, "This is the most for one step. Repeat it, or use `ottla group redrive`."))
@@ -103,12 +112,17 @@ pub async fn redrive_form(visit: &Visit) -> Result<Page> {
                 tr { td { (name(&at.topic)) } td.number { (at.partition) } (number_cell(Some(*records))) }
             }
         }))
+        (form::checkbox("Only for this queue", "only_this_group", visit.params.is_on("only_this_group")))
+        p.muted {
+            "Other queues then skip the records, but consumer groups still read them. Each topic needs "
+            code { (GROUP_HEADER_ENABLE) "=true" } "."
+        }
     };
     let body = match total {
-        0 => empty(
-            "Nothing to redrive",
-            &format!("No record has been given up since the last redrive.{}", skipped(report)),
-        ),
+        0 if skipped(report).is_empty() => {
+            empty("Nothing to redrive", "No record has been given up since the last redrive.")
+        }
+        0 => empty("Nothing to redrive", skipped(report).trim_start()),
         _ => form::change(&page_url(visit, "redrive"), effect, form::submit("Redrive", &back)),
     };
     Ok(Page::new("Redrive dead letters", body).under(visit.params.text("id"), &back))

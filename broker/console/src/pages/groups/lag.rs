@@ -1,7 +1,9 @@
 //! A group's lag: now, over time and in each partition, and when it will be gone.
 
+use super::delivery;
+use super::queue::{Jobs, Queue};
 use crate::error::Result;
-use crate::view::format::{number, or_dash};
+use crate::view::format::or_dash;
 use crate::view::layout::Page;
 use crate::view::list::{Column, List};
 use crate::view::{Tone, empty, figures, format, graph, name, notice, number_cell, section, topic_link};
@@ -10,7 +12,7 @@ use maud::{Markup, html};
 use ottla_admin::lag::{self, GroupLag, PartitionLag, QueueLag};
 use ottla_admin::time;
 use ottla_client::activity::{Period, Query, Series};
-use ottla_client::{GroupDescription, Isolation, OffsetSpec, RecordCounts};
+use ottla_client::{GroupDescription, Isolation, OffsetSpec};
 use ottla_types::TopicPartition;
 use std::cmp::Ordering::{Greater, Less};
 use std::collections::BTreeSet;
@@ -25,7 +27,7 @@ struct Row {
     end: Option<i64>,
     lag: Option<u64>,
     member: Option<String>,
-    counts: Option<RecordCounts>,
+    jobs: Jobs,
 }
 
 const TOPIC: Column<Row> = Column::Text("Topic", |row| &row.at.topic);
@@ -44,9 +46,12 @@ const OF_QUEUE: &[Column<Row>] = &[
     PARTITION,
     Column::Number("Start offset", |row| row.offset?.try_into().ok()),
     LAG,
-    Column::Number("In flight", |row| row.counts?.in_flight.try_into().ok()),
-    Column::Number("Delayed", |row| row.counts?.delayed.try_into().ok()),
-    Column::Number("Given up", |row| row.counts?.dead.try_into().ok()),
+    Column::Number("Due", |row| row.jobs.due()?.try_into().ok()),
+    Column::Number("Oldest due", |row| row.jobs.oldest_age_ms()?.try_into().ok()),
+    Column::Number("Behind key", |row| row.jobs.behind_key()?.try_into().ok()),
+    Column::Number("In flight", |row| row.jobs.in_flight()?.try_into().ok()),
+    Column::Number("Delayed", |row| row.jobs.delayed()?.try_into().ok()),
+    Column::Number("Given up", |row| row.jobs.dead()?.try_into().ok()),
 ];
 
 /// The assigned topics that the user may describe. The broker does not filter the assignments of a classic group.
@@ -88,7 +93,7 @@ async fn progress_of_log(visit: &Visit, group: &GroupDescription) -> Result<Prog
         lag: row.lag.records().map(i64::unsigned_abs),
         at: row.at,
         member: row.member,
-        counts: None,
+        jobs: Jobs::default(),
     });
     let rows: Vec<Row> = rows.collect();
     if group.members.is_empty() {
@@ -117,7 +122,7 @@ async fn unlisted_partitions_with_records(visit: &Visit, rows: &[Row]) -> Result
 async fn progress_of_queue(visit: &Visit, group: &GroupDescription) -> Result<Progress> {
     let found = lag::of_queue(visit.admin(), group).await?;
     let lag = found.total().records.map(i64::unsigned_abs);
-    let QueueLag { offsets, has_hidden_topics } = found;
+    let QueueLag { offsets, has_hidden_topics, .. } = found;
     let uncommitted = offsets.values().flatten().filter(|offset| offset.lag.is_none()).count();
     let unanswered = offsets.values().filter(|found| found.is_err()).count();
     let rows = offsets.into_iter().map(|(at, found)| {
@@ -128,7 +133,7 @@ async fn progress_of_queue(visit: &Visit, group: &GroupDescription) -> Result<Pr
             end: None,
             lag: found.as_ref().and_then(|it| it.lag).map(i64::unsigned_abs),
             member: None,
-            counts: found.and_then(|it| it.counts),
+            jobs: found.map(|offset| Jobs { counts: offset.counts, due: offset.due }).unwrap_or_default(),
         }
     });
     Ok(Progress {
@@ -162,29 +167,28 @@ pub async fn page(visit: &Visit) -> Result<Page> {
     };
     let recent = history(Period::TenMinutes).await;
     let complete_lag = lag.filter(|lag| *lag > 0 || uncommitted == 0);
-    let mut totals = vec![
-        ("Lag", or_dash(lag.map(format::number))),
-        ("Time to catch up", or_dash(complete_lag.map(|lag| outlook(lag, &recent, group.members.len())))),
-    ];
-    if is_queue {
-        let mut sum = RecordCounts::default();
-        rows.iter().filter_map(|row| row.counts.as_ref()).for_each(|counts| sum.add(counts));
-        let is_complete = !has_hidden_topics && rows.iter().all(|row| row.counts.is_some());
-        // Like the lag, a sum of only some partitions is shown unless it is zero.
-        let is_known = |count: i64| lag.is_some() && (is_complete || count > 0);
-        let shown = |count: i64| or_dash(is_known(count).then(|| number(count)));
-        totals.extend([
-            ("In flight", shown(sum.in_flight)),
-            ("Delayed", shown(sum.delayed)),
-            ("Given up", shown(sum.dead)),
-        ]);
-    }
+    let status = if is_queue { visit.admin().queue_status(&group.id).await? } else { None };
+    let catch_up = if status.as_ref().is_some_and(|status| status.is_paused) {
+        "Paused".to_owned()
+    } else {
+        or_dash(complete_lag.map(|lag| outlook(lag, &recent, group.members.len())))
+    };
+    let mut totals = vec![("Lag", or_dash(lag.map(format::number))), ("Time to catch up", catch_up)];
+    let queue = is_queue.then(|| Queue {
+        partitions: rows.iter().map(|row| &row.jobs).collect(),
+        status: status.as_ref(),
+        is_lag_known: lag.is_some(),
+        has_hidden_topics,
+    });
+    totals.extend(queue.iter().flat_map(Queue::figures));
+    let notices = queue.map(|queue| queue.notices()).unwrap_or_default();
     let none =
         empty("No offsets yet", "Partitions appear when the group is assigned one, or commits an offset.");
     let list = List::new(visit, if is_queue { OF_QUEUE } else { OF_LOG }, rows);
     let body = html! {
-        div.stack { (warnings) }
+        div.stack { (notices) (warnings) }
         (figures(&totals))
+        @if let Some(status) = &status { (delivery::summary(visit, status).await) }
         (graph::section(
             visit,
             "Over time",
@@ -268,9 +272,7 @@ fn cells(row: &Row, is_queue: bool) -> Markup {
         }
         @if is_queue {
             (number_cell(row.lag))
-            @for value in row.counts.map_or([None; 3], |it| [it.in_flight, it.delayed, it.dead].map(Some)) {
-                (number_cell(value))
-            }
+            (row.jobs.cells())
         } @else {
             td.number { (or_dash(row.end)) }
             (number_cell(row.lag))

@@ -1,7 +1,9 @@
 //! The list of consumer groups and queues, the frame of a group's pages, and its members.
 
 pub mod dead_letters;
+pub mod delivery;
 pub mod lag;
+mod queue;
 pub mod reset;
 
 use crate::error::Result;
@@ -15,6 +17,7 @@ use maud::{Markup, html};
 use ottla_admin::text;
 use ottla_client::activity::{GroupActivity, Query};
 use ottla_client::{GroupDescription, GroupMember};
+use ottla_types::share::TOPICS;
 use std::collections::BTreeSet;
 
 const SHOWN_TOPICS: usize = 3;
@@ -211,9 +214,15 @@ pub async fn delete_form(visit: &Visit) -> Result<Page> {
         "This deletes the group and its position in {}. Consumers that return will skip or repeat records.",
         count(offsets.len(), "partition")
     );
+    let status = if is_queue(&group) { visit.admin().queue_status(&group.id).await? } else { None };
+    let is_declared = status.is_some_and(|status| !status.topics.is_empty());
+    let advice = format!("A declared queue cannot be deleted. Remove its setting `{TOPICS}` first.");
     let body = form::change(
         &visit.url(&[]),
-        html! { (notice(Tone::Bad, &effect)) (members_warning(&group)) },
+        html! {
+            (notice(Tone::Bad, &effect)) (members_warning(&group))
+            @if is_declared { (notice(Tone::Warning, &advice)) }
+        },
         form::destroy("Delete", &back),
     );
     Ok(Page::new("Delete the group", body).under(&group.id, &back))
