@@ -53,7 +53,7 @@ pub use ottla_types::move_plan::{
     DEFAULT_MOVE_BYTES_PER_SECOND, MAX_PLAN_MOVES, MAX_PLANS, MoveLimits, MovePlanAction, MovePlanState,
     MovePlanStatus, MoveWait, NewMovePlan, PlannedMove,
 };
-pub use ottla_types::share::RecordCounts;
+pub use ottla_types::share::{DueJobs, QueueStatus, RecordCounts};
 pub use ottla_types::tolerance;
 pub use partitioner::murmur2;
 pub use producer::{Acks, Delivered, Delivery, OutgoingRecord, Producer, ProducerOptions};

@@ -176,6 +176,10 @@ impl ConfigResource {
         Self { kind: ResourceKind::Topic, name: name.into() }
     }
 
+    pub fn group(name: impl Into<String>) -> Self {
+        Self { kind: ResourceKind::Group, name: name.into() }
+    }
+
     fn broker_id(&self) -> Option<i32> {
         match self.kind {
             ResourceKind::Broker | ResourceKind::BrokerLogger => self.name.parse().ok(),

@@ -64,10 +64,6 @@ impl Admin {
         backoff.wait(&self.client, error).await;
     }
 
-    pub(crate) async fn group_coordinator(&self, group: &str) -> Result<Connection, ClientError> {
-        self.client.broker(self.group_coordinator_id(group).await?).await
-    }
-
     pub(crate) async fn group_coordinator_id(&self, group: &str) -> Result<i32, ClientError> {
         self.coordinator(CoordinatorKey::Group(group)).await
     }

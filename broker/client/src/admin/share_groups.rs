@@ -1,10 +1,7 @@
 //! Share groups (KIP-932), their members and their start offsets.
 
 use super::coordinator::CoordinatorKey::Group;
-use super::{
-    Admin, ConfigEntry, ConfigResource, GroupDescription, GroupMember, ResourceKind, check_error, missing,
-    text,
-};
+use super::{Admin, ConfigEntry, ConfigResource, GroupDescription, GroupMember, check_error, missing, text};
 use crate::connection::Connection;
 use crate::error::{ApiError, ClientError};
 use kafka_protocol::messages::alter_share_group_offsets_request::{
@@ -18,9 +15,11 @@ use kafka_protocol::messages::{
 use ottla_protocol::cluster_admin::from_bytes;
 use ottla_protocol::newer_messages::DescribeShareGroupOffsetsRequest;
 use ottla_protocol::newer_messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
-use ottla_protocol::newer_messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponsePartition;
+use ottla_protocol::newer_messages::describe_share_group_offsets_response::{
+    DescribeShareGroupOffsetsResponseGroup, DescribeShareGroupOffsetsResponsePartition,
+};
 use ottla_protocol::{ApiKey, StrBytes};
-use ottla_types::share::RecordCounts;
+use ottla_types::share::{DueJobs, QueueStatus, RecordCounts};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
 
@@ -28,12 +27,14 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ShareOffset {
-    /// All earlier records are finished or were skipped. `None` until the first fetch.
+    /// All earlier records are finished or were skipped. `None` until the brokers have chosen the start.
     pub start_offset: Option<i64>,
     /// The number of unfinished records.
     pub lag: Option<i64>,
     /// Only Ottla's brokers report these.
     pub counts: Option<RecordCounts>,
+    /// Apache Kafka and Ottla 0.4.0 do not report this.
+    pub due: Option<DueJobs>,
 }
 
 impl Admin {
@@ -54,21 +55,43 @@ impl Admin {
         &self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, Result<ShareOffset, ApiError>>, ClientError> {
+        let found = self.describe_share_offsets(group, true).await?;
+        let offsets = found.topics.iter().flat_map(|topic| {
+            let name = topic.topic_name.as_str();
+            topic
+                .partitions
+                .iter()
+                .map(move |entry| (TopicPartition::new(name, entry.partition_index), offset(entry)))
+        });
+        Ok(offsets.collect())
+    }
+
+    /// Returns what decides whether a share group can work, even if the group does not exist yet. It is `None` for
+    /// Apache Kafka and Ottla 0.4.0, which do not report it.
+    pub async fn queue_status(&self, group: &str) -> Result<Option<QueueStatus>, ClientError> {
+        let found = self.describe_share_offsets(group, false).await?;
+        let Some(json) = found.unknown_tagged_fields.get(&QueueStatus::TAG) else { return Ok(None) };
+        from_bytes(json).map(Some).map_err(|error| ClientError::Protocol {
+            what: format!("the status of share group {group:?}"),
+            reason: error.to_string(),
+        })
+    }
+
+    /// Without partitions, the coordinator does not have to wait for their leaders.
+    async fn describe_share_offsets(
+        &self,
+        group: &str,
+        with_partitions: bool,
+    ) -> Result<DescribeShareGroupOffsetsResponseGroup, ClientError> {
         let what = format!("offsets of share group {group:?}");
         self.with_coordinator(Group(group), async |connection, _| {
+            let topics = if with_partitions { None } else { Some(Vec::new()) };
             let requested =
-                DescribeShareGroupOffsetsRequestGroup { group_id: text(group), ..Default::default() };
+                DescribeShareGroupOffsetsRequestGroup { group_id: text(group), topics, ..Default::default() };
             let request = DescribeShareGroupOffsetsRequest { groups: vec![requested], ..Default::default() };
             let found = connection.send(request).await?.groups.pop().ok_or_else(|| missing(&what))?;
             check(&what, found.error_code, &found.error_message)?;
-            let offsets = found.topics.iter().flat_map(|topic| {
-                let name = topic.topic_name.as_str();
-                topic
-                    .partitions
-                    .iter()
-                    .map(move |it| (TopicPartition::new(name, it.partition_index), offset(it)))
-            });
-            Ok(offsets.collect())
+            Ok(found)
         })
         .await
     }
@@ -128,7 +151,7 @@ impl Admin {
 
     /// Returns one setting of a group, or `None` if the broker does not know the key.
     pub async fn group_setting(&self, group: &str, key: &str) -> Result<Option<ConfigEntry>, ClientError> {
-        let resource = ConfigResource { kind: ResourceKind::Group, name: group.to_owned() };
+        let resource = ConfigResource::group(group);
         Ok(self.describe_configs(&resource, Some(&[key.to_owned()]), false).await?.pop())
     }
 }
@@ -141,7 +164,8 @@ fn offset(entry: &DescribeShareGroupOffsetsResponsePartition) -> Result<ShareOff
     check_error(entry.error_code, entry.error_message.as_ref())?;
     let [start_offset, lag] = [entry.start_offset, entry.lag].map(|value| (value >= 0).then_some(value));
     let counts = entry.unknown_tagged_fields.get(&RecordCounts::TAG).and_then(|json| from_bytes(json).ok());
-    Ok(ShareOffset { start_offset, lag, counts })
+    let due = entry.unknown_tagged_fields.get(&DueJobs::TAG).and_then(|json| from_bytes(json).ok());
+    Ok(ShareOffset { start_offset, lag, counts, due })
 }
 
 /// Returns `None` if there is no such share group, as in a cluster without that feature.

@@ -90,11 +90,38 @@ impl Client {
         address: &str,
         work: impl Future<Output = Result<T, ClientError>>,
     ) -> Result<T, ClientError> {
+        self.unless_abandoned(address, work, Box::pin(self.until_replaced(address))).await
+    }
+
+    /// Like [`Client::unless_hung`], but fails as soon as that broker hangs while any other responds.
+    pub(crate) async fn unless_silent<T>(
+        &self,
+        address: &str,
+        work: impl Future<Output = Result<T, ClientError>>,
+    ) -> Result<T, ClientError> {
+        self.unless_abandoned(address, work, Box::pin(self.until_silent(address))).await
+    }
+
+    pub(crate) async fn broker_unless_silent(&self, id: i32) -> Result<Connection, ClientError> {
+        let address = self.inner.state.lock().await.brokers.get(&id).cloned();
+        match address {
+            Some(address) => self.unless_silent(&address, self.broker(id)).await,
+            None => self.broker(id).await,
+        }
+    }
+
+    /// If `alternative` ends first, the client continues with its connection.
+    async fn unless_abandoned<T>(
+        &self,
+        address: &str,
+        work: impl Future<Output = Result<T, ClientError>>,
+        alternative: impl Future<Output = Connection>,
+    ) -> Result<T, ClientError> {
         let started = Instant::now();
         let other = tokio::select! {
             biased;
             result = work => return result,
-            other = Box::pin(self.until_replaced(address)) => other,
+            other = alternative => other,
         };
         self.inner.state.lock().await.connections.retain(|_, open| open.address() != address);
         self.prefer(other).await;
@@ -105,15 +132,24 @@ impl Client {
         })
     }
 
-    /// Returns a connection to a broker that does not take the hung one for the controller.
-    async fn until_replaced(&self, address: &str) -> Connection {
-        let request = MetadataRequest::default().with_topics(Some(Vec::new()));
+    /// Returns a connection to another broker once the one at `address` hangs.
+    async fn until_silent(&self, address: &str) -> Connection {
         loop {
             sleep(HEAD_START).await;
             if timeout(PROBE_TIMEOUT, self.open(address)).await.is_err()
                 && let Some(other) = self.dial_other(address).await
-                && let Ok(Ok(metadata)) = timeout(PROBE_TIMEOUT, other.send(request.clone())).await
             {
+                return other;
+            }
+        }
+    }
+
+    /// Returns a connection to a broker that does not take the hung one for the controller.
+    async fn until_replaced(&self, address: &str) -> Connection {
+        let request = MetadataRequest::default().with_topics(Some(Vec::new()));
+        loop {
+            let other = self.until_silent(address).await;
+            if let Ok(Ok(metadata)) = timeout(PROBE_TIMEOUT, other.send(request.clone())).await {
                 self.update_cache(&metadata).await;
                 let state = self.inner.state.lock().await;
                 if state.brokers.get(&*metadata.controller_id).is_some_and(|controller| controller != address)

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Decoded {
     pub(crate) records: Vec<FetchedRecord>,
-    pub(super) next_offset: i64,
+    pub(crate) next_offset: i64,
 }
 
 /// Decodes the records from `offset` on, skipping control batches and aborted transactions. Brokers may

@@ -23,18 +23,24 @@ pub(super) enum Sent {
     TooLarge(Batch),
 }
 
-/// Retries until the batch is acknowledged, fails permanently or times out, then completes its deliveries.
-pub(super) async fn deliver(
+pub(crate) struct LastAttempt {
+    /// The base offset and log append time, each -1 if not reported.
+    pub(crate) outcome: Result<(i64, i64), ClientError>,
+    is_retry: bool,
+}
+
+/// Retries until the batch is acknowledged, fails permanently or times out.
+pub(crate) async fn append(
     client: &Client,
     options: &ProducerOptions,
     to: &(String, i32),
-    batch: Batch,
-) -> Sent {
+    batch: &Bytes,
+) -> LastAttempt {
     let deadline = Instant::now() + options.delivery_timeout;
     let mut backoff = Backoff::default();
     let mut is_retry = false;
     let outcome = loop {
-        let failed = match attempt(client, options, to, &batch.bytes, is_retry).await {
+        let failed = match attempt(client, options, to, batch, is_retry).await {
             Ok(placed) => break Ok(placed),
             Err(error) => error,
         };
@@ -42,17 +48,29 @@ pub(super) async fn deliver(
         if failed.code() == Some(ErrorCode::DuplicateSequenceNumber) {
             break Ok((-1, -1));
         }
-        if matches!(failed.code(), Some(ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge))
-            && batch.records.len() > 1
-        {
-            return Sent::TooLarge(batch);
-        }
         if !failed.is_retriable() || Instant::now() >= deadline {
             break Err(failed);
         }
         is_retry = true;
         backoff.wait(client, failed).await;
     };
+    LastAttempt { outcome, is_retry }
+}
+
+/// Appends the batch, and completes its deliveries unless it has to be split.
+pub(super) async fn deliver(
+    client: &Client,
+    options: &ProducerOptions,
+    to: &(String, i32),
+    batch: Batch,
+) -> Sent {
+    let LastAttempt { outcome, is_retry } = append(client, options, to, &batch.bytes).await;
+    let code = outcome.as_ref().err().and_then(ClientError::code);
+    if matches!(code, Some(ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge))
+        && batch.records.len() > 1
+    {
+        return Sent::TooLarge(batch);
+    }
     let sent = BatchOutcome::classify(&outcome, is_retry, batch.first_sequence);
     for (index, pending) in batch.records.into_iter().enumerate() {
         let delivered = outcome.clone().map(|(base_offset, log_append_time)| Delivered {

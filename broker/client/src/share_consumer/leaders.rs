@@ -19,7 +19,8 @@ pub(super) async fn find(
     topics: &[String],
     assigned: &BTreeSet<TopicIdPartition>,
 ) -> Result<Vec<Leader>, ClientError> {
-    let metadata = client.refresh(Some(topics)).await?;
+    let asked = client.any().await?;
+    let metadata = client.unless_silent(asked.address(), client.refresh(Some(topics))).await?;
     let mut led: BTreeMap<i32, BTreeMap<_, _>> = BTreeMap::new();
     for topic in &metadata.topics {
         let name = topic.name.as_ref().map_or("", |name| name.as_str());

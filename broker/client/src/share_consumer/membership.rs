@@ -126,19 +126,29 @@ impl Heartbeats {
         }
     }
 
+    async fn find_coordinator(&self) -> Result<Connection, ClientError> {
+        let client = self.admin.client();
+        let asked = client.any().await?;
+        let id = client
+            .unless_silent(asked.address(), self.admin.group_coordinator_id(&self.member.group))
+            .await?;
+        client.broker_unless_silent(id).await
+    }
+
     /// Returns the time until the next heartbeat.
     async fn send(&mut self) -> Result<Duration, ClientError> {
         // A heartbeat with the subscription is answered with the assignment, which a lost response may have held.
         let (coordinator, topics) = match self.coordinator.take() {
             Some(known) => (known, None),
-            None => (self.admin.group_coordinator(&self.member.group).await?, Some(self.topics.clone())),
+            None => (self.find_coordinator().await?, Some(self.topics.clone())),
         };
         let request = ShareGroupHeartbeatRequest::default()
             .with_group_id(GroupId(self.member.group.clone()))
             .with_member_id(self.member.id.clone())
             .with_member_epoch(self.member_epoch)
             .with_subscribed_topic_names(topics);
-        let response = coordinator.send(request).await?;
+        let response =
+            self.admin.client().unless_silent(coordinator.address(), coordinator.send(request)).await?;
         check_error(response.error_code, response.error_message.as_ref())
             .map_err(|error| self.member.refused(error))?;
         (self.coordinator, self.member_epoch) = (Some(coordinator), response.member_epoch);

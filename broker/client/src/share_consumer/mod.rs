@@ -1,27 +1,31 @@
 //! A member of a share group (KIP-932), with explicit acknowledgements.
 //!
 //! The consumer never prefetches, and asks one leader at a time, so it locks no more records than its caller
-//! requested. Fetches and heartbeats are retried across changes of leader and coordinator. An acknowledgement
-//! is not retried, because its lock ends with the session.
+//! requested. Only a leader that answers late can add to them, because the others are asked meanwhile. Fetches and
+//! heartbeats are retried across changes of leader and coordinator. An acknowledgement is not retried, because its
+//! lock ends with the session.
 
 mod acquired;
 mod leaders;
 mod membership;
+mod poll;
 mod session;
+mod sessions;
 
-use crate::client::{Backoff, Client};
+use crate::client::Client;
 use crate::consumer::FetchedRecord;
 use crate::error::{ApiError, ClientError};
 use leaders::Leader;
 use membership::Membership;
 use ottla_types::{ErrorCode, TopicIdPartition};
-use session::{Acknowledgements, Session};
+use session::Acknowledgements;
+use sessions::Sessions;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
-/// The time in which an idle consumer asks all of its leaders.
-const ROUND: Duration = Duration::from_millis(500);
+/// The records of a late answer wait at most this long for the work on others to end.
+const HAND_BACK_INTERVAL: Duration = Duration::from_secs(1);
 const MIN_RENEWAL_INTERVAL: Duration = Duration::from_millis(100);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -61,118 +65,28 @@ pub struct ShareConsumer {
     /// The leaders of the assigned partitions, in the order of their next turns.
     leaders: VecDeque<Leader>,
     needs_metadata: bool,
-    sessions: BTreeMap<i32, Session>,
+    refreshed_at: Instant,
+    sessions: Sessions,
 }
 
 impl ShareConsumer {
     /// Joins `group`, which is created if it does not exist.
     pub async fn join(client: Client, group: &str, topics: &[String]) -> Result<Self, ClientError> {
+        let membership = Membership::join(&client, group, topics).await?;
         Ok(Self {
-            membership: Membership::join(&client, group, topics).await?,
+            sessions: Sessions::new(client.clone(), membership.member.clone()),
+            membership,
             client,
             topics: topics.to_vec(),
             leaders: VecDeque::new(),
             needs_metadata: true,
-            sessions: BTreeMap::new(),
+            refreshed_at: Instant::now(),
         })
     }
 
     /// Waits for up to ten seconds while the member has no partitions, as in a new group. Cancel safe.
     pub async fn until_assigned(&self) {
         self.membership.until_assigned().await;
-    }
-
-    /// Acquires up to `max_records`, or none if `wait` passes first. Acknowledge them before the next poll.
-    ///
-    /// A cancelled poll may have acquired records, which [`ShareConsumer::close`] makes available again.
-    ///
-    /// # Errors
-    /// Returns non-retriable errors, such as a deleted topic, a missing permission or a corrupt batch.
-    pub async fn poll(
-        &mut self,
-        max_records: u32,
-        wait: Duration,
-    ) -> Result<Vec<AcquiredRecord>, ClientError> {
-        let (started, mut backoff) = (Instant::now(), Backoff::default());
-        // The first round does not wait, so that an idle leader does not delay a busy one.
-        let mut round = Duration::ZERO;
-        loop {
-            match self.fetch_round(max_records, round).await {
-                Ok(records) if records.is_empty() => backoff = Backoff::default(),
-                Err(error) if is_transient(&error) => backoff.wait(&self.client, error).await,
-                done => return done,
-            }
-            round = ROUND.min(wait.saturating_sub(started.elapsed()));
-            if round.is_zero() {
-                return Ok(Vec::new());
-            }
-        }
-    }
-
-    /// Asks the leaders in turn until one has records. A leader that fails does not end the round.
-    async fn fetch_round(
-        &mut self,
-        max_records: u32,
-        wait: Duration,
-    ) -> Result<Vec<AcquiredRecord>, ClientError> {
-        self.update_leaders().await?;
-        let Some(wait) = wait.checked_div(self.leaders.len() as u32) else {
-            sleep(wait).await;
-            return Ok(Vec::new());
-        };
-        let mut result = Ok(Vec::new());
-        for leader in self.leaders.clone() {
-            self.leaders.rotate_left(1);
-            let fetched = self.fetch(&leader, max_records, wait).await;
-            self.needs_metadata |= fetched.is_err();
-            match fetched {
-                Ok(records) if records.is_empty() => {}
-                Err(error) if is_transient(&error) => result = Err(error),
-                done => return done,
-            }
-        }
-        result
-    }
-
-    async fn update_leaders(&mut self) -> Result<(), ClientError> {
-        self.needs_metadata |= self.membership.has_changed();
-        if !self.needs_metadata {
-            return Ok(());
-        }
-        let assigned = self.membership.assignment()?;
-        let mut found = leaders::find(&self.client, &self.topics, &assigned).await?;
-        found.sort_by_key(|leader| self.leaders.iter().position(|known| known.broker == leader.broker));
-        self.needs_metadata =
-            found.iter().map(|leader| leader.partitions.len()).sum::<usize>() < assigned.len();
-        self.leaders = found.into();
-        let is_unused =
-            |broker: &i32, _: &mut Session| self.leaders.iter().all(|leader| leader.broker != *broker);
-        for (_, session) in self.sessions.extract_if(.., is_unused) {
-            // A former leader may be unreachable.
-            tokio::spawn(timeout(CLOSE_TIMEOUT, session.close()));
-        }
-        Ok(())
-    }
-
-    async fn fetch(
-        &mut self,
-        leader: &Leader,
-        max_records: u32,
-        wait: Duration,
-    ) -> Result<Vec<AcquiredRecord>, ClientError> {
-        if self.sessions.get(&leader.broker).is_none_or(Session::is_disconnected) {
-            let session = Session::connect(&self.client, leader, self.membership.member.clone()).await?;
-            self.sessions.insert(leader.broker, session);
-        }
-        let session = self.sessions.get_mut(&leader.broker).ok_or_else(no_session)?;
-        let response = session.fetch(leader.partitions.keys().copied().collect(), max_records, wait).await?;
-        let acquired = acquired::decode(leader, response);
-        if !acquired.undeliverable.is_empty() {
-            // After a failure these offsets are acquired again.
-            let _ = session.acknowledge(acquired.undeliverable).await;
-        }
-        self.needs_metadata |= acquired.error.is_some();
-        acquired.error.filter(|_| acquired.records.is_empty()).map_or(Ok(acquired.records), Err)
     }
 
     /// Acknowledges records and waits until that is stored.
@@ -193,10 +107,18 @@ impl ShareConsumer {
         }
         let mut result = Ok(());
         for (broker, acknowledgements) in by_broker {
-            result = result.and(match self.sessions.get_mut(&broker) {
-                Some(session) => session.acknowledge(acknowledgements).await,
+            let acknowledged = match self.sessions.idle(broker) {
+                // The caller works on during a renewal, and the lock may well outlast the silence.
+                Some(session) if kind == AcknowledgeType::Renew => {
+                    session.acknowledge(acknowledgements).await
+                }
+                Some(session) => {
+                    let address = session.address().to_owned();
+                    self.client.unless_silent(&address, session.acknowledge(acknowledgements)).await
+                }
                 None => Err(no_session()),
-            });
+            };
+            result = result.and(acknowledged);
         }
         result
     }
@@ -205,7 +127,13 @@ impl ShareConsumer {
     pub async fn keep_locked(&mut self, records: &[AcquiredRecord]) -> ClientError {
         let duration = records.iter().map(|record| record.lock_duration).min().unwrap_or_default();
         loop {
-            sleep(MIN_RENEWAL_INTERVAL.max(duration / 3)).await;
+            let renewal = Instant::now() + MIN_RENEWAL_INTERVAL.max(duration / 3);
+            while Instant::now() < renewal {
+                sleep_until(renewal.min(Instant::now() + HAND_BACK_INTERVAL)).await;
+                while let Some(late) = self.sessions.next_answer(Instant::now()).await {
+                    self.sessions.hand_back(&late);
+                }
+            }
             if let Err(error) = self.acknowledge(records, AcknowledgeType::Renew).await {
                 return error;
             }
@@ -215,17 +143,8 @@ impl ShareConsumer {
     /// Makes the unacknowledged records available and leaves the group, within a few seconds. A broker that
     /// cannot be reached does the same after its own timeouts.
     pub async fn close(self) {
-        let closing = self.sessions.into_values().map(|session| timeout(CLOSE_TIMEOUT, session.close()));
-        closing.collect::<tokio::task::JoinSet<_>>().join_all().await;
+        self.sessions.close().await;
         let _ = timeout(CLOSE_TIMEOUT, self.membership.leave()).await;
-    }
-}
-
-fn is_transient(error: &ClientError) -> bool {
-    match error.code() {
-        Some(ErrorCode::UnknownTopicOrPartition) => false,
-        Some(ErrorCode::FencedStateEpoch) => true,
-        _ => error.is_retriable(),
     }
 }
 

@@ -78,6 +78,10 @@ impl Session {
         Ok(Self { connection, member, next_epoch: OPEN_EPOCH, partitions: BTreeSet::new() })
     }
 
+    pub(super) fn address(&self) -> &str {
+        self.connection.address()
+    }
+
     pub(super) fn is_disconnected(&self) -> bool {
         self.connection.is_closed()
     }

@@ -1,9 +1,9 @@
 //! Interprets the headers of a dead letter (KIP-1191).
 
-use crate::{FetchedRecord, OutgoingRecord};
-use ottla_records::delivery::{DELIVER_AFTER, DELIVER_AT};
+use crate::FetchedRecord;
+use ottla_records::delivery::{DELIVER_AFTER, DELIVER_AT, GROUP};
 use ottla_types::TopicPartition;
-use ottla_types::share::DEAD_LETTER_HEADER_PREFIX as PREFIX;
+use ottla_types::share::{DEAD_LETTER_HEADER_PREFIX as PREFIX, RANGE_COUNT_HEADER};
 
 /// The broker's headers follow those of the record, so the last of a name applies.
 pub(super) fn header<'a>(letter: &'a FetchedRecord, name: &str) -> Option<&'a str> {
@@ -25,16 +25,17 @@ pub(super) fn is_reference(letter: &FetchedRecord) -> bool {
         && letter.headers.iter().all(|(key, _)| key.starts_with(PREFIX))
 }
 
-/// The new record is due at once, and its time to live starts again.
-pub(super) fn outgoing(at: &TopicPartition, record: FetchedRecord) -> OutgoingRecord {
-    let FetchedRecord { key, value, mut headers, .. } = record;
-    headers.retain(|(name, _)| !name.starts_with(PREFIX) && name != DELIVER_AT && name != DELIVER_AFTER);
-    OutgoingRecord {
-        topic: at.topic.clone(),
-        partition: Some(at.partition),
-        key,
-        value,
-        headers,
-        timestamp: None,
+/// The number of removed records, if the letter stands for a range of them.
+pub(super) fn removed_records(letter: &FetchedRecord) -> Option<u64> {
+    header(letter, RANGE_COUNT_HEADER).filter(|_| is_reference(letter))?.parse().ok()
+}
+
+/// Makes a record due at once, for `only_group` or else for all groups.
+pub(super) fn readdress(record: &mut FetchedRecord, only_group: Option<&str>) {
+    let is_obsolete =
+        |name: &str| name.starts_with(PREFIX) || [DELIVER_AT, DELIVER_AFTER, GROUP].contains(&name);
+    record.headers.retain(|(name, _)| !is_obsolete(name));
+    if let Some(group) = only_group {
+        record.headers.push((GROUP.to_owned(), Some(group.to_owned().into())));
     }
 }

@@ -1,18 +1,25 @@
 //! Produces the dead letters of a share group to their source partitions.
 //!
 //! The consumer group `GROUP.redrive` holds the progress. An offset is committed only after the records of all
-//! earlier letters were acknowledged, so a failure can repeat a record but cannot skip one.
+//! earlier letters were acknowledged, so a lost response can repeat a record, but nothing can skip one.
+//! A refusal repeats nothing, because no later record has been sent.
 
 mod letter;
 mod read;
+mod write;
 
-use crate::{Admin, ApiError, ClientError, Delivery, FetchedRecord, Producer, ProducerOptions};
-use ottla_types::share::DEAD_LETTER_TOPIC;
+use crate::{Admin, ApiError, ClientError, ConfigResource};
+use ottla_types::share::{DEAD_LETTER_TOPIC, GROUP_HEADER_ENABLE};
 use ottla_types::{ErrorCode, TopicPartition};
+use read::Stored;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
 use std::time::Duration;
+use write::{Job, Writer};
+
+/// The size of a batch before compression, unless it has only one record.
+const BATCH_BYTES: usize = 256 << 10;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -21,8 +28,11 @@ pub struct RedriveOptions {
     pub dry_run: bool,
     /// The limit on produced records.
     pub max_records: Option<u64>,
-    /// Replaces the default of [`ProducerOptions::delivery_timeout`].
+    /// Replaces the default of [`crate::ProducerOptions::delivery_timeout`].
     pub delivery_timeout: Option<Duration>,
+    /// Hides the records from the other share groups of their topics. The pass stops at the first letter whose topic
+    /// lacks `ottla.delivery.group.enable`, which takes DescribeConfigs on the topic to check.
+    pub only_this_group: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -37,6 +47,8 @@ pub struct RedriveReport {
     pub missing: BTreeMap<TopicPartition, Vec<i64>>,
     /// The offsets of letters that name the group, but no valid source.
     pub malformed: BTreeMap<TopicPartition, Vec<i64>>,
+    /// The number of records that were removed before any delivery. Their letters name only ranges of offsets.
+    pub removed: u64,
 }
 
 /// One pass over the letters that existed at its start. Concurrent passes duplicate records.
@@ -44,8 +56,12 @@ pub struct RedriveReport {
 pub struct Redrive {
     admin: Admin,
     group: String,
-    /// A dry run has no producer.
-    producer: Option<Producer>,
+    only_this_group: bool,
+    /// A dry run has no writer.
+    writer: Option<Writer>,
+    /// The unconfirmed records, which can share a batch, in the order of their letters.
+    pending: Vec<Job>,
+    pending_bytes: usize,
     unread: BTreeMap<TopicPartition, Range<i64>>,
     remaining_records: u64,
     /// Each offset has the hash of its copy, because a recreated topic uses it again.
@@ -56,12 +72,6 @@ pub struct Redrive {
     /// On a standby, a commit would keep the mirror from copying the progress of later redrives at its source.
     is_copy: bool,
     report: RedriveReport,
-}
-
-struct Sent {
-    letter_offset: i64,
-    source: TopicPartition,
-    delivery: Option<Delivery>,
 }
 
 impl Admin {
@@ -81,7 +91,7 @@ impl Admin {
             let start = committed.get(&at).map_or(log.start, |it| it.offset.max(log.start));
             unread.insert(at, start..log.end);
         }
-        let mut producer = None;
+        let mut writer = None;
         let is_copy = self.is_mirror_copy(&topic).await?;
         if !options.dry_run && !is_copy {
             // This proves the permission to commit before anything is produced, and postpones the offsets' expiry.
@@ -89,17 +99,15 @@ impl Admin {
             self.commit_group_offsets(&progress_group(group), &starts).await?;
         }
         if !options.dry_run {
-            let usual = ProducerOptions::default();
-            let delivery_timeout = options.delivery_timeout.unwrap_or(usual.delivery_timeout);
-            let request_timeout = usual.request_timeout.min(delivery_timeout);
-            let options =
-                ProducerOptions { create_topics: false, delivery_timeout, request_timeout, ..usual };
-            producer = Some(Producer::new(self.client.clone(), options).await?);
+            writer = Some(Writer::new(self.client.clone(), options.delivery_timeout).await?);
         }
         Ok(Redrive {
             admin: self.clone(),
             group: group.to_owned(),
-            producer,
+            only_this_group: options.only_this_group,
+            writer,
+            pending: Vec::new(),
+            pending_bytes: 0,
             unread,
             remaining_records: options.max_records.unwrap_or(u64::MAX),
             seen: BTreeMap::new(),
@@ -141,50 +149,85 @@ impl Redrive {
         let next = unread.iter_mut().find(|(_, offsets)| offsets.start < offsets.end);
         let Some((at, offsets)) = next.filter(|_| self.remaining_records > 0) else { return Ok(false) };
         let page = read::page(&self.admin, at, offsets.start).await?;
-        let (mut position, mut sent, mut result) = (page.offsets.end.min(offsets.end), Vec::new(), Ok(true));
-        for letter in page.records {
-            let offset = letter.offset;
-            if offset >= position || self.remaining_records == 0 {
-                position = position.min(offset);
-                break;
-            }
-            match self.send(at, letter).await {
-                Ok(one) => sent.extend(one),
-                Err(error) => (position, result) = (offset, Err(error)),
-            }
-        }
-        for Sent { letter_offset, source, delivery } in sent {
-            if let Some(delivery) = delivery
-                && let Err(error) = delivery.wait().await
-            {
-                if letter_offset < position {
-                    (position, result) = (letter_offset, Err(error));
-                }
-            } else {
-                *self.report.redriven.entry(source).or_default() += 1;
-            }
+        let mut position = page.offsets.end.min(offsets.end);
+        let result = self.send_all(at, page.records, &mut position).await;
+        if let Some(unconfirmed) = self.pending.first() {
+            position = unconfirmed.letter_offset;
         }
         let may_commit = !self.is_copy || !self.report.redriven.is_empty();
-        if self.producer.is_some() && may_commit {
+        if self.writer.is_some() && may_commit {
             self.admin
                 .commit_group_offsets(&progress_group(&self.group), &[(at.clone(), position)].into())
                 .await?;
         }
         offsets.start = position;
-        result.inspect(|_| self.unread = unread)
+        result?;
+        self.unread = unread;
+        Ok(true)
+    }
+
+    /// Sends the records of the letters below `end`. Lowers `end` to a letter that fails or is over the limit.
+    async fn send_all(
+        &mut self,
+        at: &TopicPartition,
+        letters: Vec<Stored>,
+        end: &mut i64,
+    ) -> Result<(), ClientError> {
+        for letter in letters {
+            let offset = letter.record.offset;
+            if offset >= *end || self.remaining_records == 0 {
+                *end = offset.min(*end);
+                break;
+            }
+            match self.job_of(at, letter).await {
+                Ok(Some(job)) => self.push(job).await?,
+                Ok(None) => {}
+                Err(error) => {
+                    *end = offset;
+                    return self.flush().await.and(Err(error));
+                }
+            }
+        }
+        self.flush().await
+    }
+
+    async fn push(&mut self, job: Job) -> Result<(), ClientError> {
+        let is_full = self.pending_bytes + job.bytes() > BATCH_BYTES;
+        if is_full || self.pending.last().is_some_and(|last| !last.can_share_batch(&job)) {
+            self.flush().await?;
+        }
+        self.remaining_records -= 1;
+        self.pending_bytes += job.bytes();
+        self.pending.push(job);
+        Ok(())
+    }
+
+    /// After an error, the record that failed is the first pending one.
+    async fn flush(&mut self) -> Result<(), ClientError> {
+        let mut limit = usize::MAX;
+        while let Some(first) = self.pending.first() {
+            let jobs = &self.pending[..limit.min(self.pending.len())];
+            let written = match &mut self.writer {
+                Some(writer) => writer.write(jobs).await?,
+                None => jobs.len(),
+            };
+            *self.report.redriven.entry(first.source.clone()).or_default() += written as u64;
+            self.pending.drain(..written);
+            // A topic that has refused a large batch would refuse the next one too.
+            limit = 2 * written;
+        }
+        self.pending_bytes = 0;
+        Ok(())
     }
 
     /// Returns `None` for a letter that is skipped.
-    async fn send(
-        &mut self,
-        at: &TopicPartition,
-        mut record: FetchedRecord,
-    ) -> Result<Option<Sent>, ClientError> {
+    async fn job_of(&mut self, at: &TopicPartition, mut stored: Stored) -> Result<Option<Job>, ClientError> {
+        let record = &stored.record;
         let letter_offset = record.offset;
-        if letter::header(&record, "group") != Some(&self.group) {
+        if letter::header(record, "group") != Some(&self.group) {
             return Ok(None);
         }
-        let Some((source, offset)) = letter::source(&record) else {
+        let Some((source, offset)) = letter::source(record) else {
             self.report.malformed.entry(at.clone()).or_default().push(letter_offset);
             return Ok(None);
         };
@@ -193,20 +236,38 @@ impl Redrive {
             self.report.duplicates += 1;
             return Ok(None);
         }
-        if letter::is_reference(&record) {
+        if let Some(count) = letter::removed_records(record) {
+            self.report.removed = self.report.removed.saturating_add(count);
+            return Ok(None);
+        }
+        if letter::is_reference(record) {
             let Some(original) = self.originals.get(&self.admin, &source, offset).await? else {
                 self.report.missing.entry(source).or_default().push(offset);
                 return Ok(None);
             };
-            record = original;
+            stored = original;
         }
+        let is_new_topic = !self.partition_counts.contains_key(&source.topic);
         self.check_exists(&source).await?;
-        let delivery = match &self.producer {
-            Some(producer) => Some(producer.send(letter::outgoing(&source, record)).await?),
-            None => None,
-        };
-        self.remaining_records -= 1;
-        Ok(Some(Sent { letter_offset, source, delivery }))
+        if self.only_this_group && is_new_topic {
+            self.check_obeys_group_header(&source.topic).await?;
+        }
+        letter::readdress(&mut stored.record, self.only_this_group.then_some(self.group.as_str()));
+        Ok(Some(Job { letter_offset, source, stored }))
+    }
+
+    async fn check_obeys_group_header(&self, topic: &str) -> Result<(), ClientError> {
+        let keys = [GROUP_HEADER_ENABLE.to_owned()];
+        let mut entries =
+            self.admin.describe_configs(&ConfigResource::topic(topic), Some(&keys), false).await?;
+        let value = entries.pop().and_then(|entry| entry.value);
+        if value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
+            return Ok(());
+        }
+        Err(ClientError::Misuse(format!(
+            "topic {topic:?} would deliver the records to all of its groups; set {GROUP_HEADER_ENABLE}=true on \
+             it, or redrive to all groups"
+        )))
     }
 
     /// Bypasses the client's cache, with which the producer would retry a deleted topic until its timeout.

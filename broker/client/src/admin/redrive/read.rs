@@ -1,28 +1,51 @@
 //! Reads letters, and the records that they refer to, by offset.
 
-use crate::{Admin, ClientError, Consumer, ConsumerOptions, FetchedRecord, Isolation, Start};
+use crate::consumer::decode;
+use crate::reader::{fetch, malformed, refused};
+use crate::{Admin, ClientError, FetchedRecord, Isolation};
+use ottla_records::{Compression, split};
+use ottla_types::limits::DECODED_RECORD_BYTES;
 use ottla_types::{ErrorCode, TopicPartition};
+use std::collections::BTreeMap;
 use std::ops::Range;
+
+const PAGE_BYTES: i32 = 1 << 20;
+
+/// A record with the codec of its batch, without which it might exceed `max.message.bytes`.
+#[derive(Debug, Clone)]
+pub(super) struct Stored {
+    pub(super) record: FetchedRecord,
+    pub(super) compression: Compression,
+}
 
 /// The records of one fetch, and the offsets that it covered.
 #[derive(Debug)]
 pub(super) struct Page {
     pub(super) offsets: Range<i64>,
-    pub(super) records: Vec<FetchedRecord>,
+    pub(super) records: Vec<Stored>,
 }
 
 /// `offset` must be below the end of the partition.
 pub(super) async fn page(admin: &Admin, at: &TopicPartition, offset: i64) -> Result<Page, ClientError> {
-    let mut consumer = Consumer::new(admin.client.clone(), ConsumerOptions::default());
-    consumer.assign(&at.topic, at.partition, Start::Offset(offset)).await?;
-    let after = admin.client.options().retry_timeout;
-    let fetched = consumer.poll(after).await?.ok_or_else(|| ClientError::TimedOut {
-        address: format!("the leader of {at}"),
-        what: format!("a fetch at offset {offset}"),
-        after,
-    })?;
-    let end = consumer.positions().next().map_or(offset, |(_, _, next)| next);
-    Ok(Page { offsets: offset..end, records: fetched.records })
+    admin.with_retries(|| fetch_page(admin, at, offset)).await
+}
+
+async fn fetch_page(admin: &Admin, at: &TopicPartition, offset: i64) -> Result<Page, ClientError> {
+    let fetched =
+        fetch(&admin.client, at, &(offset..offset + 1), Isolation::ReadUncommitted, PAGE_BYTES).await?;
+    let bytes = fetched.records.unwrap_or_default();
+    let decoded = decode::records(bytes.clone(), offset, Vec::new(), DECODED_RECORD_BYTES)
+        .map_err(|error| malformed(at, &error))?;
+    if decoded.next_offset == offset {
+        return Err(refused(at, ErrorCode::OffsetNotAvailable));
+    }
+    let headers = split(bytes).map_while(Result::ok).map(|batch| batch.header);
+    let codecs: BTreeMap<_, _> = headers.map(|header| (header.last_offset(), header.compression())).collect();
+    let records = decoded.records.into_iter().map(|record| {
+        let compression = codecs.range(record.offset..).next().map_or(Compression::None, |(_, codec)| *codec);
+        Stored { record, compression }
+    });
+    Ok(Page { offsets: offset..decoded.next_offset, records: records.collect() })
 }
 
 /// Keeps the last page, because consecutive letters often refer to neighbouring records.
@@ -36,7 +59,7 @@ impl Originals {
         admin: &Admin,
         at: &TopicPartition,
         offset: i64,
-    ) -> Result<Option<FetchedRecord>, ClientError> {
+    ) -> Result<Option<Stored>, ClientError> {
         if !self.0.as_ref().is_some_and(|(cached, page)| cached == at && page.offsets.contains(&offset)) {
             self.0 = match admin.log_range(at, Isolation::ReadUncommitted).await {
                 Ok(log) if log.contains(&offset) => Some((at.clone(), page(admin, at, offset).await?)),
@@ -45,7 +68,7 @@ impl Originals {
             };
         }
         Ok(self.0.as_ref().and_then(|(_, Page { records, .. })| {
-            records.get(records.binary_search_by_key(&offset, |record| record.offset).ok()?).cloned()
+            records.get(records.binary_search_by_key(&offset, |stored| stored.record.offset).ok()?).cloned()
         }))
     }
 }
