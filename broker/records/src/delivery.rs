@@ -1,6 +1,6 @@
-//! The headers with which a record asks share groups for a later delivery or an expiry.
+//! The headers with which a record asks share groups for a later delivery, an expiry or one group.
 //!
-//! Each value is a number of milliseconds in decimal text. Of repeated headers, the last one counts.
+//! Each time is a number of milliseconds in decimal text. Of repeated headers, the last one counts.
 
 use crate::validate::{ProduceError, RecordError};
 use crate::{BatchHeader, RecordBatch, RecordRef};
@@ -12,6 +12,8 @@ pub const DELIVER_AT: &str = "ottla-deliver-at";
 pub const DELIVER_AFTER: &str = "ottla-deliver-after";
 /// The time from the moment at which the record is due to its expiry.
 pub const TTL: &str = "ottla-ttl";
+/// The name of the only share group that receives the record.
+pub const GROUP: &str = "ottla-group";
 
 /// The headers that a topic has enabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,15 +25,15 @@ pub struct DeliveryRules {
     pub has_ttl: bool,
 }
 
-/// Returns the valid value of a header, or else a message for the producer.
+/// Returns the valid value of a header, or else a message for the producer. A negative value, as results from
+/// "due minus now", counts as 0.
 pub fn milliseconds(record: &RecordRef<'_>, name: &str) -> Result<Option<i64>, String> {
     let Some((_, value)) = record.headers().filter(|(key, _)| *key == name.as_bytes()).last() else {
         return Ok(None);
     };
-    let number =
-        value.and_then(|value| str::from_utf8(value).ok()?.parse().ok()).filter(|number| *number >= 0);
+    let number = value.and_then(|value| str::from_utf8(value).ok()?.parse::<i64>().ok());
     number
-        .map(Some)
+        .map(|number| Some(number.max(0)))
         .ok_or_else(|| format!("The header {name} must be a number of milliseconds in decimal text."))
 }
 

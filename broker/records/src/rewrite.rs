@@ -46,6 +46,20 @@ pub fn append_kept(
     Ok(finish(new, out, start))
 }
 
+/// Like [`append_kept`], without compression.
+pub fn append_uncompressed(
+    header: &BatchHeader,
+    kept: &[RecordRef<'_>],
+    out: &mut Vec<u8>,
+) -> Result<BatchHeader, CompressionError> {
+    append_kept(
+        &BatchHeader { attributes: header.attributes & !COMPRESSION_MASK, ..*header },
+        kept,
+        None,
+        out,
+    )
+}
+
 /// Appends to `out` a copy of the batch without records and returns its header.
 pub fn append_empty(header: &BatchHeader, out: &mut Vec<u8>) -> BatchHeader {
     let new = BatchHeader {
