@@ -11,18 +11,60 @@ pub const ACCEPTS_DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
 /// A dead letter has the headers `topic`, `partition`, `offset`, `group`, `delivery.count` and `message` with this
 /// prefix.
 pub const DEAD_LETTER_HEADER_PREFIX: &str = "__dlq.errors.";
+/// A letter for a range of removed records also has this header after the prefix, and [`RANGE_COUNT_HEADER`].
+pub const RANGE_LAST_OFFSET_HEADER: &str = "last.offset";
+pub const RANGE_COUNT_HEADER: &str = "record.count";
+
+/// The group setting that declares a queue, which then subscribes to these topics without any member.
+pub const TOPICS: &str = "ottla.share.topics";
+/// The group setting for the rules of a job queue where they contradict Kafka's, such as late acknowledgements.
+pub const JOB_RULES: &str = "ottla.share.job.rules.enable";
+/// The group setting that limits the records that one member holds from one broker.
+pub const PREFETCH: &str = "ottla.share.member.max.records";
+/// The group setting that limits the locked records of a group in the whole cluster.
+pub const MAX_IN_FLIGHT: &str = "ottla.share.max.in.flight";
+pub const PAUSED: &str = "ottla.share.paused";
+pub const KEY_ORDER: &str = "ottla.share.key.order.enable";
+pub const FILTER: &str = "ottla.share.filter";
+/// The topic setting that keeps records until all share groups have finished them, up to a size.
+pub const UNFINISHED_BYTES: &str = "ottla.retention.unfinished.bytes";
+/// The topic setting with which a record's header `ottla-group` hides it from all other share groups.
+pub const GROUP_HEADER_ENABLE: &str = "ottla.delivery.group.enable";
+
+/// The settings of a newly declared queue, besides [`TOPICS`] and [`DEAD_LETTER_TOPIC`].
+pub const QUEUE_DEFAULTS: [(&str, &str); 8] = [
+    (JOB_RULES, "true"),
+    (PREFETCH, "1"),
+    (DEAD_LETTER_COPY, "true"),
+    ("ottla.share.expired.dead.letter.enable", "true"),
+    ("ottla.share.retry.backoff.ms", "1000"),
+    ("share.auto.offset.reset", "earliest"),
+    ("share.isolation.level", "read_committed"),
+    ("share.record.lock.duration.ms", "300000"),
+];
+/// The settings of a topic that is created for a queue.
+pub const QUEUE_TOPIC_DEFAULTS: [(&str, &str); 3] = [
+    (UNFINISHED_BYTES, "1073741824"),
+    (GROUP_HEADER_ENABLE, "true"),
+    ("ottla.delivery.max.delay.ms", "604800000"),
+];
+
+/// The names in a value of [`TOPICS`].
+pub fn topic_names(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|name| !name.is_empty())
+}
 
 /// The unfinished records of a share-partition by state, and its dead letters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RecordCounts {
-    /// Includes the offsets that no fetch has examined yet.
+    /// Includes the records that wait for a pause, a limit or their key. See [`DueJobs`].
     pub available: i64,
     pub in_flight: i64,
     /// These records wait for their first delivery or for a retry.
     pub delayed: i64,
     /// These records wait until their dead letter is written.
     pub archiving: i64,
-    /// The records that were rejected, ran out of deliveries or expired since the last offset reset.
+    /// The records that were rejected, ran out of deliveries, expired or were removed since the last offset reset.
     pub dead: i64,
 }
 
@@ -41,5 +83,57 @@ impl RecordCounts {
         self.delayed += other.delayed;
         self.archiving += other.archiving;
         self.dead += other.dead;
+    }
+}
+
+/// The part of a share-partition's available records that a worker could start now.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct DueJobs {
+    /// This is 0 during a pause. [`QueueStatus::due`] applies the group's limit.
+    pub due: i64,
+    /// The records that wait for an earlier one of their key.
+    pub behind_key: i64,
+    /// The time since the oldest due record was produced or its delay ended, or 0 if none is due.
+    pub oldest_age_ms: Option<i64>,
+    /// The leader has not read all of the backlog, and counts each unread offset as available and due.
+    pub is_estimate: bool,
+    /// The start offset at the subscription or the last reset. State from 0.4.0 lacks it.
+    pub initial_offset: Option<i64>,
+    /// The limit of the broker that keeps the share-partition from delivering further records.
+    pub obstacle: Option<String>,
+}
+
+impl DueJobs {
+    /// The tag of this value, as JSON, in a partition of a DescribeShareGroupOffsets response.
+    pub const TAG: i32 = 10_001;
+}
+
+/// The settings that decide whether a share group can work, as its coordinator sees them.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct QueueStatus {
+    /// The declared topics. Those that the caller may not describe are left out.
+    pub topics: Vec<String>,
+    /// The declared topics that do not exist.
+    pub missing_topics: Vec<String>,
+    pub is_paused: bool,
+    pub max_in_flight: Option<i64>,
+    pub dead_letter_topic: Option<String>,
+    /// The reason why letters cannot be written to that topic.
+    pub dead_letter_problem: Option<String>,
+}
+
+impl QueueStatus {
+    /// The tag of this value, as JSON, in a group of a DescribeShareGroupOffsets response, even an unknown group.
+    pub const TAG: i32 = 10_000;
+
+    /// The due jobs of the group, given the sums over its partitions.
+    #[must_use]
+    pub fn due(&self, due_in_partitions: i64, in_flight: i64) -> i64 {
+        let room = self.max_in_flight.map_or(i64::MAX, |limit| (limit - in_flight).max(0));
+        due_in_partitions.min(room)
     }
 }

@@ -62,6 +62,8 @@ pub struct BrokerReport {
     pub offline_logs: Vec<(String, String)>,
     /// The share groups whose dead letters it keeps failing to write, each with a cause, up to a limit.
     pub dead_letter_failures: Vec<(String, String)>,
+    /// The share groups that one of its limits keeps from delivering records, each with a cause, up to a limit.
+    pub blocked_queues: Vec<(String, String)>,
     /// The brokers to whose inter-broker listener it fails to connect.
     pub unreachable_brokers: Vec<i32>,
     /// The id and the cluster id of a controller of another cluster that keeps calling it as a seed.
@@ -94,6 +96,8 @@ pub struct HiddenFindings {
     pub awaited_members: usize,
     /// The number of share groups whose dead letters cannot be written.
     pub dead_letter_failures: usize,
+    /// The number of share groups that a limit of the broker holds up.
+    pub blocked_queues: usize,
     /// The number of partitions with a late transaction.
     pub late_transactions: usize,
     /// The number of partitions with an idle transaction that the client cannot compare with its coordinator.

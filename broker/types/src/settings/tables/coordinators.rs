@@ -108,10 +108,10 @@ pub const ROWS: &[Setting] = &[
     row(
         "group.share.max.record.lock.duration.ms",
         Kind::Int,
-        "60000",
-        between(30000, 3600000),
+        "43200000",
+        between(30000, 43_200_000),
         Medium,
-        ReadOnly,
+        ClusterWide,
     )
     .applied("Highest share.record.lock.duration.ms that a group may set."),
     row("group.share.max.session.timeout.ms", Kind::Int, "60000", at_least(1), Medium, ReadOnly)
@@ -134,15 +134,22 @@ pub const ROWS: &[Setting] = &[
         "15000",
         between(1000, 30000),
         Medium,
-        ReadOnly,
+        ClusterWide,
     )
     .applied("Lowest share.record.lock.duration.ms that a group may set."),
     row("group.share.min.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ReadOnly)
         .applied("Lowest share.session.timeout.ms that a group may set."),
     row("group.share.partition.max.record.locks", Kind::Int, "2000", between(100, 10000), Medium, ReadOnly)
         .applied("Maximum number of records that a share group has in flight in one partition."),
-    row("group.share.record.lock.duration.ms", Kind::Int, "30000", between(1000, 3600000), Medium, ReadOnly)
-        .applied("Time that a share consumer has to acknowledge a record or renew its lock."),
+    row(
+        "group.share.record.lock.duration.ms",
+        Kind::Int,
+        "30000",
+        between(1000, 43_200_000),
+        Medium,
+        ReadOnly,
+    )
+    .applied("Time that a share consumer has to acknowledge a record or renew its lock."),
     row("group.share.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ReadOnly)
         .applied("Time without a heartbeat after which a share group member is removed."),
     row("group.streams.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)

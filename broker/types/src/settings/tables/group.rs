@@ -20,12 +20,30 @@ pub const ROWS: &[Setting] = &[
         .applied("Topic for the records that a share group gives up; empty for none."),
     row("ottla.share.expired.dead.letter.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .applied("Whether expired records become dead letters."),
+    row("ottla.share.filter", Kind::String, "", ANY, Medium, ClusterWide).applied(
+        "Conditions on the headers of the records that a share group receives; empty for all records.",
+    ),
+    row("ottla.share.job.rules.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide).applied(
+        "Whether late acknowledgements count, fetches keep their limit, and every last attempt is alone.",
+    ),
+    row("ottla.share.key.order.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
+        .applied("Whether a record waits until the earlier records of its key and partition are finished."),
+    row("ottla.share.max.in.flight", Kind::Int, "0", at_least(0), Medium, ClusterWide).applied(
+        "Maximum number of records that a share group has in flight in the cluster; 0 means no limit.",
+    ),
+    row("ottla.share.member.max.records", Kind::Int, "0", at_least(0), Medium, ClusterWide).applied(
+        "Maximum number of records that a member holds from one broker; 0 leaves that to the client.",
+    ),
+    row("ottla.share.paused", Kind::Boolean, "false", ANY, Medium, ClusterWide)
+        .applied("Whether a share group delivers no records."),
     row("ottla.share.record.ttl.ms", Kind::Long, "0", at_least(0), Medium, ClusterWide)
         .applied("Age from which a share group no longer delivers a record; 0 means no limit."),
     row("ottla.share.retry.backoff.max.ms", Kind::Int, "3600000", at_least(0), Medium, ClusterWide)
         .applied("Longest delay before a redelivery."),
     row("ottla.share.retry.backoff.ms", Kind::Int, "0", at_least(0), Medium, ClusterWide)
         .applied("Delay before the first redelivery. It doubles with each further one."),
+    row("ottla.share.topics", Kind::List, "", ANY, Medium, ClusterWide)
+        .applied("Topics to which a share group subscribes even without members."),
     row("share.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
         .applied("Minimum interval between assignment computations for a share group."),
     row("share.auto.offset.reset", Kind::String, "latest", ANY, Medium, ClusterWide)
@@ -45,7 +63,7 @@ pub const ROWS: &[Setting] = &[
     .applied("Whether a share group receives the records of open and aborted transactions."),
     row("share.partition.max.record.locks", Kind::Int, "2000", between(100, 10000), Medium, ClusterWide)
         .applied("Maximum number of records that a share group has in flight in one partition."),
-    row("share.record.lock.duration.ms", Kind::Int, "30000", between(1000, 3600000), Medium, ClusterWide)
+    row("share.record.lock.duration.ms", Kind::Int, "30000", between(1000, 43_200_000), Medium, ClusterWide)
         .applied("Time that a share consumer has to acknowledge a record or renew its lock."),
     row("share.renew.acknowledge.enable", Kind::Boolean, "true", ANY, Medium, ClusterWide)
         .applied("Whether share consumers may renew their locks."),

@@ -87,6 +87,8 @@ pub const ROWS: &[Setting] = &[
         .applied("Minimum time before a record becomes eligible for compaction."),
     row("min.insync.replicas", Kind::Int, "1", at_least(1), Medium, ClusterWide)
         .applied("Minimum ISR size required to accept a write with acks=all."),
+    row("ottla.delivery.group.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
+        .applied("Whether the ottla-group header hides a record from all other share groups."),
     row("ottla.delivery.max.delay.ms", Kind::Long, "0", at_least(0), Medium, ClusterWide)
         .applied("Longest delay that a record may request from share groups in a header; 0 disables delays."),
     row("ottla.delivery.ttl.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
@@ -95,6 +97,9 @@ pub const ROWS: &[Setting] = &[
         .applied("Racks whose brokers may receive replicas of the topic; empty allows all."),
     row("ottla.read.only", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .applied("Whether produce requests are refused; open transactions can still end."),
+    row("ottla.retention.unfinished.bytes", Kind::Long, "0", at_least(0), Medium, ClusterWide).applied(
+        "Size up to which a partition keeps the records that a share group has not finished; 0 keeps none.",
+    ),
     row("preallocate", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .not_implemented("Whether new segment files are preallocated to their full size."),
     row("remote.log.copy.disable", Kind::Boolean, "false", ANY, Medium, ClusterWide).ignored(TIERED),
