@@ -19,6 +19,8 @@ pub struct LogConfig {
     pub retention_ms: i64,
     /// `retention.bytes`, or -1 for no limit.
     pub retention_bytes: i64,
+    /// `ottla.retention.unfinished.bytes`; see [`crate::Log::cleanup_limit`].
+    pub unfinished_bytes: u64,
     /// True if `cleanup.policy` includes `delete`.
     pub delete: bool,
     /// True if `cleanup.policy` includes `compact`.
@@ -64,6 +66,7 @@ impl Default for LogConfig {
             index_interval_bytes: 4_096,
             retention_ms: 7 * 24 * 3_600 * 1_000,
             retention_bytes: -1,
+            unfinished_bytes: 0,
             delete: true,
             compact: false,
             delete_retention_ms: 24 * 3_600 * 1_000,

@@ -126,6 +126,7 @@ impl Controller {
         }
         if resource.kind == ConfigResourceKind::Group {
             group_configs::check(&draft.image, &self.config.file, &resource.name, after)?;
+            super::share_configs::check_queue(&draft.image, &self.config.file, &before, after)?;
         }
         if resource.kind == ConfigResourceKind::Topic
             && before.get(CLEANUP_POLICY) != after.get(CLEANUP_POLICY)

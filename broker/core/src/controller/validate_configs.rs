@@ -101,7 +101,7 @@ pub(super) fn is_list(kind: ConfigResourceKind, key: &str) -> bool {
         ConfigResourceKind::Topic => settings::topic::lookup(key),
         ConfigResourceKind::Broker => settings::broker::lookup(key),
         ConfigResourceKind::ClientMetrics => return matches!(key, "match" | "metrics"),
-        ConfigResourceKind::Group => None,
+        ConfigResourceKind::Group => settings::group::lookup(key),
     };
     setting.is_some_and(|setting| setting.kind == Kind::List)
 }

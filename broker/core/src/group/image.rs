@@ -56,6 +56,10 @@ impl Topics for Image {
         self.topic_ids().keys().cloned().collect()
     }
 
+    fn is_mirrored(&self, topic: TopicId) -> bool {
+        self.mirror_topic(topic).is_some()
+    }
+
     fn mirror_era(&self, topic: TopicId, partition: i32) -> u32 {
         self.mirror_topic(topic).and_then(|it| it.partitions.get(&partition)).map_or(0, |it| it.era)
     }

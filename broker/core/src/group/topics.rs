@@ -25,6 +25,10 @@ pub trait Topics {
     fn names(&self) -> Vec<Arc<str>>;
     /// Increases with every change of topics, partitions or racks. The metadata log offset is sufficient.
     fn version(&self) -> i64;
+    /// True if a mirror has created the topic, whose records are then older than its id.
+    fn is_mirrored(&self, _: TopicId) -> bool {
+        false
+    }
     /// The era that a commit must name; see [`crate::metadata::record::MirrorPartition::era`].
     fn mirror_era(&self, _: TopicId, _partition: i32) -> u32 {
         0

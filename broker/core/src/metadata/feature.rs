@@ -50,6 +50,8 @@ pub const TRANSACTION_VERSION_MAX: i32 = 2;
 pub const SHARE_VERSION: &str = "share.version";
 pub const SHARE_GROUPS: i32 = 1;
 pub const DEAD_LETTERS: i32 = 2;
+/// The first level of [`SHARE_VERSION`] with declared queues, their settings and the brokers' calls for them.
+pub const JOB_QUEUES: i32 = 3;
 
 /// A broker registers with this name if, as a leader, it confirms an ISR that the controller has shrunk before
 /// it commits without the removed replicas. The only level is 0, so it is never finalized.
@@ -84,7 +86,7 @@ pub fn supported() -> Vec<FeatureRange> {
             min: METADATA_VERSION_MIN,
             max: METADATA_VERSION_MAX,
         },
-        FeatureRange { name: SHARE_VERSION.to_owned(), min: 0, max: DEAD_LETTERS },
+        FeatureRange { name: SHARE_VERSION.to_owned(), min: 0, max: JOB_QUEUES },
         FeatureRange { name: TRANSACTION_VERSION.to_owned(), min: 0, max: TRANSACTION_VERSION_MAX },
     ]
 }

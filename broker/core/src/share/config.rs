@@ -1,9 +1,16 @@
 //! The settings of a share-partition, from its group, its topic and the brokers.
 
-use crate::metadata::{ConfigResource, Image, StaticSettings};
+use super::log::RecordInfo;
+use super::{Filter, Selector};
+use crate::metadata::feature::{JOB_QUEUES, SHARE_VERSION};
+use crate::metadata::{ConfigResource, ConfigResourceKind, Image, StaticSettings};
 use ottla_types::settings::group;
-use ottla_types::share::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
+use ottla_types::share::{
+    DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, FILTER, GROUP_HEADER_ENABLE, JOB_RULES, KEY_ORDER, PAUSED, TOPICS,
+    topic_names,
+};
 use ottla_types::{BrokerId, TimestampMs, topic_key};
+use std::sync::Arc;
 
 /// A retry's time is rounded up to this fraction of its delay, so that neighbouring records share one range.
 const BACKOFF_STEPS: i64 = 32;
@@ -61,6 +68,29 @@ pub struct Config {
     pub expires_to_dead_letters: bool,
     pub reads_delay_headers: bool,
     pub reads_ttl_headers: bool,
+    pub selector: Arc<Selector>,
+    pub has_job_rules: bool,
+    pub is_paused: bool,
+    pub is_ordered: bool,
+    /// The group's settings name the topic, which only a principal that may read it can do.
+    pub is_declared: bool,
+    /// All brokers know [`super::Cause::Removed`].
+    pub stores_removals: bool,
+}
+
+/// The topics to which a group subscribes through its settings.
+pub fn declared_topics<'a>(image: &'a Image, group_id: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    let list = image.config(&ConfigResource::group(group_id)).and_then(|own| own.get(TOPICS));
+    topic_names(list.map_or("", String::as_str))
+}
+
+/// The groups that have their own value of a setting.
+pub fn groups_with<'a>(image: &'a Image, key: &'a str) -> impl Iterator<Item = &'a str> {
+    let groups = image.configs().range(ConfigResource::group("")..);
+    groups
+        .take_while(|(resource, _)| resource.kind == ConfigResourceKind::Group)
+        .filter(move |(_, own)| own.get(key).is_some_and(|value| !value.trim().is_empty()))
+        .map(|(resource, _)| resource.name.as_str())
 }
 
 /// The group's own value, else that of the brokers, else the default. An own number is clamped to the brokers'
@@ -88,7 +118,20 @@ impl Config {
         let flag = |key| text(key).eq_ignore_ascii_case("true");
         let max_delay_ms: i64 =
             image.topic_config(topic, topic_key!("ottla.delivery.max.delay.ms"), BrokerId::NONE, file);
+        let reads_group_headers: bool =
+            image.topic_config(topic, topic_key!(GROUP_HEADER_ENABLE), BrokerId::NONE, file);
+        let filter = Filter::parse(&text(FILTER));
         Self {
+            // A filter that this build cannot read must neither deliver nor skip the wrong records.
+            is_paused: flag(PAUSED) || filter.is_err(),
+            selector: Arc::new(Selector {
+                group: reads_group_headers.then(|| group_id.to_owned()),
+                filter: filter.unwrap_or_default(),
+            }),
+            has_job_rules: flag(JOB_RULES),
+            is_ordered: flag(KEY_ORDER),
+            is_declared: declared_topics(image, group_id).any(|name| name == topic),
+            stores_removals: image.feature(SHARE_VERSION) >= JOB_QUEUES,
             offset_reset: OffsetReset::parse(&text("share.auto.offset.reset")).unwrap_or(OffsetReset::Latest),
             is_read_committed: text("share.isolation.level").eq_ignore_ascii_case("read_committed"),
             lock_duration_ms: number("share.record.lock.duration.ms") as i32,
@@ -110,6 +153,23 @@ impl Config {
                 file,
             ),
         }
+    }
+
+    pub(super) const fn has_expiry(&self) -> bool {
+        self.ttl_ms.is_some() || self.reads_ttl_headers
+    }
+
+    /// Whether a record's content decides if it is due.
+    pub(super) fn reads_records(&self) -> bool {
+        self.has_expiry() || self.reads_delay_headers || self.is_ordered || !self.selector.selects_all()
+    }
+
+    /// The last time at which the record may be delivered.
+    pub(super) fn expires_at(&self, record: &RecordInfo) -> Option<TimestampMs> {
+        let own_ttl_ms = record.ttl_ms.filter(|_| self.reads_ttl_headers);
+        let ttl_ms = own_ttl_ms.into_iter().chain(self.ttl_ms).min()?;
+        let due_at = record.timestamp.max(record.deliver_at.unwrap_or(-1));
+        (due_at >= 0).then(|| due_at.saturating_add(ttl_ms))
     }
 
     /// The time of the next delivery after `count` failed ones, unless that is at once.

@@ -1,8 +1,9 @@
 //! The view that a share-partition has of its log.
 
-use ottla_records::rewrite::append_kept;
-use ottla_records::{Compression, RecordBatch, RecordIter, RecordRefs, delivery};
+use super::Selector;
+use ottla_records::{RecordBatch, RecordIter, delivery};
 use ottla_types::{Offset, TimestampMs};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
@@ -14,7 +15,11 @@ pub trait Log {
 #[derive(Debug, Clone)]
 pub enum Lookup {
     Batch(Arc<LogBatch>),
-    /// Retention or compaction has removed all records up to this offset.
+    /// The log starts at this offset.
+    Deleted {
+        end: Offset,
+    },
+    /// Compaction has removed all records up to this offset.
     Gap {
         end: Offset,
     },
@@ -24,29 +29,68 @@ pub enum Lookup {
     Failed,
 }
 
+/// Adds up the batches that are looked up, so that a caller can bound its work.
+pub(super) struct Metered<'a, L> {
+    log: &'a mut L,
+    last: Range<Offset>,
+    pub bytes: usize,
+}
+
+impl<'a, L> Metered<'a, L> {
+    pub const fn new(log: &'a mut L) -> Self {
+        Self { log, last: 0..0, bytes: 0 }
+    }
+
+    pub fn has_just_read(&self, offset: Offset) -> bool {
+        self.last.contains(&offset)
+    }
+}
+
+impl<L: Log> Log for Metered<'_, L> {
+    fn batch_at(&mut self, offset: Offset) -> Lookup {
+        let lookup = self.log.batch_at(offset);
+        if let Lookup::Batch(batch) = &lookup
+            && batch.offsets() != self.last
+        {
+            self.last = batch.offsets();
+            self.bytes += batch.memory_bytes();
+        }
+        lookup
+    }
+}
+
 #[derive(Debug, Clone, Copy)]
-pub(super) struct RecordTimes {
+pub(super) struct RecordInfo {
     pub offset: Offset,
     pub timestamp: TimestampMs,
     pub deliver_at: Option<TimestampMs>,
     pub ttl_ms: Option<i64>,
+    pub key_hash: Option<u64>,
+    pub is_selected: bool,
     pub is_letter_of_expiry: bool,
 }
 
 #[derive(Debug)]
 pub struct LogBatch {
     pub batch: RecordBatch,
-    /// False for a marker, an empty batch, and one that is aborted for this group.
-    pub(super) is_deliverable: bool,
+    /// False for a marker, for the empty batch that stands for one, and for a batch that is aborted for this group.
+    pub(super) may_have_had_jobs: bool,
+    selector: Arc<Selector>,
     max_decompressed_bytes: usize,
-    times: OnceLock<Option<Vec<RecordTimes>>>,
+    infos: OnceLock<Option<Vec<RecordInfo>>>,
 }
 
 impl LogBatch {
     #[must_use]
-    pub fn new(batch: RecordBatch, is_aborted: bool, max_decompressed_bytes: usize) -> Arc<Self> {
-        let is_deliverable = !is_aborted && !batch.header.is_control() && batch.header.record_count > 0;
-        Arc::new(Self { batch, is_deliverable, max_decompressed_bytes, times: OnceLock::new() })
+    pub fn new(
+        batch: RecordBatch,
+        is_aborted: bool,
+        selector: Arc<Selector>,
+        max_decompressed_bytes: usize,
+    ) -> Arc<Self> {
+        let is_placeholder = batch.header.record_count <= 0 && batch.header.producer_id < 0;
+        let may_have_had_jobs = !is_aborted && !batch.header.is_control() && !is_placeholder;
+        Arc::new(Self { batch, may_have_had_jobs, selector, max_decompressed_bytes, infos: OnceLock::new() })
     }
 
     #[must_use]
@@ -59,7 +103,7 @@ impl LogBatch {
     pub fn memory_bytes(&self) -> usize {
         size_of::<Self>()
             + self.batch.bytes.len()
-            + self.batch.header.record_count.max(0) as usize * size_of::<RecordTimes>()
+            + self.batch.header.record_count.max(0) as usize * size_of::<RecordInfo>()
     }
 
     pub(super) const fn is_compacted(&self) -> bool {
@@ -67,46 +111,37 @@ impl LogBatch {
     }
 
     /// The records within `offsets`. Returns `None` for a batch that cannot be parsed, which is left to the consumer.
-    pub(super) fn times(&self, offsets: &Range<Offset>) -> Option<&[RecordTimes]> {
-        let all = self.times.get_or_init(|| self.parse()).as_ref()?;
+    pub(super) fn infos(&self, offsets: &Range<Offset>) -> Option<&[RecordInfo]> {
+        let all = self.infos.get_or_init(|| self.parse()).as_ref()?;
         let position = |offset| all.partition_point(|record| record.offset < offset);
         all.get(position(offsets.start)..position(offsets.end))
+    }
+
+    /// Those of [`Self::infos`] that are meant for the group.
+    pub(super) fn jobs(&self, offsets: &Range<Offset>) -> impl Iterator<Item = &RecordInfo> + use<'_> {
+        let records = if self.may_have_had_jobs { self.infos(offsets) } else { None };
+        records.unwrap_or_default().iter().filter(|record| record.is_selected)
     }
 
     pub(super) fn records(&self) -> Option<RecordIter> {
         self.batch.records(self.max_decompressed_bytes).ok()
     }
 
-    fn parse(&self) -> Option<Vec<RecordTimes>> {
+    fn parse(&self) -> Option<Vec<RecordInfo>> {
         let (header, records) = (&self.batch.header, self.records()?);
         let times = records.refs().map(|record| {
             let record = record.ok()?;
-            Some(RecordTimes {
+            Some(RecordInfo {
                 offset: header.base_offset + i64::from(record.offset_delta),
                 timestamp: record.timestamp(header),
                 deliver_at: delivery::deliver_at(&record, record.timestamp(header)).unwrap_or(None),
+                key_hash: record.key.map(|key| BuildHasherDefault::<DefaultHasher>::new().hash_one(key)),
+                is_selected: self.selector.selects(&record),
                 is_letter_of_expiry: super::dead_letter::is_letter_of_expiry(&record),
                 ttl_ms: delivery::milliseconds(&record, delivery::TTL).unwrap_or(None),
             })
         });
-        let is_ordered = |times: &Vec<RecordTimes>| times.is_sorted_by(|a, b| a.offset < b.offset);
+        let is_ordered = |times: &Vec<RecordInfo>| times.is_sorted_by(|a, b| a.offset < b.offset);
         times.collect::<Option<_>>().filter(is_ordered)
-    }
-
-    /// Appends the batch to `out`. If it is uncompressed, the records outside of `offsets` are left out, as after
-    /// compaction. The driver must have verified the checksum, which is computed again.
-    pub(super) fn write_within(&self, offsets: &Range<Offset>, out: &mut Vec<u8>) {
-        let header = &self.batch.header;
-        if header.compression() == Compression::None && *offsets != self.offsets() {
-            let offset = |delta| header.base_offset + i64::from(delta);
-            let kept: Result<Vec<_>, _> = RecordRefs::new(self.batch.body(), header.record_count)
-                .skip_while(|record| record.as_ref().is_ok_and(|it| offset(it.offset_delta) < offsets.start))
-                .take_while(|record| !record.as_ref().is_ok_and(|it| offset(it.offset_delta) >= offsets.end))
-                .collect();
-            if kept.is_ok_and(|kept| append_kept(header, &kept, None, out).is_ok()) {
-                return;
-            }
-        }
-        out.extend_from_slice(&self.batch.bytes);
     }
 }

@@ -1,50 +1,130 @@
 //! Bounds the memory of the sessions, share-partitions and stored share state on one broker.
 //!
 //! A charge always succeeds, so that stored state loads whatever its size. Callers ask before they grow.
+//!
+//! A group may use a multiple of what is still free, so the largest group waits first and leaves room for the others.
+//! At 200%, one group gets two thirds of the quota, and two groups get 40% each.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 /// The estimated memory of a range of offsets in a map.
 pub(super) const RANGE_BYTES: usize = 64;
+/// A group that uses less than this fraction of the quota is small.
+const SMALL_GROUP_DIVISOR: usize = 64;
+/// Small groups may use this fraction of the quota even if large ones have used all of it.
+const RESERVE_DIVISOR: usize = 4;
 
 #[derive(Debug)]
 pub struct MemoryQuota {
     pub limit_bytes: usize,
     used: AtomicUsize,
+    /// Like `used`, but no group counts for more than a small one.
+    reserve_used: AtomicUsize,
+    accounts: Mutex<BTreeMap<Arc<str>, Weak<Account>>>,
 }
 
 impl MemoryQuota {
     #[must_use]
     pub fn new(limit_bytes: usize) -> Arc<Self> {
-        Arc::new(Self { limit_bytes, used: AtomicUsize::new(0) })
+        Arc::new(Self {
+            limit_bytes,
+            used: AtomicUsize::new(0),
+            reserve_used: AtomicUsize::new(0),
+            accounts: Mutex::default(),
+        })
     }
 
     pub fn used_bytes(&self) -> usize {
         self.used.load(Relaxed)
     }
 
-    /// Each use of memory stops at its own percentage, so that consumers can always return to drain a queue.
     pub fn is_below(&self, percent: usize) -> bool {
         self.used_bytes() < self.limit_bytes / 100 * percent
     }
 
+    pub fn account(self: &Arc<Self>, group: &Arc<str>) -> Arc<Account> {
+        let mut accounts = self.accounts.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(account) = accounts.get(group).and_then(Weak::upgrade) {
+            return account;
+        }
+        let account =
+            Arc::new(Account { quota: self.clone(), group: group.clone(), used: AtomicUsize::new(0) });
+        accounts.insert(group.clone(), Arc::downgrade(&account));
+        account
+    }
+
+    fn free_bytes(&self) -> usize {
+        self.limit_bytes.saturating_sub(self.used_bytes())
+    }
+
+    const fn small_bytes(&self) -> usize {
+        self.limit_bytes / SMALL_GROUP_DIVISOR
+    }
+}
+
+/// The memory of one group.
+#[derive(Debug)]
+pub struct Account {
+    quota: Arc<MemoryQuota>,
+    group: Arc<str>,
+    used: AtomicUsize,
+}
+
+impl Account {
     pub fn charge(self: &Arc<Self>, bytes: usize) -> Charge {
-        self.used.fetch_add(bytes, Relaxed);
-        Charge { quota: self.clone(), bytes }
+        let mut charge = Charge { account: self.clone(), bytes: 0 };
+        charge.set(bytes);
+        charge
+    }
+
+    /// True if the group uses less than `percent` of the free memory.
+    pub fn may_grow(&self, percent: usize) -> bool {
+        self.used.load(Relaxed) < (self.quota.free_bytes() / 100).saturating_mul(percent)
+            || self.fits_reserve(0)
+    }
+
+    /// For the memory without which consumers could not return to drain a queue.
+    pub fn fits(&self, bytes: usize) -> bool {
+        bytes <= self.quota.free_bytes() || self.fits_reserve(bytes)
+    }
+
+    fn fits_reserve(&self, bytes: usize) -> bool {
+        let is_small = self.used.load(Relaxed) + bytes < self.quota.small_bytes();
+        is_small && self.quota.reserve_used.load(Relaxed) < self.quota.limit_bytes / RESERVE_DIVISOR
+    }
+}
+
+impl Drop for Account {
+    fn drop(&mut self) {
+        let mut accounts = self.quota.accounts.lock().unwrap_or_else(PoisonError::into_inner);
+        if accounts.get(&self.group).is_some_and(|latest| latest.strong_count() == 0) {
+            accounts.remove(&self.group);
+        }
     }
 }
 
 /// A part of the quota, which is returned when this is dropped.
 #[derive(Debug)]
 pub struct Charge {
-    pub quota: Arc<MemoryQuota>,
+    pub account: Arc<Account>,
     bytes: usize,
 }
 
 impl Charge {
     pub fn set(&mut self, bytes: usize) {
-        self.quota.used.fetch_add(bytes.wrapping_sub(std::mem::replace(&mut self.bytes, bytes)), Relaxed);
+        // A decrease wraps around, and so subtracts.
+        let growth = bytes.wrapping_sub(std::mem::replace(&mut self.bytes, bytes));
+        if growth == 0 {
+            return;
+        }
+        let quota = &self.account.quota;
+        let before = self.account.used.fetch_add(growth, Relaxed);
+        let after = before.wrapping_add(growth);
+        let small_bytes = quota.small_bytes();
+        quota.used.fetch_add(growth, Relaxed);
+        quota.reserve_used.fetch_add(after.min(small_bytes).wrapping_sub(before.min(small_bytes)), Relaxed);
     }
 
     #[must_use]
@@ -56,5 +136,25 @@ impl Charge {
 impl Drop for Charge {
     fn drop(&mut self) {
         self.set(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_largest_group_waits_first_and_a_small_one_starts_in_any_case() {
+        let quota = MemoryQuota::new(64_000);
+        let mut large = quota.account(&"large".into()).charge(40_000);
+        let medium = quota.account(&"medium".into()).charge(5_000);
+        assert!(!large.account.may_grow(200));
+        assert!(medium.account.may_grow(200));
+        large.set(100_000);
+        assert!(!medium.account.fits(1));
+        assert!(quota.account(&"new".into()).fits(900));
+        drop((large, medium));
+        assert_eq!(quota.used_bytes() + quota.reserve_used.load(Relaxed), 0);
+        assert!(quota.accounts.lock().unwrap().is_empty());
     }
 }

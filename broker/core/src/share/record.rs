@@ -3,7 +3,9 @@
 //! The key of an update ends in a slot number, which counts from each snapshot. Compaction therefore keeps the
 //! last snapshot and all updates after it.
 
-use super::stored::{Cause, RecordState, SchedulePosition, ShareKey, Snapshot, Update, Version};
+use super::stored::{
+    Cause, Origin, RecordState, Removed, SchedulePosition, ShareKey, Snapshot, Update, Version,
+};
 use crate::coordinator::EncodedRecord;
 use crate::coordinator::codec::{Reader, RecordError, Writer};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs, TopicId, TopicIdPartition};
@@ -19,9 +21,14 @@ const ARCHIVED: i8 = 4;
 
 /// In a range, this tag has the time of an available record or the cause of an archiving one.
 const DETAIL_TAG: u32 = 100;
+const INTERRUPTIONS_TAG: u32 = 101;
+
 const VERSION_TAG: u32 = 100;
 const DEAD_TAG: u32 = 101;
 const SCHEDULE_TAG: u32 = 102;
+/// 0.4.0 ignores these two tags, and that of the interruptions.
+const ORIGIN_TAG: u32 = 103;
+const REMOVED_TAG: u32 = 104;
 
 /// One record; a value of `None` is a tombstone.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,26 +82,41 @@ fn write_value(state: &Update, version: Option<Version>, now: TimestampMs) -> Wr
     let schedule = state
         .schedule
         .map(|it| [it.first_offset, it.cursor.0, it.cursor.1, it.waiting].map(i64::to_be_bytes));
+    let origin =
+        state.origin.map(|origin| [origin.start_offset, origin.log_end_offset].map(i64::to_be_bytes));
+    let removed = (!state.removed.is_empty()).then(|| {
+        let fields =
+            state.removed.iter().flat_map(|range| [range.offsets.start, range.offsets.end, range.jobs]);
+        std::iter::once(state.removed.len() as i64)
+            .chain(fields)
+            .flat_map(i64::to_be_bytes)
+            .collect::<Vec<u8>>()
+    });
     let tags = [
         number.as_ref().map(|bytes| (VERSION_TAG, &bytes[..])),
         dead.as_ref().map(|bytes| (DEAD_TAG, &bytes[..])),
         schedule.as_ref().map(|fields| (SCHEDULE_TAG, fields.as_flattened())),
+        origin.as_ref().map(|fields| (ORIGIN_TAG, fields.as_flattened())),
+        removed.as_deref().map(|bytes| (REMOVED_TAG, bytes)),
     ];
     writer.tags(tags.into_iter().flatten());
     writer
 }
 
 fn write_range(writer: &mut Writer, (offsets, state): &(Range<Offset>, RecordState)) {
-    let (id, count, detail) = match *state {
-        RecordState::Available { count, at_ms } => (AVAILABLE, count, at_ms),
-        RecordState::Archiving { count, cause } => (ARCHIVING, count, cause as i64),
-        RecordState::Finished => (ACKNOWLEDGED, 0, 0),
+    let (id, count, detail, interruptions) = match *state {
+        RecordState::Available { count, at_ms, interruptions } => (AVAILABLE, count, at_ms, interruptions),
+        RecordState::Archiving { count, cause } => (ARCHIVING, count, cause as i64, 0),
+        RecordState::Finished => (ACKNOWLEDGED, 0, 0, 0),
     };
     writer.i64(offsets.start);
     writer.i64(offsets.end - 1);
     writer.i8(id);
     writer.i16(count);
-    writer.tag(DETAIL_TAG, (detail != 0).then_some(|tag: &mut Writer| tag.i64(detail)));
+    let detail = detail.to_be_bytes();
+    let interruptions = interruptions.to_be_bytes();
+    let tags = [(DETAIL_TAG, &detail[..]), (INTERRUPTIONS_TAG, &interruptions[..])];
+    writer.tags(tags.into_iter().filter(|(_, bytes)| bytes.iter().any(|byte| *byte != 0)));
 }
 
 fn read_value(bytes: &[u8], is_snapshot: bool) -> Result<Snapshot, RecordError> {
@@ -123,6 +145,12 @@ fn read_value(bytes: &[u8], is_snapshot: bool) -> Result<Snapshot, RecordError> 
                     waiting: next()?,
                 })
             }
+            ORIGIN_TAG => state.origin = Some(Origin { start_offset: next()?, log_end_offset: next()? }),
+            REMOVED_TAG => {
+                for _ in 0..next()? {
+                    state.removed.push(Removed { offsets: next()?..next()?, jobs: next()? });
+                }
+            }
             _ => {}
         }
         Ok(())
@@ -133,16 +161,20 @@ fn read_value(bytes: &[u8], is_snapshot: bool) -> Result<Snapshot, RecordError> 
 fn read_range(reader: &mut Reader<'_>) -> Result<(Range<Offset>, RecordState), RecordError> {
     let offsets = reader.i64("first offset")?..reader.i64("last offset")?.saturating_add(1);
     let (id, count, mut detail) = (reader.i8("delivery state")?, reader.i16("delivery count")?, 0);
+    let mut interruptions = 0;
     reader.tags(|tag, body| {
-        if tag == DETAIL_TAG {
-            detail = body.i64("tagged field")?;
+        match tag {
+            DETAIL_TAG => detail = body.i64("tagged field")?,
+            INTERRUPTIONS_TAG => interruptions = body.i8("tagged field")?,
+            _ => {}
         }
         Ok(())
     })?;
-    let cause =
-        [Cause::Rejected, Cause::DeliveryLimit, Cause::Expired].into_iter().find(|it| *it as i64 == detail);
+    let cause = [Cause::Rejected, Cause::DeliveryLimit, Cause::Expired, Cause::Removed]
+        .into_iter()
+        .find(|it| *it as i64 == detail);
     let state = match (id, cause) {
-        (AVAILABLE, _) => RecordState::Available { count, at_ms: detail },
+        (AVAILABLE, _) => RecordState::Available { count, at_ms: detail, interruptions },
         (ARCHIVING, Some(cause)) => RecordState::Archiving { count, cause },
         (ACKNOWLEDGED | ARCHIVED, _) => RecordState::Finished,
         _ => return Err(RecordError::Value { field: "delivery state", value: id.into() }),

@@ -18,8 +18,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 const ENTRY_BYTES: usize = 320;
-/// New share-partitions are refused from this percentage of the memory quota.
-const CREATION_PERCENT: usize = 80;
+/// A group that uses this percentage of the free memory gets no new share-partitions.
+const CREATION_PERCENT: usize = 400;
 /// A snapshot follows this many updates, or as many as it has ranges.
 const MIN_UPDATES_PER_SNAPSHOT: usize = 32;
 const MAX_WAITING: usize = 4_096;
@@ -70,12 +70,14 @@ impl Entry {
         }
         self.ranges.remove(Offset::MIN..update.start_offset.max(0));
         self.state = update;
-        self.charge.set(ENTRY_BYTES + key.group.len() + self.ranges.len() * RANGE_BYTES);
+        self.charge.set(
+            ENTRY_BYTES + key.group.len() + (self.ranges.len() + self.state.removed.len()) * RANGE_BYTES,
+        );
     }
 
     fn snapshot(&self) -> Option<Snapshot> {
         let ranges = self.ranges.iter().map(|(offsets, state)| (offsets.clone(), *state)).collect();
-        Some(Snapshot { version: self.version?, state: Update { ranges, ..self.state } })
+        Some(Snapshot { version: self.version?, state: Update { ranges, ..self.state.clone() } })
     }
 }
 
@@ -138,7 +140,7 @@ impl<T> Shard<T> {
             ranges: RangeMap::new(),
             next_slot: 0,
             used_slots: 0,
-            charge: self.quota.charge(0),
+            charge: self.quota.account(&key.group).charge(0),
         })
     }
 
@@ -149,6 +151,12 @@ impl<T> Shard<T> {
     #[must_use]
     pub const fn is_loaded(&self) -> bool {
         self.is_loaded
+    }
+
+    /// The start offset of each share-partition.
+    pub fn start_offsets(&self) -> impl Iterator<Item = (TopicIdPartition, Offset)> {
+        let stored = self.entries.iter().filter(|(_, entry)| entry.version.is_some());
+        stored.map(|(key, entry)| (key.id, entry.state.start_offset))
     }
 
     /// Handles a request. Its response appears in [`Self::drain_responses`], now or later.
@@ -179,7 +187,10 @@ impl<T> Shard<T> {
             {
                 match start_offset {
                     None => self.delete(key, now),
-                    Some(_) if current.is_none() && !self.quota.is_below(CREATION_PERCENT) => {
+                    Some(_)
+                        if current.is_none()
+                            && !self.quota.account(&key.group).may_grow(CREATION_PERCENT) =>
+                    {
                         return Err(ErrorCode::PolicyViolation);
                     }
                     Some(offset) => {

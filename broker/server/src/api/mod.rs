@@ -50,7 +50,7 @@ impl network::Handler for Services {
     }
 
     fn connection_closed(&self, connection: &network::ConnectionInfo) {
-        self.queues.connection_closed(connection.id, !connection.is_ended_by_broker());
+        self.queues.connection_closed(connection);
         self.stall_watch.end_wait(connection);
     }
 

@@ -82,7 +82,9 @@ impl Base {
         let (markers, transactions) = self.transactions(groups.clone());
         let lag =
             LagMeter { clock, metadata: metadata.clone(), replicas: replicas.clone(), peers: peers.clone() };
-        let group_metrics = GroupMetrics::new(config.clone(), metadata.clone(), groups.clone(), lag.clone());
+        let queues = self.queues(groups.clone());
+        let group_metrics =
+            GroupMetrics::new(config.clone(), metadata.clone(), groups.clone(), queues.clone(), lag.clone());
         group_metrics.register(metrics);
         let scraped = metadata.clone();
         metrics.add_gauge("ottla_acls", "ACLs in the cluster.", move || scraped.image().acls().len() as f64);
@@ -105,7 +107,6 @@ impl Base {
             partitions: config.memory.session_partitions(),
             eviction_ms: SESSION_EVICTION_MS,
         };
-        let queues = self.queues(groups.clone());
         let mirrors = self.mirrors(groups.clone(), queues.clone(), lag.clone());
         Arc::new(Services {
             config: config.clone(),

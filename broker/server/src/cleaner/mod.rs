@@ -193,6 +193,7 @@ impl Job {
             Ok(report) => self.cleaned(&report.unwrap_or_default(), started.elapsed()),
             Err(error) => self.failed(&error, settings),
         }
+        self.candidate.partition.compactions.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
     }
 
     fn cleaned(&self, report: &CleanReport, elapsed: Duration) {

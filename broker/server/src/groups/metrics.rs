@@ -8,6 +8,7 @@ use crate::config::BrokerConfig;
 use crate::groups::GroupCoordinator;
 use crate::metadata::Metadata;
 use crate::metrics::{Exposition, Metrics};
+use crate::queues::Queues;
 use arc_swap::ArcSwap;
 use ottla_core::diagnostics::TotalLag;
 use ottla_core::group::Counters;
@@ -60,6 +61,7 @@ pub struct GroupMetrics {
     config: Arc<BrokerConfig>,
     metadata: Arc<Metadata>,
     groups: Arc<GroupCoordinator>,
+    queues: Arc<Queues>,
     lag: LagMeter,
     /// Locked during a refresh, so that concurrent scrapes share it.
     taken_at: Mutex<Option<Instant>>,
@@ -71,9 +73,18 @@ impl GroupMetrics {
         config: Arc<BrokerConfig>,
         metadata: Arc<Metadata>,
         groups: Arc<GroupCoordinator>,
+        queues: Arc<Queues>,
         lag: LagMeter,
     ) -> Arc<Self> {
-        Arc::new(Self { config, metadata, groups, lag, taken_at: Mutex::default(), last: ArcSwap::default() })
+        Arc::new(Self {
+            config,
+            metadata,
+            groups,
+            queues,
+            lag,
+            taken_at: Mutex::default(),
+            last: ArcSwap::default(),
+        })
     }
 
     /// Adds the group metrics to every scrape of `metrics`.
@@ -100,7 +111,7 @@ impl GroupMetrics {
                 lag: records,
                 lag_ms: age_ms,
             });
-            if unknown_partitions > 0 {
+            if unknown_partitions > 0 && group.group_type != GroupType::Share {
                 report.groups_with_unknown_lag.push(id.to_string());
             }
         }
@@ -115,6 +126,13 @@ impl GroupMetrics {
         let mut snapshot = Snapshot::collect(&self.groups, &self.metadata.image(), &self.config).await;
         let elapsed_ms = taken_at.map_or(0, |taken_at| taken_at.elapsed().as_millis() as i64);
         snapshot.measure(&self.lag, &self.last.load_full(), elapsed_ms).await;
+        for (id, lag) in self.queues.group_lags() {
+            if let Some(group) =
+                snapshot.groups.get_mut(&id).filter(|group| group.group_type == GroupType::Share)
+            {
+                group.queue_lag = Some(lag);
+            }
+        }
         self.last.store(Arc::new(snapshot));
         *taken_at = Some(Instant::now());
     }

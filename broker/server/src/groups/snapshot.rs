@@ -30,6 +30,8 @@ pub(super) struct GroupSample {
     pub members: usize,
     /// Sorted by topic and partition; `None` if the partition limit was reached.
     pub partitions: Option<Vec<PartitionSample>>,
+    /// A share group has no positions, and is sampled by [`crate::queues`].
+    pub queue_lag: Option<TotalLag>,
 }
 
 #[derive(Debug)]
@@ -66,7 +68,7 @@ impl GroupSample {
     /// The lag in the topics that the group has not left.
     pub fn lag(&self) -> TotalLag {
         let read = self.partitions.iter().flatten().filter(|sample| !sample.position.is_left);
-        TotalLag::of(read.map(|sample| sample.lag))
+        self.queue_lag.unwrap_or_else(|| TotalLag::of(read.map(|sample| sample.lag)))
     }
 
     fn partition(&self, position: &Position) -> Option<&PartitionSample> {
@@ -151,7 +153,10 @@ impl Snapshot {
             self.omitted += 1;
         }
         let GroupSummary { group_type, state, members, .. } = *group;
-        self.groups.insert(group.group_id.clone(), GroupSample { group_type, state, members, partitions });
+        self.groups.insert(
+            group.group_id.clone(),
+            GroupSample { group_type, state, members, partitions, queue_lag: None },
+        );
     }
 
     /// Asks the leaders. A partition without an answer keeps a lower bound from `previous`, taken `elapsed_ms` ago.

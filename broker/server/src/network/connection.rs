@@ -444,7 +444,10 @@ impl Connection {
             Timeout::Never | Timeout::Unset => (None, CloseReason::Idle),
             Timeout::SlowSender => (Some(config.slow_sender_timeout), CloseReason::SlowSender),
             // A paused consumer may leave responses unread for up to the idle timeout.
-            Timeout::SlowReceiver | Timeout::Idle => (config.idle_timeout, CloseReason::Idle),
+            Timeout::SlowReceiver => (config.idle_timeout, CloseReason::Idle),
+            Timeout::Idle => {
+                (config.idle_timeout.map(|idle| idle.saturating_add(self.info.job_time())), CloseReason::Idle)
+            }
         };
         let now = self.shared.registry.coarse_ms();
         let at = after.map_or(u64::MAX, |after| now.saturating_add(after.as_millis() as u64));

@@ -6,7 +6,7 @@ use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -65,6 +65,8 @@ pub struct ConnectionInfo {
     pub(crate) grants: Grants,
     /// A write or a fetch was refused because the broker is cut off from the controller.
     pub(crate) was_turned_away: AtomicBool,
+    /// The client may be silent for this much longer than the idle timeout, because it works on a queue's records.
+    pub(crate) job_ms: AtomicU64,
     pub(crate) certificate: OnceLock<Box<super::ClientCertificate>>,
     principal: OnceLock<Principal>,
     pub(super) sasl: OnceLock<Box<SaslState>>,
@@ -91,6 +93,7 @@ impl ConnectionInfo {
             throttle: Throttle::default(),
             grants: Grants::default(),
             was_turned_away: AtomicBool::new(false),
+            job_ms: AtomicU64::new(0),
             certificate: OnceLock::new(),
             principal: OnceLock::new(),
             sasl: OnceLock::new(),
@@ -112,6 +115,10 @@ impl ConnectionInfo {
     /// Records the authenticated identity. Returns `false` if the connection already has a different one.
     pub fn authenticate_as(&self, principal: &Principal) -> bool {
         self.principal.get_or_init(|| principal.clone()) == principal
+    }
+
+    pub(super) fn job_time(&self) -> std::time::Duration {
+        std::time::Duration::from_millis(self.job_ms.load(Relaxed))
     }
 
     /// True once the broker has closed the connection for a reason of its own.

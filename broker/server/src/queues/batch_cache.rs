@@ -5,19 +5,21 @@ use crate::replicas::read::{ReadRequest, ReadResult, Reader};
 use crate::replicas::residency::ReadBudget;
 use crate::replicas::waiters::ChangedPartitions;
 use ottla_core::fail_point;
-use ottla_core::share::{Charge, Log, LogBatch, Lookup};
+use ottla_core::share::{Charge, Config, Log, LogBatch, Lookup, Selector};
 use ottla_records::split;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// One each for new records, for retries and for the schedule.
-const MAX_CHUNKS: usize = 3;
+/// One each for deliveries, for new records, for retries, for the schedule and for the census.
+const MAX_CHUNKS: usize = 5;
 const SEQUENTIAL_BYTES: u64 = 128 << 10;
 const RANDOM_BYTES: u64 = 4 << 10;
-/// Nothing is kept between requests from this percentage of the memory quota.
-const CACHE_PERCENT: usize = 50;
+/// All caches share one account, under a name that no group can have. They keep nothing between requests once they use
+/// this percentage of the free memory.
+pub(super) const CACHE_ACCOUNT: &str = "";
+pub(super) const CACHE_PERCENT: usize = 100;
 
 #[derive(Debug)]
 struct Chunk {
@@ -35,6 +37,7 @@ pub(super) struct BatchCache {
     /// The most recently used one is first.
     chunks: VecDeque<Chunk>,
     charge: Charge,
+    selector: Arc<Selector>,
     pub is_read_committed: bool,
     pub now_ms: u64,
     /// The error of the last read, if it failed.
@@ -54,10 +57,17 @@ impl BatchCache {
             max_decompressed_bytes,
             chunks: VecDeque::new(),
             charge,
+            selector: Arc::default(),
             is_read_committed: false,
             now_ms: 0,
             error: None,
         }
+    }
+
+    pub fn configure(&mut self, config: &Config) {
+        self.is_read_committed = config.is_read_committed;
+        self.selector = config.selector.clone();
+        self.clear();
     }
 
     pub fn clear(&mut self) {
@@ -68,7 +78,7 @@ impl BatchCache {
     pub fn settle(&mut self) {
         loop {
             self.charge.set(self.chunks.iter().map(|chunk| chunk.bytes).sum());
-            if self.charge.quota.is_below(CACHE_PERCENT) || self.chunks.pop_back().is_none() {
+            if self.charge.account.may_grow(CACHE_PERCENT) || self.chunks.pop_back().is_none() {
                 return;
             }
         }
@@ -96,7 +106,7 @@ impl BatchCache {
         let result =
             self.locate(offset, previous.map_or(RANDOM_BYTES, |_| SEQUENTIAL_BYTES)).ok_or(Lookup::Failed)?;
         if offset < result.log_start_offset {
-            return Err(Lookup::Gap { end: result.log_start_offset });
+            return Err(Lookup::Deleted { end: result.log_start_offset });
         }
         self.error = Some(result.error).filter(|error| *error != ErrorCode::None);
         let slice = result.slice.as_ref().ok_or(self.error.map_or(Lookup::Pending, |_| Lookup::Failed))?;
@@ -129,7 +139,7 @@ impl BatchCache {
             }
             let is_aborted = header.is_transactional() && aborted.contains(&header.producer_id);
             fail_point!("share-aborted-records", let is_aborted = false);
-            LogBatch::new(batch, is_aborted, self.max_decompressed_bytes)
+            LogBatch::new(batch, is_aborted, self.selector.clone(), self.max_decompressed_bytes)
         });
         Some(batches.collect())
     }

@@ -3,6 +3,7 @@
 //! A PeerShare request has a list of calls as JSON. A call to this broker itself is made directly.
 
 use super::describe::Progress;
+use super::retention::StartOffsets;
 use super::{Dependencies, Queues};
 use crate::coordinator::StateTopic;
 use crate::coordinator::batcher::{Batcher, Exchange};
@@ -12,10 +13,12 @@ use crate::rpc::plane::Lane;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use futures::future::join_all;
+use ottla_core::share::dispatch::{Demand, Members, Notice};
 use ottla_core::share::{Operation, Response, ShareKey, Snapshot};
 use ottla_protocol::ApiKey;
-use ottla_types::{BrokerId, ErrorCode, TopicIdPartition};
+use ottla_types::{BrokerId, ErrorCode, Offset, TopicId, TopicIdPartition};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -28,6 +31,16 @@ pub enum Call {
     Describe(ShareKey),
     /// To the leader of a dead-letter partition, with a batch in Base64.
     DeadLetters(TopicIdPartition, String),
+    /// To the leader of the key's partition. This call and the following ones need `share.version` 3.
+    StartOfSubscription(ShareKey),
+    /// To all brokers, with the group and the sender.
+    Notice(Arc<str>, BrokerId, Notice),
+    /// To the coordinator of the group, with the sender.
+    Permits(Arc<str>, BrokerId, Demand),
+    /// To the coordinator of the group, with a member.
+    IsAlive(Arc<str>, Arc<str>),
+    /// To all share coordinators.
+    StartOffsets(BTreeSet<TopicId>),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -36,6 +49,11 @@ pub enum Reply {
     Nothing,
     State(Snapshot),
     Progress(Progress),
+    Offset(Offset),
+    Busy(Members),
+    Permits(i64),
+    IsAlive(bool),
+    StartOffsets(StartOffsets),
 }
 
 type Outcome = Result<Reply, ErrorCode>;
@@ -121,7 +139,38 @@ impl Queues {
                 let batch = BASE64_STANDARD.decode(text).map_err(|_| ErrorCode::InvalidRequest)?;
                 self.append_dead_letters(id, batch.into()).await.map(|()| Reply::Nothing)?
             }
+            other => self.answer(other).await?,
         })
+    }
+
+    async fn answer(self: &Arc<Self>, call: Call) -> Outcome {
+        match call {
+            Call::StartOfSubscription(key) => self.start_of_subscription(&key).map(Reply::Offset),
+            Call::Notice(group, from, notice) => Ok(Reply::Busy(self.handle_notice(&group, from, &notice))),
+            Call::Permits(group, from, demand) => {
+                self.grant_permits(&group, from, demand).map(Reply::Permits)
+            }
+            Call::IsAlive(group, member) => self.is_alive(&group, &member).await.map(Reply::IsAlive),
+            Call::StartOffsets(topics) => self.start_offsets(&topics).map(Reply::StartOffsets),
+            Call::State(..) | Call::Describe(_) | Call::DeadLetters(..) => Err(ErrorCode::InvalidRequest),
+        }
+    }
+
+    /// Makes one of the calls of `share.version` 3, which are answered from memory.
+    pub(super) async fn ask(self: &Arc<Self>, to: BrokerId, call: Call) -> Outcome {
+        if to == self.broker.config.node_id {
+            return self.answer(call).await;
+        }
+        batched(&self.to_brokers, to, call).await.ok_or(ErrorCode::NetworkException)?
+    }
+
+    /// Returns `None` if the partition's leader cannot tell now.
+    pub(super) async fn ask_for_start(self: &Arc<Self>, key: ShareKey) -> Option<Offset> {
+        let leader = self.other_leader(key.id).ok().filter(|_| self.has_job_queues())?;
+        match self.ask(leader.unwrap_or(self.broker.config.node_id), Call::StartOfSubscription(key)).await {
+            Ok(Reply::Offset(offset)) => Some(offset),
+            _ => None,
+        }
     }
 
     pub(super) async fn call_coordinator(&self, key: &ShareKey, operation: Operation) -> Response {

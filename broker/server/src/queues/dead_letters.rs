@@ -1,6 +1,7 @@
 //! Writes dead letters until it succeeds. A record is archived only after its letter is replicated, so a change of
 //! leader can repeat a letter but cannot lose one.
 
+use super::samples::Sample;
 use super::{LedPartition, Queues};
 use crate::network::RepeatLimit;
 use crate::replicas::AppendOptions;
@@ -8,21 +9,27 @@ use bytes::Bytes;
 use ottla_core::controller::{CreateTopic, Request};
 use ottla_core::diagnostics::quote;
 use ottla_core::fail_point;
-use ottla_core::share::dead_letter::{Origin, Outbox};
+use ottla_core::share::dead_letter::{Letters, Outbox, Source, Unusable, check_topic};
+use ottla_core::share::{Cause, Counters, Removed, ShareKey};
 use ottla_records::RecordBatch;
 use ottla_records::validate::Validated;
 use ottla_types::share::ACCEPTS_DEAD_LETTERS;
 use ottla_types::{BrokerId, ErrorCode, TopicIdPartition, broker_key, topic_key};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const MIN_BACKOFF: Duration = Duration::from_millis(20);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// A fetch shows for this long that the group may read the topic.
+const READ_PERMISSION_MS: u64 = 60_000;
+/// Nothing stores the letter for a deleted topic, so it is given up after this many attempts.
+const ATTEMPTS_FOR_DELETED: usize = 60;
 
 impl Queues {
-    /// The share groups whose dead letters keep failing, each with one cause.
+    /// The share groups whose dead letters keep failing or would fail, each with one cause.
     pub fn dead_letter_failures(&self) -> Vec<(String, String)> {
         let mut causes = BTreeMap::new();
         for (key, partition) in self.partitions.lock().iter() {
@@ -30,18 +37,46 @@ impl Queues {
                 causes.entry(key.group.to_string()).or_insert_with(|| cause.clone());
             }
         }
+        for group in self.group_lags().into_keys() {
+            let status = self.status(&group);
+            if let Some((topic, problem)) = status.dead_letter_topic.zip(status.dead_letter_problem) {
+                causes.insert(group.to_string(), format!("{topic}: {problem}"));
+            }
+        }
         causes.into_iter().collect()
+    }
+
+    /// Counts the jobs that deleted partitions had at their last samples, and writes one letter for each partition.
+    pub(super) async fn report_deleted(self: Arc<Self>, deleted: Vec<(ShareKey, Sample)>) {
+        let mut attempts = 0..ATTEMPTS_FOR_DELETED;
+        for (key, sample) in deleted {
+            let jobs = sample.counts().map_or(0, |counts| counts.lag());
+            let Some(progress) = sample.progress.filter(|_| jobs > 0) else { continue };
+            let mut counters = Counters::default();
+            counters.given_up[Cause::Removed as usize] = jobs;
+            self.metrics.add(counters);
+            let group = quote(&key.group).to_string();
+            tracing::warn!(
+                "{}-{} was deleted with about {jobs} unfinished records of share group {group}",
+                sample.topic,
+                key.id.partition
+            );
+            let Some(letters) = self.status(&key.group).dead_letter_topic else { continue };
+            let offsets = progress.start_offset..progress.end_offset.unwrap_or(progress.start_offset + jobs);
+            let outbox = || Some(Outbox::of_removed(vec![Removed { offsets: offsets.clone(), jobs }]));
+            while self.write_letters(&key, &sample.topic, &letters, outbox).await.is_err()
+                && attempts.next().is_some()
+            {
+                sleep(MAX_BACKOFF).await;
+            }
+        }
     }
 }
 
 #[derive(Debug, thiserror::Error)]
 enum Failure {
-    #[error("the topic does not exist; create it with {ACCEPTS_DEAD_LETTERS}=true")]
-    Missing,
-    #[error("the topic needs {ACCEPTS_DEAD_LETTERS}=true")]
-    Disabled,
-    #[error("the topic is compacted, which would delete dead letters")]
-    Compacted,
+    #[error(transparent)]
+    Unusable(#[from] Unusable),
     #[error("the records cannot be read")]
     Unreadable,
     #[error("{0}")]
@@ -54,7 +89,7 @@ pub(super) async fn run(queues: &Queues, partition: &LedPartition) {
     loop {
         partition.letters_due.notified().await;
         let due = partition.update(|state, _| {
-            let machine = state.machine.as_ref().filter(|it| it.dead_letters().next().is_some())?;
+            let machine = state.machine.as_ref().filter(|it| it.has_dead_letters())?;
             Some((machine.config().dead_letter_topic.clone()?, state.until_stored()))
         });
         let Some((topic, stored)) = due else {
@@ -86,35 +121,51 @@ pub(super) async fn run(queues: &Queues, partition: &LedPartition) {
 }
 
 async fn write(queues: &Queues, partition: &LedPartition, topic: &str) -> Result<(), Failure> {
-    static LIMIT: RepeatLimit = RepeatLimit::new();
-    queues.create_dead_letter_topic(topic).await;
-    let (target, max_record_bytes) = queues.dead_letter_target(topic, partition.key.id.partition)?;
-    let _permit = queues.dead_letter_writes.acquire().await;
-    let outbox = partition.update(|state, _| Outbox::of(state.machine.as_ref()?, &mut state.log));
-    let origin = Origin {
-        key: &partition.key,
-        topic: &partition.replica.topic,
-        max_record_bytes,
-        now: queues.broker.clock.wall_ms(),
+    let outbox = || {
+        partition.update(|state, now| {
+            let machine = state.machine.as_ref()?;
+            let has_fetched =
+                state.fetched_ms.is_some_and(|fetched_ms| now.now_ms < fetched_ms + READ_PERMISSION_MS);
+            Outbox::of(machine, &mut state.log, has_fetched || machine.config().is_declared)
+        })
     };
-    let letters = outbox.and_then(|outbox| outbox.build(origin).ok()).ok_or(Failure::Unreadable)?;
-    let sent = queues.send_dead_letters(target, letters.batch).await;
-    fail_point!("archive-without-dead-letter", let sent = Ok(()));
-    sent.map_err(Failure::Write)?;
-    if letters.oversized > 0 && LIMIT.pass(topic).is_some() {
-        tracing::warn!(
-            "dead letters in {topic} lack the copies of records that exceed {max_record_bytes} bytes"
-        );
-    }
-    queues.metrics.dead_letters.fetch_add(letters.offsets.iter().map(|it| it.end - it.start).sum(), Relaxed);
+    let letters = queues.write_letters(&partition.key, &partition.replica.topic, topic, outbox).await?;
     partition.update(|state, _| {
         let Some(machine) = &mut state.machine else { return };
+        machine.archive_removed(&letters.removed);
         letters.offsets.into_iter().for_each(|offsets| machine.archive(offsets));
     });
     Ok(())
 }
 
 impl Queues {
+    /// Writes one batch of letters about the records of `source_topic`.
+    async fn write_letters(
+        &self,
+        key: &ShareKey,
+        source_topic: &str,
+        topic: &str,
+        outbox: impl FnOnce() -> Option<Outbox>,
+    ) -> Result<Letters, Failure> {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        self.create_dead_letter_topic(topic).await;
+        let (target, max_record_bytes) = self.dead_letter_target(topic, key.id.partition)?;
+        let _permit = self.dead_letter_writes.acquire().await;
+        let source = Source { key, topic: source_topic, max_record_bytes, now: self.broker.clock.wall_ms() };
+        let letters = outbox().and_then(|outbox| outbox.build(source).ok()).ok_or(Failure::Unreadable)?;
+        let sent = self.send_dead_letters(target, letters.batch.clone()).await;
+        fail_point!("archive-without-dead-letter", let sent = Ok(()));
+        sent.map_err(Failure::Write)?;
+        if letters.oversized > 0 && LIMIT.pass(topic).is_some() {
+            tracing::warn!(
+                "dead letters in {topic} lack the copies of records that exceed {max_record_bytes} bytes"
+            );
+        }
+        let of_records: i64 = letters.offsets.iter().map(|offsets| offsets.end - offsets.start).sum();
+        self.metrics.dead_letters.fetch_add(of_records + letters.removed.len() as i64, Relaxed);
+        Ok(letters)
+    }
+
     async fn create_dead_letter_topic(&self, name: &str) {
         let (metadata, config) = (&self.broker.metadata, &self.broker.config);
         let key = broker_key!("errors.deadletterqueue.auto.create.topics.enable");
@@ -133,18 +184,11 @@ impl Queues {
     /// The partition for the letters of a source partition, and the size of the largest record to copy.
     fn dead_letter_target(&self, name: &str, source: i32) -> Result<(TopicIdPartition, usize), Failure> {
         let (image, file) = (self.broker.metadata.image(), &self.broker.config.static_settings);
-        let topic = image.topic_by_name(name).ok_or(Failure::Missing)?;
-        let policies: Vec<String> =
-            image.topic_config(name, topic_key!("cleanup.policy"), BrokerId::NONE, file);
+        let topic = image.topic_by_name(name).ok_or(Unusable::Missing)?;
+        check_topic(&image, file, name)?;
         let max_bytes: usize =
             image.topic_config(name, topic_key!("max.message.bytes"), BrokerId::NONE, file);
-        if !image.topic_config::<bool>(name, topic_key!(ACCEPTS_DEAD_LETTERS), BrokerId::NONE, file) {
-            return Err(Failure::Disabled);
-        }
-        if policies.iter().any(|policy| policy == "compact") {
-            return Err(Failure::Compacted);
-        }
-        let partition = source.checked_rem(topic.partitions.len() as i32).ok_or(Failure::Missing)?;
+        let partition = source.checked_rem(topic.partitions.len() as i32).ok_or(Unusable::Missing)?;
         Ok((
             TopicIdPartition { topic_id: topic.id, partition },
             max_bytes.min(self.broker.config.net.max_request_bytes / 2),

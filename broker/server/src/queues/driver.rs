@@ -1,14 +1,13 @@
 //! The task of one share-partition. It ends with the leadership, when the state is fenced, or when it is unused.
 
+use super::log_view::{LogView, has_markers, resolve_start};
 use super::partition::{LedPartition, State};
 use super::{Queues, dead_letters};
 use crate::network::RepeatLimit;
 use crate::replicas::Partition;
 use ottla_core::diagnostics::quote;
 use ottla_core::group::Timestamps;
-use ottla_core::share::{
-    Config, OffsetReset, Operation, SharePartition, Snapshot, UNRESOLVED, Update, Version,
-};
+use ottla_core::share::{Operation, SharePartition, Snapshot, SurveyStep, UNRESOLVED, Update, Version};
 use ottla_storage::cache_only;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 use std::sync::Arc;
@@ -20,6 +19,8 @@ const TICK_MS: u64 = 1_000;
 const REFILL_BACKOFF_MS: u64 = 50;
 /// A share-partition without members, locks or pending writes leaves the memory after this time.
 const UNUSED_MS: u64 = 10_000;
+/// The pause between two steps of all long surveys, which leaves the processor and the disk to the clients.
+const SURVEY_PAUSE: Duration = Duration::from_millis(10);
 const MIN_BACKOFF: Duration = Duration::from_millis(10);
 const MAX_BACKOFF: Duration = Duration::from_millis(250);
 /// An election normally ends sooner, so an operation that is still failing after this time is logged.
@@ -31,6 +32,7 @@ pub(super) async fn run(queues: Arc<Queues>, partition: Arc<LedPartition>) {
         biased;
         () = driver.follow_log() => {}
         _ = driver.store_changes() => {}
+        _ = driver.survey() => {}
         () = dead_letters::run(&queues, &partition) => {}
     }
     queues.partitions.lock().remove(&partition.key);
@@ -61,27 +63,80 @@ struct Driver<'a> {
 }
 
 impl Driver<'_> {
-    /// Subscribes to the replica, and returns its leader epoch and log start offset while the leadership lasts.
-    fn observe(&self) -> Option<(LeaderEpoch, Offset)> {
+    /// Subscribes to the replica, and returns its offsets while the leadership lasts.
+    fn observe(&self) -> Option<LogView> {
         let mut replica = self.partition.replica.lock_unless_hung()?;
         replica.data.register(&self.partition.changed);
-        let leader = replica.leader().ok().filter(|it| it.since_epoch() == self.partition.since_epoch)?;
-        Some((leader.leader_epoch(), replica.log().ok()?.log_start_offset()))
+        replica.leader().ok().filter(|it| it.since_epoch() == self.partition.since_epoch)?;
+        LogView::of(&replica).ok()
     }
 
     async fn follow_log(&self) {
-        let (mut seen_start, id) = (0, self.partition.key.id);
-        while let Some((_, log_start)) =
-            self.observe().filter(|_| self.queues.broker.replicas.get(id).is_some())
-        {
-            let has_moved = std::mem::replace(&mut seen_start, log_start) != log_start;
-            match self.partition.update(|state, now| turn(state, log_start, has_moved, now)) {
+        let key = &self.partition.key;
+        let mut seen_start = 0;
+        let mut seen_compactions = self.partition.replica.compactions.load(Relaxed);
+        while let Some(view) = self.observe().filter(|_| self.queues.broker.replicas.get(key.id).is_some()) {
+            let compactions = self.partition.replica.compactions.load(Relaxed);
+            let was_compacted = std::mem::replace(&mut seen_compactions, compactions) != compactions;
+            let has_moved =
+                std::mem::replace(&mut seen_start, view.log_start_offset) != view.log_start_offset;
+            let pause_ms = self.partition.update(|state, now| {
+                if has_moved || was_compacted || now.now_ms - state.used_ms >= TICK_MS {
+                    state.log.clear();
+                    self.partition.forget_decompressed();
+                }
+                if was_compacted && let Some(machine) = &mut state.machine {
+                    machine.handle_compaction();
+                }
+                turn(state, view, now)
+            });
+            if self.partition.has_backlog()
+                && let Some(group) = self.queues.served.lock().get(&key.group)
+            {
+                group.backlog_seen.notify_one();
+            }
+            match pause_ms {
                 None => return,
                 Some(0) => tokio::task::yield_now().await,
                 Some(ms) => {
                     _ = timeout(Duration::from_millis(ms), self.partition.changed.wake.notified()).await
                 }
             }
+        }
+    }
+
+    async fn survey(&self) -> Option<()> {
+        let step = || {
+            self.partition.update(|state, now| {
+                Some(state.machine.as_mut()?.continue_survey(&mut state.log, now.wall_ms))
+            })
+        };
+        let replica = &self.partition.replica;
+        let mut is_dense = true;
+        loop {
+            self.partition.survey_due.notified().await;
+            let topic = self.queues.broker.replicas.topic_by_id(replica.id.topic_id)?;
+            is_dense = is_dense && !topic.settings.load().log.compact && !has_markers(replica);
+            let view = self.observe()?;
+            let requests = self.partition.update(|state, now| {
+                let machine = state.machine.as_mut().filter(|_| !state.unsurveyed.is_empty())?;
+                machine.handle_log_change(view.visible(machine.config()));
+                machine.handle_timeout(now);
+                machine.begin_survey(is_dense, now.wall_ms);
+                Some(std::mem::take(&mut state.unsurveyed))
+            });
+            let Some(requests) = requests else { continue };
+            loop {
+                match step()? {
+                    SurveyStep::Done => break,
+                    SurveyStep::Waits => sleep(Duration::from_millis(REFILL_BACKOFF_MS)).await,
+                    SurveyStep::Continues => {
+                        let _turn = self.queues.survey_steps.acquire().await;
+                        sleep(SURVEY_PAUSE).await;
+                    }
+                }
+            }
+            requests.into_iter().for_each(|request| _ = request.send(()));
         }
     }
 
@@ -92,7 +147,7 @@ impl Driver<'_> {
             self.partition.write_due.notified().await;
             // The requests that are ready to run add their acknowledgements first.
             tokio::task::yield_now().await;
-            let (leader_epoch, _) = self.observe()?;
+            let leader_epoch = self.observe()?.leader_epoch;
             let next = self.partition.update(|state, _| {
                 state.needs_write().then(|| state.begun_write += 1)?;
                 let update =
@@ -104,9 +159,10 @@ impl Driver<'_> {
             self.call(update.map_or(Operation::Confirm(version), |update| Operation::Write(version, update)))
                 .await
                 .ok()?;
-            requests.into_iter().for_each(|request| _ = request.send(()));
             self.partition.update(|state, _| {
                 state.stored_write += 1;
+                state.machine.iter_mut().for_each(SharePartition::handle_stored);
+                requests.into_iter().for_each(|request| _ = request.send(()));
                 let members = state.members.values().take_while(|_| state.wanted_write >= state.stored_write);
                 members
                     .filter(|it| it.after_write == state.stored_write)
@@ -141,7 +197,7 @@ impl Driver<'_> {
     /// No member gets records before the first write, which stores the resolved start offset.
     async fn load(&self) -> Option<Version> {
         let Snapshot { version, state: mut stored } = loop {
-            match self.call(Operation::Load(self.observe()?.0)).await {
+            match self.call(Operation::Load(self.observe()?.leader_epoch)).await {
                 Ok(Some(snapshot)) => break snapshot,
                 other => self.partition.update(|state, _| state.is_unknown = other.is_ok()),
             }
@@ -150,19 +206,22 @@ impl Driver<'_> {
         let config = || self.queues.config_of(&self.partition.key, &self.partition.replica);
         let valid_end = self.valid_end(&stored)?;
         while stored.start_offset == UNRESOLVED {
-            match cache_only::retry(|| self.resolve_start(&config())) {
+            match cache_only::retry(|| {
+                resolve_start(&self.partition.replica, &config(), self.queues.broker.clock.wall_ms())
+            }) {
                 Some(offset) => stored.start_offset = offset,
                 None => sleep(MIN_BACKOFF).await,
             }
         }
+        stored.begin_in(self.observe()?.visible(&config()));
         self.partition.update(|state, _| {
             let machine = state.machine.insert(SharePartition::restore(
                 &stored,
                 valid_end,
                 config(),
-                &self.queues.quota,
+                &self.queues.quota.account(&self.partition.key.group),
             ));
-            state.log.is_read_committed = machine.config().is_read_committed;
+            state.log.configure(machine.config());
             (state.created_ms, state.is_unknown) = (version.created_ms, false);
         });
         self.partition.changed.wake.notify_one();
@@ -175,34 +234,16 @@ impl Driver<'_> {
         let log_end = replica.lock_unless_hung()?.log().ok()?.log_end_offset();
         Some(end.unwrap_or(if stored.start_offset == UNRESOLVED { Offset::MAX } else { log_end }))
     }
-
-    fn resolve_start(&self, config: &Config) -> Option<Offset> {
-        let replica = self.partition.replica.lock_unless_hung()?;
-        let (mut log, high_watermark) = (replica.log().ok()?, replica.high_watermark());
-        let end =
-            if config.is_read_committed { log.last_stable_offset(high_watermark) } else { high_watermark };
-        match config.offset_reset {
-            OffsetReset::Earliest => Some(log.log_start_offset()),
-            OffsetReset::Latest => replica.leader().ok()?.latest_offset().ok().map(|_| end),
-            OffsetReset::ByDuration { ms } => {
-                let found =
-                    log.offset_for_timestamp((self.queues.broker.clock.wall_ms() - ms).max(0)).ok()?;
-                Some(found.map_or(end, |found| found.offset.min(end)))
-            }
-        }
-    }
 }
 
 /// Runs the timers and the schedule. Returns the milliseconds until the next turn, or `None` once it is unused.
-fn turn(state: &mut State, log_start_offset: Offset, has_start_moved: bool, now: Timestamps) -> Option<u64> {
+fn turn(state: &mut State, view: LogView, now: Timestamps) -> Option<u64> {
     let unused_ms = now.now_ms - state.used_ms;
-    let mut is_needed = unused_ms < UNUSED_MS || !state.members.is_empty();
+    let mut is_needed =
+        unused_ms < UNUSED_MS || !state.members.is_empty() || now.now_ms < state.watched_until_ms;
     let mut next_turn_ms = now.now_ms + TICK_MS;
-    if has_start_moved || unused_ms >= TICK_MS {
-        state.log.clear();
-    }
     if let Some(machine) = &mut state.machine {
-        machine.handle_log_change(log_start_offset);
+        machine.handle_log_change(view.visible(machine.config()));
         machine.handle_timeout(now);
         if std::mem::replace(&mut state.tick, now.now_ms / TICK_MS) != now.now_ms / TICK_MS {
             machine.limit_retries(now);

@@ -3,23 +3,31 @@
 //! [`ottla_core::group::share::StateChange`] describes the steps.
 
 use super::Queues;
+use super::declared::declared_names;
 use crate::coordinator::StateTopic;
 use crate::network::RepeatLimit;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use ottla_core::controller::ApiError;
 use ottla_core::diagnostics::quote;
 use ottla_core::group::share::{Group, StateChange, each_partition};
-use ottla_core::share::{Operation, ShareKey};
+use ottla_core::share::{Operation, ShareKey, UNRESOLVED, declared_topics};
+use ottla_types::share::TOPICS;
 use ottla_types::{ErrorCode, Offset, TimestampMs, TopicId, TopicIdPartition};
+use parking_lot::MutexGuard;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 const CONCURRENT_CALLS: usize = 500;
 const RETRY_BACKOFF: Duration = Duration::from_millis(25);
 /// Heartbeats ask for the initialization again, but it pauses for this long after a failure.
 const FAILURE_BACKOFF: Duration = Duration::from_secs(1);
+
+/// A change does not depend on the partitions' leaders, so it waits only this long for them.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
+/// A refusal for lack of memory is reported for this long.
+const REFUSAL_MS: u64 = 15_000;
 
 /// The right to change one group, until it is dropped.
 struct Change {
@@ -60,11 +68,24 @@ impl Queues {
         let Some(change) = self.try_change(group) else { return };
         ottla_runtime::spawn(async move {
             let Err(error) = change.initialize(lost).await else { return };
+            if error.code == ErrorCode::PolicyViolation {
+                change
+                    .queues
+                    .recent_refusals()
+                    .insert(change.group.clone(), change.queues.broker.clock.now_ms());
+            }
             if let Some(suppressed) = LIMIT.pass(&change.group) {
                 tracing::warn!(%error, suppressed, "cannot create the state of share group {}; retrying", quote(&change.group));
             }
             sleep(FAILURE_BACKOFF).await;
         });
+    }
+
+    pub(super) fn recent_refusals(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, u64>> {
+        let mut refused = self.refused.lock();
+        let now_ms = self.broker.clock.now_ms();
+        refused.retain(|_, refused_ms| now_ms < *refused_ms + REFUSAL_MS);
+        refused
     }
 
     pub async fn reset_offsets(
@@ -84,6 +105,14 @@ impl Queues {
     ) -> Result<Group, ApiError> {
         let change = self.change(group).await;
         let before = self.group(group).await?;
+        let image = self.broker.metadata.image();
+        // The state would be created again at once, and all jobs would run a second time.
+        if let Some(name) =
+            declared_topics(&image, group).find(|name| is_selected(image.topic_id(name).unwrap_or_default()))
+        {
+            let message = format!("The group declares topic {name}; remove it from {TOPICS} first.");
+            return Err(ApiError::new(ErrorCode::GroupSubscribedToTopic, message));
+        }
         let mut targets: Vec<_> = each_partition(&before.state.initialized)
             .chain(each_partition(&before.state.uncertain))
             .map(|id| (id, None))
@@ -95,14 +124,47 @@ impl Queues {
 
 impl Change {
     async fn initialize(&self, mut lost: Vec<TopicIdPartition>) -> Result<(), ApiError> {
+        let broker = &self.queues.broker;
+        let declared = declared_names(&broker.metadata.image(), &self.group);
+        if !declared.is_empty() {
+            let shard = broker.groups.shard_of(&broker.metadata.image(), &self.group)?;
+            shard.request(|machine, call| machine.declare_queue(call, &self.group, &declared)).await?;
+        }
         let group = self.queues.group(&self.group).await?;
         lost.retain(|id| group.is_initialized(*id));
         for some in lost.chunks(CONCURRENT_CALLS) {
             try_join_all(some.iter().map(|id| self.reset_if_lost(*id))).await?;
         }
-        let missing = group.missing(&*self.queues.broker.metadata.image());
-        let targets: Vec<_> = missing.into_iter().map(|(id, offset)| (id, Some(offset))).collect();
+        let missing = Vec::from_iter(group.missing(&declared, &*broker.metadata.image()));
+        let mut targets = Vec::new();
+        for some in missing.chunks(CONCURRENT_CALLS) {
+            targets.extend(join_all(some.iter().map(|(id, offset)| self.with_start(*id, *offset))).await);
+        }
         if targets.is_empty() { Ok(()) } else { self.apply(StateChange::Initialize, &targets).await }
+    }
+
+    /// Resolves `latest` before the state is created, which can take seconds. Otherwise the first load resolves it.
+    async fn with_start(
+        &self,
+        id: TopicIdPartition,
+        mut offset: Offset,
+    ) -> (TopicIdPartition, Option<Offset>) {
+        if offset == UNRESOLVED
+            && let Ok(Some(start)) = timeout(LEADER_TIMEOUT, self.queues.ask_for_start(self.key(id))).await
+        {
+            offset = start;
+        }
+        (id, Some(offset))
+    }
+
+    /// Makes the leaders load new state, from which time they account for the records that their logs lose.
+    async fn load(&self, ids: &[TopicIdPartition]) {
+        let image = self.queues.broker.metadata.image();
+        let keys: Vec<_> =
+            ids.iter().filter(|id| image.mirrored(**id).is_none()).map(|id| self.key(*id)).collect();
+        for some in keys.chunks(CONCURRENT_CALLS) {
+            join_all(some.iter().map(|key| self.queues.describe(key))).await;
+        }
     }
 
     async fn reset_if_lost(&self, id: TopicIdPartition) -> Result<(), ApiError> {
@@ -136,7 +198,11 @@ impl Change {
         for some in resets.chunks(CONCURRENT_CALLS) {
             try_join_all(some.iter().map(|(id, reset)| self.call(*id, reset.clone()))).await?;
         }
-        Ok(shard.request(|machine, call| machine.finish_share_change(call, group, change, &ids)).await?)
+        shard.request(|machine, call| machine.finish_share_change(call, group, change, &ids)).await?;
+        if change != StateChange::Delete {
+            _ = timeout(LEADER_TIMEOUT, Box::pin(self.load(&ids))).await;
+        }
+        Ok(())
     }
 
     fn key(&self, id: TopicIdPartition) -> ShareKey {

@@ -7,14 +7,21 @@ mod batch_cache;
 pub mod calls;
 mod coordinator;
 mod dead_letters;
+mod declared;
 mod describe;
+mod disconnects;
 mod driver;
 mod group_state;
+mod log_view;
 mod metrics;
 mod partition;
+mod retention;
+mod samples;
+mod served_group;
 pub mod sessions;
 
 pub use partition::{LedPartition, Waiter};
+pub use served_group::ServedGroup;
 
 use crate::config::BrokerConfig;
 use crate::coordinator::StateTopic;
@@ -36,7 +43,9 @@ use ottla_core::metadata::{Image, feature};
 use ottla_core::share::{Config, MemoryQuota, ShareKey};
 use ottla_types::{ErrorCode, TopicId, TopicIdPartition, broker_key};
 use parking_lot::Mutex;
-use sessions::{SessionKey, Sessions};
+use samples::Sample;
+use served_group::Permits;
+use sessions::Sessions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +54,7 @@ use tokio::task::JoinSet;
 
 /// Each write of dead letters holds a batch in memory.
 const CONCURRENT_DEAD_LETTER_WRITES: usize = 2;
+pub const OUT_OF_MEMORY: &str = "share groups have reached their share of the memory limit";
 
 #[derive(Debug)]
 pub struct Dependencies {
@@ -66,10 +76,20 @@ pub struct Queues {
     pub sessions: Mutex<Sessions>,
     /// No other lock is acquired under this one.
     partitions: Mutex<BTreeMap<ShareKey, Arc<LedPartition>>>,
+    /// Locked after `sessions`.
+    served: Mutex<BTreeMap<Arc<str>, Arc<ServedGroup>>>,
+    permits: Mutex<BTreeMap<Arc<str>, Permits>>,
+    samples: Mutex<BTreeMap<ShareKey, Sample>>,
+    /// The groups for whose new state a broker has lately had no memory, each with the time.
+    refused: Mutex<BTreeMap<Arc<str>, u64>>,
     shards: Shards<Shard<ShareState>>,
     to_coordinators: Arc<Batcher<Remote>>,
     to_leaders: Arc<Batcher<Remote>>,
+    /// For the calls that wait for nothing.
+    to_brokers: Arc<Batcher<Remote>>,
     dead_letter_writes: Semaphore,
+    /// The long surveys take turns.
+    survey_steps: Semaphore,
     /// The groups whose state is being created, reset or deleted.
     changing: Mutex<BTreeSet<Arc<str>>>,
     metrics: Arc<QueueMetrics>,
@@ -83,12 +103,13 @@ impl Queues {
             Duration::from_millis(settings.get(broker_key!("share.coordinator.write.timeout.ms")));
         Arc::new(Self {
             write_timeout,
-            sessions: Mutex::new(Sessions::new(
-                settings.get(broker_key!("group.share.max.share.sessions")),
-                quota.clone(),
-            )),
+            sessions: Mutex::new(Sessions::new(settings.get(broker_key!("group.share.max.share.sessions")))),
             quota,
             partitions: Mutex::default(),
+            served: Mutex::default(),
+            permits: Mutex::default(),
+            samples: Mutex::default(),
+            refused: Mutex::default(),
             shards: Shards::new(
                 StateTopic::SHARES,
                 broker.registration.lease.clone(),
@@ -96,6 +117,8 @@ impl Queues {
             ),
             to_coordinators: Batcher::new(Remote::new(&broker, Lane::ShareState, write_timeout)),
             to_leaders: Batcher::new(Remote::new(&broker, Lane::ShareProgress, write_timeout)),
+            to_brokers: Batcher::new(Remote::new(&broker, Lane::ShareDispatch, write_timeout)),
+            survey_steps: Semaphore::new(1),
             dead_letter_writes: Semaphore::new(CONCURRENT_DEAD_LETTER_WRITES),
             changing: Mutex::default(),
             metrics: Arc::default(),
@@ -108,8 +131,19 @@ impl Queues {
         if self.broker.metadata.image().feature(feature::SHARE_VERSION) >= feature::SHARE_GROUPS {
             return Ok(());
         }
-        let message = "Share groups are disabled. Run `ottla cluster features --set share.version=2`.";
+        let message = "Share groups are disabled. Run `ottla cluster features --set share.version=3`.";
         Err(ApiError::new(ErrorCode::UnsupportedVersion, message))
+    }
+
+    /// Whether all brokers know the calls for job queues.
+    fn has_job_queues(&self) -> bool {
+        self.broker.metadata.image().feature(feature::SHARE_VERSION) >= feature::JOB_QUEUES
+    }
+
+    /// Does the periodic work, until the task is aborted.
+    pub async fn monitor(self: Arc<Self>) {
+        futures::future::join3(self.sample_groups(), self.follow_declarations(), self.hold_unfinished())
+            .await;
     }
 
     /// Applies the metadata to the shards and the share-partitions. Aborting this task stops the shards.
@@ -119,7 +153,10 @@ impl Queues {
         loop {
             let image = self.broker.metadata.image();
             self.follow_shards(&seen, &image, &mut tasks);
-            if !image.has_same_configs(&seen) {
+            let has_same_level =
+                image.feature(feature::SHARE_VERSION) == seen.feature(feature::SHARE_VERSION);
+            if !image.has_same_configs(&seen) || !has_same_level {
+                self.update_rules();
                 let all: Vec<_> = self.partitions.lock().values().cloned().collect();
                 all.iter().for_each(|partition| {
                     partition.set_config(|| self.config_of(&partition.key, &partition.replica))
@@ -145,6 +182,10 @@ impl Queues {
         self.partitions.lock().get(key).cloned()
     }
 
+    fn has_memory_for(&self, key: &ShareKey) -> bool {
+        self.quota.account(&key.group).fits(partition::BASE_BYTES)
+    }
+
     /// Begins to load a share-partition, unless it is in memory. Returns `None` if there is no memory for it.
     pub fn open(
         self: &Arc<Self>,
@@ -154,7 +195,7 @@ impl Queues {
         let since_epoch =
             replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?.leader()?.since_epoch();
         let mut partitions = self.partitions.lock();
-        if !partitions.contains_key(key) && self.quota.is_below(100) {
+        if !partitions.contains_key(key) && self.has_memory_for(key) {
             let partition = Arc::new(LedPartition::new(self, key.clone(), replica, since_epoch));
             ottla_runtime::spawn(driver::run(self.clone(), partition.clone()));
             partitions.insert(key.clone(), partition);
@@ -174,17 +215,5 @@ impl Queues {
             .take_while(|(key, _)| key.group == *group)
             .map(|(_, it)| it.clone())
             .collect()
-    }
-
-    /// Releases the records of a session that has ended.
-    pub fn release(&self, session: &SessionKey, has_failed: bool) {
-        self.of_group(&session.group)
-            .iter()
-            .for_each(|partition| partition.release(&session.member, has_failed));
-    }
-
-    pub fn connection_closed(&self, connection: u64, has_failed: bool) {
-        let ended = self.sessions.lock().remove_connection(connection);
-        ended.iter().for_each(|session| self.release(session, has_failed));
     }
 }

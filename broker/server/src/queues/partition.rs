@@ -4,14 +4,17 @@
 //! Lock order: the share-partition, then the replica.
 
 use super::Queues;
-use super::batch_cache::BatchCache;
+use super::batch_cache::{BatchCache, CACHE_ACCOUNT, CACHE_PERCENT};
 use super::metrics::QueueMetrics;
 use crate::process::clock::Clock;
 use crate::replicas::waiters::ChangedPartitions;
 use crate::replicas::{Partition, locking};
 use ottla_core::fail_point;
 use ottla_core::group::{Refusal, Timestamps};
-use ottla_core::share::{Acknowledgement, Charge, Config, Grant, Limits, ShareKey, SharePartition};
+use ottla_core::share::{
+    Acknowledgement, Charge, Config, Decompressed, Grant, Holder, Limits, SessionEnd, ShareKey,
+    SharePartition,
+};
 use ottla_types::{ErrorCode, LeaderEpoch, TimestampMs};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
@@ -20,7 +23,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use tokio::sync::{Notify, oneshot};
 
 /// The estimated memory of a share-partition and its task, without ranges and batches.
-const BASE_BYTES: usize = 4 << 10;
+pub(super) const BASE_BYTES: usize = 4 << 10;
 
 /// One fetch, while it waits for records.
 #[derive(Debug, Default)]
@@ -64,7 +67,13 @@ pub(super) struct State {
     pub wanted_write: u64,
     pub begun_write: u64,
     pub stored_write: u64,
+    /// The requests that wait for the next survey.
+    pub unsurveyed: Vec<oneshot::Sender<()>>,
     pub used_ms: u64,
+    /// Until this time, the share-partition stays in memory for its counts.
+    pub watched_until_ms: u64,
+    /// The time of the last fetch, which shows that the group may read the topic.
+    pub fetched_ms: Option<u64>,
     /// The number of the period in which the driver took its last turn.
     pub tick: u64,
     /// The time at which the driver takes its next turn at the latest.
@@ -80,13 +89,21 @@ impl State {
 
     /// Resolves once the present state is stored, or fails if the share-partition closes first.
     pub fn until_stored(&mut self) -> oneshot::Receiver<()> {
-        if self.unconfirmed.len() == self.unconfirmed.capacity() {
-            self.unconfirmed.retain(|sender| !sender.is_closed());
-        }
-        let (sender, receiver) = oneshot::channel();
-        self.unconfirmed.push(sender);
-        receiver
+        enqueue(&mut self.unconfirmed)
     }
+
+    pub fn until_surveyed(&mut self) -> oneshot::Receiver<()> {
+        enqueue(&mut self.unsurveyed)
+    }
+}
+
+fn enqueue(requests: &mut Vec<oneshot::Sender<()>>) -> oneshot::Receiver<()> {
+    if requests.len() == requests.capacity() {
+        requests.retain(|sender| !sender.is_closed());
+    }
+    let (sender, receiver) = oneshot::channel();
+    requests.push(sender);
+    receiver
 }
 
 #[derive(Debug)]
@@ -95,10 +112,12 @@ pub struct LedPartition {
     pub(super) replica: Arc<Partition>,
     pub(super) since_epoch: LeaderEpoch,
     state: Mutex<State>,
-    /// Each of these three wakes one loop of the driver.
+    decompressed: Mutex<(Decompressed, Charge)>,
+    /// Each of these four wakes one loop of the driver.
     pub(super) changed: Arc<ChangedPartitions>,
     pub(super) write_due: Notify,
     pub(super) letters_due: Notify,
+    pub(super) survey_due: Notify,
     /// Why the dead letters that are due have not been written in spite of several retries.
     pub(super) letter_failure: Mutex<Option<String>>,
     clock: Clock,
@@ -114,6 +133,7 @@ impl LedPartition {
         since_epoch: LeaderEpoch,
     ) -> Self {
         let (changed, broker) = (Arc::<ChangedPartitions>::default(), &queues.broker);
+        let caches = queues.quota.account(&CACHE_ACCOUNT.into());
         let state = State {
             machine: None,
             created_ms: 0,
@@ -123,7 +143,7 @@ impl LedPartition {
                 replica.clone(),
                 changed.clone(),
                 broker.config.memory.decompressed_bytes(),
-                queues.quota.charge(0),
+                caches.charge(0),
             ),
             members: BTreeMap::new(),
             waiters: VecDeque::new(),
@@ -132,11 +152,14 @@ impl LedPartition {
             begun_write: 0,
             stored_write: 0,
             used_ms: broker.clock.now_ms(),
+            unsurveyed: Vec::new(),
+            watched_until_ms: 0,
+            fetched_ms: None,
             tick: 0,
             next_turn_ms: 0,
         };
         Self {
-            _charge: queues.quota.charge(BASE_BYTES + key.group.len()),
+            _charge: queues.quota.account(&key.group).charge(BASE_BYTES + key.group.len()),
             key,
             replica,
             since_epoch,
@@ -144,6 +167,8 @@ impl LedPartition {
             changed,
             write_due: Notify::new(),
             letters_due: Notify::new(),
+            survey_due: Notify::new(),
+            decompressed: Mutex::new((Decompressed::default(), caches.charge(0))),
             letter_failure: Mutex::default(),
             clock: broker.clock,
             metrics: queues.metrics.clone(),
@@ -165,7 +190,10 @@ impl LedPartition {
         if let Some(first) = state.waiters.front().filter(|_| machine.may_have_records(now)) {
             first.wake.notify_one();
         }
-        if machine.dead_letters().next().is_some() {
+        if !state.unsurveyed.is_empty() {
+            self.survey_due.notify_one();
+        }
+        if machine.has_dead_letters() {
             self.letters_due.notify_one();
         }
         if machine.poll_timeout(now) < state.next_turn_ms {
@@ -184,37 +212,68 @@ impl LedPartition {
         self.update(|state, _| {
             let Some(machine) = &mut state.machine else { return };
             machine.set_config(resolve());
-            state.log.is_read_committed = machine.config().is_read_committed;
-            state.log.clear();
+            state.log.configure(machine.config());
+            self.wake_driver(&mut state.next_turn_ms);
         });
     }
 
-    /// Without records, the fetch is woken for its next attempt. It must [`Self::leave`] in any case.
-    pub fn acquire(&self, member: &Arc<str>, waiter: &Arc<Waiter>, limits: Limits) -> Option<Grant> {
+    /// Returns records or a need. Otherwise the fetch is woken for its next attempt. It must [`Self::leave`] in any case.
+    pub fn acquire(&self, holder: &Arc<Holder>, waiter: &Arc<Waiter>, limits: Limits) -> Option<Grant> {
         self.update(|state, now| {
             if state.is_closed || waiter.is_cancelled() {
                 waiter.wake.notify_one();
                 return None;
             }
             let new = || Member { after_write: state.begun_write + 1, waiter: waiter.clone() };
-            let known = state.members.entry(member.clone()).or_insert_with(new);
+            let known = state.members.entry(holder.member.clone()).or_insert_with(new);
             (known.waiter, state.used_ms) = (waiter.clone(), now.now_ms);
+            state.fetched_ms = Some(now.now_ms);
             state.wanted_write = state.wanted_write.max(known.after_write);
             let machine = state.machine.as_mut().filter(|_| known.after_write <= state.stored_write)?;
-            let limits = Limits { members: state.members.len(), ..limits };
+            let place = state.waiters.iter().position(|other| Arc::ptr_eq(other, waiter));
+            let idle_members = state.waiters.len() - usize::from(place.is_some());
+            let limits = Limits { members: state.members.len(), idle_members, ..limits };
             let grant =
-                machine.may_have_records(now).then(|| machine.acquire(member, limits, &mut state.log, now));
-            if grant.as_ref().is_some_and(|grant| grant.records > 0) {
+                machine.may_have_records(now).then(|| machine.acquire(holder, limits, &mut state.log, now));
+            if grant.as_ref().is_some_and(|grant| grant.records > 0 || grant.need.is_some()) {
+                if let Some(place) = place {
+                    state.waiters.remove(place);
+                }
                 if machine.needs_refill() {
                     self.wake_driver(&mut state.next_turn_ms);
                 }
                 return grant;
             }
-            if !state.waiters.iter().any(|other| Arc::ptr_eq(other, waiter)) {
+            if place.is_none() {
                 state.waiters.push_back(waiter.clone());
             }
             None
         })
+    }
+
+    /// The record batches for the response.
+    pub fn encode(&self, grant: &Grant) -> Vec<u8> {
+        let (decompressed, charge) = &mut *locking::lock(&self.decompressed);
+        let records = grant.encode(decompressed);
+        charge.set(decompressed.memory_bytes());
+        if !charge.account.may_grow(CACHE_PERCENT) {
+            *decompressed = Decompressed::default();
+            charge.set(0);
+        }
+        records
+    }
+
+    pub(super) fn forget_decompressed(&self) {
+        let (decompressed, charge) = &mut *locking::lock(&self.decompressed);
+        *decompressed = Decompressed::default();
+        charge.set(0);
+    }
+
+    /// Whether records wait although the share-partition has members.
+    pub(super) fn has_backlog(&self) -> bool {
+        let state = locking::lock(&self.state);
+        !state.members.is_empty()
+            && state.machine.as_ref().is_some_and(|machine| machine.has_backlog(self.clock.now()))
     }
 
     pub fn leave(&self, waiter: &Arc<Waiter>) {
@@ -250,16 +309,15 @@ impl LedPartition {
         &self,
         member: &str,
         all: &[Acknowledgement<'_>],
-        counts_releases: bool,
+        is_closing: bool,
     ) -> Result<Option<oneshot::Receiver<()>>, Refusal> {
         self.update(|state, now| {
             state.used_ms = now.now_ms;
-            let needs_write = state.machine.as_mut().ok_or_else(Self::no_locks)?.acknowledge(
-                member,
-                all,
-                counts_releases,
-                now,
-            )?;
+            let needs_write = state
+                .machine
+                .as_mut()
+                .ok_or_else(Self::no_locks)?
+                .acknowledge(member, all, is_closing, now)?;
             fail_point!("acknowledge-before-share-write", let needs_write = false);
             Ok(needs_write.then(|| state.until_stored()))
         })
@@ -277,10 +335,10 @@ impl LedPartition {
         locking::lock(&self.state).members.remove(member);
     }
 
-    pub(super) fn release(&self, member: &str, has_failed: bool) {
+    pub(super) fn release(&self, member: &str, end: SessionEnd) {
         self.update(|state, now| {
             state.members.remove(member);
-            state.machine.iter_mut().for_each(|machine| machine.release_member(member, has_failed, now));
+            state.machine.iter_mut().for_each(|machine| machine.release_member(member, end, now));
         });
     }
 
@@ -288,6 +346,7 @@ impl LedPartition {
     pub(super) fn close(&self) {
         self.update(|state, _| {
             (state.is_closed, state.machine, state.unconfirmed) = (true, None, Vec::new());
+            state.unsurveyed.clear();
             state.log.clear();
             state.members.values().for_each(|member| member.waiter.wake.notify_one());
         });

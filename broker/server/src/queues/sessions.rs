@@ -2,18 +2,20 @@
 //!
 //! A session belongs to the principal that opened it, and ends with the connection that used it last.
 
-use super::Waiter;
+use super::{ServedGroup, Waiter};
 use crate::network::ConnectionInfo;
-use ottla_core::share::{Charge, MemoryQuota};
+use ottla_core::share::Charge;
 use ottla_types::security::Principal;
 use ottla_types::{ErrorCode, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
 
 pub const OPEN_EPOCH: i32 = 0;
 pub const CLOSE_EPOCH: i32 = -1;
 
-const SESSION_BYTES: usize = 512;
+const SESSION_BYTES: usize = 768;
 /// Includes the member's entry in the share-partition.
 const PARTITION_BYTES: usize = 96;
 
@@ -25,8 +27,10 @@ pub struct SessionKey {
 
 #[derive(Debug)]
 struct Session {
+    group: Arc<ServedGroup>,
     principal: Principal,
     connection: u64,
+    requested_at: Instant,
     next_epoch: i32,
     partitions: Arc<BTreeSet<TopicIdPartition>>,
     /// Belongs to the latest request.
@@ -50,6 +54,7 @@ pub struct Changes {
 /// The session as one request sees it.
 #[derive(Debug)]
 pub struct Turn {
+    pub group: Arc<ServedGroup>,
     pub partitions: Arc<BTreeSet<TopicIdPartition>>,
     /// The session's next request or its end cancels this.
     pub waiter: Arc<Waiter>,
@@ -59,12 +64,11 @@ pub struct Turn {
 pub struct Sessions {
     by_key: BTreeMap<SessionKey, Session>,
     max_sessions: usize,
-    quota: Arc<MemoryQuota>,
 }
 
 impl Sessions {
-    pub(super) fn new(max_sessions: usize, quota: Arc<MemoryQuota>) -> Self {
-        Self { by_key: BTreeMap::new(), max_sessions, quota }
+    pub(super) fn new(max_sessions: usize) -> Self {
+        Self { by_key: BTreeMap::new(), max_sessions }
     }
 
     pub(super) fn count(&self) -> usize {
@@ -78,6 +82,7 @@ impl Sessions {
         epoch: i32,
         connection: &ConnectionInfo,
         changes: &Changes,
+        serve_group: impl FnOnce() -> Arc<ServedGroup>,
     ) -> Result<Turn, ErrorCode> {
         let known = self.by_key.get(key);
         let mut partitions = match (known, epoch) {
@@ -89,9 +94,10 @@ impl Sessions {
             }
             (_, OPEN_EPOCH) => Arc::default(),
             (None, _) => return Err(ErrorCode::ShareSessionNotFound),
-            (Some(_), CLOSE_EPOCH) => {
-                self.by_key.remove(key);
-                return Ok(Turn { partitions: Arc::default(), waiter: Arc::default() });
+            (Some(session), CLOSE_EPOCH) => {
+                let group = session.group.clone();
+                self.remove(key, session.connection);
+                return Ok(Turn { group, partitions: Arc::default(), waiter: Arc::default() });
             }
             (Some(it), _) if it.next_epoch == epoch => it.partitions.clone(),
             (Some(_), _) => return Err(ErrorCode::InvalidShareSessionEpoch),
@@ -101,26 +107,58 @@ impl Sessions {
         }
         let bytes = SESSION_BYTES + key.group.len() + key.member.len() + partitions.len() * PARTITION_BYTES;
         let growth = bytes.saturating_sub(known.map_or(0, |it| it.charge.bytes()));
-        if growth > self.quota.limit_bytes.saturating_sub(self.quota.used_bytes()) {
+        let group = known.map_or_else(serve_group, |session| session.group.clone());
+        if !group.account.fits(growth) {
             return Err(ErrorCode::ShareSessionLimitReached);
         }
-        let turn = Turn { partitions: partitions.clone(), waiter: Arc::default() };
+        if epoch == OPEN_EPOCH {
+            group.dispatcher.lock().open_session(&key.member);
+        }
+        let turn = Turn { group: group.clone(), partitions: partitions.clone(), waiter: Arc::default() };
         let session = Session {
             principal: connection.principal().clone(),
             connection: connection.id,
             next_epoch: epoch.checked_add(1).unwrap_or(1),
             partitions,
             waiter: turn.waiter.clone(),
-            charge: self.quota.charge(bytes),
+            charge: group.account.charge(bytes),
+            group,
+            requested_at: Instant::now(),
         };
         self.by_key.insert(key.clone(), session);
         Ok(turn)
     }
 
-    pub(super) fn remove_connection(&mut self, connection: u64) -> Vec<SessionKey> {
+    pub(super) fn of_connection(&self, connection: u64) -> Vec<SessionKey> {
         self.by_key
-            .extract_if(.., |_, session| session.connection == connection)
-            .map(|(key, _)| key)
+            .iter()
+            .filter(|(_, session)| session.connection == connection)
+            .map(|(key, _)| key.clone())
             .collect()
+    }
+
+    fn find(&self, key: &SessionKey, connection: u64) -> Option<&Session> {
+        self.by_key.get(key).filter(|session| session.connection == connection)
+    }
+
+    /// The time since the last request, if that came over `connection` and the member holds records.
+    pub(super) fn working_time(&self, key: &SessionKey, connection: u64) -> Option<Duration> {
+        let session = self.find(key, connection)?;
+        session.group.dispatcher.lock().has_records(&key.member).then(|| session.requested_at.elapsed())
+    }
+
+    /// Returns false unless `connection` has used the session last.
+    pub(super) fn remove(&mut self, key: &SessionKey, connection: u64) -> bool {
+        let Some(session) = self.find(key, connection) else { return false };
+        session.group.dispatcher.lock().close_session(&key.member);
+        self.by_key.remove(key);
+        true
+    }
+
+    /// Makes the session's fetch try again.
+    pub(super) fn wake(&self, key: &SessionKey) {
+        if let Some(session) = self.by_key.get(key) {
+            session.waiter.wake.notify_one();
+        }
     }
 }

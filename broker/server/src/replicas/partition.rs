@@ -21,7 +21,7 @@ use ottla_storage::{Log, LogHandle, OpenTransaction};
 use ottla_types::{BrokerId, DirectoryId, ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use tokio::sync::{mpsc, oneshot, watch};
 
 #[derive(Debug)]
@@ -61,6 +61,8 @@ pub struct ReplicaState {
     /// `ottla.read.only`, as of the same metadata as `mirrored`. A switch replaces that fence by the state of a copy,
     /// and the topic's settings change before its replicas do.
     pub is_fenced: bool,
+    /// No share group needs the records before this offset. See [`Log::cleanup_limit`].
+    pub first_unfinished: Offset,
     /// Producers waiting for the high watermark.
     pub committed: OffsetWaiters,
     /// Coordinators waiting for the high watermark. Unlike producers, they keep waiting below min ISR.
@@ -155,6 +157,8 @@ pub struct Partition {
     pub(super) needs_tick: AtomicBool,
     /// Compaction has given up on the log until the broker restarts.
     pub is_uncleanable: AtomicBool,
+    /// The number of passes in which compaction may have removed records.
+    pub compactions: AtomicU64,
     pub(super) outbox: Outbox,
 }
 
@@ -182,6 +186,7 @@ impl Partition {
             confirmed_offset: None,
             is_compaction_held: false,
             is_fenced: false,
+            first_unfinished: 0,
             committed: OffsetWaiters::default(),
             coordinated: OffsetWaiters::default(),
             flushed: OffsetWaiters::default(),
@@ -200,6 +205,7 @@ impl Partition {
             dir,
             needs_tick: AtomicBool::new(true),
             is_uncleanable: AtomicBool::new(false),
+            compactions: AtomicU64::new(0),
             outbox,
         })
     }

@@ -27,6 +27,7 @@ impl Partition {
         let limit = state.mirrored.as_ref().map_or(high_watermark, |mirrored| {
             mirrored.retention_limit(log.log_start_offset(), state.confirmed_offset).min(high_watermark)
         });
+        let limit = limit.min(log.cleanup_limit(state.first_unfinished));
         fail_point!("expire-uncommitted", let limit = log.log_end_offset());
         let cleaned = log.apply_retention(limit, now.wall_ms);
         probe!(RetentionApplied { id: self.id, log: &log, high_watermark });

@@ -60,6 +60,7 @@ impl TopicSettings {
             index_interval_bytes: settings.get(topic_key!("index.interval.bytes")),
             retention_ms: retention(topic_key!("retention.ms")),
             retention_bytes: retention(topic_key!("retention.bytes")),
+            unfinished_bytes: settings.get(topic_key!("ottla.retention.unfinished.bytes")),
             delete: has_policy("delete"),
             compact: has_policy("compact"),
             delete_retention_ms: settings.get(topic_key!("delete.retention.ms")),
@@ -119,7 +120,11 @@ pub fn is_cleanup_paused(image: &Image, config: &BrokerConfig) -> bool {
 fn delivery_rules(settings: &Resolver<'_>, log: &LogConfig) -> DeliveryRules {
     DeliveryRules {
         max_delay_ms: settings.get(topic_key!("ottla.delivery.max.delay.ms")),
-        retention_ms: if log.delete && log.retention_ms >= 0 { log.retention_ms } else { i64::MAX },
+        retention_ms: if log.delete && log.retention_ms >= 0 && log.unfinished_bytes == 0 {
+            log.retention_ms
+        } else {
+            i64::MAX
+        },
         has_ttl: settings.get(topic_key!("ottla.delivery.ttl.enable")),
     }
 }

@@ -24,6 +24,7 @@ pub enum Lane {
     ShareProgress,
     DeadLetters,
     Mirrors,
+    ShareDispatch,
 }
 
 #[derive(Debug)]
@@ -34,7 +35,7 @@ pub struct Plane {
     pub connector: Arc<Connector>,
     pub(super) links: Mutex<BTreeMap<(Lane, BrokerId), Link>>,
     /// Indexed by [`Lane`], and shared by all peers.
-    pub(super) in_flight: [Semaphore; 9],
+    pub(super) in_flight: [Semaphore; 10],
 }
 
 impl Plane {

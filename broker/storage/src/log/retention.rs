@@ -81,6 +81,37 @@ impl Log {
         Ok(self.offsets.start() != before)
     }
 
+    /// The size of the log from `offset` on, assuming that the records of a segment have equal sizes.
+    #[must_use]
+    pub fn estimated_bytes_from(&self, offset: Offset) -> u64 {
+        (0..self.segments.len()).map(|index| self.segment_bytes_from(index, offset)).sum()
+    }
+
+    fn segment_bytes_from(&self, index: usize, offset: Offset) -> u64 {
+        let segment = &self.segments[index];
+        let end = self.segment_end(index);
+        let wanted = (end - offset.max(self.offsets.start()).max(segment.base_offset)).max(0);
+        (i128::from(segment.size_bytes) * i128::from(wanted) / i128::from((end - segment.base_offset).max(1)))
+            as u64
+    }
+
+    /// The offset from which retention and compaction must keep the records, if consumers still need those from
+    /// `first_unfinished`. Whole segments are given up until the rest fits `unfinished_bytes`.
+    #[must_use]
+    pub fn cleanup_limit(&self, first_unfinished: Offset) -> Offset {
+        if self.config.unfinished_bytes == 0 {
+            return Offset::MAX;
+        }
+        let mut bytes = 0;
+        for index in (0..self.segments.len()).rev() {
+            bytes += self.segment_bytes_from(index, first_unfinished);
+            if bytes > self.config.unfinished_bytes {
+                return self.segment_end(index);
+            }
+        }
+        first_unfinished.max(self.offsets.start())
+    }
+
     /// Whether the active segment has a record older than `max.compaction.lag.ms`. That segment is never compacted,
     /// and in an idle log no append would roll it.
     fn exceeds_compaction_lag(&mut self, now: TimestampMs) -> Result<bool, LogError> {

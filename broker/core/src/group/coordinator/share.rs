@@ -77,6 +77,38 @@ impl Shard {
         Ok(ctx.finish(reply).checked(self, Some(request.group_id)))
     }
 
+    /// Subscribes a group to the topics that its settings declare, and creates it if it is missing.
+    pub fn declare_queue(
+        &mut self,
+        request_ctx: RequestContext<'_>,
+        id: &str,
+        topics: &[Arc<str>],
+    ) -> Result<CoordinatorResult<()>, ErrorCode> {
+        self.validate_group_id(id)?;
+        if !self.groups.contains_key(id) {
+            self.reserve_member(id, "", size_of::<share::Group>())?;
+        }
+        let (state, mut ctx) = self.begin(request_ctx);
+        draft(state.groups, &mut ctx, id, true)?.subscribe(topics);
+        Ok(ctx.finish(()).checked(self, Some(id)))
+    }
+
+    /// False once a member has left, or has missed two heartbeats.
+    pub fn is_share_member_alive(
+        &self,
+        id: &Arc<str>,
+        member: &Arc<str>,
+        now_ms: u64,
+    ) -> Result<bool, ErrorCode> {
+        self.check_active()?;
+        let Some((due_ms, _)) = self.timers.get(&Key::ShareSession(id.clone(), member.clone())) else {
+            return Ok(false);
+        };
+        let settings = self.settings.share(id);
+        let silence_ms = i64::from(settings.session_timeout_ms) - due_ms.saturating_sub(now_ms) as i64;
+        Ok(silence_ms < 3 * i64::from(settings.heartbeat_interval_ms))
+    }
+
     /// A reset creates a missing group.
     pub fn begin_share_change(
         &mut self,

@@ -6,7 +6,11 @@ use crate::coordinator::EncodedRecord;
 use crate::group::consumer::Partitions;
 use bytes::Bytes;
 use ottla_types::TopicId;
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// Kafka and 0.4.0 ignore this tagged field.
+const SUBSCRIPTIONS_TAG: u32 = 100;
 
 /// A record without its group id. The strings are member ids, and a value of `None` is a tombstone.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +46,8 @@ pub struct StatePartitions {
     pub uncertain: Partitions,
     /// Only these partitions are assigned.
     pub initialized: Partitions,
+    /// The id that each topic had when the group subscribed to its name, or zero if it did not exist.
+    pub subscriptions: BTreeMap<Arc<str>, TopicId>,
 }
 
 fn to_list(partitions: &Partitions) -> Vec<TopicPartitions> {
@@ -97,7 +103,7 @@ impl ShareRecord {
             Self::Current(member, value) => {
                 (name_key(14, &[group, member]), write(value, ShareAssignment::write))
             }
-            Self::State(value) => (name_key(15, &[group]), write(value, StatePartitions::write)),
+            Self::State(value) => (name_key(15, &[group]), value.as_ref().map(StatePartitions::encode)),
         }
     }
 
@@ -167,7 +173,8 @@ impl ShareAssignment {
 
 impl StatePartitions {
     /// The names of the topics and Kafka's list of topics to delete stay empty.
-    fn write(&self, writer: &mut Writer) {
+    fn encode(&self) -> Bytes {
+        let mut writer = Writer::new(0, true, 64);
         for topics in [&self.uncertain, &self.initialized, &Partitions::new()] {
             writer.list(topics.iter(), |writer, (topic, indexes)| {
                 writer.uuid(topic.0);
@@ -176,6 +183,14 @@ impl StatePartitions {
                 writer.no_tags();
             });
         }
+        let subscriptions = |writer: &mut Writer| {
+            writer.list(self.subscriptions.iter(), |writer, (name, id)| {
+                writer.str(name);
+                writer.uuid(id.0);
+            });
+        };
+        writer.tag(SUBSCRIPTIONS_TAG, (!self.subscriptions.is_empty()).then_some(subscriptions));
+        writer.finish()
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, RecordError> {
@@ -186,6 +201,21 @@ impl StatePartitions {
             Ok((id, indexes.into_iter().collect()))
         };
         let mut topics = || reader.list("topics", topic).map(Partitions::from_iter);
-        Ok(Self { uncertain: topics()?, initialized: topics()? })
+        let mut state = Self { uncertain: topics()?, initialized: topics()?, subscriptions: BTreeMap::new() };
+        reader.list("topics to delete", |reader| {
+            reader.uuid("topic id")?;
+            reader.str("topic name")?;
+            reader.tags(|_, _| Ok(()))
+        })?;
+        reader.tags(|tag, body| {
+            if tag == SUBSCRIPTIONS_TAG {
+                let pair = |reader: &mut Reader<'_>| {
+                    Ok((reader.str("topic name")?, TopicId(reader.uuid("topic id")?)))
+                };
+                state.subscriptions.extend(body.list("subscriptions", pair)?);
+            }
+            Ok(())
+        })?;
+        Ok(state)
     }
 }

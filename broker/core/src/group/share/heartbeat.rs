@@ -102,6 +102,7 @@ impl Draft<'_, '_> {
         if metadata != before.metadata {
             self.push(ShareRecord::Member(member_id.clone(), Some(metadata.clone())));
         }
+        self.subscribe(&metadata.subscribed_topics);
         self.follow_topics(&member_id);
         self.update_target();
         let (member_epoch, assigned) =

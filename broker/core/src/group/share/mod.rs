@@ -72,12 +72,13 @@ impl Group {
 
     /// The group must outlive its state, which nothing else would delete.
     pub(in crate::group) fn is_deletable(&self) -> bool {
-        self.members.is_empty() && *self.state == StatePartitions::default()
+        self.members.is_empty() && self.state.initialized.is_empty() && self.state.uncertain.is_empty()
     }
 
     pub(in crate::group) fn memory_bytes(&self) -> usize {
         let members: usize = self.members.iter().map(|(id, member)| member.memory_bytes(id)).sum();
-        members + partition_bytes(&self.state.initialized) + partition_bytes(&self.state.uncertain)
+        let names: usize = self.state.subscriptions.keys().map(|name| NAME_BYTES + name.len()).sum();
+        members + names + partition_bytes(&self.state.initialized) + partition_bytes(&self.state.uncertain)
     }
 
     pub(in crate::group) fn tombstones(id: &Arc<str>) -> [Record; 3] {

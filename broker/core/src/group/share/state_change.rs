@@ -11,8 +11,11 @@ use crate::group::records::{ShareRecord, StatePartitions};
 use crate::group::{Topic, Topics};
 use crate::share::UNRESOLVED;
 use ottla_types::{ErrorCode, Offset, TopicId, TopicIdPartition};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+/// Beyond this many, a group forgets its subscriptions to missing topics that no member wants.
+const MAX_ABSENT_TOPICS: usize = 200;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateChange {
@@ -62,14 +65,22 @@ impl Group {
         has_missing || subscribed.filter_map(|name| topics.by_name(name)).any(is_unassigned)
     }
 
-    /// The subscribed partitions without state, each with its start offset.
-    pub fn missing(&self, topics: &dyn Topics) -> Vec<(TopicIdPartition, Offset)> {
-        let names: BTreeSet<_> =
-            self.members.values().flat_map(|member| member.metadata.subscribed_topics.iter()).collect();
-        self.missing_of(names.into_iter(), topics).collect()
+    /// The partitions without state, each with its start offset: those of the `declared` topics and of the members'
+    /// topics, and those that were added to the topics of former members.
+    pub fn missing(&self, declared: &[Arc<str>], topics: &dyn Topics) -> BTreeMap<TopicIdPartition, Offset> {
+        let of_members = self.members.values().flat_map(|member| member.metadata.subscribed_topics.iter());
+        let current: BTreeSet<_> = of_members.chain(declared).collect();
+        let in_use: Vec<_> =
+            self.state.initialized.keys().filter_map(|id| Some(topics.by_id(*id)?.name)).collect();
+        let former: BTreeSet<_> = in_use.iter().chain(self.state.subscriptions.keys()).collect();
+        let added = self
+            .missing_of(former.difference(&current).copied(), topics)
+            .filter(|(id, offset)| *offset != UNRESOLVED && !topics.is_mirrored(id.topic_id));
+        added.chain(self.missing_of(current.iter().copied(), topics)).collect()
     }
 
-    /// A partition that is added to a topic in use starts at its first record, whatever `share.auto.offset.reset` is.
+    /// A topic or a partition that is created after the subscription starts at its first record, whatever
+    /// `share.auto.offset.reset` is.
     pub(super) fn missing_of<'a>(
         &self,
         names: impl Iterator<Item = &'a Arc<str>>,
@@ -78,7 +89,10 @@ impl Group {
         names.filter_map(|name| topics.by_name(name)).flat_map(move |topic| {
             let (topic_id, uncertain) = (topic.id, self.state.uncertain.get(&topic.id));
             let is_in_use = self.state.initialized.contains_key(&topic_id);
-            let is_added = move |index| is_in_use && !uncertain.is_some_and(|it| it.contains(&index));
+            let is_new = self.state.subscriptions.get(&topic.name).is_some_and(|then| *then != topic_id)
+                && !topics.is_mirrored(topic_id);
+            let is_added =
+                move |index| is_new || is_in_use && !uncertain.is_some_and(|it| it.contains(&index));
             let ids = (0..topic.partitions).map(move |partition| TopicIdPartition { topic_id, partition });
             ids.filter(|id| !self.is_initialized(*id))
                 .map(move |id| (id, if is_added(id.partition) { 0 } else { UNRESOLVED }))
@@ -87,6 +101,25 @@ impl Group {
 }
 
 impl Draft<'_, '_> {
+    /// Notes which topics have these names now, unless the group has subscribed to them before.
+    pub fn subscribe(&mut self, names: &[Arc<str>]) {
+        if names.iter().all(|name| self.group.state.subscriptions.contains_key(name)) {
+            return;
+        }
+        let id_of = |name: &str| self.ctx.topics.by_name(name).map(|topic| topic.id);
+        let mut state = StatePartitions::clone(&self.group.state);
+        if state.subscriptions.len() > state.initialized.len() + MAX_ABSENT_TOPICS {
+            let of_members =
+                self.group.members.values().flat_map(|member| member.metadata.subscribed_topics.iter());
+            let wanted: BTreeSet<_> = of_members.chain(names).collect();
+            state.subscriptions.retain(|name, _| wanted.contains(name) || id_of(name).is_some());
+        }
+        for name in names {
+            state.subscriptions.entry(name.clone()).or_insert_with(|| id_of(name).unwrap_or_default());
+        }
+        self.write_state(state);
+    }
+
     /// Always writes a record, whose commit proves that this is still the coordinator.
     pub fn begin(&mut self, change: StateChange, partitions: &[TopicIdPartition]) -> Result<(), ErrorCode> {
         if change != StateChange::Initialize && !self.group.members.is_empty() {
@@ -97,6 +130,12 @@ impl Draft<'_, '_> {
             return Err(ErrorCode::NotCoordinator);
         }
         let mut state = StatePartitions::clone(&self.group.state);
+        if change == StateChange::Delete {
+            let topic_ids: BTreeSet<_> = partitions.iter().map(|id| id.topic_id).collect();
+            for topic in topic_ids.into_iter().filter_map(|id| self.ctx.topics.by_id(id)) {
+                state.subscriptions.remove(&topic.name);
+            }
+        }
         for &id in partitions {
             if change == StateChange::Delete {
                 set(&mut state.initialized, id, false);

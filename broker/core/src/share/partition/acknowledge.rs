@@ -1,11 +1,33 @@
-//! Ends or renews the locks of a member.
+//! Ends or renews locks, and decides which failures a record is blamed for.
+//!
+//! A release names its record. A close, a crash or an expired lock is an *interruption*, which any of the member's
+//! records may have caused. It gives a record up only if the lock was isolated.
 
-use super::SharePartition;
+use super::locks::Lock;
 use super::ranges::{ALL, len};
+use super::{Attempts, SharePartition};
 use crate::group::{Refusal, Timestamps};
 use crate::share::Cause;
+use crate::share::holder::LockKind;
 use ottla_types::{ErrorCode, Offset};
 use std::ops::Range;
+
+/// A member that closes has usually just prefetched its records, so a record's first closes use no delivery.
+const FORGIVEN_CLOSES: i8 = 6;
+/// The members of a job queue hold few records, so a close tells more about each.
+const FORGIVEN_CLOSES_OF_JOBS: i8 = 2;
+/// A late acknowledgement is awaited for this long after the lock has expired.
+pub const OVERDUE_MS: u64 = 12 * 3_600_000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SessionEnd {
+    /// The application has stopped, or has thrown an exception.
+    Closed,
+    /// The connection has broken.
+    Failed,
+    /// The broker has closed the connection for a reason of its own.
+    Evicted,
+}
 
 /// Consecutive records with one type of acknowledgement for all, or one for each.
 #[derive(Debug, Clone, Copy)]
@@ -51,62 +73,130 @@ impl Acknowledgement<'_> {
 }
 
 impl SharePartition {
-    /// Applies all of the validated acknowledgements or none. Returns whether they need a write.
+    /// Applies validated acknowledgements, and returns whether they need a write. If the member lacks one of the
+    /// locks, none is applied, as in Kafka, unless the group has job rules.
     pub fn acknowledge(
         &mut self,
         member: &str,
         all: &[Acknowledgement<'_>],
-        counts_releases: bool,
+        is_closing: bool,
         now: Timestamps,
     ) -> Result<bool, Refusal> {
         self.handle_timeout(now);
         let runs = || all.iter().flat_map(Acknowledgement::runs);
-        for (offsets, kind) in runs().filter(|(_, kind)| *kind != Acknowledgement::GAP) {
-            if kind == Acknowledgement::RENEW && !self.config.may_renew {
-                return Err(Refusal::new(
-                    ErrorCode::InvalidRecordState,
-                    "share.renew.acknowledge.enable is false for this group.",
-                ));
-            }
-            let held = self.acquired.within(offsets.clone()).filter(|(_, lock)| *lock.member == *member);
-            if held.map(|(own, _)| len(&own)).sum::<i64>() < len(&offsets) {
-                let (first, last) = (offsets.start, offsets.end - 1);
-                let message = format!(
-                    "The member does not hold all of offsets {first} to {last}; a lock may have expired."
-                );
-                return Err(Refusal::new(ErrorCode::InvalidRecordState, message));
-            }
+        if !self.config.may_renew && runs().any(|(_, kind)| kind == Acknowledgement::RENEW) {
+            return Err(Refusal::new(
+                ErrorCode::InvalidRecordState,
+                "share.renew.acknowledge.enable is false for this group.",
+            ));
         }
-        for (offsets, kind) in runs() {
-            for (offsets, lock) in self.acquired.take(offsets, |lock| *lock.member == *member) {
-                self.counters.accepted += len(&offsets) * i64::from(kind == Acknowledgement::ACCEPT);
-                self.counters.released += len(&offsets) * i64::from(kind == Acknowledgement::RELEASE);
-                match kind {
-                    Acknowledgement::RELEASE if !counts_releases => {
-                        self.available.insert(offsets, lock.count - 1)
-                    }
-                    Acknowledgement::RELEASE => self.retry(offsets, lock.count, now),
-                    Acknowledgement::REJECT => self.give_up(offsets, lock.count, Cause::Rejected),
-                    Acknowledgement::RENEW => self.lock(offsets, &lock.member, lock.count, now),
-                    _ => self.dirty.insert(offsets),
-                }
+        let not_held = runs().find(|(offsets, kind)| {
+            let held = self.acquired.held_by(member, offsets.clone())
+                + self.overdue.held_by(member, offsets.clone());
+            *kind != Acknowledgement::GAP && held < len(offsets)
+        });
+        if not_held.is_none() || self.config.has_job_rules {
+            for (offsets, kind) in runs() {
+                self.apply(member, offsets, kind, is_closing, now);
             }
+            self.changed();
         }
-        self.changed();
+        if let Some((offsets, _)) = not_held {
+            let message = format!(
+                "The member does not hold all of offsets {} to {}; a lock may have expired.",
+                offsets.start,
+                offsets.end - 1
+            );
+            return Err(Refusal::new(ErrorCode::InvalidRecordState, message));
+        }
         Ok(runs().any(|(_, kind)| kind != Acknowledgement::RENEW))
     }
 
-    /// Releases the records of a member whose session has ended. Their delivery counts only if the member
-    /// `has_failed`, because one that closes in good order has usually just prefetched them.
-    pub fn release_member(&mut self, member: &str, has_failed: bool, now: Timestamps) {
-        for (offsets, lock) in self.acquired.take(ALL, |lock| *lock.member == *member) {
-            if has_failed {
-                self.counters.released += len(&offsets);
-                self.retry(offsets, lock.count, now);
-            } else {
-                self.available.insert(offsets, lock.count - 1);
+    fn apply(&mut self, member: &str, offsets: Range<Offset>, kind: i8, is_closing: bool, now: Timestamps) {
+        let mut locks = self.acquired.take(offsets.clone(), |lock| lock.is_of(member));
+        for (offsets, lock) in self.overdue.take(offsets, |lock| lock.is_of(member)) {
+            // The expiry has already counted this delivery, which a close does not undo.
+            if kind != Acknowledgement::RELEASE || !is_closing {
+                self.take_waiting(offsets.clone());
+                locks.push((offsets, Lock { kind: LockKind::Ordinary, ..lock }));
+            }
+        }
+        for (offsets, lock) in locks {
+            let attempts = Attempts { count: lock.attempts.count + 1, ..lock.attempts };
+            self.counters.accepted += len(&offsets) * i64::from(kind == Acknowledgement::ACCEPT);
+            self.counters.released += len(&offsets) * i64::from(kind == Acknowledgement::RELEASE);
+            match kind {
+                // franz-go releases all prefetched records as it closes, and nothing tells those from failed ones.
+                Acknowledgement::RELEASE if is_closing => self.close(offsets, &lock, now),
+                Acknowledgement::RELEASE => self.retry(offsets, attempts, now),
+                Acknowledgement::REJECT => self.give_up(offsets, attempts.count, Cause::Rejected),
+                Acknowledgement::RENEW => self.lock(offsets, lock, now),
+                _ => self.settle(offsets),
+            }
+        }
+    }
+
+    /// Releases the records of a member whose session has ended.
+    pub fn release_member(&mut self, member: &str, end: SessionEnd, now: Timestamps) {
+        self.overdue.take(ALL, |lock| lock.is_of(member));
+        for (offsets, lock) in self.acquired.take(ALL, |lock| lock.is_of(member)) {
+            match end {
+                SessionEnd::Closed => self.close(offsets, &lock, now),
+                SessionEnd::Failed => {
+                    self.counters.released += len(&offsets);
+                    self.interrupt(offsets, &lock, now);
+                }
+                SessionEnd::Evicted => self.offer(offsets, lock.attempts),
             }
         }
         self.changed();
+    }
+
+    pub(super) fn expire_locks(&mut self, now: Timestamps) {
+        self.overdue.take(ALL, |lock| lock.deadline_ms <= now.now_ms);
+        for (offsets, lock) in self.acquired.take(ALL, |lock| lock.deadline_ms <= now.now_ms) {
+            self.counters.lock_expired += len(&offsets);
+            if self.config.has_job_rules {
+                let deadline_ms = lock.deadline_ms + OVERDUE_MS;
+                self.overdue
+                    .insert(offsets.clone(), Lock { kind: LockKind::Overdue, deadline_ms, ..lock.clone() });
+            }
+            self.interrupt(offsets, &lock, now);
+        }
+        let locks = self.acquired.within(ALL).chain(self.overdue.within(ALL));
+        self.next_expiry_ms = locks.map(|(_, lock)| lock.deadline_ms).min().unwrap_or(u64::MAX);
+    }
+
+    fn close(&mut self, offsets: Range<Offset>, lock: &Lock, now: Timestamps) {
+        let forgiven = if self.config.has_job_rules { FORGIVEN_CLOSES_OF_JOBS } else { FORGIVEN_CLOSES };
+        if lock.attempts.interruptions >= forgiven {
+            return self.interrupt(offsets, lock, now);
+        }
+        self.delay(
+            offsets,
+            Attempts { interruptions: lock.attempts.interruptions + 1, ..lock.attempts },
+            None,
+        );
+    }
+
+    /// A last attempt that was not isolated is repeated.
+    fn interrupt(&mut self, offsets: Range<Offset>, lock: &Lock, now: Timestamps) {
+        let mut count = lock.attempts.count + 1;
+        if lock.kind != LockKind::Isolated {
+            count = count.min(self.config.delivery_limit - 1);
+        }
+        self.retry(
+            offsets,
+            Attempts { count, interruptions: lock.attempts.interruptions.saturating_add(1) },
+            now,
+        );
+    }
+
+    /// `attempts` includes the delivery that has failed.
+    fn retry(&mut self, offsets: Range<Offset>, attempts: Attempts, now: Timestamps) {
+        if attempts.count >= self.config.delivery_limit {
+            return self.give_up(offsets, attempts.count, Cause::DeliveryLimit);
+        }
+        self.delay(offsets, attempts, self.config.retry_at(attempts.count, now.wall_ms));
     }
 }

@@ -5,43 +5,73 @@
 //! until it succeeds, and only then confirms the acknowledgements in it.
 //!
 //! Invariants:
-//! - An offset below `end_offset` is available, acquired, delayed, archiving, scheduled or finished, and only one
-//!   of these. A finished one stays so.
+//! - An offset below `end_offset` is available, behind its key, delayed, acquired, archiving, scheduled or finished,
+//!   and only one of these. A finished one stays so. The first three are *waiting*.
+//! - A job is finished only by an acknowledgement, or together with counting it as dead.
 //! - The stored state differs only in `dirty`, in the locks and in the start offset.
 
 mod acknowledge;
 mod acquire;
+mod census;
+mod examine;
+mod keys;
+mod locks;
 mod persist;
 mod ranges;
+mod removal;
 mod schedule;
+mod survey;
 
-pub use acknowledge::Acknowledgement;
-pub use acquire::{Acquired, Grant, Limits};
+pub use acknowledge::{Acknowledgement, OVERDUE_MS, SessionEnd};
+pub use acquire::Limits;
+pub use survey::SurveyStep;
 
 use super::config::Config;
-use super::log::Log;
+use super::log::{Log, Lookup};
 use super::memory::{Charge, RANGE_BYTES};
-use super::stored::Cause;
+use super::stored::{Cause, Origin, Removed};
 use crate::group::Timestamps;
-use ottla_types::share::RecordCounts;
+use census::Census;
+use keys::Keys;
+use locks::{Lock, Locks};
 use ottla_types::{Offset, TimestampMs};
 use rangemap::RangeSet;
 use ranges::{ALL, Ranges, len};
 use schedule::Schedule;
 use std::ops::Range;
-use std::sync::Arc;
+use survey::Survey;
 
 /// One call examines about this much of the log.
 const STEP_BYTES: usize = if cfg!(test) { 4 << 10 } else { 1 << 20 };
 /// The invariants are checked for share-partitions with at most this many ranges.
 const MAX_CHECKED_RANGES: usize = 64;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Lock {
-    member: Arc<str>,
-    /// Includes the delivery that this lock is for.
+/// The past deliveries of a record; see [`super::RecordState::Available`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+struct Attempts {
     count: i16,
-    deadline_ms: u64,
+    interruptions: i8,
+}
+
+/// The reason why the share-partition cannot advance now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Wait {
+    /// The driver reports when the log can be read further.
+    Log,
+    /// Nothing reports the end of the obstacle.
+    Pause,
+}
+
+impl Wait {
+    /// The offset after the batch or the gap.
+    fn end_of(lookup: &Lookup) -> Result<Offset, Self> {
+        match lookup {
+            Lookup::Batch(batch) => Ok(batch.offsets().end),
+            Lookup::Deleted { end } | Lookup::Gap { end } => Ok(*end),
+            Lookup::Pending => Err(Self::Log),
+            Lookup::Failed => Err(Self::Pause),
+        }
+    }
 }
 
 /// Records that wait for their dead letters.
@@ -60,20 +90,33 @@ pub struct Counters {
     pub released: i64,
     pub lock_expired: i64,
     /// The index is a [`Cause`].
-    pub given_up: [i64; 3],
+    pub given_up: [i64; 4],
 }
 
 #[derive(Debug)]
 pub struct SharePartition {
     config: Config,
-    /// No fetch has examined the records from this offset on.
+    origin: Origin,
+    /// The records from this offset on have not been examined.
     end_offset: Offset,
-    /// The values here and below have the number of deliveries so far.
-    available: Ranges<i16>,
-    acquired: Ranges<Lock>,
-    delayed: Ranges<(i16, TimestampMs)>,
+    /// The group may read the log up to this offset.
+    visible_end: Offset,
+    /// No record from this offset on is known to have been delivered.
+    delivered_end: Offset,
+    available: Ranges<Attempts>,
+    behind_key: Ranges<Attempts>,
+    delayed: Ranges<(Attempts, TimestampMs)>,
+    acquired: Locks,
+    /// The expired locks of waiting records that nobody has taken since.
+    overdue: Locks,
+    /// The values have the number of deliveries.
     archiving: Ranges<(i16, Cause)>,
+    removed: Vec<Removed>,
     schedule: Schedule,
+    /// Present if the group keeps the order per key.
+    keys: Option<Keys>,
+    census: Census,
+    survey: Survey,
     dirty: RangeSet<Offset>,
     /// Set if a field other than the ranges has to be written.
     is_touched: bool,
@@ -97,23 +140,35 @@ impl SharePartition {
 
     /// Removing the dead-letter topic archives the records that wait for it.
     pub fn set_config(&mut self, config: Config) {
+        let selection = |config: &Config| {
+            let times = (config.reads_delay_headers, config.reads_ttl_headers, config.ttl_ms);
+            (config.selector.clone(), config.is_read_committed, config.is_ordered, times)
+        };
+        let has_same_jobs = selection(&config) == selection(&self.config);
         self.config = config;
+        if !has_same_jobs {
+            self.read_again();
+        }
         if self.config.dead_letter_topic.is_none() {
             self.archive(ALL);
+            self.archive_removed(&self.removed.clone());
         }
         self.changed();
     }
 
-    /// Reports that the log has further records to read, or a higher start offset.
-    pub fn handle_log_change(&mut self, log_start_offset: Offset) {
-        let before = (self.end_offset, self.available.records() + self.delayed.records());
-        self.available.remove(0..log_start_offset);
-        self.delayed.remove(0..log_start_offset);
-        self.end_offset = self.end_offset.max(log_start_offset);
-        if before != (self.end_offset, self.available.records() + self.delayed.records()) {
-            self.dirty.insert(0..log_start_offset);
-        }
-        self.changed();
+    /// Forgets what was derived from the content of the unfinished records.
+    fn read_again(&mut self) {
+        self.forget_keys();
+        self.handle_compaction();
+    }
+
+    /// Whether a fetch would probably get a record. Unlike [`Self::may_have_records`], this needs no failed fetch.
+    #[must_use]
+    pub fn has_backlog(&self, now: Timestamps) -> bool {
+        let has_unread = self.deliverable_end() < self.visible_end && self.has_room_for_keys();
+        let has_due = self.next_due().is_some_and(|(at, _)| at <= now.wall_ms);
+        let has_records = self.next_offset() < self.deliverable_end() || has_unread || has_due;
+        has_records && !self.config.is_paused && self.may_have_records(now)
     }
 
     /// False if [`Self::acquire`] would find nothing for any member.
@@ -141,17 +196,12 @@ impl SharePartition {
 
     pub fn handle_timeout(&mut self, now: Timestamps) {
         if now.now_ms >= self.next_expiry_ms {
-            for (offsets, lock) in self.acquired.take(ALL, |lock| lock.deadline_ms <= now.now_ms) {
-                self.counters.lock_expired += len(&offsets);
-                self.retry(offsets, lock.count, now);
-            }
-            self.next_expiry_ms =
-                self.acquired.within(ALL).map(|(_, lock)| lock.deadline_ms).min().unwrap_or(u64::MAX);
+            self.expire_locks(now);
             self.changed();
         }
         if now.wall_ms >= self.next_retry_at {
-            for (offsets, (count, _)) in self.delayed.take(ALL, |(_, at)| *at <= now.wall_ms) {
-                self.available.insert(offsets, count);
+            for (offsets, (attempts, _)) in self.delayed.take(ALL, |(_, at)| *at <= now.wall_ms) {
+                self.offer(offsets, attempts);
             }
             self.next_retry_at =
                 self.delayed.within(ALL).map(|(_, (_, at))| *at).min().unwrap_or(TimestampMs::MAX);
@@ -161,9 +211,11 @@ impl SharePartition {
 
     /// Shortens the retries that are more than their whole delay away, since the clock or the settings have changed.
     pub fn limit_retries(&mut self, now: Timestamps) {
-        let is_late = |&(count, at): &_| count > 0 && Some(at) > self.config.retry_at(count, now.wall_ms);
-        for (offsets, (count, _)) in self.delayed.take(ALL, is_late) {
-            self.delay(offsets, count, self.config.retry_at(count, now.wall_ms));
+        let is_late = |&(Attempts { count, .. }, at): &_| {
+            count > 0 && Some(at) > self.config.retry_at(count, now.wall_ms)
+        };
+        for (offsets, (attempts, _)) in self.delayed.take(ALL, is_late) {
+            self.delay(offsets, attempts, self.config.retry_at(attempts.count, now.wall_ms));
         }
         self.changed();
     }
@@ -177,6 +229,11 @@ impl SharePartition {
     pub fn refill(&mut self, log: &mut impl Log) -> bool {
         let has_read = self.schedule.refill(log, STEP_BYTES);
         self.is_touched |= self.schedule.is_empty();
+        if let Some(lost) = self.schedule.lost.take() {
+            self.record_removal(lost);
+            self.forget_keys();
+            self.recount();
+        }
         self.changed();
         has_read
     }
@@ -198,38 +255,47 @@ impl SharePartition {
         self.changed();
     }
 
-    /// True while records are locked or wait for their dead letters.
     #[must_use]
-    pub const fn has_pending(&self) -> bool {
-        self.acquired.records() + self.archiving.records() > 0
+    pub const fn has_dead_letters(&self) -> bool {
+        self.archiving.records() > 0 || !self.removed.is_empty()
     }
 
-    /// The counts for a log whose readable records end at `visible_end`.
+    /// True while records await their acknowledgements or their dead letters.
     #[must_use]
-    pub fn counts(&self, visible_end: Offset) -> RecordCounts {
-        RecordCounts {
-            available: self.available.records() + (visible_end - self.end_offset).max(0),
-            in_flight: self.acquired.records(),
-            delayed: self.delayed.records() + self.schedule.position().map_or(0, |it| it.waiting),
-            archiving: self.archiving.records(),
-            dead: self.dead,
-        }
+    pub fn has_pending(&self) -> bool {
+        self.acquired.records() + self.overdue.records() > 0 || self.has_dead_letters()
     }
 
-    /// Follows a failed delivery, of which the records have had `count`.
-    fn retry(&mut self, offsets: Range<Offset>, count: i16, now: Timestamps) {
-        if count >= self.config.delivery_limit {
-            return self.give_up(offsets, count, Cause::DeliveryLimit);
-        }
-        self.delay(offsets, count, self.config.retry_at(count, now.wall_ms));
+    const fn waiting_records(&self) -> i64 {
+        self.available.records() + self.behind_key.records() + self.delayed.records()
     }
 
-    fn delay(&mut self, offsets: Range<Offset>, count: i16, at: Option<TimestampMs>) {
+    /// Removes the waiting records within `offsets`, and returns them in ascending order.
+    fn take_waiting(&mut self, offsets: Range<Offset>) -> Vec<(Range<Offset>, Attempts)> {
+        let mut taken = self.available.take(offsets.clone(), |_| true);
+        taken.extend(self.behind_key.take(offsets.clone(), |_| true));
+        taken.extend(
+            self.delayed.take(offsets, |_| true).into_iter().map(|(own, (attempts, _))| (own, attempts)),
+        );
+        taken.sort_unstable_by_key(|(own, _)| own.start);
+        taken
+    }
+
+    /// Follows the removal of records that will never be delivered again.
+    fn settle(&mut self, offsets: Range<Offset>) {
+        self.overdue.remove(offsets.clone());
+        if let Some(keys) = &mut self.keys {
+            keys.unwritten.insert(offsets.clone());
+        }
+        self.dirty.insert(offsets);
+    }
+
+    fn delay(&mut self, offsets: Range<Offset>, attempts: Attempts, at: Option<TimestampMs>) {
         self.dirty.insert(offsets.clone());
         match at {
-            None => self.available.insert(offsets, count),
+            None => self.offer(offsets, attempts),
             Some(at) => {
-                self.delayed.insert(offsets, (count, at));
+                self.delayed.insert(offsets, (attempts, at));
                 self.next_retry_at = self.next_retry_at.min(at);
             }
         }
@@ -237,7 +303,7 @@ impl SharePartition {
 
     fn give_up(&mut self, offsets: Range<Offset>, count: i16, cause: Cause) {
         self.counters.given_up[cause as usize] += len(&offsets);
-        self.dirty.insert(offsets.clone());
+        self.settle(offsets.clone());
         if self.config.dead_letter_topic.is_some()
             && (cause != Cause::Expired || self.config.expires_to_dead_letters)
         {
@@ -247,14 +313,16 @@ impl SharePartition {
         }
     }
 
-    fn lock(&mut self, offsets: Range<Offset>, member: &Arc<str>, count: i16, now: Timestamps) {
+    /// Gives the lock a new deadline.
+    fn lock(&mut self, offsets: Range<Offset>, lock: Lock, now: Timestamps) {
         // Rounding lets the locks of one moment expire in one pass.
         let deadline_ms =
             now.now_ms.saturating_add_signed(self.config.lock_duration_ms.into()).next_multiple_of(16);
         self.next_expiry_ms = self.next_expiry_ms.min(deadline_ms);
-        self.acquired.insert(offsets, Lock { member: member.clone(), count, deadline_ms });
+        self.acquired.insert(offsets, Lock { deadline_ms, ..lock });
     }
 
+    /// The limit on keys bounds the ranges behind them, which are therefore left out.
     fn ranges(&self) -> usize {
         self.available.ranges() + self.acquired.ranges() + self.delayed.ranges() + self.archiving.ranges()
     }
@@ -262,10 +330,18 @@ impl SharePartition {
     /// Ends every event, after which an acquisition may succeed again.
     fn changed(&mut self) {
         self.idle_until = TimestampMs::MIN;
-        self.charge.set((self.ranges() + self.dirty.len()) * RANGE_BYTES + self.schedule.memory_bytes());
-        if cfg!(debug_assertions) && self.ranges() <= MAX_CHECKED_RANGES {
+        self.update_charge();
+        if cfg!(debug_assertions) && self.ranges() + self.behind_key.ranges() <= MAX_CHECKED_RANGES {
             self.check();
         }
+    }
+
+    fn update_charge(&mut self) {
+        let ranges = self.ranges() + self.behind_key.ranges() + self.overdue.ranges() + self.dirty.len();
+        let key_bytes = self.keys.as_ref().map_or(0, Keys::memory_bytes);
+        self.charge.set(
+            ranges * RANGE_BYTES + key_bytes + self.schedule.memory_bytes() + self.census.memory_bytes(),
+        );
     }
 
     fn check(&self) {
@@ -275,10 +351,12 @@ impl SharePartition {
             tracked.last().is_none_or(|(last, _)| last.end <= self.end_offset),
             "a record is beyond the end"
         );
-        let counted = self.available.records()
-            + self.acquired.records()
-            + self.delayed.records()
-            + self.archiving.records();
+        assert!(self.deliverable_end() <= self.end_offset, "the keys are ahead of the records");
+        assert!(
+            self.overdue.within(ALL).all(|(offsets, _)| self.acquired.within(offsets).next().is_none()),
+            "a record has two owners"
+        );
+        let counted = self.waiting_records() + self.acquired.records() + self.archiving.records();
         assert_eq!(
             counted,
             tracked.iter().map(|(offsets, _)| len(offsets)).sum::<i64>(),

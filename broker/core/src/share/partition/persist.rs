@@ -1,10 +1,13 @@
 //! Converts a share-partition from and to its stored state.
 
+use super::census::Census;
+use super::locks::Locks;
 use super::ranges::Ranges;
 use super::schedule::Schedule;
-use super::{Counters, SharePartition};
+use super::survey::Survey;
+use super::{Attempts, Counters, SharePartition};
 use crate::fail_point;
-use crate::share::{Config, MemoryQuota, RecordState, Update};
+use crate::share::{Account, Config, Origin, RecordState, UNRESOLVED, Update};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 use rangemap::RangeSet;
 use std::ops::Range;
@@ -14,12 +17,21 @@ impl SharePartition {
     /// Restores the state of a snapshot whose start offset is resolved. The log has lost the records from
     /// `valid_end` on, if there were any, so the records that reuse their offsets are new.
     #[must_use]
-    pub fn restore(state: &Update, valid_end: Offset, config: Config, quota: &Arc<MemoryQuota>) -> Self {
+    pub fn restore(state: &Update, valid_end: Offset, config: Config, account: &Arc<Account>) -> Self {
         let mut this = Self {
             config: config.clone(),
             end_offset: state.start_offset.min(valid_end),
             available: Ranges::new(),
-            acquired: Ranges::new(),
+            visible_end: 0,
+            delivered_end: 0,
+            origin: state.origin.unwrap_or(Origin { start_offset: UNRESOLVED, log_end_offset: 0 }),
+            behind_key: Ranges::new(),
+            acquired: Locks::new(),
+            overdue: Locks::new(),
+            removed: state.removed.clone(),
+            keys: None,
+            census: Census::starting_at(0),
+            survey: Survey::default(),
             delayed: Ranges::new(),
             archiving: Ranges::new(),
             schedule: Schedule::default(),
@@ -30,7 +42,7 @@ impl SharePartition {
             next_retry_at: TimestampMs::MIN,
             idle_until: TimestampMs::MIN,
             retry_records: 0,
-            charge: quota.charge(0),
+            charge: account.charge(0),
             counters: Counters::default(),
         };
         for (offsets, stored) in &state.ranges {
@@ -38,10 +50,13 @@ impl SharePartition {
                 this.dirty.insert(valid_end..offsets.end);
             }
             let offsets = offsets.start.min(valid_end)..offsets.end.min(valid_end);
-            this.available.insert(this.end_offset..offsets.start, 0);
+            this.available.insert(this.end_offset..offsets.start, Attempts::default());
             this.end_offset = offsets.end;
             match *stored {
-                RecordState::Available { count, at_ms } => this.delayed.insert(offsets, (count, at_ms)),
+                RecordState::Available { count, at_ms, interruptions } => {
+                    this.delivered_end = offsets.end;
+                    this.delayed.insert(offsets, (Attempts { count, interruptions }, at_ms));
+                }
                 RecordState::Archiving { count, cause } => this.archiving.insert(offsets, (count, cause)),
                 RecordState::Finished => {}
             }
@@ -49,6 +64,7 @@ impl SharePartition {
         let position = state.schedule;
         fail_point!("forget-share-schedule", let position = None);
         this.schedule = position.map(|it| Schedule::restore(it, this.end_offset)).unwrap_or_default();
+        this.read_again();
         this.set_config(config);
         this
     }
@@ -61,6 +77,7 @@ impl SharePartition {
         let scheduled = self.schedule.position().map(|it| it.first_offset);
         let firsts = [
             self.available.first_offset(),
+            self.behind_key.first_offset(),
             acquired,
             self.delayed.first_offset(),
             self.archiving.first_offset(),
@@ -89,19 +106,33 @@ impl SharePartition {
         }
         ranges.retain(|(offsets, _)| !offsets.is_empty());
         self.is_touched = false;
-        Update { leader_epoch, start_offset, ranges, schedule: self.schedule.position(), dead: self.dead }
+        if let Some(keys) = &mut self.keys {
+            keys.unconfirmed.extend(std::mem::take(&mut keys.unwritten));
+        }
+        Update {
+            leader_epoch,
+            start_offset,
+            ranges,
+            schedule: self.schedule.position(),
+            dead: self.dead,
+            removed: self.removed.clone(),
+            origin: Some(self.origin),
+        }
     }
 
     /// The unfinished records within `offsets` in ascending order, as they are stored.
     pub(super) fn tracked(&self, offsets: Range<Offset>) -> Vec<(Range<Offset>, RecordState)> {
-        let available = |count, at_ms| RecordState::Available { count, at_ms };
-        let mut all = Vec::new();
-        all.extend(self.available.within(offsets.clone()).map(|(own, count)| (own, available(*count, 0))));
+        let available =
+            |Attempts { count, interruptions }, at_ms| RecordState::Available { count, at_ms, interruptions };
+        let ready = self.available.within(offsets.clone()).chain(self.behind_key.within(offsets.clone()));
+        let mut all: Vec<_> = ready.map(|(own, attempts)| (own, available(*attempts, 0))).collect();
         all.extend(
-            self.acquired.within(offsets.clone()).map(|(own, lock)| (own, available(lock.count - 1, 0))),
+            self.acquired.within(offsets.clone()).map(|(own, lock)| (own, available(lock.attempts, 0))),
         );
         all.extend(
-            self.delayed.within(offsets.clone()).map(|(own, (count, at))| (own, available(*count, *at))),
+            self.delayed
+                .within(offsets.clone())
+                .map(|(own, (attempts, at))| (own, available(*attempts, *at))),
         );
         all.extend(
             self.archiving

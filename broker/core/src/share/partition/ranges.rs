@@ -34,6 +34,10 @@ impl<V: Eq + Clone> Ranges<V> {
         self.map.first_range_value().map(|(offsets, _)| offsets.start)
     }
 
+    pub fn first_from(&self, offset: Offset) -> Option<Offset> {
+        self.within(offset..Offset::MAX).next().map(|(own, _)| own.start)
+    }
+
     /// The entries in ascending order, cut to `offsets`.
     pub fn within(&self, offsets: Range<Offset>) -> impl Iterator<Item = (Range<Offset>, &V)> {
         let Range { start, end } = offsets;
@@ -65,6 +69,9 @@ impl<V: Eq + Clone> Ranges<V> {
         offsets: Range<Offset>,
         is_selected: impl Fn(&V) -> bool,
     ) -> Vec<(Range<Offset>, V)> {
+        if self.records == 0 || offsets.is_empty() {
+            return Vec::new();
+        }
         let selected = self.within(offsets).filter(|(_, value)| is_selected(value));
         let taken: Vec<_> = selected.map(|(own, value)| (own, value.clone())).collect();
         taken.iter().for_each(|(own, _)| self.remove(own.clone()));

@@ -6,8 +6,10 @@
 //!
 //! Invariant: the cursor never passes a record that has not left the schedule.
 
+use super::Wait;
+use super::ranges::len;
 use crate::share::log::{Log, Lookup};
-use crate::share::stored::SchedulePosition;
+use crate::share::stored::{Removed, SchedulePosition};
 use ottla_types::{Offset, TimestampMs};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -33,6 +35,16 @@ struct Block {
 }
 
 impl Block {
+    fn records(&self) -> i64 {
+        self.earliest.len() as i64 + self.uncached
+    }
+
+    /// The block will be read again.
+    fn evict(&mut self) {
+        self.uncached = self.records();
+        self.earliest = VecDeque::new();
+    }
+
     /// The offset of the first waiting record, which is known only while all are in memory.
     fn lowest_offset(&self) -> Option<Offset> {
         self.earliest.iter().filter(|_| self.uncached == 0).map(|(_, offset)| *offset).min()
@@ -82,6 +94,18 @@ impl Blocks {
 struct Refill {
     unread: Range<Offset>,
     found: Blocks,
+    /// The offsets that the log no longer has.
+    missing: Option<Removed>,
+}
+
+impl Refill {
+    fn miss(&mut self, offsets: Range<Offset>, count: i64) {
+        if count > 0 {
+            let missing = self.missing.get_or_insert(Removed { offsets: offsets.clone(), jobs: 0 });
+            missing.offsets.end = offsets.end;
+            missing.jobs += count;
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -89,6 +113,8 @@ pub(super) struct Schedule {
     cursor: Entry,
     blocks: Blocks,
     refill: Option<Refill>,
+    /// The waiting records that a refill has not found again. The share-partition takes them.
+    pub lost: Option<Removed>,
 }
 
 impl Schedule {
@@ -96,7 +122,7 @@ impl Schedule {
     pub fn restore(position: SchedulePosition, end_offset: Offset) -> Self {
         let offsets = position.first_offset.min(end_offset)..end_offset;
         let block = Block { offsets, room: 0, earliest: VecDeque::new(), uncached: position.waiting.max(1) };
-        Self { cursor: position.cursor, blocks: Blocks { list: vec![block], cached: 0 }, refill: None }
+        Self { cursor: position.cursor, blocks: Blocks { list: vec![block], cached: 0 }, ..Self::default() }
     }
 
     pub fn position(&self) -> Option<SchedulePosition> {
@@ -112,6 +138,57 @@ impl Schedule {
 
     pub const fn is_empty(&self) -> bool {
         self.blocks.list.is_empty()
+    }
+
+    pub const fn blocks(&self) -> usize {
+        self.blocks.list.len()
+    }
+
+    pub fn is_fully_cached(&self) -> bool {
+        self.blocks.list.iter().all(|block| block.uncached == 0)
+    }
+
+    pub fn cached(&self) -> impl Iterator<Item = Entry> {
+        self.blocks.list.iter().flat_map(|block| block.earliest.iter().copied())
+    }
+
+    /// The number of records that are certainly not due.
+    pub fn known_to_wait(&self, now: TimestampMs) -> i64 {
+        let of_block = |block: &Block| {
+            let due = block.earliest.partition_point(|(at, _)| *at <= now);
+            if due < block.earliest.len() { block.records() - due as i64 } else { 0 }
+        };
+        self.blocks.list.iter().map(of_block).sum()
+    }
+
+    /// Reads all records up to `end_offset` again, because the log or the group's selection has changed.
+    pub fn reload(&mut self, end_offset: Offset) {
+        if let Some(position) = self.position() {
+            *self = Self::restore(position, end_offset);
+        }
+    }
+
+    /// Returns the removed offsets in ascending order. A refill finds those that are not in memory as [`Self::lost`].
+    pub fn remove_before(&mut self, log_start_offset: Offset) -> Vec<Offset> {
+        let mut removed = Vec::new();
+        for block in self.blocks.list.iter_mut().take_while(|block| block.offsets.start < log_start_offset) {
+            self.blocks.cached -= block.earliest.len();
+            if block.uncached > 0 {
+                block.evict();
+                continue;
+            }
+            removed.extend(
+                block.earliest.iter().map(|(_, offset)| *offset).filter(|offset| *offset < log_start_offset),
+            );
+            block.earliest.retain(|(_, offset)| *offset >= log_start_offset);
+            block.offsets.start = log_start_offset;
+            self.blocks.cached += block.earliest.len();
+        }
+        if !removed.is_empty() {
+            self.blocks.list.retain(|block| block.records() > 0);
+            removed.sort_unstable();
+        }
+        removed
     }
 
     pub const fn memory_bytes(&self) -> usize {
@@ -139,8 +216,8 @@ impl Schedule {
             .min()?
     }
 
-    pub fn next_due(&self) -> Option<TimestampMs> {
-        self.next().map(|((at, _), _)| at)
+    pub fn next_due(&self) -> Option<Entry> {
+        self.next().map(|(entry, _)| entry)
     }
 
     pub fn pop_due(&mut self, now: TimestampMs) -> Option<Offset> {
@@ -174,39 +251,46 @@ impl Schedule {
                 .filter(|block| block.uncached > 0 && block.earliest.len() <= REFILL_AT);
             let Some(block) = low.min_by_key(|block| block.earliest.back().copied()) else { return true };
             block.room = 0;
-            self.refill = Some(Refill { unread: block.offsets.clone(), found: Blocks::default() });
+            self.refill =
+                Some(Refill { unread: block.offsets.clone(), found: Blocks::default(), missing: None });
         }
-        while let Some(Refill { unread, found }) =
-            self.refill.as_mut().filter(|it| !it.unread.is_empty() && max_bytes > 0)
+        while let Some(refill) =
+            self.refill.as_mut().filter(|refill| !refill.unread.is_empty() && max_bytes > 0)
         {
-            unread.start = match log.batch_at(unread.start) {
-                Lookup::Gap { end } => end,
-                Lookup::Pending | Lookup::Failed => return false,
-                Lookup::Batch(batch) => {
-                    let records = batch.times(unread).filter(|_| batch.is_deliverable).unwrap_or_default();
-                    let entries =
-                        records.iter().filter_map(|record| Some((record.deliver_at?, record.offset)));
-                    entries
-                        .filter(|entry| *entry > self.cursor)
-                        .for_each(|entry| found.push(entry, self.blocks.cached));
-                    max_bytes = max_bytes.saturating_sub(batch.memory_bytes());
-                    batch.offsets().end
+            let lookup = log.batch_at(refill.unread.start);
+            let Ok(end) = Wait::end_of(&lookup) else { return false };
+            let offsets = refill.unread.start..end.min(refill.unread.end);
+            let mut missing = len(&offsets);
+            if let Lookup::Batch(batch) = lookup {
+                let entries =
+                    batch.jobs(&offsets).filter_map(|record| Some((record.deliver_at?, record.offset)));
+                for entry in entries.filter(|entry| *entry > self.cursor) {
+                    refill.found.push(entry, self.blocks.cached);
                 }
-            };
+                missing -= batch.infos(&offsets).map_or(0, |records| records.len() as i64);
+                max_bytes = max_bytes.saturating_sub(batch.memory_bytes());
+            }
+            refill.miss(offsets, missing);
+            refill.unread.start = end;
         }
         if let Some(refill) = self.refill.take_if(|it| it.unread.is_empty()) {
-            self.replace(refill.unread.end, refill.found.list);
+            self.replace(refill);
         }
         true
     }
 
-    fn replace(&mut self, end_offset: Offset, mut found: Vec<Block>) {
+    fn replace(&mut self, refill: Refill) {
+        let end_offset = refill.unread.end;
+        let mut found = refill.found.list;
         found.retain_mut(|block| {
             block.earliest.retain(|entry| *entry > self.cursor);
             block.uncached > 0 || !block.earliest.is_empty()
         });
         let list = &mut self.blocks.list;
         let index = list.partition_point(|block| block.offsets.end < end_offset);
+        let shortfall = list[index].records() - found.iter().map(Block::records).sum::<i64>();
+        let missing = refill.missing.filter(|_| shortfall > 0);
+        self.lost = missing.map(|missing| Removed { jobs: missing.jobs.min(shortfall), ..missing });
         list.splice(index..=index, found);
         self.blocks.cached = list.iter().map(|block| block.earliest.len()).sum();
     }

@@ -18,8 +18,10 @@ fn one_differing_acknowledgement_is_stored_as_one_more_range() {
     world.fetch("a", 500);
     (0..500).for_each(|at| world.ack("a", at..at + 1, &[if at == 250 { RELEASE } else { ACCEPT }]).unwrap());
     let update = world.leader.take_update(LeaderEpoch(0));
-    let ranges =
-        vec![(250..251, RecordState::Available { count: 1, at_ms: 0 }), (251..500, RecordState::Finished)];
+    let ranges = vec![
+        (250..251, RecordState::Available { count: 1, at_ms: 0, interruptions: 0 }),
+        (251..500, RecordState::Finished),
+    ];
     assert_eq!((update.start_offset, update.ranges), (250, ranges));
 }
 
@@ -27,31 +29,74 @@ fn one_differing_acknowledgement_is_stored_as_one_more_range() {
 fn a_fetch_does_not_search_the_records_that_others_hold() {
     let mut world = World::with_records(Config { max_locks: 10_000, ..config() }, 101, 100);
     (0..10_000).for_each(|at| assert_eq!(world.fetch(&(at % 100).to_string(), 1), [(at..at + 1, 1)]));
-    assert_eq!((world.fetch("a", 1), world.log.lookups), (Vec::new(), 10_000));
+    assert_eq!((world.fetch("a", 1), world.log.lookups), (Vec::new(), 10_000 + 100));
 }
 
 #[test]
 fn a_lock_limit_below_the_poll_size_is_divided_among_the_members() {
     let World { mut leader, mut log, now, .. } =
         World::with_records(Config { max_locks: 100, ..config() }, 1, 500);
-    let limits = Limits { members: 4, is_exact: false, ..LIMITS };
+    let limits = Limits { members: 4, hard_max_records: i64::MAX, ..exactly(500) };
     assert_eq!(
-        ["a", "b", "c", "d"].map(|member| leader.acquire(&member.into(), limits, &mut log, now).records),
+        ["a", "b", "c", "d"].map(|member| leader.acquire(&holder(member), limits, &mut log, now).records),
         [25; 4]
     );
 }
 
 #[test]
-fn a_record_that_crashes_its_consumers_is_given_up_alone() {
-    let mut world = World::with_records(config(), 1, 64);
-    while let [(offsets, _)] = &world.fetch("a", 500)[..] {
-        if offsets.contains(&20) {
-            world.leader.release_member("a", true, world.now);
-        } else {
-            world.ack("a", offsets.clone(), &[ACCEPT]).unwrap();
+fn a_record_on_which_consumers_crash_or_throw_is_given_up_alone_at_every_limit() {
+    for (delivery_limit, end) in
+        (2..=10).flat_map(|limit| [(limit, SessionEnd::Failed), (limit, SessionEnd::Closed)])
+    {
+        let mut world = World::with_records(Config { delivery_limit, ..config() }, 1, 64);
+        let mut restarts = 0;
+        while let [(offsets, _), ..] = &world.fetch("a", 500)[..] {
+            if offsets.contains(&20) {
+                restarts += 1;
+                world.leader.release_member("a", end, world.now);
+            } else {
+                world.ack("a", offsets.clone(), &[ACCEPT]).unwrap();
+            }
+            world.write();
+            world.change_leader();
         }
+        assert_eq!(restarts, delivery_limit + if end == SessionEnd::Closed { 6 } else { 0 });
+        assert_eq!((world.leader.start_offset(), world.leader.counts(0).dead), (64, 1));
     }
-    assert_eq!((world.leader.counters.accepted, world.leader.counters.given_up), (63, [0, 1, 0]));
+}
+
+#[test]
+fn a_backlog_is_divided_among_the_idle_members() {
+    let mut world = World::with_records(config(), 1, 60);
+    world.follow_log();
+    for idle_members in (0..6).rev() {
+        assert_eq!(world.acquire(&holder("a"), Limits { idle_members, ..exactly(500) }).records, 10);
+    }
+}
+
+#[test]
+fn a_long_run_of_one_key_holds_up_no_other_key() {
+    let mut world = World::new(Config { is_ordered: true, ..config() });
+    for (key, count) in [(1, 20_000), (2, 2)] {
+        world.log.append_records(&vec![Produced { key: Some(key), ..Produced::default() }; count], false);
+    }
+    assert_eq!([world.fetch("a", 1), world.fetch("b", 9)], [[(0..1, 1)], [(20_000..20_001, 1)]]);
+    world.ack("a", 0..1, &[REJECT]).unwrap();
+    assert_eq!(world.fetch("a", 9), []);
+    world.write();
+    assert_eq!(world.fetch("a", 9), [(1..2, 1)]);
+}
+
+#[test]
+fn jobs_become_due_and_expire_without_a_fetch() {
+    let mut world = World::new(Config { ttl_ms: Some(1_000), ..config() });
+    world.log.append(&[800, 0, 160, 9_600], false);
+    for (wait_ms, expected) in [(900, (3, Some(900), 0)), (200, (2, Some(940), 1)), (900, (0, Some(0), 3))] {
+        world.wait(wait_ms);
+        world.survey();
+        let jobs = world.leader.due_jobs(world.now.wall_ms);
+        assert_eq!((jobs.due, jobs.oldest_age_ms, world.leader.counts(0).dead), expected);
+    }
 }
 
 #[test]
@@ -75,7 +120,7 @@ fn a_delayed_record_expires_after_its_delay() {
     let mut world = World::new(Config { ttl_ms: Some(100), ..config() });
     world.log.append(&[0, 0, 1_000, 0, 500], false);
     world.wait(1_050);
-    assert_eq!((world.fetch("a", 10), world.leader.counters.given_up), (vec![(2..3, 1)], [0, 0, 4]));
+    assert_eq!((world.fetch("a", 10), world.leader.counters.given_up), (vec![(2..3, 1)], [0, 0, 4, 0]));
 }
 
 #[test]

@@ -11,8 +11,8 @@ const MAX_LOCKS: i64 = 40;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum State {
-    Ready { count: i16, at: i64 },
-    Locked { member: &'static str, count: i16, until: i64 },
+    Ready { count: i16, interruptions: i8, at: i64 },
+    Locked { member: &'static str, count: i16, interruptions: i8, until: i64 },
     Dying,
     Done,
 }
@@ -34,9 +34,9 @@ impl History {
         self.random.below(end.max(1) as u64) as i64
     }
 
-    fn failed(&self, count: i16) -> State {
+    fn failed(&self, count: i16, interruptions: i8) -> State {
         let at = self.world.leader.config().retry_at(count, self.world.now.wall_ms).unwrap_or(0);
-        if count >= LIMIT { State::Dying } else { State::Ready { count, at } }
+        if count >= LIMIT { State::Dying } else { State::Ready { count, interruptions, at } }
     }
 
     fn step(&mut self) {
@@ -48,7 +48,8 @@ impl History {
             60..66 => self.wait(),
             66..68 => self.close(member),
             68..82 => self.write(),
-            82..89 => _ = self.world.leader.refill(&mut self.world.log),
+            82 => self.world.survey(),
+            83..89 => _ = self.world.leader.refill(&mut self.world.log),
             89..92 => self.archive(),
             92..95 => self.change_leader(),
             95..97 => {
@@ -67,22 +68,24 @@ impl History {
             (0..=self.below(25)).map(|_| self.below(2) * (now + self.below(60) * 160)).collect();
         self.world.log.end += gap;
         self.world.log.append(&times, is_aborted);
-        self.world.leader.handle_log_change(0);
+        self.world.follow_log();
         self.initial.extend((0..gap).map(|_| State::Done));
-        self.initial.extend(
-            times.iter().map(|&at| if is_aborted { State::Done } else { State::Ready { count: 0, at } }),
-        );
+        self.initial.extend(times.iter().map(|&at| {
+            if is_aborted { State::Done } else { State::Ready { count: 0, interruptions: 0, at } }
+        }));
         self.states.extend(&self.initial[self.states.len()..]);
     }
 
     fn acquire(&mut self, member: &'static str) {
-        let limits = Limits { max_records: 1 + self.below(12), is_exact: self.below(2) == 0, ..LIMITS };
+        let max_records = 1 + self.below(12);
+        let limits = Limits { max_records, ..exactly(max_records + self.below(2) * self.below(30)) };
         let World { leader, log, now, .. } = &mut self.world;
         let (is_idle, grant) =
-            (!leader.may_have_records(*now), leader.acquire(&member.into(), limits, log, *now));
+            (!leader.may_have_records(*now), leader.acquire(&holder(member), limits, log, *now));
         assert!(!is_idle || grant.records == 0, "a waiting fetch would not have been woken");
-        assert!(!limits.is_exact || grant.records <= limits.max_records);
-        let batches = ottla_records::split(grant.encode().into()).map(Result::unwrap);
+        assert!(grant.records <= limits.hard_max_records);
+        let batches =
+            ottla_records::split(grant.encode(&mut Decompressed::default()).into()).map(Result::unwrap);
         let sent: Vec<_> =
             batches.flat_map(|batch| batch.records(1 << 20).unwrap()).map(|it| it.unwrap().offset).collect();
         assert!(sent.is_sorted_by(|a, b| a < b));
@@ -101,14 +104,12 @@ impl History {
     fn delivered(&mut self, member: &'static str, offsets: Range<Offset>, count: i16) {
         let now = self.world.now.wall_ms;
         for offset in offsets {
-            let before = std::mem::replace(
-                &mut self.states[offset as usize],
-                State::Locked { member, count, until: now + LOCK_MS },
-            );
-            assert!(
-                matches!(before, State::Ready { count: had, at } if had + 1 == count && at <= now),
-                "{offset}: {before:?}"
-            );
+            let state = &mut self.states[offset as usize];
+            let State::Ready { count: had, interruptions, at } = *state else {
+                panic!("{offset}: {state:?}")
+            };
+            assert!(had + 1 == count && at <= now, "{offset}: {state:?}");
+            *state = State::Locked { member, count, interruptions, until: now + LOCK_MS };
         }
     }
 
@@ -124,23 +125,29 @@ impl History {
         let result = self.world.ack(sender, first as i64..(first + types.len()) as i64, &types);
         assert_eq!(result, if is_valid { Ok(()) } else { Err(ErrorCode::InvalidRecordState) });
         for (at, kind) in (first..).zip(types).filter(|_| is_valid) {
-            let State::Locked { member, count, .. } = self.states[at] else { unreachable!() };
+            let State::Locked { member, count, interruptions, .. } = self.states[at] else { unreachable!() };
             self.states[at] = match kind {
                 ACCEPT => State::Done,
                 REJECT => State::Dying,
-                RELEASE => self.failed(count),
-                _ => State::Locked { member, count, until: self.world.now.wall_ms + LOCK_MS },
+                RELEASE => self.failed(count, interruptions),
+                _ => State::Locked { member, count, interruptions, until: self.world.now.wall_ms + LOCK_MS },
             };
         }
     }
 
-    fn unlock(&mut self, has_failed: bool, is_selected: impl Fn(&str, i64) -> bool) {
+    fn unlock(&mut self, end: SessionEnd, is_selected: impl Fn(&str, i64) -> bool) {
         for at in 0..self.states.len() {
-            if let State::Locked { member, count, until } = self.states[at]
+            if let State::Locked { member, count, interruptions, until } = self.states[at]
                 && is_selected(member, until)
             {
-                self.states[at] =
-                    if has_failed { self.failed(count) } else { State::Ready { count: count - 1, at: 0 } };
+                self.states[at] = match end {
+                    SessionEnd::Evicted => State::Ready { count: count - 1, interruptions, at: 0 },
+                    SessionEnd::Closed if interruptions < 6 => {
+                        State::Ready { count: count - 1, interruptions: interruptions + 1, at: 0 }
+                    }
+                    _ if interruptions == 0 => self.failed(count.min(LIMIT - 1), 1),
+                    _ => self.failed(count, interruptions + 1),
+                };
             }
         }
     }
@@ -149,13 +156,13 @@ impl History {
         let ms = 160 * self.below(6);
         self.world.wait(ms);
         let now = self.world.now.wall_ms;
-        self.unlock(true, |_, until| until <= now);
+        self.unlock(SessionEnd::Failed, |_, until| until <= now);
     }
 
     fn close(&mut self, leaving: &str) {
-        let has_failed = self.below(2) == 0;
-        self.world.leader.release_member(leaving, has_failed, self.world.now);
-        self.unlock(has_failed, |member, _| member == leaving);
+        let end = [SessionEnd::Failed, SessionEnd::Closed][self.below(2) as usize];
+        self.world.leader.release_member(leaving, end, self.world.now);
+        self.unlock(end, |member, _| member == leaving);
     }
 
     fn write(&mut self) {
@@ -169,6 +176,8 @@ impl History {
     }
 
     fn archive(&mut self) {
+        let gaps = self.world.leader.removed().to_vec();
+        self.world.leader.archive_removed(&gaps);
         for letters in self.world.leader.dead_letters().collect::<Vec<_>>() {
             letters.offsets.clone().for_each(|at| {
                 assert_eq!(std::mem::replace(&mut self.states[at as usize], State::Done), State::Dying)
@@ -181,7 +190,7 @@ impl History {
         self.world.change_leader();
         self.late.extend(self.in_flight.take().map(|(write, _)| write));
         self.states = [&self.stored[..], &self.initial[self.stored.len()..]].concat();
-        self.unlock(false, |_, _| true);
+        self.unlock(SessionEnd::Evicted, |_, _| true);
     }
 
     fn reset(&mut self) {
@@ -214,7 +223,7 @@ impl History {
             left.iter().all(|it| matches!(it, State::Ready { at, .. } if *at > self.world.now.wall_ms)),
             "{left:?}"
         );
-        assert_eq!(self.world.leader.counts(self.world.log.end).lag(), left.len() as i64);
+        assert_eq!(self.world.leader.counts(self.world.now.wall_ms).lag(), left.len() as i64);
     }
 }
 

@@ -4,14 +4,14 @@ use crate::group::Timestamps;
 
 fn snapshot() -> Snapshot {
     let ranges = vec![
-        (5..6, RecordState::Available { count: 2, at_ms: 9 }),
+        (5..6, RecordState::Available { count: 2, at_ms: 9, interruptions: 0 }),
         (6..7, RecordState::Archiving { count: 5, cause: Cause::Expired }),
         (7..9, RecordState::Finished),
     ];
     let schedule = Some(SchedulePosition { first_offset: 5, cursor: (8, 7), waiting: 1 });
     Snapshot {
         version: Version { created_ms: 3, number: 4 },
-        state: Update { leader_epoch: LeaderEpoch(1), start_offset: 5, ranges, schedule, dead: 6 },
+        state: Update { leader_epoch: LeaderEpoch(1), ranges, schedule, dead: 6, ..Update::starting_at(5) },
     }
 }
 
@@ -34,6 +34,24 @@ fn the_formats_of_share_version_2_are_unchanged() {
     ];
     lines.push(serde_json::to_string(&(key(), calls, snapshot())).unwrap());
     assert_eq!(lines, include_str!("share-version-2.txt").lines().collect::<Vec<_>>());
+}
+
+#[test]
+fn the_formats_of_share_version_3_are_unchanged() {
+    let state = Update {
+        ranges: vec![
+            (5..6, RecordState::Available { count: 0, at_ms: 0, interruptions: 2 }),
+            (6..7, RecordState::Archiving { count: 1, cause: Cause::Removed }),
+        ],
+        removed: vec![Removed { offsets: 1..5, jobs: 3 }],
+        origin: Some(Origin { start_offset: 1, log_end_offset: 2 }),
+        ..Update::starting_at(5)
+    };
+    let json = serde_json::to_string(&state).unwrap();
+    let record = Record::Update(key(), 3, Some(state));
+    let (key, value) = record.encode(10);
+    assert_eq!(Record::decode(&key, value.as_deref()), Ok(record));
+    assert_eq!(format!("{:x}\n{json}\n", value.unwrap()), include_str!("share-version-3.txt"));
 }
 
 #[test]

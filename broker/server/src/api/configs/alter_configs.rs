@@ -16,7 +16,7 @@ pub async fn handle(context: &Context, request: AlterConfigsRequest) -> AlterCon
         let key = (item.resource_type, item.resource_name.clone());
         let values = item.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
         if let Err(error) = resources::authorize(context, Operation::AlterConfigs, key.0, &key.1)
-            .and_then(|()| resources::authorize_dead_letters(context, &key, values))
+            .and_then(|()| resources::authorize_queue(context, &key, values))
         {
             alterations.complete(key, Err(error));
         } else if item.resource_type == BROKER_LOGGER {

@@ -21,7 +21,7 @@ pub async fn handle(
         let key = (item.resource_type, item.resource_name.clone());
         let values = item.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
         let authorized = resources::authorize(context, Operation::AlterConfigs, key.0, &key.1)
-            .and_then(|()| resources::authorize_dead_letters(context, &key, values));
+            .and_then(|()| resources::authorize_queue(context, &key, values));
         match authorized.and_then(|()| item.configs.iter().map(change).collect::<Result<Vec<_>, _>>()) {
             Err(error) => alterations.complete(key, Err(error)),
             Ok(changes) if item.resource_type == BROKER_LOGGER => {

@@ -3,10 +3,11 @@
 use crate::api::Context;
 use ottla_core::controller::{AlterConfig, AlterOp, ApiError, Reply, Request};
 use ottla_core::metadata::{ConfigResource, ConfigResourceKind};
+use ottla_core::share::declared_topics;
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
 use ottla_types::acl::{Operation, Resource};
-use ottla_types::share::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
+use ottla_types::share::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, FILTER, TOPICS, topic_names};
 
 /// The resource type of log levels; it never reaches the controller.
 pub const BROKER_LOGGER: i8 = 8;
@@ -30,9 +31,9 @@ pub fn authorize(
     context.authorize(operation, resource).map_err(failed)
 }
 
-/// Brokers write dead letters with their own authority, so a principal that directs them to a topic, or has them
-/// copy records to it, must be allowed to write to that topic.
-pub fn authorize_dead_letters<'a>(
+/// Brokers read a declared queue's topics and write dead letters with their own authority. A principal that directs
+/// those reads and writes must be allowed to make them itself.
+pub fn authorize_queue<'a>(
     context: &Context,
     key: &ResourceKey,
     values: impl Iterator<Item = (&'a str, Option<&'a str>)>,
@@ -40,25 +41,40 @@ pub fn authorize_dead_letters<'a>(
     if ConfigResourceKind::from_id(key.0.into()) != Some(ConfigResourceKind::Group) {
         return Ok(());
     }
-    let (image, mut topics, mut copies) = (context.image(), Vec::new(), false);
+    let image = context.image();
+    let mut letter_topics = Vec::new();
+    let mut job_topics = Vec::new();
+    let mut copies = false;
+    let mut discloses = false;
     for (name, value) in values {
-        topics.extend((name == DEAD_LETTER_TOPIC).then_some(value.unwrap_or_default()));
-        copies |=
-            name == DEAD_LETTER_COPY && value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+        let value = value.unwrap_or_default().trim();
+        match name {
+            DEAD_LETTER_TOPIC => letter_topics.push(value),
+            DEAD_LETTER_COPY => copies |= value.eq_ignore_ascii_case("true"),
+            TOPICS => job_topics.extend(topic_names(value)),
+            _ => {}
+        }
+        discloses |= matches!(name, DEAD_LETTER_TOPIC | FILTER) && !value.is_empty();
     }
-    if copies && topics.is_empty() {
-        topics.extend(
-            image
-                .config(&ConfigResource::group(&*key.1))
-                .and_then(|own| own.get(DEAD_LETTER_TOPIC))
-                .map(String::as_str),
-        );
+    if copies && letter_topics.is_empty() {
+        let current =
+            image.config(&ConfigResource::group(&*key.1)).and_then(|own| own.get(DEAD_LETTER_TOPIC));
+        letter_topics.extend(current.map(|name| name.trim()));
     }
-    topics.into_iter().map(str::trim).filter(|topic| !topic.is_empty()).try_for_each(|topic| {
+    if copies || discloses {
+        job_topics.extend(declared_topics(&image, &key.1));
+    }
+    for topic in letter_topics.into_iter().filter(|topic| !topic.is_empty()) {
         let denied =
             |code| ApiError::new(code, "This change needs the Write permission on the dead-letter topic.");
-        context.authorize(Operation::Write, Resource::topic(topic)).map_err(denied)
-    })
+        context.authorize(Operation::Write, Resource::topic(topic)).map_err(denied)?;
+    }
+    for topic in job_topics {
+        let denied =
+            |code| ApiError::new(code, "This change needs the Read permission on the queue's topics.");
+        context.authorize(Operation::Read, Resource::topic(topic)).map_err(denied)?;
+    }
+    Ok(())
 }
 
 /// Collects the resources of one request. `C` is the list of changes to one resource.

@@ -4,10 +4,11 @@
 //! therefore never locked for a response that omits it.
 
 use super::session::Session;
-use crate::queues::LedPartition;
+use crate::queues::{LedPartition, OUT_OF_MEMORY};
 use ottla_core::controller::ApiError;
 use ottla_core::metadata::Image;
-use ottla_core::share::{Grant, Limits};
+use ottla_core::share::dispatch::{Followup, Ticket};
+use ottla_core::share::{Grant, Limits, Need};
 use ottla_protocol::ErrorFields;
 use ottla_protocol::newer_messages::share_fetch_response::{AcquiredRecords, PartitionData};
 use ottla_types::acl::Operation;
@@ -16,24 +17,38 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, Release};
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until};
 
 /// A fetch that waits for more than one byte looks again this often.
 const MIN_BYTES_INTERVAL: Duration = Duration::from_millis(20);
+/// A fetch that may not take the records that there are is in no partition's line, and looks again this often.
+const RESTRICTED_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct Acquisition<'a> {
     session: &'a Session<'a>,
-    /// The room that is left in the response.
     limits: Limits,
     response: &'a mut BTreeMap<TopicIdPartition, PartitionData>,
     /// The share-partitions at which this fetch may be waiting.
     visited: BTreeMap<TopicIdPartition, Arc<LedPartition>>,
+    /// The share-partitions that could not be loaded at the last attempt.
+    without_memory: Vec<TopicIdPartition>,
+    has_records: bool,
     has_error: bool,
+}
+
+/// What a fetch waits for after an attempt without records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Awaited {
+    Records,
+    Permit,
+    /// The member holds too many records, or has to be isolated.
+    Turn,
 }
 
 impl Drop for Acquisition<'_> {
     fn drop(&mut self) {
-        self.visited.values().for_each(|partition| partition.leave(&self.session.turn.waiter));
+        self.leave_partitions();
+        self.session.turn.group.dispatcher.lock().end_fetch(&self.session.key.member, self.now_ms());
     }
 }
 
@@ -43,10 +58,29 @@ impl<'a> Acquisition<'a> {
         limits: Limits,
         response: &'a mut BTreeMap<TopicIdPartition, PartitionData>,
     ) -> Self {
-        Self { session, limits, response, visited: BTreeMap::new(), has_error: false }
+        session.turn.group.dispatcher.lock().begin_fetch(&session.key.member);
+        Self {
+            session,
+            limits,
+            response,
+            visited: BTreeMap::new(),
+            without_memory: Vec::new(),
+            has_records: false,
+            has_error: false,
+        }
     }
 
-    pub async fn run(mut self, min_bytes: u64, deadline: Instant) -> Result<(), ApiError> {
+    fn now_ms(&self) -> u64 {
+        self.session.context.broker.clock.now_ms()
+    }
+
+    fn leave_partitions(&mut self) {
+        for partition in std::mem::take(&mut self.visited).into_values() {
+            partition.leave(&self.session.turn.waiter);
+        }
+    }
+
+    pub async fn run(mut self, min_bytes: u64, mut deadline: Instant) -> Result<(), ApiError> {
         let Session { context, key, turn, .. } = self.session;
         let (min_bytes, mut seen) = (min_bytes.min(self.limits.max_bytes as u64), self.session.authorized_at);
         while min_bytes > 1
@@ -54,19 +88,21 @@ impl<'a> Acquisition<'a> {
             && !turn.waiter.is_cancelled()
             && !self.has_bytes(min_bytes)
         {
-            tokio::time::sleep_until(deadline.min(Instant::now() + MIN_BYTES_INTERVAL)).await;
+            sleep_until(deadline.min(Instant::now() + MIN_BYTES_INTERVAL)).await;
         }
         while !turn.waiter.is_cancelled() && context.charge_share_fetch(0) {
             let image = context.image();
             if std::mem::replace(&mut seen, image.offset()) != image.offset() {
                 super::check_group(context, Operation::Read, &key.group)?;
             }
-            self.attempt(image);
-            if !self.limits.is_first || self.has_error {
+            let awaited = self.attempt(image);
+            if self.has_records || self.has_error {
                 break;
             }
-            if Instant::now() >= deadline || timeout_at(deadline, turn.waiter.wake.notified()).await.is_err()
-            {
+            if let Some(wait_ms) = turn.group.dispatcher.lock().max_wait_ms(&key.member, self.now_ms()) {
+                deadline = deadline.min(Instant::now() + Duration::from_millis(wait_ms));
+            }
+            if Instant::now() >= deadline || !self.wait(awaited, deadline).await {
                 self.report_lasting_errors();
                 break;
             }
@@ -74,6 +110,22 @@ impl<'a> Acquisition<'a> {
             tokio::task::yield_now().await;
         }
         Ok(())
+    }
+
+    /// Returns false at the deadline.
+    async fn wait(&self, awaited: Awaited, deadline: Instant) -> bool {
+        let turn = &self.session.turn;
+        let until = if awaited == Awaited::Records {
+            deadline
+        } else {
+            deadline.min(Instant::now() + RESTRICTED_INTERVAL)
+        };
+        tokio::select! {
+            biased;
+            () = turn.waiter.wake.notified() => true,
+            () = turn.group.permit_freed.notified(), if awaited == Awaited::Permit => true,
+            () = sleep_until(until) => until < deadline,
+        }
     }
 
     fn has_bytes(&self, min_bytes: u64) -> bool {
@@ -87,23 +139,67 @@ impl<'a> Acquisition<'a> {
         sizes.sum::<Option<u64>>().is_none_or(|bytes| bytes >= min_bytes)
     }
 
-    fn attempt(&mut self, image: Arc<Image>) {
+    fn attempt(&mut self, image: Arc<Image>) -> Awaited {
         let Session { key, turn, .. } = self.session;
+        let now_ms = self.now_ms();
+        let is_exact = self.limits.hard_max_records == self.limits.max_records;
+        let ticket = turn.group.dispatcher.lock().begin_attempt(
+            &key.member,
+            self.limits.max_records,
+            is_exact,
+            now_ms,
+        );
+        let Some(ticket) = ticket else {
+            self.leave_partitions();
+            return Awaited::Turn;
+        };
+        let need = self.visit_partitions(&image, &ticket);
+        let followup = turn.group.dispatcher.lock().end_attempt(&ticket, self.has_records, need, now_ms);
+        match followup {
+            Some(Followup::Notify) => {
+                turn.group.claims_changed.notify_one();
+                turn.waiter.wake.notify_one();
+            }
+            Some(Followup::AskForPermits) => turn.group.permits_wanted.notify_one(),
+            None => {}
+        }
+        match need {
+            Some(Need::Room) => Awaited::Permit,
+            Some(Need::Isolation) => Awaited::Turn,
+            None => {
+                turn.group.offer_free_permit(now_ms);
+                Awaited::Records
+            }
+        }
+    }
+
+    fn visit_partitions(&mut self, image: &Image, ticket: &Ticket) -> Option<Need> {
+        let turn = &self.session.turn;
+        let mut limits = Limits {
+            max_records: self.limits.max_records.min(ticket.hard_max_records.max(1)),
+            hard_max_records: ticket.hard_max_records,
+            is_isolated: ticket.is_isolated,
+            ..self.limits
+        };
+        let mut need = None;
+        self.without_memory.clear();
         // Any partition may be first, or a busy one would starve the others.
         let first = rand::random_range(0..turn.partitions.len().max(1));
         for &id in turn.partitions.iter().cycle().skip(first).take(turn.partitions.len()) {
-            match self.open(&image, id) {
+            match self.open(image, id) {
                 Err(code) => self.fail(id, code),
-                Ok(None) => {}
-                Ok(Some(partition)) => match partition.acquire(&key.member, &turn.waiter, self.limits) {
-                    Some(grant) => self.add(id, &grant),
+                Ok(None) => self.without_memory.push(id),
+                Ok(Some(partition)) => match partition.acquire(&ticket.holder, &turn.waiter, limits) {
+                    Some(grant) if grant.need.is_some() => need = need.max(grant.need),
+                    Some(grant) => self.add(&partition, &grant, &mut limits),
                     None => _ = self.visited.insert(id, partition),
                 },
             }
-            if self.limits.max_records <= 0 {
-                return;
+            if limits.max_records <= 0 || need == Some(Need::Isolation) {
+                break;
             }
         }
+        need
     }
 
     fn open(&self, image: &Image, id: TopicIdPartition) -> Result<Option<Arc<LedPartition>>, ErrorCode> {
@@ -121,9 +217,11 @@ impl<'a> Acquisition<'a> {
         }
     }
 
-    fn add(&mut self, id: TopicIdPartition, grant: &Grant) {
+    /// Reduces `limits` to the room that is left in the response.
+    fn add(&mut self, partition: &LedPartition, grant: &Grant, limits: &mut Limits) {
+        let id = partition.key.id;
         let (context, entry) = (self.session.context, self.response.entry(id).or_default());
-        entry.records = grant.encode().into();
+        entry.records = partition.encode(grant).into();
         entry.acquired_records.extend(grant.acquired.iter().map(|it| AcquiredRecords {
             first_offset: it.offsets.start,
             last_offset: it.offsets.end - 1,
@@ -135,9 +233,11 @@ impl<'a> Acquisition<'a> {
             topic.metrics.fetch_requests.fetch_add(1, Relaxed);
             topic.metrics.bytes_out.fetch_add(entry.records.len() as u64, Relaxed);
         }
-        self.limits.max_records = if grant.is_alone { 0 } else { self.limits.max_records - grant.records };
-        (self.limits.max_bytes, self.limits.is_first) =
-            (self.limits.max_bytes.saturating_sub(grant.bytes), false);
+        self.has_records = true;
+        limits.max_records = if grant.is_alone { 0 } else { limits.max_records - grant.records };
+        limits.hard_max_records -= grant.records;
+        limits.max_bytes = limits.max_bytes.saturating_sub(grant.bytes);
+        limits.is_first = false;
     }
 
     fn fail(&mut self, id: TopicIdPartition, code: ErrorCode) {
@@ -147,18 +247,14 @@ impl<'a> Acquisition<'a> {
 
     /// These errors wait for the deadline, because a client would repeat its request at once.
     fn report_lasting_errors(&mut self) {
-        for &id in self.session.turn.partitions.iter() {
-            match self.visited.get(&id).map(|partition| partition.error()) {
-                Some(None) => {}
-                Some(Some(code)) => self.fail(id, code),
-                None => {
-                    let code = ErrorCode::KafkaStorageError;
-                    self.session
-                        .context
-                        .log_refusal(code, "share groups have reached their share of the memory limit");
-                    self.fail(id, code);
-                }
-            }
+        let errors: Vec<_> =
+            self.visited.iter().filter_map(|(id, partition)| Some((*id, partition.error()?))).collect();
+        for (id, code) in errors {
+            self.fail(id, code);
+        }
+        for id in std::mem::take(&mut self.without_memory) {
+            self.session.context.log_refusal(ErrorCode::KafkaStorageError, OUT_OF_MEMORY);
+            self.fail(id, ErrorCode::KafkaStorageError);
         }
     }
 }

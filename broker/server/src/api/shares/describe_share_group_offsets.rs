@@ -16,7 +16,7 @@ use ottla_protocol::newer_messages::describe_share_group_offsets_response::{
 };
 use ottla_protocol::newer_messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
 use ottla_types::acl::{Operation, Resource};
-use ottla_types::share::RecordCounts;
+use ottla_types::share::{DueJobs, QueueStatus, RecordCounts};
 use ottla_types::{ErrorCode, TopicIdPartition};
 use std::sync::Arc;
 
@@ -59,6 +59,10 @@ async fn describe(context: &Context, requested: &Requested) -> Result<GroupEntry
         }
         entry.topics.push(TopicEntry { topic_name, topic_id: topic_id.0, partitions, ..Default::default() });
     }
+    let mut status = context.broker.queues.status(&id);
+    status.topics.retain(|topic| context.may_describe_topic(topic));
+    status.missing_topics.retain(|topic| context.may_describe_topic(topic));
+    entry.unknown_tagged_fields.insert(QueueStatus::TAG, to_json(&status));
     Ok(entry)
 }
 
@@ -89,6 +93,7 @@ async fn partition(context: &Context, group: &Group, key: ShareKey) -> Partition
                 .counts
                 .iter()
                 .map(|counts| (RecordCounts::TAG, to_json(counts)))
+                .chain(progress.due.iter().map(|due| (DueJobs::TAG, to_json(due))))
                 .collect(),
             ..entry
         },

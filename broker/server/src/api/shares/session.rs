@@ -6,11 +6,12 @@ use crate::queues::LedPartition;
 use crate::queues::sessions::{CLOSE_EPOCH, Changes, OPEN_EPOCH, SessionKey, Turn};
 use ottla_core::controller::ApiError;
 use ottla_core::metadata::Image;
-use ottla_core::share::{Acknowledgement, ShareKey, group_value};
+use ottla_core::share::{Acknowledgement, OVERDUE_MS, SessionEnd, ShareKey, group_value};
 use ottla_protocol::StrBytes;
 use ottla_types::acl::Operation;
 use ottla_types::{ErrorCode, TopicIdPartition};
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
@@ -68,7 +69,10 @@ impl<'a> Session<'a> {
         changes: &Changes,
     ) -> Result<Self, ApiError> {
         let queues = &context.broker.queues;
-        let turn = queues.sessions.lock().advance(&key, epoch, &context.connection, changes)?;
+        let turn = queues
+            .sessions
+            .lock()
+            .advance(&key, epoch, &context.connection, changes, || queues.serve_group(&key.group))?;
         if epoch == OPEN_EPOCH || !changes.forgotten.is_empty() {
             let is_left = |it: &LedPartition| epoch == OPEN_EPOCH || changes.forgotten.contains(&it.key.id);
             queues.of_group(&key.group).iter().filter(|it| is_left(it)).for_each(|it| it.detach(&key.member));
@@ -89,8 +93,9 @@ impl<'a> Session<'a> {
         let applied: Vec<_> = all.iter().map(|(id, batches)| (*id, apply(*id, batches))).collect();
         drop(image);
         if self.epoch == CLOSE_EPOCH {
-            queues.release(&self.key, false);
+            queues.release(&self.key, SessionEnd::Closed);
         }
+        self.turn.group.offer_free_permit(self.context.broker.clock.now_ms());
         let (deadline, mut results) = (Instant::now() + queues.write_timeout, Results::new());
         for (id, applied) in applied {
             let result = match applied {
@@ -120,7 +125,7 @@ impl<'a> Session<'a> {
         let replica = self.context.replica_by_id(image, id.topic_id, id.partition)?;
         let partition =
             self.context.broker.queues.find(&self.share_key(id)).ok_or_else(LedPartition::no_locks);
-        partition.and_then(|it| it.acknowledge(&self.key.member, batches, self.counts_releases())).or_else(
+        partition.and_then(|it| it.acknowledge(&self.key.member, batches, self.epoch == CLOSE_EPOCH)).or_else(
             |refusal| {
                 replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?.leader()?;
                 Err(refusal.into())
@@ -128,13 +133,21 @@ impl<'a> Session<'a> {
         )
     }
 
-    /// When franz-go closes, it releases every record that it has prefetched. Other clients leave that to the broker.
-    fn counts_releases(&self) -> bool {
-        self.epoch != CLOSE_EPOCH
-            || self.context.connection.software.get().is_none_or(|(name, _)| name != "kgo")
+    /// Keeps the connection open for as long as the member can acknowledge its records. Returns the lock's duration.
+    pub fn conclude(&self) -> i32 {
+        let lock_ms = self.lock_duration_ms();
+        let dispatcher = self.turn.group.dispatcher.lock();
+        let overdue_ms = if dispatcher.rules.has_job_rules { OVERDUE_MS } else { 0 };
+        let job_ms = if dispatcher.has_records(&self.key.member) {
+            u64::from(lock_ms.unsigned_abs()) + overdue_ms
+        } else {
+            0
+        };
+        self.context.connection.job_ms.store(job_ms, Relaxed);
+        lock_ms
     }
 
-    pub fn lock_duration_ms(&self) -> i32 {
+    fn lock_duration_ms(&self) -> i32 {
         let broker = &self.context.broker;
         let loaded = self
             .turn
@@ -166,7 +179,7 @@ macro_rules! response {
     ($session:expr, $partitions:expr, $response:ident, $topic:ident, [$($code:ident),*]) => {{
         let (context, mut leaders) = ($session.context, Vec::new());
         let image = context.image();
-        let mut response = $response { acquisition_lock_timeout_ms: $session.lock_duration_ms(), ..Default::default() };
+        let mut response = $response { acquisition_lock_timeout_ms: $session.conclude(), ..Default::default() };
         for (id, mut entry) in $partitions {
             let hint = super::session::leader_hint(context, &image, id, &[$(entry.$code),*]);
             entry.current_leader.leader_id = hint.leader.0;

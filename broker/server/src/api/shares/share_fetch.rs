@@ -90,7 +90,13 @@ fn limits(context: &Context, request: &ShareFetchRequest) -> Limits {
     let broker_max = MAX_BYTES.min(context.broker.config.fetch_max_bytes).min(context.max_fetch_bytes());
     Limits {
         max_records: request.max_records.into(),
-        is_exact: request.share_acquire_mode == RECORD_LIMIT,
+        hard_max_records: if request.share_acquire_mode == RECORD_LIMIT {
+            request.max_records.into()
+        } else {
+            i64::MAX
+        },
+        is_isolated: false,
+        idle_members: 0,
         max_bytes: u64::try_from(request.max_bytes).unwrap_or(0).min(broker_max) as usize,
         batch_size: request.batch_size.into(),
         is_first: true,

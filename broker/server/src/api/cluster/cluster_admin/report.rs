@@ -11,7 +11,7 @@ use std::fmt::Display;
 use std::sync::atomic::Ordering;
 
 /// The most groups whose failing dead letters one report names.
-const MAX_DEAD_LETTER_FAILURES: usize = 20;
+const MAX_FAILING_QUEUES: usize = 20;
 
 /// A hung disk also keeps a broker from applying the controller's confirmation, and is then the better reason.
 pub(super) async fn check_metadata(context: &Context) -> MetadataState {
@@ -43,6 +43,8 @@ pub(super) async fn describe_broker(context: &Context) -> BrokerReport {
     let mut report = broker.diagnostics.report(&broker.dirs);
     broker.group_metrics.add_to(&mut report).await;
     report.dead_letter_failures = broker.queues.dead_letter_failures();
+    report.blocked_queues =
+        broker.queues.blocked().into_iter().map(|(group, cause)| (group.to_string(), cause)).collect();
     hide_groups(&mut report, |group| context.may(Operation::Describe, Resource::group(group)));
     let late = &mut report.late_transactions;
     report.hidden.late_transactions =
@@ -93,7 +95,9 @@ fn hide_groups(report: &mut BrokerReport, is_visible: impl Fn(&str) -> bool) {
         remove_unless(&mut report.awaited_members, |member| is_visible(&member.group)).len();
     hidden.dead_letter_failures =
         remove_unless(&mut report.dead_letter_failures, |(group, _)| is_visible(group)).len();
-    report.dead_letter_failures.truncate(MAX_DEAD_LETTER_FAILURES);
+    report.dead_letter_failures.truncate(MAX_FAILING_QUEUES);
+    hidden.blocked_queues = remove_unless(&mut report.blocked_queues, |(group, _)| is_visible(group)).len();
+    report.blocked_queues.truncate(MAX_FAILING_QUEUES);
 }
 
 /// Returns the items that were removed.

@@ -1,0 +1,58 @@
+//! Reads the offsets of a partition that this broker leads, for its share-partitions.
+
+use crate::replicas::Partition;
+use crate::replicas::partition::ReplicaState;
+use ottla_core::share::{Config, OffsetReset};
+use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
+use std::ops::Range;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LogView {
+    pub leader_epoch: LeaderEpoch,
+    pub log_start_offset: Offset,
+    last_stable_offset: Offset,
+    high_watermark: Offset,
+}
+
+impl LogView {
+    pub fn of(replica: &ReplicaState) -> Result<Self, ErrorCode> {
+        let high_watermark = replica.leader()?.high_watermark();
+        let mut log = replica.log()?;
+        Ok(Self {
+            leader_epoch: replica.leader_epoch(),
+            log_start_offset: log.log_start_offset(),
+            last_stable_offset: log.last_stable_offset(high_watermark),
+            high_watermark,
+        })
+    }
+
+    /// The offsets that a group may read.
+    pub const fn visible(self, config: &Config) -> Range<Offset> {
+        self.log_start_offset..if config.is_read_committed {
+            self.last_stable_offset
+        } else {
+            self.high_watermark
+        }
+    }
+}
+
+/// Applies `share.auto.offset.reset`. Returns `None` if the leader cannot tell yet.
+pub(super) fn resolve_start(replica: &Partition, config: &Config, now: TimestampMs) -> Option<Offset> {
+    let replica = replica.lock_unless_hung()?;
+    let visible = LogView::of(&replica).ok()?.visible(config);
+    match config.offset_reset {
+        OffsetReset::Earliest => Some(visible.start),
+        OffsetReset::Latest => replica.leader().ok()?.latest_offset().ok().map(|_| visible.end),
+        OffsetReset::ByDuration { ms } => {
+            let found = replica.log().ok()?.offset_for_timestamp((now - ms).max(0)).ok()?;
+            Some(found.map_or(visible.end, |found| found.offset.min(visible.end)))
+        }
+    }
+}
+
+/// Whether the partition remembers a producer that has used transactions.
+pub(super) fn has_markers(replica: &Partition) -> bool {
+    let Some(replica) = replica.lock_unless_hung() else { return true };
+    let Ok(log) = replica.log() else { return true };
+    log.producers().any(|producer| producer.coordinator_epoch >= 0)
+}
