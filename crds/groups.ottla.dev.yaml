@@ -36,7 +36,7 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: The settings of a share group or a consumer group of a Cluster.
+        description: A job queue, or the settings of a share group or a consumer group of a Cluster.
         properties:
           spec:
             description: Desired settings of the group.
@@ -79,6 +79,78 @@ spec:
                 minLength: 1
                 nullable: true
                 type: string
+              queue:
+                description: >-
+                  Declares the group as a job queue with a retry backoff and dead letters. This
+                  needs `share.version` 3. `config` can override the defaults of a queue, but must
+                  not contain a setting that has a field here.
+                nullable: true
+                properties:
+                  deadLetterTopic:
+                    description: >-
+                      Topic for the jobs that are given up, or an empty string for none. Defaults to
+                      `dlq.` and the group id. The operator creates it unless a Topic resource declares
+                      it, and never deletes it.
+                    maxLength: 249
+                    nullable: true
+                    pattern: ^[a-zA-Z0-9._-]*$
+                    type: string
+                  filter:
+                    description: >-
+                      Conditions on the headers of a job, such as `type=email|sms,region!=eu`. Other
+                      records are skipped.
+                    maxLength: 4000
+                    nullable: true
+                    type: string
+                  maxInFlight:
+                    description: Maximum number of jobs that all workers hold together; 0 means no limit.
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                  orderByKey:
+                    description: >-
+                      Whether a job waits until the earlier jobs of its key and partition are
+                      finished.
+                    nullable: true
+                    type: boolean
+                  paused:
+                    description: >-
+                      Whether the queue delivers no jobs. If not set, other tools can pause and
+                      resume the queue.
+                    nullable: true
+                    type: boolean
+                  prefetch:
+                    description: >-
+                      Maximum number of jobs that a worker holds from one broker. Defaults to 1; 0
+                      leaves it to the client.
+                    format: int32
+                    maximum: 1000000000.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                  redrive:
+                    description: >-
+                      Any token, such as a date. Each new token returns the dead letters to this
+                      group, and to no other share group. Removing the token cancels a running redrive.
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[-A-Za-z0-9_.:]+$
+                    type: string
+                  topics:
+                    description: Names of the Kafka topics that hold the jobs. The Group does not create them.
+                    items:
+                      maxLength: 249
+                      pattern: ^[a-zA-Z0-9._-]+$
+                      type: string
+                    maxItems: 50
+                    minItems: 1
+                    type: array
+                required:
+                - topics
+                type: object
             required:
             - clusterRef
             type: object
@@ -147,19 +219,85 @@ spec:
               configKeys:
                 description: >-
                   Config overrides that this resource manages. Each is deleted with the resource,
-                  or when it is removed from `spec.config`.
+                  or when it is removed from the spec.
                 items:
                   type: string
                 type: array
+              deadLetterProblem:
+                description: The reason why the brokers cannot write to the group's dead-letter topic.
+                nullable: true
+                type: string
               groupId:
                 description: The `group.id` of the consumers.
                 nullable: true
                 type: string
+              missingTopics:
+                description: The declared topics of the queue that do not exist.
+                items:
+                  type: string
+                type: array
               observedGeneration:
                 description: The `metadata.generation` that this status reflects.
                 format: int64
                 nullable: true
                 type: integer
+              redrive:
+                description: Progress or result of the latest redrive.
+                nullable: true
+                properties:
+                  earlierTokens:
+                    description: >-
+                      The ten previous tokens, newest first. A rollback to one of them starts no
+                      redrive.
+                    items:
+                      type: string
+                    type: array
+                  endOffsets:
+                    description: >-
+                      The offset at which the redrive ends in each partition of that topic. Later
+                      letters wait for the next one.
+                    items:
+                      format: int64
+                      type: integer
+                    type: array
+                  message:
+                    description: The reason why the redrive waits or has failed.
+                    nullable: true
+                    type: string
+                  phase:
+                    description: "`Completed`, `Failed` and `Cancelled` are final."
+                    enum:
+                    - Pending
+                    - Running
+                    - Completed
+                    - Failed
+                    - Cancelled
+                    type: string
+                  redriven:
+                    description: >-
+                      Number of jobs that were returned to the queue. An interrupted step may be
+                      missing from the counts.
+                    format: int64
+                    type: integer
+                  skipped:
+                    description: >-
+                      Number of jobs that cannot return, because their record is gone or their letter
+                      is malformed.
+                    format: int64
+                    type: integer
+                  token:
+                    description: The value of `spec.queue.redrive` that requested it.
+                    type: string
+                  topicId:
+                    description: Id of the dead-letter topic at the start.
+                    nullable: true
+                    type: string
+                required:
+                - phase
+                - redriven
+                - skipped
+                - token
+                type: object
             type: object
         required:
         - spec

@@ -202,12 +202,13 @@ async fn run_controllers(context: &Arc<Context>, namespaces: &[String], stop: &S
     }
     let clusters = futures::future::join_all(scopes.iter().map(|scope| clusters(context, *scope, stop)));
     let (known_users, changed_users) = watch_dependents::<User>(context, &scopes, |_, _| {});
+    let (known_topics, changed_topics) = watch_dependents::<Topic>(context, &scopes, Deletions::note);
     let all = futures::future::join5(
         clusters,
-        topics(context, &scopes, stop),
+        topics(known_topics.clone(), changed_topics, &scopes, stop),
         users(known_users.clone(), changed_users, &scopes, stop),
         mirrors(known_users, &scopes, stop),
-        groups(context, &scopes, stop),
+        groups(known_topics, &scopes, stop),
     );
     let deadline = async {
         stop.clone().await;
@@ -269,18 +270,18 @@ fn watch_children<K: Object + Send + 'static>(
 /// The Clusters whose Topics, Users, Groups or Mirrors have to be reconciled.
 type Triggers = BoxStream<'static, ObjectRef<Cluster>>;
 
-async fn topics(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
-    let (shared, changed) = watch_dependents::<Topic>(context, scopes, Deletions::note);
+async fn topics(shared: Arc<TopicContext>, changed: Vec<Triggers>, scopes: &[Scope<'_>], stop: &Stop) {
     let reconcile = |shared: Arc<TopicContext>, namespace: String, name: String| {
         async move { topics::reconcile_all(&shared, &namespace, &name).await }.boxed()
     };
     run_dependents(shared, scopes, changed, stop, &reconcile).await;
 }
 
-async fn groups(context: &Arc<Context>, scopes: &[Scope<'_>], stop: &Stop) {
-    let (shared, changed) = watch_dependents::<Group>(context, scopes, Deletions::note);
-    let reconcile = |shared: Arc<GroupContext>, namespace: String, name: String| {
-        async move { groups::reconcile_all(&shared, &namespace, &name).await }.boxed()
+async fn groups(topics: Arc<TopicContext>, scopes: &[Scope<'_>], stop: &Stop) {
+    let (shared, changed) = watch_dependents::<Group>(&topics.context, scopes, Deletions::note);
+    let reconcile = move |shared: Arc<GroupContext>, namespace: String, name: String| {
+        let topics = topics.clone();
+        async move { groups::reconcile_all(&shared, &topics, &namespace, &name).await }.boxed()
     };
     run_dependents(shared, scopes, changed, stop, &reconcile).await;
 }

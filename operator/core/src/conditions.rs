@@ -4,14 +4,15 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 /// Messages are truncated to this length, well below the Kubernetes limit of 32768 bytes.
-const MESSAGE_CHARS: usize = 1000;
+pub(crate) const MESSAGE_CHARS: usize = 1000;
 
 /// The reasons that another object of the same commit may resolve, and that otherwise need a person.
-const OBSTACLES: [&str; 11] = [
+const OBSTACLES: [&str; 12] = [
     "AuthorizationDisabled",
     "Blocked",
     "CertificateUnavailable",
     "ClusterMissing",
+    "DeadLetterTopicUnusable",
     "NoListener",
     "NoPlacement",
     "NoSuchTopic",

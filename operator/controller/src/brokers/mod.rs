@@ -5,6 +5,7 @@ mod connector;
 pub(crate) mod credentials;
 mod kafka;
 mod mirrors;
+mod redrive;
 
 pub use connector::KafkaConnector;
 pub(crate) use credentials::connect;
@@ -15,6 +16,7 @@ use ottla_client::activity::{ManagedKind, ManagedResources};
 use ottla_client::{PermitDecision, PermitRequest};
 use ottla_operator_core::cluster::FeatureLevel;
 use ottla_operator_core::config::Properties;
+use ottla_operator_core::groups::{RedriveOutcome, RedriveStep};
 use ottla_operator_core::mirrors::Fence;
 use ottla_operator_core::observed::BrokersView;
 use ottla_operator_core::plan::Move;
@@ -22,6 +24,7 @@ use ottla_operator_core::users::{AccessChanges, AccessView};
 use ottla_types::mirror::{HandoverReport, HandoverRequest};
 use ottla_types::mirror::{MirrorAction, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
+use ottla_types::share::QueueStatus;
 use ottla_types::tolerance::{Tolerance, TopicRules};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -121,6 +124,10 @@ pub trait Brokers: Send + Sync {
     /// Returns the config overrides of these groups, which need not exist.
     fn group_configs(&self, ids: Vec<String>) -> AdminFuture<'_, BTreeMap<String, Properties>>;
     fn alter_groups(&self, changes: BTreeMap<String, ConfigChange>) -> AdminFuture<'_, Refusals>;
+    /// Asks the coordinator of a group, which need not exist. `None` if the broker is too old.
+    fn queue_status(&self, id: String) -> AdminFuture<'_, Option<QueueStatus>>;
+    /// Runs one bounded step of a redrive. After an error, nothing has been produced.
+    fn redrive(&self, step: RedriveStep) -> AdminFuture<'_, RedriveOutcome>;
     /// Describes all mirrors, or returns `None` if the brokers do not support them.
     fn mirrors(&self) -> AdminFuture<'_, Option<Vec<MirrorStatus>>>;
     /// Lists the mirror topics that have not been promoted.

@@ -1,20 +1,23 @@
 //! The Group reconciler. All Groups of a cluster are reconciled together, so that admin requests are batched.
 
 mod apply;
+mod observe;
+mod redrive;
 
-use crate::brokers::{self, Brokers};
-use crate::context::{Context, ReconcileError, key};
+use crate::context::{ReconcileError, key};
 use crate::dependents::{
-    BLOCKED_REQUEUE, DependentContext, Failures, Finalizers, Observed, UNREACHABLE_REQUEUE,
+    BLOCKED_REQUEUE, BUSY_REQUEUE, DependentContext, Failures, Finalizers, Observed, UNREACHABLE_REQUEUE,
 };
+use crate::topics::TopicContext;
+use apply::Applied;
 use kube::runtime::controller::Action;
-use ottla_operator_core::cluster::Cluster;
+use ottla_operator_core::dependent::Dependent;
 use ottla_operator_core::group::Group;
-use ottla_operator_core::groups::{self, GroupsView};
-use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::time::Instant;
+use ottla_operator_core::{conditions, groups};
+use std::time::{Duration, Instant};
 
+/// The requeue interval while a topic may be about to appear, which triggers no reconciliation of Groups.
+const TOPIC_REQUEUE: Duration = Duration::from_secs(3);
 /// The name of the admin client that this reconciler uses.
 const PURPOSE: &str = "groups";
 
@@ -23,17 +26,19 @@ pub(crate) type GroupContext = DependentContext<Group>;
 /// Reconciles all Groups that refer to `cluster`, which need not exist.
 pub(crate) async fn reconcile_all(
     groups: &GroupContext,
+    topics: &TopicContext,
     namespace: &str,
     cluster: &str,
 ) -> Result<Action, ReconcileError> {
     let started = Instant::now();
-    let result = reconcile_inner(groups, namespace, cluster).await;
+    let result = reconcile_inner(groups, topics, namespace, cluster).await;
     groups.context.metrics.reconciled("Group", started.elapsed(), result.as_ref().err());
     result
 }
 
 async fn reconcile_inner(
     shared: &GroupContext,
+    topics: &TopicContext,
     namespace: &str,
     name: &str,
 ) -> Result<Action, ReconcileError> {
@@ -44,12 +49,16 @@ async fn reconcile_inner(
         context.metrics.groups.set(&key, 0, 0);
         return Ok(finalizers.idle());
     }
-    let query = |cluster| observe(context, cluster, &resources);
+    let query = |cluster| observe::observe(topics, cluster, &resources);
     let observed = Observed::read(context, &snapshot, namespace, name, PURPOSE, query).await?;
     let plans = groups::plan(&resources, observed.state(|observation| &observation.view));
     let admin = observed.response().map(|observation| &*observation.admin);
     let mut failures = Failures::default();
-    let ready = apply::apply(&finalizers, admin, &resources, plans, &mut failures).await?;
+    let mut applied = apply::apply(&finalizers, admin, &resources, plans, &mut failures).await?;
+    if let Some(admin) = admin {
+        redrive::advance_all(&finalizers, admin, &mut applied, &mut failures).await;
+    }
+    let ready = applied.iter().filter(|one| conditions::is_true(one.group.conditions(), "Ready")).count();
     match observed {
         // Groups of a hibernating or paused cluster must not raise an alert.
         Observed::Paused(_) => context.metrics.groups.set(&key, 0, 0),
@@ -60,17 +69,19 @@ async fn reconcile_inner(
         _ if ready < resources.len() => BLOCKED_REQUEUE,
         _ => context.resync,
     };
+    let delay = applied.iter().filter_map(next_visit).fold(delay, Duration::min);
     failures.requeue(context, "Group", &observed, finalizers.shorten(delay))
 }
 
-struct Observation {
-    view: GroupsView,
-    admin: Arc<dyn Brokers>,
-}
-
-async fn observe(context: &Context, cluster: Cluster, resources: &[&Group]) -> Result<Observation, String> {
-    let admin = brokers::connect(context, &cluster, PURPOSE).await?;
-    let ids: BTreeSet<String> = resources.iter().map(|group| group.group_id().to_owned()).collect();
-    let configs = admin.group_configs(ids.into_iter().collect()).await?;
-    Ok(Observation { view: GroupsView { teams: cluster.spec.teams, configs }, admin })
+/// The requeue interval for a Group with work in progress.
+fn next_visit(Applied { group, redrive }: &Applied) -> Option<Duration> {
+    if redrive.is_some() {
+        return Some(if redrive::is_postponed(group) { BLOCKED_REQUEUE } else { BUSY_REQUEUE });
+    }
+    let is_stalled = conditions::is_true(group.conditions(), "Stalled");
+    match conditions::find(group.conditions(), "Ready")?.reason.as_str() {
+        "Changing" => Some(BUSY_REQUEUE),
+        "NoSuchTopic" | "DeadLetterTopicUnusable" if !is_stalled => Some(TOPIC_REQUEUE),
+        _ => None,
+    }
 }

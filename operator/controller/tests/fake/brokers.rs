@@ -11,6 +11,7 @@ use ottla_operator::brokers::{
 };
 use ottla_operator_core::cluster::FeatureLevel;
 use ottla_operator_core::config::Properties;
+use ottla_operator_core::groups::{RedriveOutcome, RedriveStep};
 use ottla_operator_core::mirrors::Fence;
 use ottla_operator_core::observed::PartitionView;
 use ottla_operator_core::plan::Move;
@@ -18,6 +19,7 @@ use ottla_operator_core::users::{AccessChanges, AccessView};
 use ottla_types::mirror::{HandoverReport, HandoverRequest};
 use ottla_types::mirror::{MirrorAction, MirrorState, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
+use ottla_types::share::QueueStatus;
 use ottla_types::tolerance::{Tolerance, TopicRules};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -252,6 +254,14 @@ impl Brokers for FakeAdmin {
             config.retain(|key, _| !change.delete.contains(key));
         }
         self.this.done(format!("alter {} groups", changes.len()), refusals.clone())
+    }
+
+    fn queue_status(&self, _: String) -> AdminFuture<'_, Option<QueueStatus>> {
+        async { Ok(None) }.boxed()
+    }
+
+    fn redrive(&self, _: RedriveStep) -> AdminFuture<'_, RedriveOutcome> {
+        async { Err("no answer".to_owned()) }.boxed()
     }
 
     fn mirrors(&self) -> AdminFuture<'_, Option<Vec<MirrorStatus>>> {

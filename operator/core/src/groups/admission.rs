@@ -1,9 +1,12 @@
 //! Checks the Groups of teams against their prefixes. The operator is a super user, so the brokers do not.
 
+use super::settings;
 use crate::config::Properties;
 use crate::group::Group;
 use crate::teams::{self, Admission, Team};
-use ottla_types::share::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
+use ottla_types::acl::Operation;
+use ottla_types::share::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, FILTER, TOPICS};
+use std::collections::BTreeSet;
 
 pub(super) fn check_id(group: &Group, teams: &[Team]) -> Result<(), String> {
     match Admission::of(teams, group)? {
@@ -14,31 +17,66 @@ pub(super) fn check_id(group: &Group, teams: &[Team]) -> Result<(), String> {
     }
 }
 
-/// Checks the dead-letter topic of the spec, or else the one in `current` to which the spec would copy records.
-pub(super) fn check_dead_letters(group: &Group, teams: &[Team], current: &Properties) -> Result<(), String> {
-    let wanted = &group.spec.config;
+/// Checks both ends of the brokers' copying: the declared topics and the dead-letter topic. An end that someone
+/// else has set in `current` counts if the spec decides what is copied from or to it.
+pub(super) fn check_topics(
+    group: &Group,
+    teams: &[Team],
+    wanted: &Properties,
+    current: &Properties,
+) -> Result<(), String> {
+    let Some(admission) = Admission::of(teams, group)? else { return Ok(()) };
+    let inherits = |key: &str| !wanted.contains_key(key) && !manages(group, key);
     let copies = wanted.get(DEAD_LETTER_COPY).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
-    let inherits = copies && !wanted.contains_key(DEAD_LETTER_TOPIC) && !manages_topic(group);
-    check_topic(group, teams, if inherits { current } else { wanted })
+    check_dead_letter_topic(admission, if copies && inherits(DEAD_LETTER_TOPIC) { current } else { wanted })?;
+    let reads = copies || wanted.contains_key(FILTER) || settings::dead_letter_topic(wanted).is_some();
+    check_declared_topics(admission, if reads && inherits(TOPICS) { current } else { wanted })
 }
 
-/// True if the resource has set a dead-letter topic that no longer belongs to its team.
-pub(super) fn has_lost_topic(group: &Group, teams: &[Team], current: &Properties) -> bool {
-    manages_topic(group) && check_topic(group, teams, current).is_err()
+/// The settings in which the resource has named a topic that its team may no longer use.
+pub(super) fn lost_keys(group: &Group, teams: &[Team], current: &Properties) -> Vec<&'static str> {
+    let Ok(Some(admission)) = Admission::of(teams, group) else { return Vec::new() };
+    let checks = [
+        (DEAD_LETTER_TOPIC, check_dead_letter_topic(admission, current)),
+        (TOPICS, check_declared_topics(admission, current)),
+    ];
+    let lost = checks.into_iter().filter(|(key, result)| result.is_err() && manages(group, key));
+    lost.map(|(key, _)| key).collect()
 }
 
-fn manages_topic(group: &Group) -> bool {
-    group.managed_keys().iter().any(|key| key == DEAD_LETTER_TOPIC)
-}
-
-fn check_topic(group: &Group, teams: &[Team], config: &Properties) -> Result<(), String> {
-    // The brokers trim the name too.
-    let topic = config.get(DEAD_LETTER_TOPIC).map_or("", |name| name.trim());
-    match Admission::of(teams, group)? {
-        Some(admission) if !topic.is_empty() && !admission.owns_topic(topic) => {
-            let why = teams::foreign_name(topic, "topicPrefixes", &admission.team.topic_prefixes);
-            Err(format!("the dead-letter topic {why}"))
+/// The topics to which a redrive may produce. Fails if it would store its progress in another team's group.
+pub(super) fn redrive_topics(
+    group: &Group,
+    teams: &[Team],
+    wanted: &Properties,
+) -> Result<BTreeSet<String>, String> {
+    let mut topics: BTreeSet<_> = settings::declared_topics(wanted).map(str::to_owned).collect();
+    if let Some(admission) = Admission::of(teams, group)? {
+        let progress_group = format!("{}.redrive", group.group_id());
+        if !admission.owns_group(&progress_group) {
+            let why = teams::foreign_name(&progress_group, "groupPrefixes", &admission.team.group_prefixes);
+            return Err(format!("the progress cannot be stored, because the group {why}"));
         }
-        _ => Ok(()),
+        topics.retain(|topic| admission.may_use_topic(topic, Operation::Write));
     }
+    Ok(topics)
+}
+
+fn manages(group: &Group, key: &str) -> bool {
+    group.managed_keys().iter().any(|managed| managed == key)
+}
+
+fn check_dead_letter_topic(admission: Admission<'_>, config: &Properties) -> Result<(), String> {
+    let foreign = settings::dead_letter_topic(config).filter(|topic| !admission.owns_topic(topic));
+    let Some(topic) = foreign else { return Ok(()) };
+    let why = teams::foreign_name(topic, "topicPrefixes", &admission.team.topic_prefixes);
+    Err(format!("the dead-letter topic {why}"))
+}
+
+fn check_declared_topics(admission: Admission<'_>, config: &Properties) -> Result<(), String> {
+    let foreign =
+        settings::declared_topics(config).find(|topic| !admission.may_use_topic(topic, Operation::Read));
+    let Some(topic) = foreign else { return Ok(()) };
+    let why = teams::foreign_name(topic, "topicPrefixes", &admission.team.topic_prefixes);
+    Err(format!("the team has no grant to read the queue's topic, and {why}"))
 }

@@ -7,6 +7,9 @@ use crate::group::{Group, GroupStatus};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reason {
     Ready,
+    Changing,
+    NoSuchTopic,
+    DeadLetterTopicUnusable,
     Deleting,
     ClusterMissing,
     ClusterUnreachable,
@@ -17,6 +20,9 @@ pub(super) enum Reason {
     NotAllowed,
     Refused,
 }
+
+/// The reason and the message of a Group that is not ready.
+pub(super) type Obstacle = (Reason, String);
 
 impl Reason {
     /// True if only an administrator can end the state.
@@ -30,6 +36,7 @@ impl Reason {
         let mut status = group.status.clone().unwrap_or_default();
         status.observed_generation = generation;
         status.group_id = Some(group.group_id().to_owned());
+        status.redrive = super::redrive::requested(group);
         conditions::set(&mut status.conditions, "Ready", self == Self::Ready, &reason, message, generation);
         conditions::set_or_remove(
             &mut status.conditions,

@@ -144,6 +144,14 @@ fn level_6_rules_out_an_unknown_image_of_chart_0_4() {
 }
 
 #[test]
+fn job_queues_rule_out_an_unknown_image_of_chart_0_4() {
+    let levels = json!([{"name": "share.version", "level": 3, "supported": 3}]);
+    let existing = json!({"status": {"features": {"levels": levels}}});
+    let objections = Chart::V0_4.objections("Cluster", &existing, &json!({"image": "old"}));
+    assert_eq!(objections, ["old supports share.version up to 2, but the cluster is at 3"]);
+}
+
+#[test]
 fn share_groups_rule_out_the_images_that_lack_them() {
     let objections = |level: i32| {
         let levels = json!([{"name": "share.version", "level": level, "supported": 2}]);

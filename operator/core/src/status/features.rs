@@ -15,6 +15,7 @@ const CAPABILITIES: &[(&str, i32, &str)] = &[
     (METADATA_VERSION, feature::NETWORK_ACLS, "ACLs for networks"),
     (SHARE_VERSION, feature::SHARE_GROUPS, "share groups"),
     (SHARE_VERSION, feature::DEAD_LETTERS, "dead-letter topics"),
+    (SHARE_VERSION, feature::JOB_QUEUES, "job queues and spec.queue of Groups"),
     (TRANSACTION_VERSION, 2, "the transaction protocol of KIP-890"),
 ];
 

@@ -57,7 +57,7 @@ impl Cleanup for Group {
     fn to_record(&self) -> Self {
         Self {
             metadata: identity(&self.metadata),
-            spec: GroupSpec { config: BTreeMap::new(), ..self.spec.clone() },
+            spec: GroupSpec { queue: None, config: BTreeMap::new(), ..self.spec.clone() },
             status: Some(GroupStatus { config_keys: self.managed_keys().to_vec(), ..GroupStatus::default() }),
         }
     }

@@ -44,6 +44,12 @@ impl<'a> Admission<'a> {
         self.owns(|team| &team.topic_prefixes, name, PatternType::Literal)
     }
 
+    /// True if the team could allow its own Users this operation on the topic.
+    pub(crate) fn may_use_topic(&self, name: &str, operation: Operation) -> bool {
+        let covers = |grant: &Grant| grant.covers(ResourceType::Topic, name, PatternType::Literal, operation);
+        self.owns_topic(name) || self.team.grants.iter().any(covers)
+    }
+
     pub(crate) fn owns_group(&self, id: &str) -> bool {
         self.owns(|team| &team.group_prefixes, id, PatternType::Literal)
     }
@@ -65,7 +71,10 @@ impl<'a> Admission<'a> {
             ResourceType::Cluster => acl.operation == Operation::IdempotentWrite,
             ResourceType::DelegationToken | ResourceType::User => false,
         };
-        is_own || acl.permission == Permission::Deny || self.team.grants.iter().any(|grant| grant.covers(acl))
+        let covers = |grant: &Grant| {
+            grant.covers(acl.resource_type, &acl.resource_name, acl.pattern_type, acl.operation)
+        };
+        is_own || acl.permission == Permission::Deny || self.team.grants.iter().any(covers)
     }
 
     pub(crate) fn max_quotas(&self) -> BTreeMap<QuotaKey, f64> {
@@ -86,19 +95,17 @@ impl<'a> Admission<'a> {
 }
 
 impl Grant {
-    fn covers(&self, acl: &Acl) -> bool {
-        let is_literal = acl.pattern_type == PatternType::Literal;
+    fn covers(&self, resource: ResourceType, name: &str, pattern: PatternType, operation: Operation) -> bool {
+        let is_literal = pattern == PatternType::Literal;
         let covers_name = match self.pattern_type {
-            PatternType::Literal => self.name == WILDCARD || is_literal && acl.resource_name == self.name,
-            PatternType::Prefixed => {
-                acl.resource_name != WILDCARD && acl.resource_name.starts_with(&self.name)
-            }
+            PatternType::Literal => self.name == WILDCARD || is_literal && name == self.name,
+            PatternType::Prefixed => name != WILDCARD && name.starts_with(&self.name),
         };
-        let covers_operation = |granted: &Operation| match (*granted, acl.operation) {
+        let covers_operation = |granted: &Operation| match (*granted, operation) {
             (Operation::All, _) | (Operation::Read | Operation::Write, Operation::Describe) => true,
             (granted, claimed) => granted == claimed,
         };
-        self.resource == acl.resource_type && covers_name && self.operations.iter().any(covers_operation)
+        self.resource == resource && covers_name && self.operations.iter().any(covers_operation)
     }
 }
 

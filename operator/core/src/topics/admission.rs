@@ -1,6 +1,7 @@
 //! Checks the Topics of teams against their prefixes and their limit on partitions.
 
 use super::Action;
+use crate::dependent::Dependent;
 use crate::observed::PartitionView;
 use crate::teams::{self, Admission, Team};
 use crate::topic::Topic;
@@ -20,17 +21,23 @@ pub fn check_name(topic: &Topic, teams: &[Team]) -> Result<(), String> {
 }
 
 /// The number of partitions of each topic, including those that earlier plans add.
-pub(super) struct PartitionBudget<'a> {
+pub(crate) struct PartitionBudget<'a> {
     teams: &'a [Team],
-    counts: BTreeMap<&'a str, i64>,
+    counts: BTreeMap<String, i64>,
 }
 
 impl<'a> PartitionBudget<'a> {
     pub(super) fn new(teams: &'a [Team], partitions: &BTreeMap<&'a str, Vec<&PartitionView>>) -> Self {
-        Self { teams, counts: partitions.iter().map(|(topic, all)| (*topic, all.len() as i64)).collect() }
+        Self {
+            teams,
+            counts: partitions.iter().map(|(topic, all)| ((*topic).to_owned(), all.len() as i64)).collect(),
+        }
     }
 
-    /// Topics without a resource count too, so that deleting a Topic with `Retain` frees nothing.
+    pub(crate) const fn from_counts(teams: &'a [Team], counts: BTreeMap<String, i64>) -> Self {
+        Self { teams, counts }
+    }
+
     pub(super) fn reserve(&mut self, topic: &'a Topic, actions: &[Action]) -> Result<(), String> {
         if !actions
             .iter()
@@ -38,8 +45,17 @@ impl<'a> PartitionBudget<'a> {
         {
             return Ok(());
         }
-        let (name, wanted) = (topic.topic_name(), i64::from(topic.spec.partitions));
-        if let Some(admission) = Admission::of(self.teams, topic)?
+        self.reserve_for(topic, topic.topic_name(), topic.spec.partitions.into())
+    }
+
+    /// Topics without a resource count too, so that deleting a Topic with `Retain` frees nothing.
+    pub(crate) fn reserve_for(
+        &mut self,
+        resource: &impl Dependent,
+        name: &str,
+        wanted: i64,
+    ) -> Result<(), String> {
+        if let Some(admission) = Admission::of(self.teams, resource)?
             && let Some(max) = admission.team.max_partitions
         {
             let others =
@@ -51,7 +67,7 @@ impl<'a> PartitionBudget<'a> {
                 ));
             }
         }
-        self.counts.insert(name, wanted);
+        self.counts.insert(name.to_owned(), wanted);
         Ok(())
     }
 }

@@ -11,6 +11,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use admission::PartitionBudget;
 pub use admission::check_name;
 pub use placement::declared_racks;
 pub use status::{Reason, failed, is_mirrored, is_moving, is_up_to_date};
@@ -22,7 +23,6 @@ use crate::observed::{BrokersView, PartitionView};
 use crate::plan::Move;
 use crate::teams::Team;
 use crate::topic::{DeletionPolicy, Topic, TopicStatus};
-use admission::PartitionBudget;
 use ottla_types::move_plan::{MoveLimits, MovePlanAction, NewMovePlan};
 use std::collections::{BTreeMap, BTreeSet};
 

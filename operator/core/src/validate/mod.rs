@@ -10,6 +10,7 @@ mod text;
 use crate::cluster::{Cluster, ClusterSpec, RestartUnit};
 use crate::config::PERMIT_SAME_RACK;
 use ottla_types::settings::{InvalidSetting, broker, group, ottla, topic};
+use ottla_types::share::{FILTER, TOPICS};
 use std::collections::BTreeMap;
 
 /// A validation error in one field.
@@ -95,11 +96,13 @@ pub fn topic_config(config: &BTreeMap<String, String>) -> Vec<FieldError> {
 pub(crate) fn group_config(config: &BTreeMap<String, String>) -> Vec<FieldError> {
     /// One Group must not make a request too large for the others in its batch.
     const MAX_VALUE_BYTES: usize = 255;
+    const MAX_LIST_BYTES: usize = 16_000;
     settings(config, |key, value| {
         let setting = group::lookup(key).ok_or_else(|| InvalidSetting::UnknownKey { key: key.to_owned() })?;
-        if value.len() > MAX_VALUE_BYTES {
+        let max_bytes = if matches!(key, FILTER | TOPICS) { MAX_LIST_BYTES } else { MAX_VALUE_BYTES };
+        if value.len() > max_bytes {
             let value = value.chars().take(20).chain("...".chars()).collect();
-            let reason = format!("has more than {MAX_VALUE_BYTES} bytes");
+            let reason = format!("has more than {max_bytes} bytes");
             return Err(InvalidSetting::InvalidValue { key: setting.key, value, reason });
         }
         setting.validate(value)

@@ -15,12 +15,14 @@ use ottla_client::{
 };
 use ottla_operator_core::cluster::FeatureLevel;
 use ottla_operator_core::config::Properties;
+use ottla_operator_core::groups::{RedriveOutcome, RedriveStep};
 use ottla_operator_core::observed::{BrokerView, BrokersView, PartitionView, PermitScope};
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
 use ottla_types::mirror::{HandoverReport, HandoverRequest};
 use ottla_types::mirror::{MirrorAction, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
+use ottla_types::share::QueueStatus;
 use ottla_types::tolerance::{Tolerance, TopicRules};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -347,6 +349,14 @@ refused.extend(refusals(results));
 
     fn alter_groups(&self, changes: BTreeMap<String, ConfigChange>) -> AdminFuture<'_, Refusals> {
         self.alter(ResourceKind::Group, changes).boxed()
+    }
+
+    fn queue_status(&self, id: String) -> AdminFuture<'_, Option<QueueStatus>> {
+        async move { self.admin.queue_status(&id).await.map_err(text) }.boxed()
+    }
+
+    fn redrive(&self, step: RedriveStep) -> AdminFuture<'_, RedriveOutcome> {
+        async move { super::redrive::run(&self.admin, &step).await }.boxed()
     }
 
     fn mirrors(&self) -> AdminFuture<'_, Option<Vec<MirrorStatus>>> {

@@ -1,5 +1,8 @@
+mod queues;
+mod redrives;
+
 use super::*;
-use ottla_types::share::DEAD_LETTER_COPY;
+use ottla_types::share::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
 use serde_json::{Value, from_value, json};
 
 const LIMIT: &str = "share.delivery.count.limit";
@@ -29,7 +32,7 @@ fn planned<const N: usize>(groups: [&Group; N], current: Value) -> [GroupPlan; N
         {"namespace": "bank", "groupPrefixes": ["bank."], "topicPrefixes": ["dlq.bank.", "dlq.shop.cards"]},
     ]);
     let configs = from_value(json!({"shop.workers": current})).unwrap();
-    let view = GroupsView { teams: from_value(teams).unwrap(), configs };
+    let view = GroupsView { teams: from_value(teams).unwrap(), configs, ..GroupsView::default() };
     plan(&groups, ClusterState::Up(&view)).try_into().unwrap()
 }
 

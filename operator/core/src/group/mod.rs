@@ -1,6 +1,10 @@
 //! The `Group` custom resource. Doc comments on its types become the descriptions in the CRD.
 #![allow(clippy::duplicated_attributes, reason = "each printer column has a type")]
 
+mod queue;
+
+pub use queue::{Queue, RedrivePhase, RedriveStatus};
+
 use crate::dependent::{ClusterRef, Dependent};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
@@ -19,7 +23,7 @@ use std::collections::BTreeMap;
     namespaced,
     derive = "PartialEq",
     status = "GroupStatus",
-    doc = "The settings of a share group or a consumer group of a Cluster.",
+    doc = "A job queue, or the settings of a share group or a consumer group of a Cluster.",
     selectable = ".spec.clusterRef.name",
     printcolumn(
         name = "Ready",
@@ -56,6 +60,11 @@ pub struct GroupSpec {
     #[schemars(length(min = 1, max = 255))]
     pub group_id: Option<String>,
 
+    /// Declares the group as a job queue with a retry backoff and dead letters. This needs `share.version` 3.
+    /// `config` can override the defaults of a queue, but must not contain a setting that has a field here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queue: Option<Queue>,
+
     /// Group configuration, with Kafka's keys. Values are strings: quote numbers and booleans. Other overrides
     /// are kept, unless this resource set them earlier.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -74,9 +83,18 @@ pub struct GroupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_id: Option<String>,
     /// Config overrides that this resource manages. Each is deleted with the resource, or when it is removed
-    /// from `spec.config`.
+    /// from the spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub config_keys: Vec<String>,
+    /// The declared topics of the queue that do not exist.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_topics: Vec<String>,
+    /// The reason why the brokers cannot write to the group's dead-letter topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dead_letter_problem: Option<String>,
+    /// Progress or result of the latest redrive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub redrive: Option<RedriveStatus>,
     /// The only condition is Ready.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
