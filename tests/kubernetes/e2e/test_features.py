@@ -18,7 +18,7 @@ def levels(cluster):
 
 
 def test_a_level_is_raised_on_request_and_a_missing_image_stops_no_broker(cluster):
-    assert levels(cluster)["share.version"] == 2
+    assert levels(cluster)["share.version"] == 3
     before = cluster.uids()
     try:
         cluster.ottla("cluster", "features", "--set", "transaction.version=0", "--downgrade")
@@ -52,7 +52,7 @@ def test_the_only_broker_returns_to_a_released_image_until_the_level_is_raised(o
     cluster.change(image=image, features={"upgrade": "Automatic"})
     cluster.wait_settled(1)
     assert levels(cluster)[METADATA] > level and cluster.condition("RollbackPossible")[0] == "False"
-    assert levels(cluster)["share.version"] == 2
+    assert levels(cluster)["share.version"] == 3
     before = cluster.uids()
     cluster.change(image=old)
     cluster.wait_stalled("ImageIncompatible", f"{METADATA} up to {level}")
