@@ -95,7 +95,7 @@ def test_the_problems_of_a_queue_are_named(page, node, topic, letters, declare):
     path = declare({LETTERS: letters, "ottla.share.topics": f"{topic},{topic}-missing"})
     node.ottla("topic", "delete", letters, "--yes")
     page.goto(path)
-    shows(page, "Dead letters cannot be written")
+    shows(page, f"Dead letters cannot be written to {letters}")
     shows(page, f"The declared topic {topic}-missing does not exist")
     follow(page, "Delete")
     shows(page, "A declared queue cannot be deleted")

@@ -92,7 +92,7 @@ impl Row {
                     span.value {
                         @if let Some(label) = self.label { (badge(Tone::Warning, label)) " " }
                         @if let Some(cause) = &self.cause { (badge(Tone::Bad, &line(cause))) " " }
-                        @if let Some(range) = &self.range { bdi { (range) } }
+                        @if let Some(range) = &self.range { bdi.range { (range) } }
                         @else { (nullable(self.value.as_deref())) }
                     }
                 }

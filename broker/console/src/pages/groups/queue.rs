@@ -110,8 +110,7 @@ impl Queue<'_> {
             notices.push((Tone::Bad, format!("The queue is blocked in {partitions}: {obstacle}.")));
         }
         if self.due().is_some_and(|due| Some(due) < self.sum(Jobs::due)) {
-            let text =
-                "The queue has fewer due jobs than its partitions, because of its limit on jobs in flight.";
+            let text = "The limit holds back some of the jobs that the partitions below count as due.";
             notices.push((Tone::Neutral, text.to_owned()));
         }
         let estimated = self.partitions.iter().filter(|jobs| jobs.is_estimate()).count();
@@ -134,8 +133,12 @@ impl Queue<'_> {
 fn notices_of_status(status: &QueueStatus) -> Vec<(Tone, String)> {
     let mut notices = Vec::new();
     if let Some(problem) = &status.dead_letter_problem {
-        notices
-            .push((Tone::Bad, format!("Dead letters cannot be written: {}.", problem.trim_end_matches('.'))));
+        let topic =
+            status.dead_letter_topic.as_ref().map(|topic| format!(" to `{topic}`")).unwrap_or_default();
+        notices.push((
+            Tone::Bad,
+            format!("Dead letters cannot be written{topic}: {}.", problem.trim_end_matches('.')),
+        ));
     }
     for topic in &status.missing_topics {
         notices.push((Tone::Warning, format!("The declared topic `{topic}` does not exist.")));
