@@ -227,7 +227,7 @@ QUEUES = [
                "failed writes": events("ottla_share_dead_letter_failures_total")}),
     ]),
     ("Brokers", [
-        graph("Memory used", "percentunit", "From 80% of the memory for share groups, no further partition is assigned.",
+        graph("Memory used", "percentunit", "As the memory for share groups runs out, the groups that use the most are blocked first.",
               {BROKER: gauge("ottla_share_memory_bytes", "broker") + " / " + gauge("ottla_share_memory_limit_bytes", "broker")}),
         graph("Sessions and share-partitions", "none", "A consumer has a session with each leader that it reads from.",
               {f"{BROKER} {name}": gauge(f"ottla_share_{name}", "broker") for name in ("sessions", "partitions")}),
