@@ -15,8 +15,9 @@ from pathlib import Path
 from harness import schema
 
 from . import (acl_scenarios, clusters, console_idle, console_lists, console_search, disk_scenarios, failover_scenarios,
-               group_scenarios, mirror_copy, mirror_promote, mirror_steady, move_scenarios, queue_scenarios, report,
-               restart_scenarios, scenarios, steady_scenarios, tls_scenarios, transaction_scenarios, transaction_throughput)
+               group_scenarios, job_scenarios, mirror_copy, mirror_promote, mirror_steady, move_scenarios, queue_scenarios,
+               rabbitmq, report, restart_scenarios, scenarios, steady_scenarios, tls_scenarios, transaction_scenarios,
+               transaction_throughput)
 
 SCENARIOS = {
     **scenarios.SCENARIOS,
@@ -31,7 +32,7 @@ PRODUCTION_SCENARIOS = {**steady_scenarios.SCENARIOS, **disk_scenarios.SCENARIOS
 ALL = {**SCENARIOS, **CLUSTER_SCENARIOS, **move_scenarios.SCENARIOS, **PRODUCTION_SCENARIOS, **queue_scenarios.SCENARIOS}
 ALL |= {"mirror-copy": mirror_copy.run, "mirror-steady": mirror_steady.run, "mirror-promote": mirror_promote.run}
 CONSOLE_SCENARIOS = {"console-lists": console_lists.run, "console-search": console_search.run, "console-idle": console_idle.run}
-ALL |= CONSOLE_SCENARIOS | restart_scenarios.SCENARIOS
+ALL |= CONSOLE_SCENARIOS | restart_scenarios.SCENARIOS | job_scenarios.SCENARIOS
 FLOORS = {**scenarios.FLOORS, **steady_scenarios.FLOORS}
 OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE | steady_scenarios.OURS_ALONE | set(move_scenarios.SCENARIOS)
 OURS_ALONE |= queue_scenarios.OURS_ALONE
@@ -42,7 +43,7 @@ def arguments():
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--only", nargs="+", choices=sorted([*ALL, *steady_scenarios.LOADS]), help="only these scenarios")
     parser.add_argument("--cluster", action="store_true", help="the scenarios of three brokers instead of those of one")
-    parser.add_argument("--systems", nargs="+", choices=["kafka", "baseline", "ottla"], help="all that are available by default")
+    parser.add_argument("--systems", nargs="+", choices=["kafka", "rabbitmq", "baseline", "ottla"], help="all that apply by default")
     parser.add_argument("--baseline", type=Path, metavar="PATH", help="another binary of Ottla to compare with")
     parser.add_argument("--seconds", type=float, default=10.0, help="measured in each production load")
     parser.add_argument("--warmup-seconds", type=float, default=1.0, help="of each production load")
@@ -66,6 +67,7 @@ def arguments():
     parser.add_argument("--transaction-turns", type=int, default=40, help="of one second for each kind of producer, at least 2")
     parser.add_argument("--transactional-ids", type=int, default=1_000_000, help="created before the restart")
     parser.add_argument("--waiting-messages", type=int, default=1_000_000, help="in the second load of queue-delay")
+    parser.add_argument("--prefetch", type=int, default=1, help="of each worker in jobs-order and jobs-acks")
     parser.add_argument("--mirror-gigabytes", type=float, default=1.0, help="copied in mirror-copy")
     parser.add_argument("--mirror-partitions", type=int, default=1000, help="promoted, stopped and measured for memory")
     parser.add_argument("--mirror-warmup-seconds", type=float, default=20.0, help="of MirrorMaker 2, once for each scenario")
@@ -78,7 +80,14 @@ def arguments():
         parser.error("--transaction-turns must be at least 2, for a standard error")
     if min(options.seconds, options.rate_scale, options.console_scale) <= 0:
         parser.error("--seconds, --rate-scale and --console-scale must be positive")
-    options.systems = options.systems or ["kafka", *(["baseline"] if options.baseline else []), "ottla"]
+    if options.prefetch < 1:
+        parser.error("--prefetch must be at least 1")
+    options.systems = options.systems or ["kafka", "rabbitmq", *(["baseline"] if options.baseline else []), "ottla"]
+    planned = {system for _, _, system in plan(options)}
+    if not planned:
+        parser.error("none of these scenarios applies to these systems")
+    if "rabbitmq" in planned and not rabbitmq.SERVER.is_file():
+        parser.error(f"{rabbitmq.SERVER} is missing: install rabbitmq-server, or pass --systems kafka ottla")
     if "baseline" in options.systems:
         if not (options.baseline and options.baseline.is_file()):
             parser.error("--baseline must name a binary of Ottla")
@@ -97,7 +106,9 @@ def plan(options):
                     continue
                 if system == "kafka" and name in OURS_ALONE and not options.kafka_everywhere:
                     continue
-                if system == "kafka" and name == "mirror-promote":
+                if system == "kafka" and name in ("mirror-promote", "jobs-order"):
+                    continue
+                if system == "rabbitmq" and name != "jobs-acks":
                     continue
                 if system != "ottla" and name in CONSOLE_SCENARIOS:
                     continue
@@ -114,9 +125,12 @@ def main():
     # The first request would otherwise load the schemas during a measurement.
     schema.key_of("Metadata")
     rounds, failures = {}, 0
+    floor_follows = [system for system in options.systems if system != "rabbitmq"][-1:]
     for number, name, system in plan(options):
         begin = time.monotonic()
         try:
+            if name not in job_scenarios.SCENARIOS:
+                job_scenarios.stop_clusters()
             numbers = ALL[name](system, options)
         except Exception:  # noqa: BLE001 one failed measurement must not cost the others
             failures += 1
@@ -126,7 +140,7 @@ def main():
         rounds.setdefault(system, []).append(numbers)
         text = " ".join(f"{key}={value:.4g}" for key, value in numbers.items())
         print(f"round {number + 1} {name} {system} ({time.monotonic() - begin:.0f} s): {text}", file=sys.stderr, flush=True)
-        if name in FLOORS and system == options.systems[-1] and not options.no_unavoidable:
+        if name in FLOORS and system in floor_follows and not options.no_unavoidable:
             floor = FLOORS[name](options)
             rounds.setdefault("unavoidable", []).append(floor)
             print(f"round {number + 1} {name} unavoidable: {floor}", file=sys.stderr, flush=True)
@@ -142,4 +156,7 @@ def main():
     sys.exit(1 if failures else 0)
 
 
-main()
+try:
+    main()
+finally:
+    job_scenarios.stop_clusters()

@@ -4,7 +4,7 @@ import statistics
 import time
 
 from . import proc
-from .targets import CLUSTER, CONSOLE, MIRRORS, PRODUCTION, QUEUES, SINGLE
+from .targets import CLUSTER, CONSOLE, JOBS, MIRRORS, PRODUCTION, QUEUES, SINGLE
 
 
 def _values(rounds, system, key):
@@ -27,7 +27,7 @@ def _number(value):
 
 def _spread(rounds, key):
     parts = []
-    for system in ("kafka", "baseline", "ottla", "unavoidable"):
+    for system in ("kafka", "rabbitmq", "baseline", "ottla", "unavoidable"):
         values = _values(rounds, system, key)
         if values:
             parts.append(f"{system} {' '.join(_number(value) for value in values)}")
@@ -36,6 +36,10 @@ def _spread(rounds, key):
 
 def markdown(rounds, command, commit):
     """The report. `rounds` is system -> list of measured dicts, one per round and scenario."""
+    others = {"baseline": "baseline", "kafka": "Kafka 4.3.1", "unavoidable": "unavoidable"}
+    if "rabbitmq" in rounds:
+        others["rabbitmq"] = "RabbitMQ"
+    columns = ["Ottla", *others.values(), *(f"Ottla / {title.split()[0]}" for title in others.values())]
     lines = [
         "# Benchmark",
         "",
@@ -45,23 +49,27 @@ def markdown(rounds, command, commit):
         "Medians over the rounds, systems alternating in one sitting, a fresh broker for each scenario. Client and broker",
         "share the machine. CPU is the broker's alone, from its CPU clock; memory is resident.",
         "",
-        "| what | Ottla | baseline | Kafka 4.3.1 | unavoidable | Ottla / baseline | Ottla / Kafka | Ottla / unavoidable | target | reached |",
-        "|---|--:|--:|--:|--:|--:|--:|--:|---|---|",
+        f"| what | {' | '.join(columns)} | target | reached |",
+        f"|---|{'--:|' * len(columns)}---|---|",
     ]
     missed = judged = 0
-    for target in SINGLE + CLUSTER + PRODUCTION + QUEUES + MIRRORS + CONSOLE:
+    for target in SINGLE + CLUSTER + PRODUCTION + QUEUES + JOBS + MIRRORS + CONSOLE:
         ours, baseline, kafka, floor = (median(rounds, system, target.key) for system in ("ottla", "baseline", "kafka", "unavoidable"))
-        if ours is None and kafka is None and baseline is None:
+        rabbitmq = median(rounds, "rabbitmq", target.key)
+        if all(value is None for value in (ours, kafka, baseline, rabbitmq)):
             continue
-        verdict = target.missed(ours, kafka, floor, baseline)
+        verdict = target.missed(ours, kafka, floor, baseline, rabbitmq)
         judged, missed = judged + (verdict is not None), missed + (verdict is True)
-        ratios = [ours / other if ours is not None and other else None for other in (baseline, kafka, floor)]
-        cells = " | ".join(map(_number, [ours, baseline, kafka, floor, *ratios]))
+        theirs = [median(rounds, system, target.key) for system in others]
+        ratios = [ours / other if ours is not None and other else None for other in theirs]
+        cells = " | ".join(map(_number, [ours, *theirs, *ratios]))
         word = {None: "-", True: "**no**", False: "yes"}[verdict]
         unit = f" ({target.unit})" if target.unit else ""
         lines.append(f"| {target.title}{unit} | {cells} | {target.text()} | {word} |")
     if any(_values(rounds, "kafka", target.key) for target in MIRRORS):
         lines += ["", "In the rows of mirrors, Kafka stands for its MirrorMaker 2, with the same source and destination."]
+    if any(_values(rounds, system, target.key) for system in rounds for target in JOBS):
+        lines += ["", "In the rows of jobs, the loads and rounds of a system share one cluster."]
     lines += ["", f"{judged - missed} of {judged} targets reached.", "", "## Rounds", "", "| what | values |", "|---|---|"]
     keys = list(dict.fromkeys(key for rows in rounds.values() for row in rows for key in row))
     lines += [f"| {key} | {_spread(rounds, key)} |" for key in keys]

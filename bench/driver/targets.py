@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Target:
-    """A measurement and its limits: absolute, or as a ratio to Kafka, to the lower bound or to the baseline build.
+    """A measurement and its limits: absolute, or as a ratio to Kafka, RabbitMQ, the lower bound or the baseline build.
 
     `better` is the desirable direction. A ratio is Ottla's value divided by the other system's."""
 
@@ -18,6 +18,7 @@ class Target:
     to_kafka: float | None = None
     to_unavoidable: float | None = None
     to_baseline: float | None = None
+    to_rabbitmq: float | None = None
 
     def text(self):
         """The target in words."""
@@ -31,9 +32,11 @@ class Target:
             parts.append(f"{sign} {self.to_unavoidable:g} x unavoidable")
         if self.to_baseline is not None:
             parts.append(f"{sign} {self.to_baseline:g} x baseline")
+        if self.to_rabbitmq is not None:
+            parts.append(f"{sign} {self.to_rabbitmq:g} x RabbitMQ")
         return ", ".join(parts) or "-"
 
-    def missed(self, ours, kafka, floor, baseline):
+    def missed(self, ours, kafka, floor, baseline, rabbitmq):
         """Whether a limit is missed; None when nothing could be judged."""
         if ours is None:
             return None
@@ -44,6 +47,8 @@ class Target:
             checks.append((ours / floor, self.to_unavoidable))
         if baseline and self.to_baseline is not None:
             checks.append((ours / baseline, self.to_baseline))
+        if rabbitmq and self.to_rabbitmq is not None:
+            checks.append((ours / rabbitmq, self.to_rabbitmq))
         judged = [(value, limit) for value, limit in checks if limit is not None]
         if not judged:
             return None
@@ -298,6 +303,26 @@ QUEUES = [
     production_target("queue", "acks_state_bytes_per_1000", "state written per 1,000 records", "B", to_kafka=HALF),
     *delay_targets("alone", "alone"),
     *delay_targets("beside", "beside waiting messages"),
+]
+
+
+def worker_targets(language: str) -> list[Target]:
+    key = language.lower()
+    return [
+        production_target("jobs-workers", f"{key}_1_per_s", f"{language}, one worker", "jobs/s", "higher"),
+        production_target("jobs-workers", f"{key}_6_per_s", f"{language}, six workers", "jobs/s", "higher"),
+        production_target("jobs-workers", f"{key}_speedup", f"{language}, rate of six to that of one", better="higher", limit=5),
+    ]
+
+
+JOBS = [
+    *(target for language in ("Python", "Java", "Go") for target in worker_targets(language)),
+    production_target("jobs-order", "1_per_s", "one worker", "jobs/s", "higher"),
+    production_target("jobs-order", "100_per_s", "100 workers", "jobs/s", "higher"),
+    production_target("jobs-order", "speedup", "rate of 100 workers to that of one", better="higher", limit=80),
+    production_target("jobs-acks", "per_s", "rate", "jobs/s", "higher"),
+    production_target("jobs-acks", "per_cpu_s", "jobs per CPU second", better="higher", to_rabbitmq=2),
+    production_target("jobs-wire", "ratio", "bytes on the wire to uncompressed size", limit=3),
 ]
 
 MIRRORS = [

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	mode        = flag.String("mode", "steady", "steady: produce at a rate and consume; fill: write -records; backfill: reread; touch: write to each partition once, after a line of input; queue, delay: a share group on an existing, empty topic")
+	mode        = flag.String("mode", "steady", "steady: produce at a rate and consume; fill: write -records; backfill: reread; touch: write to each partition once, after a line of input; queue, delay: a share group on an existing, empty topic; jobs: workers on one partition or quorum queue; workers: share consumers with default settings")
 	bootstrap   = flag.String("bootstrap", "", "comma-separated addresses of brokers (required)")
 	copyAt      = flag.String("copy-at", "", "brokers with a copy of the topic, where steady consumes and measures the lag")
 	gated       = flag.Bool("gated", false, "steady measures from one line of input to the next, which must arrive within -seconds")
@@ -34,16 +34,21 @@ var (
 	seconds     = flag.Float64("seconds", 10, "measured time")
 	timeout     = flag.Duration("timeout", 2*time.Minute, "longest wait for the set-up, and for outstanding records")
 	eager       = flag.Bool("eager-retries", false, "retry and refresh metadata after 10 ms, to measure a failover")
-	work        = flag.Duration("work", 0, "time that a consumer of queue spends on a record")
-	confirmEach = flag.Bool("confirm-each", false, "in queue, wait for the confirmation of each acknowledgement")
+	work        = flag.Duration("work", 0, "time that a consumer of queue, jobs or workers spends on a record")
+	confirmEach = flag.Bool("confirm-each", false, "in a share group of queue or jobs, wait for the confirmation of each acknowledgement")
 	waiting     = flag.Int("waiting", 0, "messages that delay first schedules for an hour later or more")
+	prefetch    = flag.Int("prefetch", 1, "records that a worker of jobs holds at a time")
+	keys        = flag.Int("keys", 0, "random keys in jobs, whose order is then checked")
+	refillStep  = flag.Int64("refill-records", 100, "fewest records that jobs adds to its backlog at a time")
+	compress    = flag.Bool("zstd", false, "in jobs, produce compressed batches of up to 1 MB")
+	useAMQP     = flag.Bool("amqp", false, "in jobs, -bootstrap is one node of RabbitMQ")
 	pids        = flag.String("pids", "", "comma-separated ids of the processes whose CPU is reported as cores")
 )
 
 func main() {
 	log.SetFlags(0)
 	flag.Parse()
-	run := map[string]func(){"steady": steady, "fill": fill, "backfill": backfill, "touch": touch, "queue": queue, "delay": delay}[*mode]
+	run := map[string]func(){"steady": steady, "fill": fill, "backfill": backfill, "touch": touch, "queue": queue, "delay": delay, "jobs": jobs, "workers": workers}[*mode]
 	switch {
 	case run == nil || *bootstrap == "" || flag.NArg() > 0:
 		flag.Usage()
@@ -54,6 +59,8 @@ func main() {
 		log.Fatal("-copy-at needs exactly one consumer")
 	case *work < 0 || *waiting < 0:
 		log.Fatal("-work and -waiting must not be negative")
+	case *prefetch < 1 || *keys < 0 || *refillStep < 1:
+		log.Fatal("-prefetch and -refill-records must be at least 1, and -keys must not be negative")
 	case *rate <= 0 || *warmup < 0 || *seconds*(*rate) < 1:
 		log.Fatal("-rate and -seconds must give at least one record, and -warmup-seconds must not be negative")
 	}

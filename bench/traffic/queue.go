@@ -57,16 +57,23 @@ func queue() {
 
 func (q *workQueue) measure() map[string]any {
 	q.takeLatencies()
-	before, begin := q.counters(), time.Now()
-	time.Sleep(duration(*seconds))
-	after, elapsed, result := q.counters(), time.Since(begin), map[string]any{}
-	for name, value := range after {
-		result[name] = (value - before[name]) / elapsed.Seconds()
-	}
+	result := measureRates(q.counters)
 	if latencies := q.takeLatencies(); len(latencies) > 0 {
 		result["p50_ms"], result["p99_ms"] = percentileMs(latencies, 50), percentileMs(latencies, 99)
 	}
 	return result
+}
+
+// measureRates waits for the measured time, and returns the growth of each counter in a second.
+func measureRates(counters func() map[string]float64) map[string]any {
+	before, begin := counters(), time.Now()
+	time.Sleep(duration(*seconds))
+	after, elapsed := counters(), time.Since(begin)
+	rates := map[string]any{}
+	for name, value := range after {
+		rates[name] = (value - before[name]) / elapsed.Seconds()
+	}
+	return rates
 }
 
 // counters returns running totals, each under the name of its rate.
