@@ -20,6 +20,8 @@ use write::{Job, Writer};
 
 /// The size of a batch before compression, unless it has only one record.
 const BATCH_BYTES: usize = 256 << 10;
+/// Letters that alternate between partitions take a request each. This bounds what an interruption repeats.
+const BATCHES_PER_COMMIT: usize = 200;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -142,7 +144,7 @@ impl Redrive {
         is_current
     }
 
-    /// Handles the letters of one fetch and commits the progress. Returns `false` when the pass has ended.
+    /// Handles the letters of at most one fetch and commits the progress. Returns `false` when the pass has ended.
     /// An error or a cancellation ends it too, and the next pass starts at the first unconfirmed letter.
     pub async fn advance(&mut self) -> Result<bool, ClientError> {
         let mut unread = std::mem::take(&mut self.unread);
@@ -166,21 +168,26 @@ impl Redrive {
         Ok(true)
     }
 
-    /// Sends the records of the letters below `end`. Lowers `end` to a letter that fails or is over the limit.
+    /// Sends the records of the letters below `end`. Lowers `end` to a letter that fails or is over a limit.
     async fn send_all(
         &mut self,
         at: &TopicPartition,
         letters: Vec<Stored>,
         end: &mut i64,
     ) -> Result<(), ClientError> {
+        let mut batches = 0;
         for letter in letters {
             let offset = letter.record.offset;
-            if offset >= *end || self.remaining_records == 0 {
+            if offset >= *end || self.remaining_records == 0 || batches == BATCHES_PER_COMMIT {
                 *end = offset.min(*end);
                 break;
             }
             match self.job_of(at, letter).await {
-                Ok(Some(job)) => self.push(job).await?,
+                Ok(Some(job)) => {
+                    self.push(job).await?;
+                    let starts_batch = self.pending.len() == 1;
+                    batches += usize::from(starts_batch);
+                }
                 Ok(None) => {}
                 Err(error) => {
                     *end = offset;
