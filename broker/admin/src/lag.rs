@@ -2,7 +2,7 @@
 
 use ottla_client::activity::GroupProgress;
 use ottla_client::{Admin, ApiError, ClientError, GroupDescription, Isolation, OffsetSpec, ShareOffset};
-use ottla_core::diagnostics::Remainder;
+use ottla_core::diagnostics::{Remainder, Unread};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,11 +48,15 @@ pub struct QueueLag {
 }
 
 impl QueueLag {
-    /// Hidden topics make the total a lower bound.
+    /// Counts all unfinished records, with the age of the oldest due one. Hidden topics make both lower bounds.
     #[must_use]
     pub fn total(&self) -> TotalLag {
         let visible = self.offsets.values().map(|found| match found {
-            Ok(offset) => PartitionLag::of_queue(offset.lag),
+            Ok(ShareOffset { lag: Some(records), due, .. }) => {
+                let age_ms = due.as_ref().and_then(|due| due.oldest_age_ms);
+                PartitionLag::Exact(Unread { records: *records, age_ms })
+            }
+            Ok(_) => PartitionLag::Uncommitted,
             Err(_) => PartitionLag::Unanswered,
         });
         total_of(visible, self.has_hidden_topics)

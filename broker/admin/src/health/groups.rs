@@ -20,7 +20,8 @@ pub(super) enum LagVerdict {
 }
 
 impl LagLimit {
-    /// A stopped consumer is only a notice, unless the caller has set a limit.
+    /// A stopped consumer is only a notice, unless the caller has set a limit. The age of a share group is that
+    /// of its oldest due job, so delayed and paused jobs are tolerated however many they are.
     pub fn judge(self, lag_ms: Option<i64>, has_members: bool) -> LagVerdict {
         let limit_seconds = i64::from(self.0.unwrap_or(DEFAULT_MAX_LAG_SECONDS));
         if lag_ms.is_none_or(|lag_ms| lag_ms / 1000 <= limit_seconds) {
@@ -47,6 +48,9 @@ impl Findings {
         for (broker, report) in reports {
             for (group, cause) in &report.dead_letter_failures {
                 self.problems.push(failing_dead_letters(*broker, group, cause));
+            }
+            for (group, cause) in &report.blocked_queues {
+                self.problems.push(blocked_queue(*broker, group, cause));
             }
         }
         let mut stopped = Vec::new();
@@ -89,6 +93,18 @@ fn failing_dead_letters(broker: i32, group: &str, cause: &str) -> Problem {
         format!("broker {broker} cannot write the dead letters of share group {}", quote(group)),
         cause,
         "repair that topic; see docs/alerts.md#ottladeadlettersfail",
+    )
+}
+
+fn blocked_queue(broker: i32, group: &str, cause: &str) -> Problem {
+    problem(
+        format!("a limit of broker {broker} blocks share group {}", quote(group)),
+        cause,
+        format!(
+            "look for retries or dead letters that pile up with `ottla group describe {}`; see \
+             docs/reference/limits.md",
+            shell_word(group, "GROUP")
+        ),
     )
 }
 

@@ -24,6 +24,7 @@ impl Findings {
                 "the dead letters of a share group cannot be written",
                 any(&|hidden| hidden.dead_letter_failures > 0),
             ),
+            ("a limit of a broker blocks a share group", any(&|hidden| hidden.blocked_queues > 0)),
             ("a partition has a late transaction", any(&|hidden| hidden.late_transactions > 0)),
             ("a group is lagging", has_lag(LagVerdict::Problem)),
         ];
