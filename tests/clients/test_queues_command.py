@@ -2,13 +2,14 @@
 
 import json
 import os
+import random
 import re
 import signal
 from pathlib import Path
 
 import pytest
 
-from harness import brokers
+from harness import batches, brokers
 from harness.cli import Shell
 from harness.cluster import Cluster
 from harness.queues import Member
@@ -51,8 +52,8 @@ class Queue(Shell):
     def reject(self, count):
         self(f"{TAKE} -n {count} --exec 'exit 65' && ottla consume dlq.$T --from earliest -n {count}")
 
-    def write_letter(self, value, offset, group="$G", topic="$T"):
-        fields = {"topic": topic, "partition": 0, "offset": offset, "group": group}
+    def write_letter(self, value, offset, group="$G", topic="$T", partition=0):
+        fields = {"topic": topic, "partition": partition, "offset": offset, "group": group}
         self(f"ottla produce dlq.$T {value} " + " ".join(f"-H __dlq.errors.{k}={v}" for k, v in fields.items()))
 
     def wait_for_command(self):
@@ -76,7 +77,7 @@ def test_the_examples_of_the_guide_print_what_it_describes(start_broker, tmp_pat
     blocks = re.findall(r"```sh\n(.*?)```", guide, re.DOTALL)
     first, _, letters, delayed = (shell(f"set -e\n{block}").decode() for block in blocks)
     assert "\none\ntwo\nGroup        workers (share)\n" in first
-    assert first.splitlines()[-1].split() == ["jobs", "0", "2", "1", "1", "0", "0", "0", "0"]
+    assert first.splitlines()[-1].split()[:11] == ["jobs", "0", "2", "1", "1", "0", "0", "0", "0", "1", "0"]
     assert b"1000" in shell("ottla config get group/workers ottla.share.retry.backoff.ms")
     assert "\nthree\nworkers: 1 record redriven from dlq.jobs\n" in letters
     # On a slow machine both are due at the first fetch.
@@ -114,6 +115,11 @@ def test_the_exit_code_accepts_rejects_or_releases(queue):
     printed = queue(f"{TAKE} -n 4 --exec 'echo $RECORD_OFFSET:$RECORD_DELIVERY_COUNT; exit $(cat)'")
     assert printed.split() == [b"0:1", b"1:1", b"2:1", b"2:2"]
     assert queue.group("describe", "lag", "dead") == [0, 2]
+
+
+def test_a_release_counts_although_the_consumer_closes_after_it(queue):
+    queue(f"ottla produce $T one && {TAKE} -n 1 --exec false")
+    assert queue.take(1) == [("one", 2)]
 
 
 def test_a_running_command_keeps_its_lock_and_finishes_after_sigterm(queue):
@@ -156,6 +162,7 @@ def test_the_hint_about_skipped_records_names_a_command_that_delivers_them(queue
     queue(advice.decode())
     assert b"hint" not in queue("ottla group describe $G 2>&1")
     assert queue(f"{TAKE} -n 1 2>&1") == b"old\n1 record\n"
+    assert b"hint" not in queue("ottla group describe $G 2>&1")
 
 
 def test_the_health_check_names_dead_letters_that_cannot_be_written(start_broker, tmp_path, name):
@@ -177,15 +184,14 @@ def test_the_health_check_names_dead_letters_that_cannot_be_written(start_broker
     eventually(lambda: queue("ottla cluster health") == b"healthy\n", 30)
 
 
-def test_the_lag_is_unknown_until_the_first_fetch(queue, server):
+def test_the_lag_is_known_before_the_first_fetch(queue, server):
     queue("ottla produce $T a b c")
     name = queue.environment["T"]
     member = Member(server.bootstrap, name, name)
     with member.client:
+        eventually(lambda: queue.group("describe", "lag", "due") == [3, 3])
         (listed,) = json.loads(queue("ottla group list $G -o json"))
-        assert [listed["lag"], *queue.group("describe", "lag")] == [None, None]
-        eventually(lambda: member.fetch(1, 500))
-        assert queue.group("describe", "lag") == [3]
+        assert listed["lag"] == 3 and listed["lag_seconds"] is not None
 
 
 def test_offsets_are_listed_exported_restored_and_deleted(queue):
@@ -235,12 +241,58 @@ def test_a_redrive_skips_foreign_duplicate_malformed_and_dangling_letters(queue)
 
 def test_a_redrive_continues_at_a_record_that_was_refused(queue):
     queue.enable_letters("true")
-    queue("ottla config set topic/$T max.message.bytes=200")
-    queue.write_letter("small", 0)
-    queue.write_letter("x" * 500, 1)
-    assert b"MESSAGE_TOO_LARGE" in queue("ottla group redrive $G", status=1)
+    queue("ottla config set topic/$T max.message.bytes=200 && ottla topic alter $T --partitions 2")
+    large = random.Random(0).randbytes(500).hex()
+    for offset, value in enumerate(["before", large, "behind"]):
+        queue.write_letter(value, offset)
+    queue.write_letter("beside", 0, partition=1)
+    stored = "for p in 0 1; do ottla consume $T -p $p --from earliest -e; done"
+    for _ in range(2):
+        assert b"MESSAGE_TOO_LARGE" in queue("ottla group redrive $G", status=1)
+    assert queue(stored) == b"before\n"
     queue("ottla config delete topic/$T max.message.bytes && ottla group redrive $G")
-    assert queue("ottla consume $T --from earliest -e").split() == [b"small", b"x" * 500]
+    assert queue(stored).decode().split() == ["before", large, "behind", "beside"]
+
+
+@pytest.mark.parametrize("copy", ["true", pytest.param("false", marks=pytest.mark.long)])
+def test_a_redrive_keeps_the_codec_without_which_a_record_is_too_large(queue, server, name, copy):
+    queue.enable_letters(copy)
+    queue("ottla config set topic/$T max.message.bytes=5000")
+    large = b"job " * 10_000
+    for codec in ["gzip", "snappy", "lz4", "zstd"]:
+        queue(f"ottla produce $T -z {codec}", stdin=large)
+    queue("ottla produce $T small")
+    queue.reject(5)
+    assert [queue.group("redrive", "redriven") for _ in range(2)] == [[5], [0]]
+    assert queue("ottla consume $T --from 5 -e").splitlines() == [large] * 4 + [b"small"]
+    stored = batches.parse(server.segments(name)[0].read_bytes())
+    assert [batch.codec for batch in stored] == [1, 2, 3, 4, 0] * 2
+
+
+def test_a_redrive_to_one_group_needs_the_topics_setting_and_makes_room_for_its_header(queue, name):
+    queue.enable_letters("true")
+    queue("ottla config set topic/$T max.message.bytes=570 && ottla produce $T", stdin=b"x" * 500)
+    queue.reject(1)
+    for option in ("--dry-run", ""):
+        errors = queue(f"ottla group redrive $G --only-this-group {option}", status=1)
+        assert b"set ottla.delivery.group.enable=true" in errors
+    queue("ottla config set topic/$T ottla.delivery.group.enable=true && ottla group redrive $G --only-this-group")
+    (row,) = queue.records("ottla consume $T --from 1 -e")
+    assert (row["value"], row["headers"]) == ("x" * 500, [{"name": "ottla-group", "value": name}])
+
+
+@pytest.mark.long
+def test_letters_that_alternate_between_partitions_are_redriven_once_over_several_commits(queue, name):
+    def letter(offset):
+        fields = {"topic": name, "partition": offset % 2, "offset": offset, "group": name}
+        headers = [{"name": f"__dlq.errors.{key}", "value": str(value)} for key, value in fields.items()]
+        return json.dumps({"value": offset, "headers": headers})
+
+    queue.enable_letters("true")
+    queue("ottla topic alter $T --partitions 2")
+    queue("ottla produce dlq.$T -f json", stdin="\n".join(map(letter, range(500))).encode())
+    assert queue.group("redrive", "redriven", "duplicates") == [500, 0]
+    assert sorted(map(int, queue("ottla consume $T --from earliest -e").split())) == list(range(500))
 
 
 def test_a_dry_run_and_a_redrive_agree_on_a_deleted_partition(queue):

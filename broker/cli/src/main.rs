@@ -48,6 +48,9 @@ enum Command {
     /// Inspect consumer and share groups, reset or delete their offsets, and redrive dead letters.
     #[command(visible_alias = "groups")]
     Group(commands::group::GroupArgs),
+    /// Create, inspect, pause and delete job queues.
+    #[command(visible_alias = "queues")]
+    Queue(commands::queue::QueueArgs),
     /// Inspect transactions, and find and abort hanging ones.
     #[command(visible_alias = "transactions")]
     Transaction(commands::transaction::TransactionArgs),
@@ -101,6 +104,7 @@ fn main() -> ExitCode {
         Command::Consume(args) if args.handles_signals() => block_on(commands::consume::run(args)),
         Command::Consume(args) => client(commands::consume::run(args)),
         Command::Group(args) => client(commands::group::run(args)),
+        Command::Queue(args) => client(commands::queue::run(args)),
         Command::Transaction(args) => client(commands::transaction::run(args)),
         Command::User(args) => client(commands::user::run(args)),
         Command::Soak(args) => block_on(commands::soak::run(args)),

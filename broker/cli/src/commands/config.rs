@@ -1,12 +1,14 @@
 //! `ottla config`: settings of topics, brokers and groups.
 
 use super::broker::check;
+use super::group::share::warn_about_dead_letter_topic;
 use crate::args::{ConnectArgs, OutputArgs, key_value};
 use crate::output::{self, Table};
 use anyhow::bail;
 use clap::{Args, Subcommand};
 use ottla_client::{Admin, AlterOp, ConfigEntry, ConfigResource, ResourceKind};
 use ottla_types::settings::{self, Effect, Setting, UpdateMode};
+use ottla_types::share::DEAD_LETTER_TOPIC;
 use serde_json::{Value, json};
 
 const EXAMPLES: &str = "\
@@ -181,7 +183,14 @@ async fn alter(
     let admin = Admin::confirmed(connect.connect().await?).await?;
     admin.alter_configs(resource, &changes, dry_run).await?;
     let verb = if dry_run { "would be changed" } else { "changed" };
-    Ok(output::line(&format!("{} {verb}", output::count(changes.len(), "setting")))?)
+    output::line(&format!("{} {verb}", output::count(changes.len(), "setting")))?;
+    if resource.kind == ResourceKind::Group
+        && !dry_run
+        && let Some((_, AlterOp::Set(topic))) = changes.iter().find(|(key, _)| key == DEAD_LETTER_TOPIC)
+    {
+        warn_about_dead_letter_topic(&admin, &resource.name, topic.trim()).await;
+    }
+    Ok(())
 }
 
 fn keys(args: &KeysArgs) -> anyhow::Result<()> {

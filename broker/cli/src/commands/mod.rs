@@ -11,6 +11,7 @@ pub(crate) mod import;
 pub(crate) mod log_dump;
 pub(crate) mod mirror;
 pub(crate) mod produce;
+pub(crate) mod queue;
 pub(crate) mod quota;
 pub(crate) mod ready;
 pub(crate) mod recover;

@@ -5,7 +5,7 @@ use crate::output::{self, Table, note};
 use anyhow::Context;
 use clap::Args;
 use ottla_admin::lag::{self, GroupLag, PartitionLag, PartitionProgress, TotalLag};
-use ottla_client::{AwaitedMember, GroupDescription, Isolation, OffsetSpec};
+use ottla_client::{Admin, AwaitedMember, GroupDescription, Isolation, OffsetSpec};
 use ottla_types::ErrorCode;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -29,6 +29,17 @@ pub(crate) struct DescribeArgs {
 pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin().await?;
     let group = admin.describe_group(&args.group).await?;
+    show(admin, group, args).await
+}
+
+pub(crate) async fn run_for_queue(args: DescribeArgs) -> anyhow::Result<()> {
+    let admin = args.connect.admin().await?;
+    let group = admin.describe_group(&args.group).await?;
+    super::share::require_share_group(&group)?;
+    show(admin, group, args).await
+}
+
+async fn show(admin: Admin, group: GroupDescription, args: DescribeArgs) -> anyhow::Result<()> {
     if args.members {
         let report = admin.broker_report(group.coordinator).await.unwrap_or_default();
         return members(&group, &report.awaited_members, &args.output);

@@ -1,11 +1,12 @@
 //! `ottla group` manages consumer groups, share groups and their offsets.
 
-mod describe;
+pub(crate) mod describe;
 mod offsets_file;
-mod redrive;
+pub(crate) mod redrive;
 mod reset;
 mod selection;
 pub(crate) mod share;
+pub(crate) mod share_summary;
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table, note};
@@ -38,7 +39,7 @@ enum GroupCommand {
     /// Delete a group's offsets for topics that it no longer subscribes to.
     DeleteOffsets(DeleteOffsetsArgs),
     /// Produce a share group's dead letters to their original partitions.
-    Redrive(redrive::RedriveArgs),
+    Redrive(RedriveArgs),
 }
 
 #[derive(Debug, Args)]
@@ -75,6 +76,20 @@ struct DeleteOffsetsArgs {
     connect: ConnectArgs,
 }
 
+#[derive(Debug, Args)]
+#[group(skip)]
+#[command(
+    after_help = "By default, every group of a topic sees the redriven records as new ones. The consumer \
+    group GROUP.redrive stores the progress, so the next redrive continues after them."
+)]
+struct RedriveArgs {
+    /// Hide the records from the other share groups. Their topics need ottla.delivery.group.enable=true.
+    #[arg(long)]
+    only_this_group: bool,
+    #[command(flatten)]
+    redrive: redrive::RedriveArgs,
+}
+
 pub(crate) async fn run(args: GroupArgs) -> anyhow::Result<()> {
     match args.command {
         GroupCommand::List(args) => list(args).await,
@@ -82,7 +97,7 @@ pub(crate) async fn run(args: GroupArgs) -> anyhow::Result<()> {
         GroupCommand::ResetOffsets(args) => reset::run(*args).await,
         GroupCommand::Delete(args) => delete(args).await,
         GroupCommand::DeleteOffsets(args) => delete_offsets(args).await,
-        GroupCommand::Redrive(args) => redrive::run(args).await,
+        GroupCommand::Redrive(args) => redrive::run(args.redrive, args.only_this_group).await,
     }
 }
 
@@ -100,8 +115,7 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
         .map(|one| (one.group, [one.members.try_into().ok(), one.lag, one.lag_ms.map(|ms| ms / 1000)]))
         .collect();
     for group in groups.iter().filter(|group| group.kind.eq_ignore_ascii_case("share")) {
-        let [members, lag, _] = stats.entry(group.id.clone()).or_default();
-        (*members, *lag) = share::members_and_lag(&admin, &group.id).await;
+        stats.insert(group.id.clone(), share::members_and_lag(&admin, &group.id).await);
     }
     let stats_of = |group: &str| stats.get(group).copied().unwrap_or_default();
     if args.output.is_json() {
@@ -140,7 +154,7 @@ async fn delete(args: DeleteArgs) -> anyhow::Result<()> {
     for group in &args.groups {
         match admin.delete_group(group).await {
             Ok(()) => output::line(&format!("{group}: deleted"))?,
-            Err(error) => failed.push(error.to_string()),
+            Err(error) => failed.push(share::explain_deletion(group, error).to_string()),
         }
     }
     if !failed.is_empty() {

@@ -1,4 +1,4 @@
-//! `ottla group redrive` returns the dead letters of a share group to their topics.
+//! `ottla group redrive` and `ottla queue redrive` return the dead letters of a share group to their topics.
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table, note};
@@ -14,8 +14,6 @@ use std::collections::BTreeMap;
 const NAMED_OFFSETS: usize = 10;
 
 #[derive(Debug, Args)]
-#[command(after_help = "Every group of a topic sees the redriven records as new ones. The consumer group \
-    GROUP.redrive stores the progress, so the next redrive continues after them.")]
 pub(crate) struct RedriveArgs {
     /// ID of the share group.
     group: String,
@@ -31,19 +29,26 @@ pub(crate) struct RedriveArgs {
     connect: ConnectArgs,
 }
 
-pub(super) async fn run(args: RedriveArgs) -> anyhow::Result<()> {
+pub(crate) async fn run(args: RedriveArgs, only_this_group: bool) -> anyhow::Result<()> {
     let admin = Admin::confirmed(args.connect.connect().await?).await?;
     let mut options = RedriveOptions::default();
-    (options.dry_run, options.max_records) = (args.dry_run, args.max_messages);
+    options.dry_run = args.dry_run;
+    options.max_records = args.max_messages;
+    options.only_this_group = only_this_group;
     let mut redrive = admin.redrive(&args.group, &options).await?;
     let finished = finish(&mut redrive).await;
     let report = redrive.report();
     if args.output.is_json() { output::json(&as_json(&args, report)) } else { print(&args, report) }?;
     warn("these records were deleted, and their letters have no copy", &report.missing);
     warn("these letters name no valid source", &report.malformed);
+    let removed = output::count(report.removed as usize, "record");
+    if report.removed > 0 {
+        note!("warning: the letters of ranges stand for {removed} that the topics lost before any delivery");
+    }
     finished?;
     let skipped: usize = report.missing.values().chain(report.malformed.values()).map(Vec::len).sum();
     ensure!(skipped == 0, "skipped {} that cannot be redriven", output::count(skipped, "letter"));
+    ensure!(report.removed == 0, "skipped {removed} that cannot be redriven");
     Ok(())
 }
 
@@ -85,7 +90,7 @@ fn as_json(args: &RedriveArgs, report: &RedriveReport) -> Value {
         .collect();
     json!({"group": args.group, "dead_letter_topic": report.dead_letter_topic, "executed": !args.dry_run,
         "redriven": total(report), "partitions": partitions, "duplicates": report.duplicates,
-        "missing": missing, "malformed": malformed})
+        "missing": missing, "malformed": malformed, "removed": report.removed})
 }
 
 fn print(args: &RedriveArgs, report: &RedriveReport) -> std::io::Result<()> {

@@ -1,32 +1,25 @@
 //! The parts of `ottla group` that differ for share groups.
 
 use super::DeleteOffsetsArgs;
-use super::describe::HIDDEN_TOPICS_NOTE;
+use super::share_summary::Summary;
 use crate::args::OutputArgs;
-use crate::output::{self, Table, note};
-use anyhow::ensure;
-use ottla_admin::lag;
-use ottla_client::{Admin, GroupDescription, Isolation, OffsetSpec, ShareOffset};
-use ottla_types::TopicPartition;
-use serde_json::{Value, json};
+use crate::output::{self, note};
+use anyhow::{anyhow, ensure};
+use ottla_admin::lag::{self, QueueLag};
+use ottla_client::{Admin, ClientError, GroupDescription, Isolation, OffsetSpec};
+use ottla_types::ErrorCode;
+use ottla_types::share::TOPICS;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
-const OFFSET_RESET: &str = "share.auto.offset.reset";
-const FIGURES: [&str; 6] = ["lag", "available", "in_flight", "delayed", "archiving", "dead"];
+pub(crate) const OFFSET_RESET: &str = "share.auto.offset.reset";
+/// A coordinator may apply a group's settings this much later than the controller.
+pub(crate) const SETTINGS_DELAY: Duration = Duration::from_secs(5);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The values of [`FIGURES`], as far as the broker reports them.
-type Figures = [Option<i64>; 6];
-
-fn figures(offset: &ShareOffset) -> Figures {
-    let counts =
-        offset.counts.map(|it| [it.lag(), it.available, it.in_flight, it.delayed, it.archiving, it.dead]);
-    counts.map_or([offset.lag, None, None, None, None, None], |counts| counts.map(Some))
-}
-
-fn with_figures(mut object: Value, figures: Figures) -> Value {
-    for (name, figure) in FIGURES.into_iter().zip(figures) {
-        object[name] = json!(figure);
-    }
-    object
+pub(crate) fn require_share_group(group: &GroupDescription) -> anyhow::Result<()> {
+    ensure!(group.kind == "share", "{:?} is a consumer group, so it cannot be a queue", group.id);
+    Ok(())
 }
 
 pub(super) async fn describe(
@@ -34,55 +27,54 @@ pub(super) async fn describe(
     group: &GroupDescription,
     args: &OutputArgs,
 ) -> anyhow::Result<()> {
-    let found = lag::of_queue(admin, group).await?;
-    let total_lag = found.total();
-    let offsets = found.offsets;
-    let is_complete = total_lag.unknown_partitions == 0;
-    let mut totals: Figures = std::array::from_fn(|column| {
-        let known = offsets.values().flatten().filter_map(|offset| figures(offset)[column]);
-        known.reduce(i64::saturating_add).filter(|sum| is_complete || *sum > 0)
-    });
-    totals[0] = total_lag.records;
-    let mut table = Table::new(&[
-        "TOPIC",
-        "PARTITION",
-        "START",
-        "LAG",
-        "AVAILABLE",
-        "IN FLIGHT",
-        "DELAYED",
-        "ARCHIVING",
-        "DEAD",
-    ]);
-    let (mut partitions, mut starts) = (Vec::new(), Vec::new());
-    for (at, offset) in &offsets {
-        let (start, figures) = offset.as_ref().map(|it| (it.start_offset, figures(it))).unwrap_or_default();
-        let error = offset.as_ref().err().map(ToString::to_string);
-        match &error {
-            Some(error) => note!("warning: {at} is not counted: {error}"),
-            None => starts.push((at, start)),
+    let summary = Summary::read(admin, group.clone()).await?;
+    for (at, offset) in &summary.lag.offsets {
+        if let Err(error) = offset {
+            note!("warning: {at} is not counted: {error}");
         }
-        let cells = [Some(at.partition.into()), start].into_iter().chain(figures).map(output::or_dash);
-        table.row(std::iter::once(at.topic.clone()).chain(cells).collect());
-        let row =
-            json!({"topic": at.topic, "partition": at.partition, "start_offset": start, "error": error});
-        partitions.push(with_figures(row, figures));
     }
     if args.is_json() {
-        let whole = json!({"group": group.id, "type": group.kind, "state": group.state,
-            "assignor": group.assignor, "coordinator": group.coordinator, "members": group.members.len(),
-            "partitions": partitions});
-        return Ok(output::json(&with_figures(whole, totals))?);
+        return Ok(output::json(&summary.as_json())?);
     }
-    super::describe::heading(group)?;
-    let bound = if is_complete || totals[0].is_none() { "" } else { "at least " };
-    output::lines(&format!("Lag          {bound}{}\n", output::or_dash(totals[0])))?;
-    table.print()?;
-    if found.has_hidden_topics {
-        note!("{HIDDEN_TOPICS_NOTE}");
-    }
-    hint_about_skipped_records(admin, &group.id, &starts).await;
+    summary.print()?;
+    hint_about_skipped_records(admin, &group.id, &summary.lag).await;
     Ok(())
+}
+
+/// The brokers refuse an unusable topic only for a declared queue.
+pub(crate) async fn warn_about_dead_letter_topic(admin: &Admin, group: &str, topic: &str) {
+    if topic.is_empty() {
+        return;
+    }
+    match dead_letter_problem(admin, group, topic).await {
+        Ok(None) => {}
+        Ok(Some(problem)) => note!("warning: dead letters cannot be written: {problem}"),
+        Err(error) => note!("note: the dead-letter topic was not checked: {error}"),
+    }
+}
+
+async fn dead_letter_problem(admin: &Admin, group: &str, topic: &str) -> anyhow::Result<Option<String>> {
+    let deadline = Instant::now() + SETTINGS_DELAY;
+    while let Some(status) = admin.queue_status(group).await? {
+        if status.dead_letter_topic.as_deref() == Some(topic) {
+            return Ok(status.dead_letter_problem);
+        }
+        ensure!(Instant::now() < deadline, "the group's coordinator does not report it yet");
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(None)
+}
+
+/// Adds the remedy if a group or its offsets cannot be deleted because it is a declared queue.
+pub(super) fn explain_deletion(group: &str, error: ClientError) -> anyhow::Error {
+    if error.code() != Some(ErrorCode::GroupSubscribedToTopic) {
+        return error.into();
+    }
+    anyhow!(
+        "{error}; the group is a declared queue, so remove the topics from its setting {TOPICS} first, or run \
+         `ottla queue delete {}`",
+        output::shell_word(group, "NAME")
+    )
 }
 
 /// A group that sets `latest` itself needs no hint.
@@ -99,23 +91,26 @@ fn reset_advice(group: &str, topic: &str) -> String {
     )
 }
 
-/// The broker does not record where a group started, so any record below a start offset may have been skipped.
-async fn hint_about_skipped_records(admin: &Admin, group: &str, starts: &[(&TopicPartition, Option<i64>)]) {
-    if !defaults_to_latest(admin, group).await {
+/// A reset repeats finished jobs, so it is only suggested while a log has records below the group's first offset.
+async fn hint_about_skipped_records(admin: &Admin, group: &str, lag: &QueueLag) {
+    let initial_offsets: BTreeMap<_, _> = lag
+        .offsets
+        .iter()
+        .filter_map(|(at, offset)| Some((at.clone(), offset.as_ref().ok()?.due.as_ref()?.initial_offset?)))
+        .filter(|(_, initial_offset)| *initial_offset > 0)
+        .collect();
+    if initial_offsets.is_empty() || !defaults_to_latest(admin, group).await {
         return;
     }
-    let partitions: Vec<_> = starts.iter().map(|(at, _)| (*at).clone()).collect();
-    let find = |spec| admin.offsets_of(&partitions, spec, Isolation::ReadUncommitted);
-    let (firsts, ends) = tokio::join!(find(OffsetSpec::Earliest), find(OffsetSpec::Latest));
-    for (at @ TopicPartition { topic, .. }, start) in starts {
-        let start = start.or(ends[*at].ok());
-        if firsts[*at].ok().zip(start).is_some_and(|(first, start)| first < start) {
-            let advice = reset_advice(group, topic);
-            return note!(
-                "hint: with {OFFSET_RESET}=latest, a group skips any records that {topic:?} has before its \
-                first fetch. {advice}"
-            );
-        }
+    let partitions: Vec<_> = initial_offsets.keys().cloned().collect();
+    let log_starts = admin.offsets_of(&partitions, OffsetSpec::Earliest, Isolation::ReadUncommitted).await;
+    let skipped =
+        partitions.iter().filter(|at| log_starts[*at].is_ok_and(|start| start < initial_offsets[*at]));
+    for topic in skipped.map(|at| &at.topic).collect::<BTreeSet<_>>() {
+        let advice = reset_advice(group, topic);
+        note!(
+            "hint: this group started after the first records of {topic:?} ({OFFSET_RESET}=latest). {advice}"
+        );
     }
 }
 
@@ -131,11 +126,11 @@ pub(crate) async fn hint_before_joining(admin: &Admin, group: &str, topics: &[St
     }
 }
 
-/// The columns of `ottla group list`, each unknown if its request fails.
-pub(super) async fn members_and_lag(admin: &Admin, group: &str) -> (Option<i64>, Option<i64>) {
-    let Ok(described) = admin.describe_group(group).await else { return (None, None) };
-    let lag = lag::of_queue(admin, &described).await.ok().and_then(|found| found.total().records);
-    (described.members.len().try_into().ok(), lag)
+/// The members, lag and seconds behind for `ottla group list`, each unknown if its request fails.
+pub(super) async fn members_and_lag(admin: &Admin, group: &str) -> [Option<i64>; 3] {
+    let Ok(described) = admin.describe_group(group).await else { return [None; 3] };
+    let lag = lag::of_queue(admin, &described).await.map(|found| found.total()).unwrap_or_default();
+    [described.members.len().try_into().ok(), lag.records, lag.age_ms.map(|age_ms| age_ms / 1000)]
 }
 
 pub(super) async fn delete_offsets(admin: &Admin, args: &DeleteOffsetsArgs) -> anyhow::Result<()> {
@@ -144,6 +139,9 @@ pub(super) async fn delete_offsets(admin: &Admin, args: &DeleteOffsetsArgs) -> a
         "the offsets of a share group can only be deleted for whole topics"
     );
     let topics: Vec<_> = args.topics.iter().map(|selection| selection.topic.clone()).collect();
-    admin.delete_share_group_offsets(&args.group, &topics).await?;
+    admin
+        .delete_share_group_offsets(&args.group, &topics)
+        .await
+        .map_err(|error| explain_deletion(&args.group, error))?;
     Ok(output::line(&format!("{}: offsets of {} deleted", args.group, output::count(topics.len(), "topic")))?)
 }

@@ -1,0 +1,164 @@
+//! Creates the missing topics of a queue and changes its settings, after the brokers have validated all of it.
+
+use super::current::{Queue, Settings, dead_letter_topic_of, topics_of};
+use crate::output::{self, note};
+use anyhow::{Context, ensure};
+use ottla_client::{Admin, ConfigEntry, ConfigResource, NewTopic, TopicDescription};
+use ottla_types::ErrorCode;
+use ottla_types::share::{
+    ACCEPTS_DEAD_LETTERS, DEAD_LETTER_TOPIC, GROUP_HEADER_ENABLE, QUEUE_TOPIC_DEFAULTS, TOPICS,
+    UNFINISHED_BYTES,
+};
+
+const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
+
+#[derive(Default)]
+pub(super) struct Plan {
+    pub(super) new_topics: Vec<NewTopic>,
+    /// The number of partitions with jobs, in new and existing topics.
+    pub(super) partitions: usize,
+    /// What the existing topics lack.
+    notes: Vec<String>,
+    /// The highest limit among existing topics that have raised it. Letters need it too, to hold their copies.
+    max_message_bytes: Option<i32>,
+}
+
+impl Plan {
+    /// Plans the topics that `settings` name.
+    pub(super) async fn new(
+        admin: &Admin,
+        settings: &Settings,
+        partitions: Option<i32>,
+    ) -> anyhow::Result<Self> {
+        let mut plan = Self::default();
+        let topics = topics_of(settings);
+        for name in &topics {
+            if let Some(topic) = find_topic(admin, name).await? {
+                plan.inspect(admin, &topic, partitions).await;
+            } else {
+                let count = partitions.unwrap_or(1);
+                plan.partitions += count as usize;
+                plan.new_topics.push(new_topic(name, count, &QUEUE_TOPIC_DEFAULTS));
+            }
+        }
+        if let Some(name) = dead_letter_topic_of(settings) {
+            ensure!(
+                !topics.contains(name),
+                "topic {name:?} cannot hold both the jobs and their dead letters"
+            );
+            if find_topic(admin, name).await?.is_none() {
+                let mut topic = new_topic(name, 1, &[(ACCEPTS_DEAD_LETTERS, "true")]);
+                if let Some(bytes) = plan.max_message_bytes {
+                    topic.configs.push((MAX_MESSAGE_BYTES.to_owned(), bytes.to_string()));
+                }
+                plan.new_topics.push(topic);
+            }
+        }
+        Ok(plan)
+    }
+
+    async fn inspect(&mut self, admin: &Admin, topic: &TopicDescription, wanted_partitions: Option<i32>) {
+        let name = &topic.name;
+        let partitions = topic.partitions.len();
+        self.partitions += partitions;
+        if wanted_partitions.is_some_and(|wanted| wanted as usize != partitions) {
+            self.notes.push(format!("topic {name:?} keeps its {}", output::count(partitions, "partition")));
+        }
+        match admin.describe_configs(&ConfigResource::topic(name), None, false).await {
+            Ok(entries) => {
+                self.notes.extend(entries.iter().filter_map(|entry| shortcoming(name, entry)));
+                let limit = entries.iter().find(|entry| entry.key == MAX_MESSAGE_BYTES);
+                self.max_message_bytes = self.max_message_bytes.max(limit.and_then(raised_value));
+            }
+            Err(error) => self.notes.push(format!("topic {name:?} was not checked: {error}")),
+        }
+    }
+
+    /// Creates the topics, and then makes all `changes` in one request.
+    pub(super) async fn execute(&self, queue: &Queue, changes: Settings) -> anyhow::Result<()> {
+        self.create_topics(&queue.admin, true).await?;
+        if !changes.is_empty() {
+            self.validate(queue, &changes).await?;
+        }
+        self.create_topics(&queue.admin, false).await?;
+        if !changes.is_empty() {
+            queue
+                .set(changes)
+                .await
+                .context("the topics exist, but the settings failed; repeat the command")?;
+        }
+        for text in &self.notes {
+            note!("note: {text}");
+        }
+        Ok(())
+    }
+
+    async fn validate(&self, queue: &Queue, changes: &Settings) -> anyhow::Result<()> {
+        let letters = dead_letter_topic_of(changes);
+        if self.new_topics.iter().all(|topic| Some(&topic.name) != letters) {
+            return Ok(queue.validate(changes.clone()).await?);
+        }
+        // A declared queue may not name a missing dead-letter topic, so each setting is validated without the other.
+        for key in [DEAD_LETTER_TOPIC, TOPICS] {
+            let mut partial = changes.clone();
+            partial.insert(key.to_owned(), String::new());
+            queue.validate(partial).await?;
+        }
+        Ok(())
+    }
+
+    async fn create_topics(&self, admin: &Admin, validate_only: bool) -> anyhow::Result<()> {
+        if self.new_topics.is_empty() {
+            return Ok(());
+        }
+        for (name, result) in admin.create_topics(&self.new_topics, validate_only).await? {
+            // Several workers may run the same command as they start.
+            if !result.as_ref().is_err_and(|error| error.code == ErrorCode::TopicAlreadyExists) {
+                result.with_context(|| format!("cannot create topic {name:?}"))?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn print_topics(&self) -> std::io::Result<()> {
+        self.new_topics.iter().try_for_each(|topic| {
+            let partitions = output::count(topic.partitions.unwrap_or(1) as usize, "partition");
+            output::line(&format!("topic {}: created, {partitions}", topic.name))
+        })
+    }
+}
+
+async fn find_topic(admin: &Admin, name: &str) -> anyhow::Result<Option<TopicDescription>> {
+    let described = admin.describe_topics(&[name.to_owned()]).await?.pop().map(|(_, result)| result);
+    match described.transpose() {
+        Err(error) if error.code == ErrorCode::UnknownTopicOrPartition => Ok(None),
+        found => found.with_context(|| format!("topic {name:?}")),
+    }
+}
+
+fn new_topic(name: &str, partitions: i32, settings: &[(&str, &str)]) -> NewTopic {
+    let configs = settings.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
+    NewTopic { name: name.to_owned(), partitions: Some(partitions), configs, ..NewTopic::default() }
+}
+
+/// The value of a topic's setting, if it is above the one that the topic would inherit.
+fn raised_value(entry: &ConfigEntry) -> Option<i32> {
+    let own: i32 = entry.value.as_ref().filter(|_| entry.is_set())?.parse().ok()?;
+    let inherited: Option<i32> =
+        entry.synonyms.get(1).and_then(|synonym| synonym.value.as_ref()?.parse().ok());
+    inherited.is_none_or(|inherited| own > inherited).then_some(own)
+}
+
+/// Explains a setting that is off in an existing topic, and that a topic created for a queue would have.
+fn shortcoming(topic: &str, entry: &ConfigEntry) -> Option<String> {
+    let (key, value) = QUEUE_TOPIC_DEFAULTS.into_iter().find(|(key, _)| *key == entry.key)?;
+    if !matches!(entry.value.as_deref(), Some("0" | "false")) {
+        return None;
+    }
+    let effect = match key {
+        UNFINISHED_BYTES => "retention can delete unfinished jobs",
+        GROUP_HEADER_ENABLE => "a redrive needs --all-groups",
+        _ => "producers cannot delay jobs",
+    };
+    Some(format!("in topic {topic:?}, {effect} until you run `ottla config set topic/{topic} {key}={value}`"))
+}
