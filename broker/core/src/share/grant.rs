@@ -103,7 +103,7 @@ impl Grant {
 }
 
 /// Appends the records within `offsets` as an uncompressed batch with gaps, as after compaction. Returns `None` if the
-/// whole batch is smaller, or cannot be parsed.
+/// whole batch is hardly larger, or cannot be parsed.
 fn cut(
     batch: &Arc<LogBatch>,
     offsets: &Range<Offset>,
@@ -111,6 +111,10 @@ fn cut(
     out: &mut Vec<u8>,
 ) -> Option<()> {
     let header = &batch.batch.header;
+    let is_large_part = 2 * (offsets.end - offsets.start) >= i64::from(header.record_count);
+    if is_large_part && header.compression() != Compression::None {
+        return None;
+    }
     let records = decompressed.records_of(batch)?;
     let mut room = batch.batch.bytes.len().max(if out.is_empty() { SMALL_CUT_BYTES } else { 0 });
     let mut kept = Vec::new();

@@ -193,11 +193,13 @@ impl Job {
             Ok(report) => self.cleaned(&report.unwrap_or_default(), started.elapsed()),
             Err(error) => self.failed(&error, settings),
         }
-        self.candidate.partition.compactions.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
     }
 
     fn cleaned(&self, report: &CleanReport, elapsed: Duration) {
         self.cleaner.stats.cleaned(report, elapsed);
+        if report.records_kept < report.records_seen {
+            self.candidate.partition.compactions.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        }
         tracing::info!(
             partition = %self.candidate.partition,
             first_dirty_offset = report.first_dirty_offset,

@@ -20,12 +20,15 @@ pub(super) fn declared_names(image: &Image, group: &str) -> Vec<Arc<str>> {
 
 impl Queues {
     pub(super) async fn follow_declarations(self: &Arc<Self>) {
-        let mut published = self.broker.metadata.watch_published();
         loop {
             sleep(MIN_INTERVAL).await;
+            let seen = self.broker.metadata.image();
             let is_loading = self.check_enabled().is_ok() && self.initialize_missing().await;
             if !is_loading {
-                _ = timeout(INTERVAL, published.changed()).await;
+                let has_changed = |image: &Image| {
+                    !image.has_same_configs(&seen) || image.topic_ids().len() != seen.topic_ids().len()
+                };
+                _ = timeout(INTERVAL, self.broker.metadata.wait_until(has_changed)).await;
             }
         }
     }
@@ -40,7 +43,11 @@ impl Queues {
             StateTopic::GROUPS.create_if_missing(&self.broker.metadata).await;
         }
         for id in declared {
-            let Ok(shard) = self.broker.groups.shard_of(&image, &id) else { continue };
+            let Ok(shard) = self.broker.groups.shard_of(&image, &id) else {
+                is_loading |=
+                    StateTopic::GROUPS.coordinator_of(&image, &id) == Ok(self.broker.config.node_id);
+                continue;
+            };
             let is_subscribed = shard.inspect(|machine| {
                 let subscriptions =
                     &machine.share_group(&id).map_err(|refusal| refusal.code())?.state.subscriptions;

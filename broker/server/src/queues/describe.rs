@@ -65,7 +65,8 @@ impl Queues {
         // A mirror takes a write for the work of consumers here, and may stop copying the source's position.
         let follows_source = image.mirrored(key.id).is_some_and(|copy| {
             let is_new_queue = config.is_declared && stored.start_offset == UNRESOLVED;
-            !copy.topic.has_ended() || is_untouched && !is_new_queue
+            let has_moved_here = copy.topic.has_left_source() && !copy.topic.is_in_drill();
+            !copy.topic.has_ended() || is_untouched && !is_new_queue && !has_moved_here
         });
         // The counts of a filter disclose headers, and a subscription alone needs no permission to read.
         let may_read = config.is_declared || config.selector.filter.is_empty();

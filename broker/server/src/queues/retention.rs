@@ -1,7 +1,7 @@
 //! Tells the replicas of topics with `ottla.retention.unfinished.bytes` which records share groups still need.
 //!
 //! Every replica applies retention itself, so every broker asks all share coordinators. Unless all of them reply, a
-//! replica keeps its last value, which is 0 after a start.
+//! replica's value does not rise. It is 0 after a start.
 
 use super::Queues;
 use super::calls::{Call, Reply};
@@ -55,7 +55,7 @@ impl Queues {
         let ends: Vec<_> =
             replicas.iter().map(|replica| Some(replica.lock_unless_hung()?.high_watermark())).collect();
         let topics = replicas.iter().map(|replica| replica.id.topic_id).collect();
-        let Some(starts) = self.all_start_offsets(topics).await else { return };
+        let (starts, is_complete) = self.all_start_offsets(topics).await;
         let image = self.broker.metadata.image();
         let mut declared = BTreeMap::<&str, usize>::new();
         for topic in
@@ -67,16 +67,21 @@ impl Queues {
             let starts = starts.get(&replica.id).map_or(&[][..], Vec::as_slice);
             let lacks_state = declared.get(&*replica.topic).is_some_and(|groups| *groups > starts.len());
             if let Some((mut state, end)) = replica.lock_unless_hung().zip(end) {
-                state.first_unfinished =
-                    if lacks_state { 0 } else { starts.iter().copied().fold(end, Offset::min) };
+                let end = if is_complete { end } else { end.min(state.first_unfinished) };
+                state.first_unfinished = if lacks_state && is_complete {
+                    0
+                } else {
+                    starts.iter().copied().fold(end, Offset::min)
+                };
             }
         }
     }
 
+    /// Also returns whether all shards have replied.
     async fn all_start_offsets(
         self: &Arc<Self>,
         topics: BTreeSet<TopicId>,
-    ) -> Option<BTreeMap<TopicIdPartition, Vec<Offset>>> {
+    ) -> (BTreeMap<TopicIdPartition, Vec<Offset>>, bool) {
         let state_topic = self.broker.metadata.image().topic_by_name(SHARE_STATE_TOPIC).cloned();
         let leaders: Vec<_> =
             state_topic.iter().flat_map(|topic| &topic.partitions).map(|shard| shard.leader).collect();
@@ -86,13 +91,13 @@ impl Queues {
         let mut shards = BTreeSet::new();
         let mut starts = BTreeMap::<_, Vec<_>>::new();
         for reply in join_all(calls).await {
-            let Ok(Reply::StartOffsets(found)) = reply else { return None };
+            let Ok(Reply::StartOffsets(found)) = reply else { continue };
             shards.extend(found.shards);
             for (id, offset) in found.offsets {
                 starts.entry(id).or_default().push(offset);
             }
         }
-        (shards.len() == leaders.len()).then_some(starts)
+        (starts, shards.len() == leaders.len())
     }
 
     pub(super) fn start_offsets(&self, topics: &BTreeSet<TopicId>) -> Result<StartOffsets, ErrorCode> {

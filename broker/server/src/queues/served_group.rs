@@ -16,8 +16,8 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 const NOTICE_INTERVAL: Duration = Duration::from_millis(50);
-/// An unchanged summons is repeated this often.
-const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
+/// An unchanged notice is repeated this often. A claim that is younger than this is repeated in every round.
+const REPEAT_INTERVAL: Duration = Duration::from_millis(400);
 const PERMIT_INTERVAL: Duration = Duration::from_millis(100);
 const MIN_PERMIT_INTERVAL: Duration = Duration::from_millis(20);
 const UNUSED_CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -125,15 +125,17 @@ impl Queues {
     async fn send_notices(self: &Arc<Self>, group: &ServedGroup) {
         let mut sent = Notice::default();
         let mut sent_at = Instant::now();
+        let mut claimed_at = sent_at;
         loop {
             let has_backlog = self.of_group(&group.id).iter().any(|partition| partition.has_backlog());
             let now_ms = self.broker.clock.now_ms();
             let notice = group.dispatcher.lock().notice(has_backlog, now_ms);
             let is_empty = notice == Notice::default();
-            if notice != sent
-                || !notice.claimed.is_empty()
-                || !is_empty && sent_at.elapsed() >= REPEAT_INTERVAL
-            {
+            if notice.claimed != sent.claimed {
+                claimed_at = Instant::now();
+            }
+            let has_new_claim = !notice.claimed.is_empty() && claimed_at.elapsed() < REPEAT_INTERVAL;
+            if notice != sent || has_new_claim || !is_empty && sent_at.elapsed() >= REPEAT_INTERVAL {
                 sent_at = Instant::now();
                 let busy = Box::pin(self.broadcast(&group.id, &notice)).await;
                 group.dispatcher.lock().handle_replies(&notice, &busy, now_ms);

@@ -157,7 +157,7 @@ pub struct Partition {
     pub(super) needs_tick: AtomicBool,
     /// Compaction has given up on the log until the broker restarts.
     pub is_uncleanable: AtomicBool,
-    /// The number of passes in which compaction may have removed records.
+    /// The number of passes in which compaction has removed records.
     pub compactions: AtomicU64,
     pub(super) outbox: Outbox,
 }

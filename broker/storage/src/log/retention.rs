@@ -96,7 +96,8 @@ impl Log {
     }
 
     /// The offset from which retention and compaction must keep the records, if consumers still need those from
-    /// `first_unfinished`. Whole segments are given up until the rest fits `unfinished_bytes`.
+    /// `first_unfinished`. A segment is given up once the later ones exceed `unfinished_bytes`, so a consumer that
+    /// is within the limit loses nothing because another one is beyond it.
     #[must_use]
     pub fn cleanup_limit(&self, first_unfinished: Offset) -> Offset {
         if self.config.unfinished_bytes == 0 {
@@ -106,7 +107,7 @@ impl Log {
         for index in (0..self.segments.len()).rev() {
             bytes += self.segment_bytes_from(index, first_unfinished);
             if bytes > self.config.unfinished_bytes {
-                return self.segment_end(index);
+                return self.segments[index].base_offset.max(first_unfinished).max(self.offsets.start());
             }
         }
         first_unfinished.max(self.offsets.start())

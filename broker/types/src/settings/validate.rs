@@ -117,7 +117,7 @@ mod tests {
         }
         // Kafka's authorizer, not its broker, defines `super.users` and `allow.everyone.if.no.acl.found`.
         // The other additions belong to queues, mirrors and placement.
-        assert_eq!((broker::all().count(), topic::all().count()), (343 + 6, 33 + 5));
+        assert_eq!((broker::all().count(), topic::all().count()), (343 + 6, 33 + 7));
         assert_eq!(broker::lookup("log.retention"), None);
     }
 

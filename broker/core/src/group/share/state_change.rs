@@ -72,7 +72,7 @@ impl Group {
         let current: BTreeSet<_> = of_members.chain(declared).collect();
         let in_use: Vec<_> =
             self.state.initialized.keys().filter_map(|id| Some(topics.by_id(*id)?.name)).collect();
-        let former: BTreeSet<_> = in_use.iter().chain(self.state.subscriptions.keys()).collect();
+        let former: BTreeSet<_> = in_use.iter().collect();
         let added = self
             .missing_of(former.difference(&current).copied(), topics)
             .filter(|(id, offset)| *offset != UNRESOLVED && !topics.is_mirrored(id.topic_id));

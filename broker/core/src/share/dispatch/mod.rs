@@ -130,6 +130,13 @@ impl Dispatcher {
         self.workers.insert(member.clone(), worker);
     }
 
+    /// No client repeats a refused acknowledgement, so its locks must no longer keep other records from the member.
+    pub fn forget_records(&mut self, member: &Arc<str>) {
+        if self.workers.contains_key(member) {
+            self.open_session(member);
+        }
+    }
+
     pub fn close_session(&mut self, member: &str) {
         self.workers.remove(member);
     }
@@ -169,6 +176,8 @@ impl Dispatcher {
         let free_permits = self.free_permits(now_ms);
         let worker = self.workers.get_mut(member)?;
         let held = worker.holder.records();
+        // A client that prefetches also fetches from all brokers at once.
+        worker.is_summoned &= held == 0;
         let room = self.rules.member_max_records.map_or(i64::MAX, |limit| limit - held);
         let is_busy =
             room <= 0 || worker.holder.has(LockKind::Isolated) || worker.holder.has(LockKind::Overdue);
@@ -220,7 +229,7 @@ impl Dispatcher {
         let confirmed_until_ms = worker.claim.map_or(0, |claim| claim.confirmed_until_ms);
         worker.claim =
             (need == Some(Need::Isolation)).then_some(Claim { confirmed_until_ms, used_ms: now_ms });
-        worker.is_summoned &= need.is_some();
+        worker.is_summoned = false;
         worker.wants_permit_until_ms = need.map_or(0, |_| now_ms + DEMAND_MS);
         if had_claim != worker.claim.is_some() {
             return Some(Followup::Notify);

@@ -146,7 +146,7 @@ impl SharePartition {
                     self.counters.released += len(&offsets);
                     self.interrupt(offsets, &lock, now);
                 }
-                SessionEnd::Evicted => self.offer(offsets, lock.attempts),
+                SessionEnd::Evicted => self.delay(offsets, lock.attempts, None),
             }
         }
         self.changed();

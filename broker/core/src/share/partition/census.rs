@@ -16,9 +16,34 @@ const MAX_SPANS: usize = if cfg!(test) { 4 } else { 128 };
 const ENTRY_BYTES: usize = 24;
 
 #[derive(Debug, Clone, Copy)]
-struct Span {
+pub(super) struct Span {
     end_offset: Offset,
     jobs: i64,
+    /// The offsets that the log no longer has. They count as dead once the share-partition reaches them.
+    missing: i64,
+}
+
+impl Span {
+    /// A gap before `first_job` is older than the subscription.
+    pub fn of(lookup: &Lookup, offsets: &Range<Offset>, config: &Config, first_job: Offset) -> Self {
+        let subscribed = first_job.clamp(offsets.start, offsets.end)..offsets.end;
+        let (jobs, missing) = match lookup {
+            Lookup::Batch(batch) if !batch.may_have_had_jobs => (0, 0),
+            Lookup::Batch(batch) if batch.is_compacted() || !config.selector.selects_all() => {
+                let missing =
+                    batch.infos(&subscribed).map_or(0, |records| len(&subscribed) - records.len() as i64);
+                (batch.jobs(offsets).count() as i64, missing)
+            }
+            Lookup::Batch(_) => (len(offsets), 0),
+            Lookup::Gap { .. } => (0, len(&subscribed)),
+            Lookup::Deleted { .. } | Lookup::Pending | Lookup::Failed => (0, len(offsets)),
+        };
+        Self { end_offset: offsets.end, jobs, missing }
+    }
+
+    const fn followed_by(self, next: Self) -> Self {
+        Self { jobs: self.jobs + next.jobs, missing: self.missing + next.missing, ..next }
+    }
 }
 
 #[derive(Debug)]
@@ -67,11 +92,12 @@ impl Census {
     }
 
     /// `offsets` begins at the first unexamined record. The result is exact if it ends where a span does.
-    pub fn max_jobs_in(&self, offsets: &Range<Offset>) -> i64 {
+    pub fn max_jobs_in(&self, offsets: &Range<Offset>, with_missing: bool) -> i64 {
         let mut start = offsets.start;
         let mut jobs = 0;
         for span in &self.spans {
-            jobs += span.jobs.min(offsets.end - start).max(0);
+            let of_span = span.jobs + if with_missing { span.missing } else { 0 };
+            jobs += of_span.min(offsets.end - start).max(0);
             start = span.end_offset;
         }
         jobs + (offsets.end - start).max(0)
@@ -109,41 +135,26 @@ impl Census {
     }
 
     /// Counts the jobs that [`Self::pass`] has just passed, if the share-partition has not examined them.
-    pub fn add_unexamined(&mut self, lookup: &Lookup, offsets: &Range<Offset>, config: &Config) {
-        let mut span = Span { end_offset: offsets.end, jobs: jobs_in(lookup, offsets, config) };
+    pub fn add_unexamined(&mut self, span: Span) {
         let last_start = self.spans.iter().rev().nth(1).map(|previous| previous.end_offset);
-        if last_start.is_some_and(|start| offsets.end - start <= self.span_offsets) {
-            span.jobs += self.spans.pop_back().map_or(0, |last| last.jobs);
+        let is_last_short = last_start.is_some_and(|start| span.end_offset - start <= self.span_offsets);
+        match self.spans.back_mut() {
+            Some(last) if is_last_short => *last = last.followed_by(span),
+            _ => self.spans.push_back(span),
         }
-        self.spans.push_back(span);
         if self.spans.len() > MAX_SPANS {
-            self.span_offsets = 2 * (offsets.end - self.spans[0].end_offset) / MAX_SPANS as i64;
-            let merged = self.spans.make_contiguous().chunks(2).map(|pair| Span {
-                end_offset: pair[pair.len() - 1].end_offset,
-                jobs: pair.iter().map(|span| span.jobs).sum(),
-            });
-            self.spans = merged.collect();
+            self.span_offsets = 2 * (span.end_offset - self.spans[0].end_offset) / MAX_SPANS as i64;
+            let pairs = self.spans.make_contiguous().chunks(2);
+            self.spans = pairs.filter_map(|pair| pair.iter().copied().reduce(Span::followed_by)).collect();
         }
     }
 
-    /// Reports that the share-partition now tracks `offsets`.
-    pub fn examined(&mut self, lookup: &Lookup, offsets: &Range<Offset>, config: &Config, now: TimestampMs) {
-        if offsets.start == self.end_offset {
-            self.pass(lookup, offsets, config.reads_delay_headers, now);
-        }
+    /// Reports that the share-partition now tracks these records.
+    pub fn subtract_examined(&mut self, examined: Span) {
         if let Some(first) = self.spans.front_mut() {
-            first.jobs -= jobs_in(lookup, offsets, config);
+            first.jobs -= examined.jobs;
+            first.missing -= examined.missing;
         }
-        while self.spans.pop_front_if(|first| first.end_offset <= offsets.end).is_some() {}
-    }
-}
-
-fn jobs_in(lookup: &Lookup, offsets: &Range<Offset>, config: &Config) -> i64 {
-    match lookup {
-        Lookup::Batch(batch) if batch.is_compacted() || !config.selector.selects_all() => {
-            batch.jobs(offsets).count() as i64
-        }
-        Lookup::Batch(batch) if batch.may_have_had_jobs => len(offsets),
-        _ => 0,
+        while self.spans.pop_front_if(|first| first.end_offset <= examined.end_offset).is_some() {}
     }
 }

@@ -1,6 +1,7 @@
 //! Finds the next available record. On the way, it defers the records that are not due and ends those that must not be
 //! delivered.
 
+use super::census::Span;
 use super::ranges::{ALL, len};
 use super::{Attempts, SharePartition, Wait};
 use crate::share::log::RecordInfo;
@@ -47,8 +48,7 @@ impl SharePartition {
     /// Returns false if no scheduled record is due.
     pub(super) fn admit_next(&mut self, now: TimestampMs) -> bool {
         let Some(offset) = self.schedule.pop_due(now) else { return false };
-        self.offer(offset..offset + 1, Attempts::default());
-        self.dirty.insert(offset..offset + 1);
+        self.delay(offset..offset + 1, Attempts::default(), None);
         true
     }
 
@@ -90,9 +90,13 @@ impl SharePartition {
         }
         self.available.insert(offsets.clone(), Attempts::default());
         self.end_offset = offsets.end;
-        self.census.examined(&lookup, &offsets, &self.config, now);
         // The gaps that the log had before the subscription were never jobs.
         let first_job = self.origin.log_end_offset;
+        if offsets.start == self.census.end_offset {
+            self.census.pass(&lookup, &offsets, self.config.reads_delay_headers, now);
+        } else {
+            self.census.subtract_examined(Span::of(&lookup, &offsets, &self.config, first_job));
+        }
         if let Lookup::Batch(batch) = lookup {
             self.defer(&batch, &offsets, now);
             self.retire(&batch, offsets, first_job, now);

@@ -159,7 +159,8 @@ impl SharePartition {
     /// Forgets what was derived from the content of the unfinished records.
     fn read_again(&mut self) {
         self.forget_keys();
-        self.handle_compaction();
+        self.schedule.reload(self.end_offset);
+        self.doubt_records();
     }
 
     /// Whether a fetch would probably get a record. Unlike [`Self::may_have_records`], this needs no failed fetch.
@@ -291,6 +292,7 @@ impl SharePartition {
     }
 
     fn delay(&mut self, offsets: Range<Offset>, attempts: Attempts, at: Option<TimestampMs>) {
+        self.sweep_if_skipped(&offsets);
         self.dirty.insert(offsets.clone());
         match at {
             None => self.offer(offsets, attempts),

@@ -21,9 +21,8 @@ impl SharePartition {
 
     /// Reports that compaction may have removed any record. The next survey finds out which.
     pub fn handle_compaction(&mut self) {
-        self.schedule.reload(self.end_offset);
-        self.recount();
-        self.survey.sweep_after(0);
+        self.survey.is_schedule_stale = true;
+        self.doubt_records();
         self.changed();
     }
 
@@ -37,7 +36,11 @@ impl SharePartition {
         let unexamined = self.end_offset..log_start_offset;
         if !unexamined.is_empty() {
             self.end_offset = log_start_offset;
-            self.record_removal(Removed { jobs: self.census.max_jobs_in(&unexamined), offsets: unexamined });
+            self.dirty.insert(unexamined.clone());
+            self.record_removal(Removed {
+                jobs: self.census.max_jobs_in(&unexamined, true),
+                offsets: unexamined,
+            });
             self.recount();
         } else if self.census.has_delayed_before(log_start_offset) {
             self.recount();

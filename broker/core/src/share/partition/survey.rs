@@ -2,15 +2,17 @@
 //!
 //! A survey examines the backlog while that takes little memory, and leaves the rest to the [`Census`].
 
-use super::census::Census;
+use super::census::{Census, Span};
 use super::examine::MAX_RANGES;
 use super::keys::MAX_RUNS;
-use super::ranges::len;
+use super::ranges::{ALL, len};
 use super::{STEP_BYTES, SharePartition, Wait};
 use crate::share::log::Metered;
 use crate::share::{Log, Lookup};
 use ottla_types::share::{DueJobs, RecordCounts};
 use ottla_types::{Offset, TimestampMs};
+use rangemap::RangeSet;
+use std::ops::Range;
 
 /// A survey examines no further records at this many available ranges, or at this many keys with a due job.
 const MAX_AVAILABLE_RANGES: usize = if cfg!(test) { 6 } else { 256 };
@@ -20,7 +22,9 @@ const MEMORY_PERCENT: usize = 25;
 /// Taking a record from the schedule is about as much work as reading this much of the log.
 const ADMISSION_BYTES: usize = 256;
 /// A sweep reads all waiting records again. The pause after it keeps its average rate at this value.
-const SWEEP_BYTES_PER_MS: usize = if cfg!(test) { usize::MAX } else { 4 << 10 };
+const SWEEP_BYTES_PER_MS: usize = if cfg!(test) { usize::MAX } else { 1 << 10 };
+/// The pause also lasts this many times as long as the sweep, during which the schedule may have been read again.
+const SWEEP_PAUSE_FACTOR: i64 = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SurveyStep {
@@ -38,7 +42,12 @@ pub(super) struct Survey {
     oldest_due_at: Option<TimestampMs>,
     /// A waiting record may have expired or vanished after this time.
     sweep_due_at: Option<TimestampMs>,
+    /// During a sweep, this is the time at which it began.
     sweep_allowed_at: TimestampMs,
+    /// These records were locked when they may have vanished.
+    unswept: RangeSet<Offset>,
+    /// Compaction may have removed scheduled records.
+    pub is_schedule_stale: bool,
     /// The next offset of the sweep in progress, and the bytes that it has read.
     sweep: Option<(Offset, usize)>,
 }
@@ -62,9 +71,29 @@ impl SharePartition {
             && survey.sweep_due_at.take_if(|at| now >= *at).is_some()
         {
             survey.sweep = Some((0, 0));
+            survey.sweep_allowed_at = now;
+            if std::mem::take(&mut survey.is_schedule_stale) {
+                self.schedule.reload(self.end_offset);
+                self.recount();
+            }
         }
         if self.census.is_outdated(now) {
             self.recount();
+        }
+    }
+
+    /// Makes the next survey read all unfinished records again.
+    pub(super) fn doubt_records(&mut self) {
+        self.recount();
+        self.survey.sweep_after(0);
+        self.survey.unswept = self.acquired.within(ALL).map(|(offsets, _)| offsets).collect();
+    }
+
+    /// A sweep skips the locked and the scheduled records. This reports that some of them are waiting now.
+    pub(super) fn sweep_if_skipped(&mut self, offsets: &Range<Offset>) {
+        if self.config.has_expiry() || self.survey.unswept.overlaps(offsets) {
+            self.survey.unswept.remove(offsets.clone());
+            self.survey.sweep_after(0);
         }
     }
 
@@ -131,11 +160,9 @@ impl SharePartition {
         ];
         let Some(start) = firsts.into_iter().flatten().min() else {
             self.survey.sweep = None;
-            // A sweep passes over the locked and the scheduled records, which can become waiting ones.
-            if self.acquired.records() > 0 || self.config.has_expiry() && !self.schedule.is_empty() {
-                self.survey.sweep_after(now);
-            }
-            self.survey.sweep_allowed_at = now + (bytes / SWEEP_BYTES_PER_MS) as i64;
+            let duration_ms = now - self.survey.sweep_allowed_at;
+            self.survey.sweep_allowed_at =
+                now + ((bytes / SWEEP_BYTES_PER_MS) as i64).max(SWEEP_PAUSE_FACTOR * duration_ms);
             return Ok(());
         };
         let bytes_before = log.bytes;
@@ -171,7 +198,7 @@ impl SharePartition {
             start..Wait::end_of(&lookup)?.min(if is_examined { self.end_offset } else { Offset::MAX });
         self.census.pass(&lookup, &offsets, self.config.reads_delay_headers || is_examined, now);
         if !is_examined {
-            self.census.add_unexamined(&lookup, &offsets, &self.config);
+            self.census.add_unexamined(Span::of(&lookup, &offsets, &self.config, self.origin.log_end_offset));
         }
         Ok(())
     }
@@ -209,7 +236,7 @@ impl SharePartition {
     /// The jobs in the schedule and the unexamined ones: those whose delay has ended, and the others.
     fn untracked(&self, now: TimestampMs) -> (i64, i64) {
         let scheduled = self.schedule.position().map_or(0, |position| position.waiting);
-        let all = scheduled + self.census.max_jobs_in(&(self.end_offset..self.visible_end));
+        let all = scheduled + self.census.max_jobs_in(&(self.end_offset..self.visible_end), false);
         let knows_all_times = self.schedule.is_fully_cached() && self.census.end_offset <= self.end_offset;
         let delayed = if knows_all_times || self.census.end_offset < self.end_offset {
             self.schedule.known_to_wait(now)

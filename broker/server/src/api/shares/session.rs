@@ -92,6 +92,10 @@ impl<'a> Session<'a> {
         };
         let applied: Vec<_> = all.iter().map(|(id, batches)| (*id, apply(*id, batches))).collect();
         drop(image);
+        let is_denied = |error: &ApiError| error.code == ErrorCode::TopicAuthorizationFailed;
+        if applied.iter().any(|(_, result)| result.as_ref().is_err_and(is_denied)) {
+            self.turn.group.dispatcher.lock().forget_records(&self.key.member);
+        }
         if self.epoch == CLOSE_EPOCH {
             queues.release(&self.key, SessionEnd::Closed);
         }

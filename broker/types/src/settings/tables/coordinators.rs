@@ -116,7 +116,7 @@ pub const ROWS: &[Setting] = &[
     .applied("Highest share.record.lock.duration.ms that a group may set."),
     row("group.share.max.session.timeout.ms", Kind::Int, "60000", at_least(1), Medium, ReadOnly)
         .applied("Highest share.session.timeout.ms that a group may set."),
-    row("group.share.max.share.sessions", Kind::Int, "2000", at_least(1), Medium, ReadOnly)
+    row("group.share.max.share.sessions", Kind::Int, "10000", at_least(1), Medium, ReadOnly)
         .applied("Maximum number of share sessions on a broker."),
     row("group.share.max.size", Kind::Int, "200", between(1, 1000), Medium, ReadOnly)
         .applied("Maximum number of members in a share group."),
