@@ -41,6 +41,7 @@ pub(super) async fn run(admin: &Admin, step: &RedriveStep) -> Result<RedriveOutc
 
     options.max_records = None;
     options.dry_run = false;
+    options.allowed_topics = Some(step.allowed_topics.clone());
     options.only_this_group = true;
     options.delivery_timeout = Some(DELIVERY_TIMEOUT);
     let mut pass = open(admin, step, &options).await?;

@@ -18,7 +18,7 @@ pub struct RedriveStep {
     pub topic_id: String,
     /// The end of the letters by partition. The first step has none, and only looks them up.
     pub end_offsets: Vec<i64>,
-    allowed_topics: BTreeSet<String>,
+    pub allowed_topics: BTreeSet<String>,
 }
 
 /// The result of a [`RedriveStep`].

@@ -35,6 +35,8 @@ pub struct RedriveOptions {
     /// Hides the records from the other share groups of their topics. The pass stops at the first letter whose topic
     /// lacks `ottla.delivery.group.enable`, which takes DescribeConfigs on the topic to check.
     pub only_this_group: bool,
+    /// The pass stops at the first letter that names another topic. Whoever writes a letter chooses its headers.
+    pub allowed_topics: Option<BTreeSet<String>>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -59,6 +61,7 @@ pub struct Redrive {
     admin: Admin,
     group: String,
     only_this_group: bool,
+    allowed_topics: Option<BTreeSet<String>>,
     /// A dry run has no writer.
     writer: Option<Writer>,
     /// The unconfirmed records, which can share a batch, in the order of their letters.
@@ -107,6 +110,7 @@ impl Admin {
             admin: self.clone(),
             group: group.to_owned(),
             only_this_group: options.only_this_group,
+            allowed_topics: options.allowed_topics.clone(),
             writer,
             pending: Vec::new(),
             pending_bytes: 0,
@@ -253,6 +257,12 @@ impl Redrive {
                 return Ok(None);
             };
             stored = original;
+        }
+        if self.allowed_topics.as_ref().is_some_and(|allowed| !allowed.contains(&source.topic)) {
+            return Err(ClientError::Misuse(format!(
+                "this redrive may not write to topic {:?}",
+                source.topic
+            )));
         }
         let is_new_topic = !self.partition_counts.contains_key(&source.topic);
         self.check_exists(&source).await?;
