@@ -43,6 +43,13 @@ pub enum Path {
     DeliveredAfterDelay,
     DeadLetterRejected,
     DeadLetterAtLimit,
+    /// A record was given up after a close, a crash or an expired lock, and its member held nothing else.
+    DeadLetterAfterIsolation,
+    DeadLetterRemoved,
+    DeliveredInKeyOrder,
+    AcknowledgementLate,
+    QueueLimitReached,
+    QueueCountedWithoutWorkers,
     CompactedShareState,
     /// The cluster has ten or more brokers.
     ShapeLarge,

@@ -4,7 +4,7 @@ use crate::coverage::Coverage;
 use crate::invariants::compaction::Compaction;
 use crate::invariants::coordinators::Replacements;
 use crate::invariants::health::Health;
-use crate::invariants::queues::{Queue, state::Writes};
+use crate::invariants::queues::{Queue, state::Writes, workers::Workers};
 use crate::invariants::spread::Placements;
 use crate::invariants::transactions::atomicity::Transactions;
 use crate::invariants::transactions::coordinator::Decisions;
@@ -46,6 +46,8 @@ pub struct History {
     /// The broker that `StarveLeader` has struck, until the cluster is healthy again.
     pub starved: Option<BrokerId>,
     pub health: Health,
+    pub calm: Calm,
+    pub workers: Workers,
     pub placements: Placements,
     pub transactions: Transactions,
     pub decisions: Decisions,
@@ -81,6 +83,23 @@ pub struct PartitionHistory {
     pub compaction: Compaction,
     pub queue: Queue,
     pub share_writes: Writes,
+}
+
+/// The present or next period without faults and changes. Only a run with a queue tracks it.
+#[derive(Debug, Default)]
+pub struct Calm {
+    pub from_ms: u64,
+    pub follows_faults: bool,
+    /// The metadata that was examined last.
+    pub image: Image,
+    /// In that image, all brokers are active and all replicas are in sync.
+    pub is_replicated: bool,
+}
+
+impl Calm {
+    pub fn has_lasted_since(&self, time_ms: u64) -> bool {
+        self.from_ms <= time_ms
+    }
 }
 
 /// A record that was acknowledged with `acks=all`, and the time at which its request was sent.

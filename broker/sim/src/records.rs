@@ -19,6 +19,7 @@ pub type Key = u64;
 const KEY_PREFIX: u8 = b'k';
 
 const DELIVER_AFTER: &str = "ottla-deliver-after";
+const REMOVAL_MESSAGE: &[u8] = b"Offset removed before it was finished.";
 
 /// Identifies a record within its partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,7 +58,10 @@ pub struct DeadLetter {
     pub offset: Offset,
     pub delivery_count: i16,
     /// The two numbers at the start of the copied value.
-    pub value: (u32, u32),
+    pub value: Option<(u32, u32)>,
+    /// Only the letter for a range has this.
+    pub last_offset: Option<Offset>,
+    pub is_of_removal: bool,
 }
 
 /// The state of a transactional id in `__transaction_state`.
@@ -78,14 +82,14 @@ pub struct Record {
     pub timestamp_ms: TimestampMs,
     /// The end of the delay that a header asks for.
     pub deliver_at: Option<TimestampMs>,
-    /// Absent in markers, and in topics that are not compacted.
+    /// Absent in markers, and in topics that have neither compaction nor a job queue.
     pub key: Option<Key>,
     pub is_tombstone: bool,
     /// The producer in whose transaction the record is. Absent in markers.
     pub transaction: Option<ProducerId>,
 }
 
-/// The effect of a record in a compacted topic.
+/// The effect of a record on its key.
 #[derive(Debug, Clone, Copy)]
 pub struct Update {
     key: u8,
@@ -99,6 +103,12 @@ impl Update {
         let random =
             |_| Self { key: (now_ms() / 400) as u8 + random_range(0..5), is_deletion: random_bool(0.3) };
         (0..if is_compacted { count } else { 0 }).map(random).collect()
+    }
+
+    /// Returns the keys for a batch of `count` jobs. Some batches have none.
+    pub fn of_jobs(count: usize) -> Vec<Self> {
+        let random = |_| Self { key: (now_ms() / 800) as u8 + random_range(0..4), is_deletion: false };
+        (0..if random_bool(0.8) { count } else { 0 }).map(random).collect()
     }
 }
 
@@ -265,12 +275,10 @@ fn dead_letter(record: &ottla_records::Record) -> Option<DeadLetter> {
     Some(DeadLetter {
         partition: numeric_header(record, "__dlq.errors.partition")? as i32,
         offset: numeric_header(record, "__dlq.errors.offset")?,
-        delivery_count: numeric_header(record, "__dlq.errors.delivery.count")? as i16,
-        value: record
-            .value
-            .clone()
-            .map(|mut it| (it.get_u32(), it.get_u32()))
-            .expect("a dead letter lacks its copy"),
+        delivery_count: numeric_header(record, "__dlq.errors.delivery.count").unwrap_or(0) as i16,
+        value: record.value.clone().map(|mut copy| (copy.get_u32(), copy.get_u32())),
+        last_offset: numeric_header(record, "__dlq.errors.last.offset"),
+        is_of_removal: record.headers.iter().any(|header| header.value.as_deref() == Some(REMOVAL_MESSAGE)),
     })
 }
 

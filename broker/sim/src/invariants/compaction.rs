@@ -7,6 +7,7 @@ use crate::records::{Key, Record, RecordId};
 use ottla_records::control::Marker;
 use ottla_types::Offset;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// The reason why a committed record may be missing from a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,9 +37,9 @@ impl Compaction {
         }
     }
 
-    /// Checks the last `visible` record of each key in a replica that has the committed records below `end`.
-    pub fn keys_are_current(&self, visible: &BTreeMap<Key, Record>, end: Offset, replica: &str) {
-        for (key, latest) in self.latest.iter().filter(|(_, latest)| latest.offset < end) {
+    /// Checks the last `visible` record of each key in a replica that has the committed records at `offsets`.
+    pub fn keys_are_current(&self, visible: &BTreeMap<Key, Record>, offsets: &Range<Offset>, replica: &str) {
+        for (key, latest) in self.latest.iter().filter(|(_, latest)| offsets.contains(&latest.offset)) {
             let stored = visible.get(key);
             if latest.is_tombstone {
                 let value = stored.filter(|stored| !stored.is_tombstone);

@@ -2,9 +2,9 @@
 
 use crate::scenario::SESSION_TIMEOUT_MS;
 use crate::system::now_ms;
-use crate::workload::MAIN_TOPIC;
+use crate::workload::{MAIN_TOPIC, TRIMMED_TOPIC};
 use ottla_core::metadata::Image;
-use ottla_types::{BrokerId, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use ottla_types::{BrokerId, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal_topic};
 use std::collections::BTreeMap;
 
 /// The session timeout, and the time that the controller may need to publish the replacement.
@@ -33,14 +33,16 @@ impl Replacements {
         if controllers > self.controllers.0 {
             self.controllers = (controllers, now_ms());
         }
-        let leased = |image| coordinators(image).chain(leaders(image, MAIN_TOPIC));
+        let leased = |image| {
+            coordinators(image).chain(leaders(image, MAIN_TOPIC)).chain(leaders(image, TRIMMED_TOPIC))
+        };
         self.replaced_ms.extend(leased(before).map(|former| (former, now_ms())));
         leased(after).for_each(|current| _ = self.replaced_ms.remove(&current));
     }
 
     /// The former coordinators on `broker` that must refuse a request which is sent now.
     pub fn expired_on(&self, broker: BrokerId) -> Vec<Coordinator> {
-        let former = self.replaced_ms.keys().copied().filter(|former| former.topic != MAIN_TOPIC);
+        let former = self.replaced_ms.keys().copied().filter(|former| is_internal_topic(former.topic));
         former.filter(|former| former.broker == broker && self.has_expired(*former, now_ms())).collect()
     }
 

@@ -80,7 +80,7 @@ impl Stored {
     fn check(mut self, partition: &PartitionHistory, offsets: Range<Offset>, coverage: &mut Coverage) {
         retention::start_is_justified(partition, self.start, &self.replica);
         let visible = self.visible_records(partition, offsets.clone());
-        partition.compaction.keys_are_current(&visible, offsets.end, &self.replica);
+        partition.compaction.keys_are_current(&visible, &offsets, &self.replica);
         for offset in offsets {
             let (committed, _) = &partition.committed[offset as usize];
             let Some(stored) = self.records.get(&offset) else {

@@ -73,7 +73,7 @@ pub fn observe(history: &mut History, scenario: &Scenario, broker: BrokerId, eve
                 for index in known..history.partition(id).committed.len() {
                     let (record, _) = history.partition(id).committed[index];
                     transactions::observe_committed(history, broker, id, record);
-                    queues::observe_committed(history, id, record);
+                    queues::observe_committed(history, scenario, id, record);
                 }
             }
         }

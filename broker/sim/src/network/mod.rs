@@ -84,6 +84,13 @@ pub struct NetworkFaults {
 }
 
 impl NetworkFaults {
+    pub fn are_active(&self) -> bool {
+        let ends =
+            [self.jitter, self.resets, self.controller_delays, self.transaction_delays, self.share_delays];
+        let of_hosts = self.partitions.values().chain(self.metadata_delays.values());
+        ends.iter().chain(of_hosts).any(|end_ms| now_ms() < *end_ms)
+    }
+
     fn delivery_ms(&self, to: HostId, api_key: Option<i16>) -> u64 {
         let now = now_ms();
         let is_of_transaction = [ApiKey::AddPartitionsToTxn, ApiKey::WriteTxnMarkers]

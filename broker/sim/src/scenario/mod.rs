@@ -1,15 +1,18 @@
 //! Derives the cluster, the workload and the faults of a run from its seed.
 
 mod events;
+mod jobs;
 mod profile;
 mod shape;
 
 pub use events::{Cause, Disaster, Fault, Operation};
+pub use jobs::JobQueue;
 pub use profile::Profile;
 pub use shape::{Rack, Shape};
 
 use crate::network::Site;
 use crate::system::now_ms;
+use crate::workload::{MAIN_TOPIC, TRIMMED_TOPIC};
 use rand::{random_bool, random_range};
 use std::ops::Range;
 
@@ -69,8 +72,10 @@ pub struct Scenario {
     pub has_groups: bool,
     /// Whether transactional members consume and produce, and `read_committed` consumers read their output.
     pub has_transactions: bool,
-    /// Whether a share group consumes the main topic, some of whose records are then delayed.
+    /// Whether a share group consumes [`Self::queue_topic`], some of whose records are then delayed.
     pub has_queue: bool,
+    /// Present if that group is a declared queue with job rules.
+    pub jobs: Option<JobQueue>,
     /// The limits of the trimmed topic, if the run has one.
     pub retention: Option<RetentionLimits>,
     /// Whether the cleaner runs, on the internal topics and, without a queue, on a topic of the workload.
@@ -84,6 +89,14 @@ pub struct Scenario {
 
 impl Scenario {
     pub fn random(profile: Profile) -> Self {
+        let mut scenario = Self::without_jobs(profile);
+        if scenario.has_queue && random_bool(0.5) {
+            scenario.declare_job_queue();
+        }
+        scenario
+    }
+
+    fn without_jobs(profile: Profile) -> Self {
         use Profile::*;
         let hazards = match profile {
             Queues if random_bool(0.15) => Disasters,
@@ -129,6 +142,7 @@ impl Scenario {
                 || !matches!(profile, Blackout | Overload) && random_bool(0.3),
             has_transactions,
             has_queue: profile == Queues,
+            jobs: None,
             retention: (profile == Retention || profile == LogDirs && random_bool(0.5)).then(|| {
                 RetentionLimits { ms: random_range(2_000..9_000), bytes: random_range(1_000..12_000) }
             }),
@@ -140,6 +154,14 @@ impl Scenario {
             faults,
             fault_interval_ms,
         }
+    }
+
+    pub fn queue_topic(&self) -> &'static str {
+        if self.has_queue && self.retention.is_some() { TRIMMED_TOPIC } else { MAIN_TOPIC }
+    }
+
+    pub fn first_fault_ms(&self) -> u64 {
+        self.jobs.as_ref().map_or(FAULT_PHASE_MS.start, |jobs| jobs.first_fault_ms)
     }
 
     /// Whether two clusters hand over a compacted topic with a queue and ACLs, instead of the main topic.

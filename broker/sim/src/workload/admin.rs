@@ -37,6 +37,9 @@ impl Administrator {
     }
 
     pub async fn run(self) {
+        if let Some(jobs) = &self.scenario.jobs {
+            sleep_ms(jobs.first_fault_ms.saturating_sub(now_ms())).await;
+        }
         while now_ms() < FAULT_PHASE_MS.end {
             let Some(&operation) = self.scenario.operations.choose(&mut rng()) else { return };
             tracing::info!(?operation, "administrator");
@@ -115,7 +118,7 @@ impl Administrator {
                 self.move_leader(&admin, &image, TRANSACTIONS_TOPIC).await?
             }
             Operation::MoveShareCoordinator => self.move_leader(&admin, &image, SHARE_STATE_TOPIC).await?,
-            Operation::MoveLeader => self.move_leader(&admin, &image, MAIN_TOPIC).await?,
+            Operation::MoveLeader => self.move_leader(&admin, &image, self.scenario.queue_topic()).await?,
             Operation::MovePlan => move_plans::submit_or_alter(&admin, &image, &self.history).await,
             Operation::Drain => {
                 self.drain(broker).await;
@@ -211,14 +214,14 @@ impl Administrator {
             (COMPACTED_TOPIC, _) => {
                 vec![("cleanup.policy", "compact".to_owned()), ("segment.ms", "500".to_owned())]
             }
-            // The clocks of the brokers are up to five seconds ahead, which shortens a delay.
-            (MAIN_TOPIC, _) if self.scenario.has_queue => {
-                vec![("ottla.delivery.max.delay.ms", "7000".to_owned())]
-            }
             (DEAD_LETTER_TOPIC, _) => vec![("errors.deadletterqueue.group.enable", "true".to_owned())],
             _ => Vec::new(),
         };
         configs.extend(specific.into_iter().map(|(key, value)| (key.to_owned(), value)));
+        if self.scenario.has_queue && name == self.scenario.queue_topic() {
+            // The clocks of the brokers are up to five seconds ahead, which shortens a delay.
+            configs.push(("ottla.delivery.max.delay.ms".to_owned(), "7000".to_owned()));
+        }
         let topic = NewTopic {
             name,
             partitions: Some(partitions),

@@ -51,8 +51,8 @@ pub async fn run(scenario: Scenario, history: SharedHistory) {
         }
     }
     if scenario.has_queue {
-        administrator.configure_group(queue::GROUP, queue::settings()).await;
-        queue::start(&session, scenario.shape.brokers);
+        administrator.configure_group(queue::GROUP, queue::settings(&scenario)).await;
+        queue::start(&session, &scenario).await;
     }
     let administrator = tokio::spawn(administrator.run());
     let groups = if scenario.has_groups { group::start(&session) } else { Vec::new() };
@@ -85,13 +85,13 @@ pub async fn run(scenario: Scenario, history: SharedHistory) {
         } else if let Some(group) = groups.iter().find(|group| !group.is_caught_up(&mut history.lock())) {
             format!("group {}", group.id)
         } else if scenario.has_queue
-            && let Some(queue) = queues::state::unfinished(&history.lock())
+            && let Some(queue) = queues::state::unfinished(&history.lock(), scenario.queue_topic())
         {
             queue
         } else if !administrator.is_finished() || now_ms() < WORKLOAD_END_MS {
             "the administrator".to_owned()
         } else {
-            return;
+            return queues::check_finished(&history.lock(), &scenario);
         };
         assert!(now_ms() < DEADLINE_MS - 1_000, "{unfinished} made no progress after the faults");
         sleep_ms(100).await;

@@ -4,7 +4,7 @@ use super::session::{Session, Target, sleep_ms};
 use crate::history::Ack;
 use crate::invariants::clients::acked_is_committed;
 use crate::invariants::health::Work;
-use crate::records::{NewBatch, RecordId, Timing, Update};
+use crate::records::{NewBatch, RecordId, Timing};
 use crate::scenario::{ProducerConfig, Profile, Scenario, WORKLOAD_END_MS};
 use crate::system::now_ms;
 use futures::future::join_all;
@@ -24,7 +24,7 @@ struct Producer {
 }
 
 pub async fn run(scenario: Scenario, index: usize, session: Session, target: Target) {
-    let (mut config, is_compacted) = (scenario.producers[index], target.is_compacted());
+    let mut config = scenario.producers[index];
     // As in Kafka, a replica that starts after the batches of a producer cannot recognize their retries.
     config.is_idempotent &= !target.is_trimmed();
     let max_delay_ms = session.max_delay_ms(&target);
@@ -40,7 +40,7 @@ pub async fn run(scenario: Scenario, index: usize, session: Session, target: Tar
             sequence = sequences.end;
             let ProducerConfig { is_idempotent, record_bytes, .. } = config;
             let timing = Timing::new(age_ms, max_delay_ms);
-            let updates = Update::random(sequences.len(), is_compacted);
+            let updates = producer.session.updates(&producer.target, sequences.len());
             NewBatch { producer: index as u32, sequences, is_idempotent, record_bytes, timing, updates }
         });
         let mut pending: Vec<_> = batches.collect();

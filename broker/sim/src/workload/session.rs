@@ -1,8 +1,10 @@
 //! The connections of one client, and the leaders and coordinators that it has found.
 
+use super::queue::GROUP;
 use crate::history::{SharedHistory, topic_setting};
 use crate::invariants::health::{Failures, Work};
 use crate::network::{Site, address};
+use crate::records::Update;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest, OffsetFetchRequest, TopicName};
@@ -10,6 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_client::{ClientOptions, Connection};
 use ottla_core::coordinator::partition_for;
 use ottla_core::metadata::{Image, TopicImage};
+use ottla_core::share::declared_topics;
 use ottla_types::{BrokerId, ErrorCode, OFFSETS_TOPIC, Offset, TopicIdPartition, is_internal_topic};
 use rand::seq::IteratorRandom;
 use std::collections::BTreeMap;
@@ -19,7 +22,7 @@ use std::time::Duration;
 pub const MAIN_TOPIC: &str = "main";
 /// The topic with retention limits, from which the administrator also deletes records.
 pub const TRIMMED_TOPIC: &str = "trimmed";
-/// The only topic of the workload whose records have keys.
+/// The only topic of the workload that has tombstones.
 pub const COMPACTED_TOPIC: &str = "compacted";
 /// Only the brokers write to this topic.
 pub const DEAD_LETTER_TOPIC: &str = "dlq.main";
@@ -81,7 +84,11 @@ impl Target {
     }
 
     pub fn main(image: &Image) -> Vec<Self> {
-        Self::all_of(image.topic_by_name(MAIN_TOPIC).expect("the main topic is never deleted"))
+        Self::named(image, MAIN_TOPIC)
+    }
+
+    pub fn named(image: &Image, topic: &str) -> Vec<Self> {
+        Self::all_of(image.topic_by_name(topic).expect("the topic is never deleted"))
     }
 
     pub fn is_trimmed(&self) -> bool {
@@ -250,6 +257,19 @@ impl Session {
         let id = offsets_partition(&history.image, group).expect("the group has a coordinator");
         let newest = history.partition(id).leaders.values().last();
         newest.is_some_and(|leader| self.address(leader.0) == coordinator.address())
+    }
+
+    pub fn has_job_queue(&self, target: &Target) -> bool {
+        declared_topics(&self.history.lock().image, GROUP).any(|name| name == target.topic.as_str())
+    }
+
+    /// The keys for a batch of `count` records, if the topic has any.
+    pub fn updates(&self, target: &Target, count: usize) -> Vec<Update> {
+        if self.has_job_queue(target) {
+            Update::of_jobs(count)
+        } else {
+            Update::random(count, target.is_compacted())
+        }
     }
 
     /// The longest delay that the topic allows a record to ask for.

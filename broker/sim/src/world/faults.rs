@@ -8,7 +8,6 @@ use crate::network::CLIENTS;
 use crate::process::Volume;
 use crate::scenario::{FAULT_PHASE_MS, Fault, LOG_DIRS, WORKLOAD_END_MS, is_before_recovery};
 use crate::system::now_ms;
-use crate::workload::MAIN_TOPIC;
 use ottla_server::probe::Event;
 use ottla_storage::sim_disk::SimDisk;
 use ottla_storage::{Disk, Log, Recovery};
@@ -185,8 +184,9 @@ impl World {
     }
 
     fn delay_leader_metadata(&mut self, ms: u64) {
-        let outgoing = |history: &History| {
-            let partitions = history.image.topic_by_name(MAIN_TOPIC)?.partitions.iter();
+        let topic = self.scenario.queue_topic();
+        let outgoing = move |history: &History| {
+            let partitions = history.image.topic_by_name(topic)?.partitions.iter();
             let moving =
                 partitions.filter(|it| it.leader != it.replicas[0] && it.isr.contains(&it.replicas[0]));
             moving.map(|it| it.leader).find(|leader| history.controllers.values().last() != Some(leader))

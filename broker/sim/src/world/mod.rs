@@ -1,5 +1,6 @@
 //! One run: brokers, clients and faults, advanced together one millisecond at a time.
 
+mod calm;
 mod disasters;
 mod distance;
 mod faults;
@@ -103,7 +104,7 @@ impl World {
             // Creating the logs of a large topic then takes longer than a broker's session.
             self.hosts.values().for_each(|host| host.volume.set_max_latency_us(30_000));
         }
-        self.advance(FAULT_PHASE_MS.start);
+        self.advance(self.scenario.first_fault_ms());
         while now_ms() < FAULT_PHASE_MS.end {
             self.inject_random_fault();
             self.advance(random_range(self.scenario.fault_interval_ms.clone()));
@@ -133,6 +134,7 @@ impl World {
     fn advance(&mut self, duration_ms: u64) {
         for _ in 0..duration_ms {
             system::tick();
+            self.observe_calm();
             self.network.lock().tick();
             self.scenario.shape.nodes().for_each(|id| self.step_broker(id));
             HostClock::default().enter();

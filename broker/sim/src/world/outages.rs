@@ -7,7 +7,6 @@ use crate::invariants::outage::writes_have_resumed;
 use crate::network::CLIENTS;
 use crate::scenario::{Cause, LOG_DIRS, WORKLOAD_END_MS};
 use crate::system::now_ms;
-use crate::workload::MAIN_TOPIC;
 use ottla_types::{BrokerId, TopicIdPartition};
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand::{random_bool, random_range, rng};
@@ -54,7 +53,10 @@ impl World {
         let image = self.history.lock().image.clone();
         // Few runs have both a queue and an outage. Its workers fail only if no replica can take over.
         let strikes_queue = self.scenario.has_queue && random_bool(0.8);
-        let topics = image.topics().values().filter(|topic| !strikes_queue || &*topic.name == MAIN_TOPIC);
+        let topics = image
+            .topics()
+            .values()
+            .filter(|topic| !strikes_queue || &*topic.name == self.scenario.queue_topic());
         let topic = topics.choose(&mut rng())?;
         let (index, partition) = topic.partitions.iter().enumerate().choose(&mut rng())?;
         let mut replicas = partition.replicas.to_vec();

@@ -6,7 +6,6 @@ use crate::history::History;
 use crate::invariants::coordinators::Coordinator;
 use crate::records::Record;
 use crate::system::now_ms;
-use crate::workload::MAIN_TOPIC;
 use ottla_types::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicIdPartition};
 use std::collections::BTreeMap;
 
@@ -14,6 +13,9 @@ use std::collections::BTreeMap;
 #[derive(Debug)]
 pub struct Request {
     broker: BrokerId,
+    topic: &'static str,
+    /// A release in the request that closes a session may use no delivery, and then has no backoff.
+    pub is_closing: bool,
     sent_ms: u64,
     wall_ms: TimestampMs,
     /// The last epoch in which the broker has led each partition.
@@ -25,23 +27,27 @@ pub(super) struct Confirmation {
     received_ms: u64,
     epoch: LeaderEpoch,
     delivery_count: i16,
+    /// The deliveries that the record has certainly used.
+    used_deliveries: i16,
     /// The earliest time of the next delivery, if the record was released.
     retry_at: Option<TimestampMs>,
 }
 
 impl Confirmation {
     fn allows(&self, delivery_count: i16) -> bool {
-        self.retry_at.is_some() && delivery_count > self.delivery_count
+        self.retry_at.is_some() && delivery_count > self.used_deliveries
     }
 }
 
 impl Request {
-    pub fn to(broker: BrokerId, history: &History) -> Self {
+    pub fn to(broker: BrokerId, topic: &'static str, history: &History) -> Self {
         let epochs = history.partitions.iter().filter_map(|(id, partition)| {
             partition.leaders.iter().rfind(|(_, leader)| **leader == broker).map(|(epoch, _)| (*id, *epoch))
         });
         Self {
             broker,
+            topic,
+            is_closing: false,
             sent_ms: now_ms(),
             wall_ms: history.clocks[&broker].wall_ms(),
             epochs: epochs.collect(),
@@ -50,7 +56,7 @@ impl Request {
 
     /// Checks a record that this request has acquired.
     pub fn delivered(&self, history: &mut History, id: TopicIdPartition, record: Record, count: i16) {
-        let leader = Coordinator { broker: self.broker, topic: MAIN_TOPIC, partition: id.partition };
+        let leader = Coordinator { broker: self.broker, topic: self.topic, partition: id.partition };
         history.replacements.check_served(leader, "ShareFetch", self.sent_ms);
         let partition = &history.partitions[&id];
         assert!(
@@ -94,14 +100,19 @@ impl Request {
     ) {
         let (queue, partition) = (&mut history.partition(id).queue, id.partition);
         assert!(
-            queue.stored.reflects(offset, count, verdict),
+            queue.stored.reflects(offset, count, verdict, self.is_closing),
             "{verdict:?} of offset {offset} in partition {partition} was confirmed before it was committed"
         );
+        if verdict == Verdict::Accept {
+            queue.accepted.insert(offset);
+        }
+        let retry_at = if self.is_closing { 0 } else { self.wall_ms + (BACKOFF_MS << (count - 1)) };
         let new = Confirmation {
             received_ms: now_ms(),
             epoch: self.epochs[&id],
             delivery_count: count,
-            retry_at: (verdict == Verdict::Release).then_some(self.wall_ms + (BACKOFF_MS << (count - 1))),
+            used_deliveries: count - i16::from(self.is_closing),
+            retry_at: (verdict == Verdict::Release).then_some(retry_at),
         };
         // Responses can overtake each other, so either order of two confirmations is valid.
         let others = queue.confirmed.entry(offset).or_default();

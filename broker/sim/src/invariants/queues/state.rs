@@ -5,11 +5,10 @@
 use super::{Verdict, deliverable};
 use crate::history::{History, PartitionHistory};
 use crate::records::Record;
-use crate::workload::MAIN_TOPIC;
-use ottla_core::share::{self, RecordState, Update};
+use ottla_core::share::{self, RecordState, Removed, SchedulePosition, Update};
 use ottla_records::RecordBatch;
-use ottla_types::{LeaderEpoch, Offset, TopicIdPartition};
-use std::collections::BTreeMap;
+use ottla_types::{LeaderEpoch, Offset, TimestampMs, TopicIdPartition};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The records of a partition of `__share_group_state` that are appended and not committed yet.
 pub type Writes = BTreeMap<(LeaderEpoch, Offset), share::Record>;
@@ -20,19 +19,57 @@ pub(super) struct Stored {
     version: i64,
     /// The last record skipped a version, so the next write of any earlier leader is refused.
     is_fenced: bool,
-    start_offset: Offset,
+    pub start_offset: Offset,
     records: BTreeMap<Offset, RecordState>,
+    schedule: Option<SchedulePosition>,
+    /// The removed jobs that await their letters.
+    removed: Vec<Removed>,
+    pub dead: i64,
+    /// The records that any write has given up.
+    pub ever_archiving: BTreeSet<Offset>,
 }
 
 impl Stored {
+    /// Whether no later leader can deliver the record.
+    pub fn has_ended(&self, record: &Record) -> bool {
+        match self.records.get(&record.offset) {
+            None => record.offset < self.start_offset,
+            Some(RecordState::Finished) => !self.is_scheduled(record),
+            Some(RecordState::Archiving { .. }) => true,
+            Some(RecordState::Available { .. }) => false,
+        }
+    }
+
+    fn is_scheduled(&self, record: &Record) -> bool {
+        self.schedule.zip(record.deliver_at).is_some_and(|(schedule, at)| {
+            record.offset >= schedule.first_offset.max(self.start_offset)
+                && (at, record.offset) > schedule.cursor
+        })
+    }
+
+    /// The end of a record's backoff, or 0.
+    pub fn retry_at(&self, offset: Offset) -> TimestampMs {
+        match self.records.get(&offset) {
+            Some(RecordState::Available { at_ms, .. }) => *at_ms,
+            _ => 0,
+        }
+    }
+
+    /// The number of jobs that are dead or await their letters.
+    pub fn given_up(&self) -> i64 {
+        let archiving = self.records.values().filter(|state| matches!(state, RecordState::Archiving { .. }));
+        self.dead + archiving.count() as i64 + self.removed.iter().map(|range| range.jobs).sum::<i64>()
+    }
+
     /// Whether the state has the effect of an acknowledgement, or that of a later one.
-    pub fn reflects(&self, offset: Offset, delivery_count: i16, verdict: Verdict) -> bool {
+    pub fn reflects(&self, offset: Offset, delivery_count: i16, verdict: Verdict, is_closing: bool) -> bool {
         match self.records.get(&offset) {
             None => offset < self.start_offset,
             Some(RecordState::Finished) => true,
             Some(RecordState::Archiving { .. }) => verdict != Verdict::Accept,
-            Some(RecordState::Available { count, .. }) => {
-                verdict == Verdict::Release && *count >= delivery_count
+            Some(RecordState::Available { count, interruptions, .. }) => {
+                let may_be_forgiven = is_closing && *interruptions > 0;
+                verdict == Verdict::Release && *count >= delivery_count - i16::from(may_be_forgiven)
             }
         }
     }
@@ -49,6 +86,7 @@ pub fn observe_committed(history: &mut History, id: TopicIdPartition, record: Re
     match history.partition(id).share_writes.remove(&(record.epoch, record.offset)) {
         None => {}
         Some(share::Record::Update(key, _, Some(update))) => {
+            tracing::debug!(key.id.partition, ?update, "committed share state");
             let partition = history.partition(key.id);
             advance(partition, partition.queue.stored.version + 1, update.leader_epoch);
             apply(partition, &update);
@@ -84,30 +122,38 @@ fn apply(partition: &mut PartitionHistory, update: &Update) {
         previous_start <= start_offset,
         "the share state returned from offset {previous_start} to {update:?}"
     );
+    assert!(stored.dead <= update.dead, "the dead count fell from {} in {update:?}", stored.dead);
+    stored.dead = update.dead;
+    stored.schedule = update.schedule;
+    stored.removed.clone_from(&update.removed);
     for (offsets, state) in &update.ranges {
         stored.records.extend(offsets.clone().map(|offset| (offset, *state)));
+        if matches!(state, RecordState::Archiving { .. }) {
+            stored.ever_archiving.extend(offsets.clone());
+        }
     }
     stored.records = stored.records.split_off(&start_offset);
     let finished = update.ranges.iter().filter(|(_, state)| *state == RecordState::Finished);
     let offsets = (previous_start..start_offset).chain(finished.flat_map(|(offsets, _)| offsets.clone()));
     for record @ Record { offset, .. } in offsets.filter_map(|offset| deliverable(partition, offset)) {
-        let is_scheduled = update.schedule.zip(record.deliver_at).is_some_and(|(schedule, at)| {
-            offset >= schedule.first_offset.max(start_offset) && (at, offset) > schedule.cursor
-        });
+        let awaits_letter = update.removed.iter().any(|range| range.offsets.contains(&offset));
         let queue = &partition.queue;
         assert!(
-            is_scheduled || queue.sent.contains(&(offset, Verdict::Accept)) || queue.dead.contains(&offset),
+            queue.stored.is_scheduled(&record)
+                || awaits_letter
+                || queue.sent.contains(&(offset, Verdict::Accept))
+                || queue.dead.contains(&offset),
             "a share group finished a record without an accept or a dead letter: {record:?}"
         );
     }
 }
 
 /// Describes the first partition in which the group has not finished all committed records.
-pub fn unfinished(history: &History) -> Option<String> {
-    let topic_id = history.image.topic_id(MAIN_TOPIC)?;
+pub fn unfinished(history: &History, topic: &str) -> Option<String> {
+    let topic_id = history.image.topic_id(topic)?;
     history.partitions.iter().filter(|(id, _)| id.topic_id == topic_id).find_map(|(id, partition)| {
         let (start, end) = (partition.queue.stored.start_offset, partition.committed_end());
-        (start < end)
+        (start < end || !partition.queue.stored.removed.is_empty())
             .then(|| format!("the share group, at offset {start} of {end} in {},", history.name(*id)))
     })
 }

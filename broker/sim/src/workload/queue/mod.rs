@@ -1,17 +1,21 @@
-//! A share group that consumes the main topic. Each member heartbeats, and has a fetcher for each broker.
+//! A share group that consumes one topic. Each member heartbeats, and has a fetcher for each broker.
 
+mod conduct;
 mod fetcher;
+mod observer;
 mod requests;
 
 pub use requests::GROUP;
 
 use super::session::{CoordinatorType, DEAD_LETTER_TOPIC, Session, Target, check, disconnected, sleep_ms};
-use crate::invariants::queues::{BACKOFF_MS, DELIVERY_LIMIT};
-use crate::scenario::is_before_recovery;
-use crate::system::now_ms;
-use fetcher::{Fetcher, LOCK_MS, Routes};
+use crate::invariants::queues::{BACKOFF_MS, DELIVERY_LIMIT, LOCK_MS};
+use crate::scenario::{Scenario, is_before_recovery};
+use crate::system::{OnOnlyThread, now_ms};
+use fetcher::{Fetcher, Routes};
 use kafka_protocol::messages::ShareGroupHeartbeatRequest;
 use kafka_protocol::protocol::StrBytes;
+use observer::Observer;
+use ottla_types::share::{JOB_RULES, KEY_ORDER, MAX_IN_FLIGHT, PREFETCH, TOPICS};
 use ottla_types::{BrokerId, ErrorCode, random_uuid};
 use rand::random_bool;
 use tokio::task::JoinSet;
@@ -21,8 +25,8 @@ const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
 
 /// The settings that the group must have before its first fetch.
-pub fn settings() -> Vec<(&'static str, String)> {
-    vec![
+pub fn settings(scenario: &Scenario) -> Vec<(&'static str, String)> {
+    let mut settings = vec![
         ("share.auto.offset.reset", "earliest".to_owned()),
         ("share.isolation.level", "read_committed".to_owned()),
         ("share.record.lock.duration.ms", LOCK_MS.to_string()),
@@ -31,24 +35,57 @@ pub fn settings() -> Vec<(&'static str, String)> {
         ("ottla.share.retry.backoff.ms", BACKOFF_MS.to_string()),
         ("errors.deadletterqueue.topic.name", DEAD_LETTER_TOPIC.to_owned()),
         ("errors.deadletterqueue.copy.record.enable", "true".to_owned()),
-    ]
+    ];
+    if let Some(jobs) = &scenario.jobs {
+        settings.extend([
+            (TOPICS, scenario.queue_topic().to_owned()),
+            (JOB_RULES, "true".to_owned()),
+            (PREFETCH, jobs.prefetch.to_string()),
+            (KEY_ORDER, jobs.is_ordered.to_string()),
+        ]);
+        settings.extend(jobs.max_in_flight.map(|limit| (MAX_IN_FLIGHT, limit.to_string())));
+    }
+    settings
 }
 
-pub fn start(session: &Session, brokers: i32) {
-    for session in (0..MEMBERS).map(|_| session.fork()) {
-        tokio::spawn(async move {
-            loop {
-                let id = random_uuid().to_string().into();
-                Member { id, epoch: JOIN_EPOCH, assigned: Vec::new(), session: session.fork() }
-                    .run(brokers)
-                    .await;
-            }
-        });
+/// Starts the members. Every record that is produced afterwards is a job.
+pub async fn start(session: &Session, scenario: &Scenario) {
+    if let Some(jobs) = scenario.jobs.clone() {
+        let observer = Observer { scenario: scenario.clone(), jobs, history: session.history.clone() };
+        let first = observer.clone();
+        OnOnlyThread(Box::pin(async move { first.await_subscription().await })).await;
+        tokio::spawn(observer.clone().watch_idleness());
+        tokio::spawn(OnOnlyThread(Box::pin(observer.watch_counts())));
+    }
+    for _ in 0..MEMBERS {
+        tokio::spawn(run_members(session.fork(), scenario.clone()));
+    }
+}
+
+/// Runs one member after another.
+async fn run_members(session: Session, scenario: Scenario) {
+    loop {
+        while scenario.are_workers_absent() {
+            sleep_ms(100).await;
+        }
+        let id: StrBytes = random_uuid().to_string().into();
+        session.history.lock().workers.start(&id);
+        let topic = scenario.queue_topic();
+        let member = Member {
+            id: id.clone(),
+            topic,
+            epoch: JOIN_EPOCH,
+            assigned: Vec::new(),
+            session: session.fork(),
+        };
+        member.run(&scenario).await;
+        session.history.lock().workers.stop(&id);
     }
 }
 
 struct Member {
     id: StrBytes,
+    topic: &'static str,
     epoch: i32,
     assigned: Vec<Target>,
     session: Session,
@@ -56,14 +93,15 @@ struct Member {
 
 impl Member {
     /// Runs until the member leaves or crashes.
-    async fn run(mut self, brokers: i32) {
+    async fn run(mut self, scenario: &Scenario) {
         let (routes, history) = (Routes::default(), &self.session.history);
-        let _fetchers: JoinSet<()> = (1..=brokers)
+        let _fetchers: JoinSet<()> = (1..=scenario.shape.brokers)
             .map(|broker| {
-                Fetcher::new(self.id.clone(), BrokerId(broker), routes.clone(), history.clone()).run()
+                Fetcher::new(self.id.clone(), BrokerId(broker), scenario, routes.clone(), history.clone())
+                    .run()
             })
             .collect();
-        while !(is_before_recovery() && random_bool(0.01)) {
+        while !(scenario.are_workers_absent() || is_before_recovery() && random_bool(0.01)) {
             let began_ms = now_ms();
             let result = self.heartbeat().await;
             let is_answered =
@@ -87,7 +125,7 @@ impl Member {
         let group = StrBytes::from_static_str(GROUP);
         let coordinator = self.session.coordinator(CoordinatorType::Group, &group).await;
         let coordinator = coordinator.ok_or(ErrorCode::CoordinatorNotAvailable)?;
-        let targets = || Target::main(&self.session.history.lock().image);
+        let targets = || Target::named(&self.session.history.lock().image, self.topic);
         let request = ShareGroupHeartbeatRequest::default()
             .with_group_id(group.into())
             .with_member_id(self.id.clone())

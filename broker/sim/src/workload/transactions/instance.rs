@@ -69,7 +69,7 @@ impl Instance {
                 self.fetch_offset(&self.input()).await;
                 return Ok(());
             }
-            sleep_ms(if random_bool(0.5) { 0 } else { random_range(0..500) }).await;
+            sleep_ms(self.pause_ms()).await;
             if random_bool(0.3) {
                 self.follow_transaction_version().await;
             }
@@ -79,6 +79,14 @@ impl Instance {
                 self.init_producer_id().await?;
             }
         }
+    }
+
+    /// The workers of a job queue take few records at once, and could not keep up with the usual rate.
+    fn pause_ms(&self) -> u64 {
+        if self.session.has_job_queue(&self.input()) {
+            return random_range(1_000..4_000);
+        }
+        if random_bool(0.5) { 0 } else { random_range(0..500) }
     }
 
     /// Runs one transaction. After an error its outcome is unknown.

@@ -6,7 +6,7 @@ use super::late::LateRequest;
 use super::protocol::Protocol;
 use super::requests::back_off;
 use crate::invariants::health::Work;
-use crate::records::{Timing, TransactionNumber, Update, transactional_batch};
+use crate::records::{Timing, TransactionNumber, transactional_batch};
 use crate::system::now_ms;
 use crate::workload::session::Target;
 use bytes::Bytes;
@@ -66,7 +66,7 @@ impl Instance {
         let count = random_range(1..4);
         let indexes = self.session.history.lock().transactions.add_output(number, target.id, count);
         let sequence = self.sequences.entry(target.id).or_default();
-        let updates = Update::random(indexes.len(), target.is_compacted());
+        let updates = self.session.updates(target, indexes.len());
         let timing = Timing::new(0, self.session.max_delay_ms(target));
         let bytes = transactional_batch(self.producer, *sequence, number, indexes, &updates, timing);
         *sequence += count;
