@@ -206,7 +206,7 @@ def test_the_isolation_level_decides_on_aborted_records(consumer_of, queue, clie
 @pytest.mark.ottla_only("Kafka counts a delivery for each record that a closing consumer holds")
 @pytest.mark.parametrize("mode", ["implicit", "explicit"])
 def test_clean_restarts_use_up_no_deliveries(consumer_of, queue, mode):
-    # A fetch acquires a whole batch, which is more than a poll asks for, and franz-go also prefetches the next one.
+    # franz-go also prefetches the next records, and releases them as it closes.
     for start in range(0, 60, 20):
         queue.write(range(start, start + 20))
     for _ in range(6):
@@ -279,7 +279,9 @@ def test_the_console_share_consumer_releases_and_accepts(queue, tool):
     output = tool("consumer.ConsoleShareConsumer", *arguments, "--release")
     assert output.split() == ["Delivery:1", "v0", "Delivery:1", "v1"]
     output = tool("consumer.ConsoleShareConsumer", *arguments)
-    assert output.split() == ["Delivery:2", "v0", "Delivery:2", "v1"]
+    # The tool sends its releases as it closes, and in Ottla a record's first closes use no delivery.
+    count = 1 if brokers.flavour() is brokers.Ottla else 2
+    assert output.split() == [f"Delivery:{count}", "v0", f"Delivery:{count}", "v1"]
     queue.wait_for(2)
 
 

@@ -75,14 +75,14 @@ def test_the_examples_of_the_guide_print_what_it_describes(start_broker, tmp_pat
     shell = Shell(tmp_path, start_broker().bootstrap)
     guide = (Path(__file__).parents[2] / "docs/develop/queues.md").read_text()
     blocks = re.findall(r"```sh\n(.*?)```", guide, re.DOTALL)
-    first, _, letters, delayed = (shell(f"set -e\n{block}").decode() for block in blocks)
-    assert "\none\ntwo\nGroup        workers (share)\n" in first
+    first, _, letters, *_, delayed = (shell(f"set -e\n{block}").decode() for block in blocks)
+    assert "\none\ntwo\nGroup        jobs (share)\n" in first
     assert first.splitlines()[-1].split()[:11] == ["jobs", "0", "2", "1", "1", "0", "0", "0", "0", "1", "0"]
-    assert b"1000" in shell("ottla config get group/workers ottla.share.retry.backoff.ms")
-    assert "\nthree\nworkers: 1 record redriven from dlq.jobs\n" in letters
+    assert b"5000" in shell("ottla config get group/jobs ottla.share.retry.backoff.ms")
+    assert "three\njobs: 1 record redriven from dlq.jobs\n" in letters
     # On a slow machine both are due at the first fetch.
     assert sorted(delayed.splitlines()[-2:]) == ["later", "now"]
-    assert shell("ottla consume jobs --queue workers -n 1") == b"three\n"
+    assert shell("ottla consume jobs --queue jobs -n 1") == b"three\n"
 
 
 def test_a_count_takes_exactly_that_part_of_a_batch(queue):

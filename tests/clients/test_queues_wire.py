@@ -52,7 +52,7 @@ def fill(wire, topic, records, **options):
 def test_each_record_is_locked_for_one_member_until_it_is_acknowledged(wire, topic, join):
     fill(wire, topic, 5)
     first, second = join(), join()
-    assert (first.fetch(3), second.fetch(1, ShareAcquireMode=0)) == ({0: 1, 1: 1, 2: 1}, {3: 1, 4: 1})
+    assert (first.fetch(3), second.fetch(2, ShareAcquireMode=0)) == ({0: 1, 1: 1, 2: 1}, {3: 1, 4: 1})
     assert second.ack((2, 3, ACCEPT)) == INVALID_RECORD_STATE
     assert first.ack((0, 2, ACCEPT, RELEASE, REJECT)) == 0
     assert second.fetch(acks=[(3, 4, ACCEPT)]) == {1: 2}
@@ -82,7 +82,7 @@ def test_expired_locks_count_towards_the_delivery_limit(wire, topic, join):
     assert member.ack((0, 0, RENEW)) == INVALID_RECORD_STATE
 
 
-def test_only_a_broken_connection_uses_up_a_delivery(wire, topic, join):
+def test_a_broken_connection_uses_up_a_delivery_and_the_first_closes_do_not(wire, topic, join):
     fill(wire, topic, 2)
     for _ in range(6):
         member = join()

@@ -1,11 +1,13 @@
 """A share consumer that sends each request when a test asks for it."""
 
+import copy
+import json
 import uuid
 
 from . import batches
 from .transactions import Client
 from .waiting import eventually
-from .wire import alter_config, topic_id
+from .wire import alter_config, produce, topic_id
 
 ACCEPT, RELEASE, REJECT, RENEW = 1, 2, 3, 4
 GROUP_CONFIG = 32
@@ -48,7 +50,14 @@ class Member:
         self.ids = {"GroupId": group, "MemberId": uuid.uuid4().hex}
         eventually(self.join, 60)
         self.wire, self.epoch = wire or self.client.leader(topic), 0
+        self.partition = 0
         self.topic_id = topic_id(self.client.leader(topic), topic)
+
+    def at_leader_of(self, partition):
+        """The same member, with a session for another partition."""
+        other = copy.copy(self)
+        other.wire, other.epoch, other.partition = self.client.leader(self.topic, partition), 0, partition
+        return other
 
     def ask(self, api, **fields):
         return self.client.coordinator(self.ids["GroupId"], 0).call(api, **fields)
@@ -58,9 +67,9 @@ class Member:
         assert answer["ErrorCode"] == 0, answer
         return [index for row in answer["Assignment"]["TopicPartitions"] for index in row["Partitions"]]
 
-    def send(self, api, acks=(), partition=0, **fields):
+    def send(self, api, acks=(), partition=None, **fields):
         rows = [{"FirstOffset": first, "LastOffset": last, "AcknowledgeTypes": kinds} for first, last, *kinds in acks]
-        entry = {"PartitionIndex": partition, "AcknowledgementBatches": rows}
+        entry = {"PartitionIndex": self.partition if partition is None else partition, "AcknowledgementBatches": rows}
         topics = [{"TopicId": self.topic_id, "Partitions": [entry]}]
         body = {**self.ids, "ShareSessionEpoch": self.epoch, "Topics": topics}
         self.epoch += "ShareSessionEpoch" not in fields
@@ -96,3 +105,44 @@ class Member:
         """Fetches until the group's start offset is resolved."""
         eventually(lambda: self.fetch(wait_ms=50) == {} and self.progress()[0] >= 0)
         return self
+
+
+class Queue:
+    """A declared queue with one topic of the same name."""
+
+    def __init__(self, shell, bootstrap, name):
+        self.shell, self.bootstrap, self.name = shell, bootstrap, name
+
+    def create(self, options=""):
+        self.shell(f"ottla queue create {self.name} {options}")
+        return self
+
+    def write(self, records, partition=0, **options):
+        with Client(self.bootstrap) as client:
+            answer = produce(
+                client.leader(self.name, partition), self.name, batches.batch(records, **options), partition=partition
+            )
+        assert answer["ErrorCode"] == 0, answer
+        return self
+
+    def member(self, wire=None):
+        return Member(self.bootstrap, self.name, self.name, wire)
+
+    def counts(self, *names):
+        described = json.loads(self.shell(f"ottla queue describe {self.name} -o json"))
+        return [described[name] for name in names]
+
+    def wait_for(self, **expected):
+        def has_counts():
+            assert dict(zip(expected, self.counts(*expected), strict=True)) == expected
+            return True
+
+        eventually(has_counts, 30)
+
+    def letters(self, *names):
+        """The values of these headers in each dead letter."""
+        with Client(self.bootstrap) as client:
+            count = sum(len(batch.records()) for batch in client.batches(f"dlq.{self.name}"))
+        lines = self.shell(f"ottla consume dlq.{self.name} --from earliest -n {count} -f json").splitlines()
+        headers = [{row["name"]: row["value"] for row in json.loads(line)["headers"]} for line in lines]
+        return [tuple(found.get(f"__dlq.errors.{name}") for name in names) for found in headers]

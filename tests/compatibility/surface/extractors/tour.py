@@ -153,6 +153,12 @@ def queues(tour: Tour) -> None:
     tour.do("consume dlq.work --from-beginning -n 1")
     tour.show("group describe", "workers")
     tour.show("group redrive", "workers")
+    # 0.4.0 lacks these commands.
+    if tour.ottla("queue --help").returncode == 0:
+        tour.show("queue create", "jobs --max-in-flight 5")
+        tour.show("queue describe", "jobs")
+        tour.show("queue list")
+        tour.show("queue redrive", "jobs")
 
 
 def transactions(tour: Tour) -> None:

@@ -1,0 +1,76 @@
+"""The rules of a declared queue that span brokers."""
+
+import pytest
+
+from harness.cli import Shell
+from harness.cluster import Cluster
+from harness.queues import ACCEPT, RELEASE, SETTINGS, Queue
+from harness.waiting import eventually
+
+pytestmark = [pytest.mark.ottla_only("job queues"), pytest.mark.own_security("the commands use plaintext")]
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(3, SETTINGS) as item:
+        yield item
+
+
+@pytest.fixture
+def queue(cluster, tmp_path, name):
+    cluster.create(name, 3)
+    assert cluster.leader(name, 0) != cluster.leader(name, 1)
+    return Queue(Shell(tmp_path, cluster.bootstrap), cluster.bootstrap, name)
+
+
+def test_the_last_attempt_after_a_crash_is_the_only_job_of_its_worker_on_all_brokers(queue):
+    queue.create("--max-deliveries 2 --backoff 0s").write([b"poison"]).write([b"a", b"b"], partition=1)
+    crashing = queue.member()
+    assert crashing.fetch() == {0: 1}
+    crashing.wire.close()
+    queue.wait_for(in_flight=0)
+    here = queue.member()
+    there = here.at_leader_of(1)
+    assert there.fetch() == {0: 1}
+    assert [here.fetch() for _ in range(5)] == [{}] * 5
+    assert there.ack((0, 0, ACCEPT)) == 0
+    assert eventually(here.fetch, pause=0) == {0: 2}
+    assert there.fetch() == {}
+    here.wire.close()
+    assert eventually(there.fetch) == {1: 1}
+    queue.wait_for(dead=1)
+
+
+def test_a_limit_of_one_job_holds_across_brokers(queue):
+    queue.create("--max-in-flight 1").write([b"a"]).write([b"b"], partition=1)
+    first, second = queue.member(), queue.member().at_leader_of(1)
+    assert eventually(first.fetch) == {0: 1}
+    assert second.fetch(wait_ms=1500) == {}
+    assert queue.counts("due", "in_flight") == [0, 1]
+    assert first.ack((0, 0, ACCEPT)) == 0
+    assert eventually(second.fetch) == {0: 1}
+
+
+def test_a_worker_does_not_wait_at_an_empty_broker_while_another_has_a_job(queue):
+    here = queue.create().member().start()
+    there = here.at_leader_of(1)
+    waiting = there.begin_fetch(wait_ms=3_600_000)
+    queue.write([b"a"])
+    assert there.wire.receive(waiting)["ErrorCode"] == 0
+    assert here.fetch() == {0: 1}
+
+
+def test_a_key_keeps_its_order_through_a_retry_and_a_change_of_leader(tmp_path):
+    with Cluster(3, SETTINGS) as cluster:
+        cluster.create("q")
+        victim = cluster.leader("q")
+        bootstrap = next(broker.bootstrap for number, broker in cluster.brokers.items() if number != victim)
+        queue = Queue(Shell(tmp_path, bootstrap), bootstrap, "q").create("--order-by-key --prefetch 9 --backoff 0s")
+        member = queue.write([(key, b"v") for key in (b"a", b"a", b"b", b"b", b"b", None, None)]).member()
+        assert member.fetch() == {0: 1, 2: 1, 5: 1, 6: 1}
+        assert member.ack((0, 0, RELEASE), (2, 2, ACCEPT), (5, 6, ACCEPT)) == 0
+        cluster.brokers[victim].kill()
+        cluster.wait_unlisted(victim)
+        member = queue.member()
+        assert eventually(member.fetch, 60) == {0: 2, 3: 1}
+        assert member.fetch(acks=[(0, 0, ACCEPT)]) == {1: 1}
