@@ -31,7 +31,7 @@ pub(super) async fn run(args: AlterArgs) -> anyhow::Result<()> {
     }
     let queue = Queue::existing(args.target).await?;
     queue.require_feature().await?;
-    let plan = Plan::new(&queue.admin, &changes, args.options.partitions).await?;
+    let plan = Plan::new(&queue.admin, &changes, &args.options).await?;
     plan.execute(&queue, changes.clone()).await?;
     plan.print_topics()?;
     output::line(&format!("queue {}: {} changed", queue.name, output::count(changes.len(), "setting")))?;

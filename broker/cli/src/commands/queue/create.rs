@@ -40,7 +40,7 @@ pub(super) async fn run(args: CreateArgs) -> anyhow::Result<()> {
     };
     let mut settings = queue.settings.clone();
     settings.extend(changes.clone());
-    let plan = Plan::new(&queue.admin, &settings, args.options.partitions).await?;
+    let plan = Plan::new(&queue.admin, &settings, &args.options).await?;
     plan.execute(&queue, changes).await?;
     if !args.output.is_json() {
         plan.print_topics()?;

@@ -15,6 +15,9 @@ pub(super) struct QueueOptions {
     /// Number of partitions of each topic that is created for jobs [default: 1].
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub(super) partitions: Option<i32>,
+    /// Number of replicas of each topic that is created [default: the broker's default.replication.factor].
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
+    pub(super) replication_factor: Option<i16>,
     /// Where the queue starts in a topic that is new to it [new queue: earliest].
     #[arg(long, value_name = "POSITION", value_parser = ["earliest", "latest"])]
     from: Option<String>,
@@ -24,10 +27,10 @@ pub(super) struct QueueOptions {
     /// Number of attempts after which a job is dead [new queue: the brokers' limit, usually 5].
     #[arg(long, value_name = "N")]
     max_deliveries: Option<u32>,
-    /// Time that a worker has for a job, unless it renews the lock [new queue: 5m].
+    /// Time that a worker has for a job, unless it renews the lock; usually from 15s to 12h [new queue: 5m].
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     lock: Option<i64>,
-    /// Number of jobs that a worker may hold from one broker; 0 leaves that to the client [new queue: 1].
+    /// Number of jobs that a worker may hold, above 1 from each broker; 0 leaves that to the client [new queue: 1].
     #[arg(long, value_name = "N")]
     prefetch: Option<u32>,
     /// Start a job only when the earlier ones of its key are finished.

@@ -1,6 +1,7 @@
 //! Creates the missing topics of a queue and changes its settings, after the brokers have validated all of it.
 
 use super::current::{Queue, Settings, dead_letter_topic_of, topics_of};
+use super::options::QueueOptions;
 use crate::output::{self, note};
 use anyhow::{Context, ensure};
 use ottla_client::{Admin, ConfigEntry, ConfigResource, NewTopic, TopicDescription};
@@ -21,6 +22,8 @@ pub(super) struct Plan {
     notes: Vec<String>,
     /// The highest limit among existing topics that have raised it. Letters need it too, to hold their copies.
     max_message_bytes: Option<i32>,
+    /// The cluster has several brokers, and the user has not chosen the replicas.
+    could_replicate: bool,
 }
 
 impl Plan {
@@ -28,8 +31,9 @@ impl Plan {
     pub(super) async fn new(
         admin: &Admin,
         settings: &Settings,
-        partitions: Option<i32>,
+        options: &QueueOptions,
     ) -> anyhow::Result<Self> {
+        let partitions = options.partitions;
         let mut plan = Self::default();
         let topics = topics_of(settings);
         for name in &topics {
@@ -54,6 +58,15 @@ impl Plan {
                 plan.new_topics.push(topic);
             }
         }
+        for topic in &mut plan.new_topics {
+            topic.replication_factor = options.replication_factor;
+        }
+        let uses_existing = topics.iter().any(|name| plan.new_topics.iter().all(|topic| topic.name != *name));
+        if options.replication_factor.is_some() && (uses_existing || plan.new_topics.is_empty()) {
+            plan.notes.push("existing topics keep their replicas; see `ottla topic alter`".to_owned());
+        }
+        plan.could_replicate = options.replication_factor.is_none()
+            && admin.client().refresh(Some(&[])).await?.brokers.len() > 1;
         Ok(plan)
     }
 
@@ -112,6 +125,15 @@ impl Plan {
             return Ok(());
         }
         for (name, result) in admin.create_topics(&self.new_topics, validate_only).await? {
+            if self.could_replicate
+                && !validate_only
+                && result.as_ref().is_ok_and(|topic| topic.replication_factor == 1)
+            {
+                note!(
+                    "warning: topic {name:?} has one replica (default.replication.factor), so a failed disk loses \
+                     its jobs; see `ottla topic alter --replication-factor`"
+                );
+            }
             // Several workers may run the same command as they start.
             if !result.as_ref().is_err_and(|error| error.code == ErrorCode::TopicAlreadyExists) {
                 result.with_context(|| format!("cannot create topic {name:?}"))?;
