@@ -1,5 +1,7 @@
 """The rules of a declared queue that span brokers."""
 
+import functools
+
 import pytest
 
 from harness.cli import Shell
@@ -32,13 +34,24 @@ def test_the_last_attempt_after_a_crash_is_the_only_job_of_its_worker_on_all_bro
     here = queue.member()
     there = here.at_leader_of(1)
     assert there.fetch() == {0: 1}
-    assert [here.fetch() for _ in range(5)] == [{}] * 5
+    assert here.fetch(wait_ms=500) == {}
     assert there.ack((0, 0, ACCEPT)) == 0
     assert eventually(here.fetch, pause=0) == {0: 2}
-    assert there.fetch() == {}
+    assert there.fetch(wait_ms=300) == {}
     here.wire.close()
     assert eventually(there.fetch) == {1: 1}
     queue.wait_for(dead=1)
+
+
+def test_a_worker_that_fetches_from_all_brokers_gets_one_job_at_a_time_and_from_each_in_turn(queue):
+    holding = queue.create().write([b"a"] * 3).write([b"b"] * 3, partition=1).member()
+    other = holding.at_leader_of(1)
+    assert holding.fetch(ShareAcquireMode=0) == {0: 1}
+    for done, following in (0, 0), (0, 1), (1, 1):
+        assert other.fetch(wait_ms=500, ShareAcquireMode=0) == {}
+        assert holding.fetch(wait_ms=0, ShareAcquireMode=0, acks=[(done, done, ACCEPT)]) == {}
+        assert eventually(functools.partial(other.fetch, ShareAcquireMode=0), pause=0) == {following: 1}
+        holding, other = other, holding
 
 
 def test_a_limit_of_one_job_holds_across_brokers(queue):

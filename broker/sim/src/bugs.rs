@@ -70,6 +70,8 @@ pub const BUGS: &[(&str, Profile, u64)] = &[
     ("share-aborted-records", Queues, 2),
     ("acknowledge-before-share-write", Queues, 2),
     ("archive-without-dead-letter", Queues, 2),
+    ("ignore-key-order", Queues, 2),
+    ("forget-removed-jobs", Queues, 2),
     ("mirror-skips-validation", Mirror, 5),
     ("mirror-keeps-producers", Mirror, 5),
     ("mirror-leaves-transactions-open", Mirror, 5),

@@ -19,7 +19,7 @@ pub const RANGE_COUNT_HEADER: &str = "record.count";
 pub const TOPICS: &str = "ottla.share.topics";
 /// The group setting for the rules of a job queue where they contradict Kafka's, such as late acknowledgements.
 pub const JOB_RULES: &str = "ottla.share.job.rules.enable";
-/// The group setting that limits the records that one member holds from one broker.
+/// The group setting that limits the records that one member holds.
 pub const PREFETCH: &str = "ottla.share.member.max.records";
 /// The group setting that limits the locked records of a group in the whole cluster.
 pub const MAX_IN_FLIGHT: &str = "ottla.share.max.in.flight";

@@ -18,7 +18,9 @@ pub(super) enum LockKind {
 pub struct Holder {
     pub member: Arc<str>,
     /// The index is a [`LockKind`].
-    records: [AtomicI64; 3],
+    by_kind: [AtomicI64; 3],
+    /// Includes each [`Pin`].
+    total: AtomicI64,
     /// The unexpired locks of all holders of the group.
     group_locks: Arc<AtomicI64>,
 }
@@ -26,23 +28,40 @@ pub struct Holder {
 impl Holder {
     #[must_use]
     pub fn new(member: Arc<str>, group_locks: Arc<AtomicI64>) -> Arc<Self> {
-        Arc::new(Self { member, records: Default::default(), group_locks })
+        Arc::new(Self { member, by_kind: Default::default(), total: AtomicI64::new(0), group_locks })
     }
 
     /// The records that the member can still acknowledge.
     pub fn records(&self) -> i64 {
-        self.records.iter().map(|count| count.load(SeqCst)).sum()
+        self.total.load(SeqCst)
     }
 
     pub(super) fn has(&self, kind: LockKind) -> bool {
-        self.records[kind as usize].load(SeqCst) > 0
+        self.by_kind[kind as usize].load(SeqCst) > 0
     }
 
     pub(super) fn add(&self, kind: LockKind, records: i64) {
-        self.records[kind as usize].fetch_add(records, SeqCst);
+        self.by_kind[kind as usize].fetch_add(records, SeqCst);
+        self.total.fetch_add(records, SeqCst);
         if kind != LockKind::Overdue {
             self.group_locks.fetch_add(records, SeqCst);
         }
+    }
+}
+
+/// Counts as a record while a lock is replaced, so that another thread does not find its member free.
+pub(super) struct Pin(Arc<Holder>);
+
+impl Pin {
+    pub fn new(holder: &Arc<Holder>) -> Self {
+        holder.total.fetch_add(1, SeqCst);
+        Self(holder.clone())
+    }
+}
+
+impl Drop for Pin {
+    fn drop(&mut self) {
+        self.0.total.fetch_sub(1, SeqCst);
     }
 }
 

@@ -146,7 +146,7 @@ impl Queues {
     async fn answer(self: &Arc<Self>, call: Call) -> Outcome {
         match call {
             Call::StartOfSubscription(key) => self.start_of_subscription(&key).map(Reply::Offset),
-            Call::Notice(group, from, notice) => Ok(Reply::Busy(self.handle_notice(&group, from, &notice))),
+            Call::Notice(group, from, notice) => Ok(Reply::Busy(self.handle_notice(&group, from, notice))),
             Call::Permits(group, from, demand) => {
                 self.grant_permits(&group, from, demand).map(Reply::Permits)
             }

@@ -10,19 +10,23 @@ use ottla_core::share::Account;
 use ottla_core::share::dispatch::{Demand, Dispatcher, Ledger, Members, Notice, Rules};
 use ottla_types::{BrokerId, ErrorCode};
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 const NOTICE_INTERVAL: Duration = Duration::from_millis(50);
-/// An unchanged notice is repeated this often. A claim that is younger than this is repeated in every round.
+/// An unchanged notice is repeated this often. A younger claim on a busy member is repeated in every round.
 const REPEAT_INTERVAL: Duration = Duration::from_millis(400);
 const PERMIT_INTERVAL: Duration = Duration::from_millis(100);
 const MIN_PERMIT_INTERVAL: Duration = Duration::from_millis(20);
 const UNUSED_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// A broker that does not reply to a notice in this time is taken to have no locks, or it would stop the group.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+/// For a while, such a broker is then awaited only briefly.
+const SILENCE_TIME: Duration = Duration::from_secs(3);
+const SILENT_REPLY_TIMEOUT: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
 pub struct ServedGroup {
@@ -30,8 +34,8 @@ pub struct ServedGroup {
     pub(super) account: Arc<Account>,
     /// No other lock is acquired under this one.
     pub dispatcher: Mutex<Dispatcher>,
-    /// Wakes one fetch that lacks a permit.
-    pub permit_freed: Notify,
+    /// Wakes the fetches that lack a permit, or that could not claim their member yet.
+    pub room_freed: Notify,
     /// Each of these three wakes a loop of the task.
     pub claims_changed: Notify,
     pub(super) backlog_seen: Notify,
@@ -39,9 +43,17 @@ pub struct ServedGroup {
 }
 
 impl ServedGroup {
+    /// Passes on what a member's acknowledgements have freed.
+    pub fn acknowledged(&self, member: &str, now_ms: u64) {
+        if self.dispatcher.lock().owes_turn(member, now_ms) {
+            self.claims_changed.notify_one();
+        }
+        self.offer_free_permit(now_ms);
+    }
+
     pub fn offer_free_permit(&self, now_ms: u64) {
         if self.dispatcher.lock().free_permits(now_ms) > Some(0) {
-            self.permit_freed.notify_one();
+            self.room_freed.notify_one();
         }
     }
 }
@@ -67,7 +79,7 @@ impl Queues {
             id: id.clone(),
             account: self.quota.account(id),
             dispatcher: Mutex::new(Dispatcher::new(self.broker.config.node_id, self.rules_of(id))),
-            permit_freed: Notify::new(),
+            room_freed: Notify::new(),
             claims_changed: Notify::new(),
             backlog_seen: Notify::new(),
             permits_wanted: Notify::new(),
@@ -126,6 +138,9 @@ impl Queues {
         let mut sent = Notice::default();
         let mut sent_at = Instant::now();
         let mut claimed_at = sent_at;
+        let mut busy = Members::new();
+        let mut has_changed = false;
+        let mut silent = BTreeMap::new();
         loop {
             let has_backlog = self.of_group(&group.id).iter().any(|partition| partition.has_backlog());
             let now_ms = self.broker.clock.now_ms();
@@ -134,15 +149,16 @@ impl Queues {
             if notice.claimed != sent.claimed {
                 claimed_at = Instant::now();
             }
-            let has_new_claim = !notice.claimed.is_empty() && claimed_at.elapsed() < REPEAT_INTERVAL;
-            if notice != sent || has_new_claim || !is_empty && sent_at.elapsed() >= REPEAT_INTERVAL {
+            let asks_again = !busy.is_empty() && (has_changed || claimed_at.elapsed() < REPEAT_INTERVAL);
+            if notice != sent || asks_again || !is_empty && sent_at.elapsed() >= REPEAT_INTERVAL {
                 sent_at = Instant::now();
-                let busy = Box::pin(self.broadcast(&group.id, &notice)).await;
-                group.dispatcher.lock().handle_replies(&notice, &busy, now_ms);
-                self.wake_members(&group.id, notice.claimed.difference(&busy));
+                busy = Box::pin(self.broadcast(&group.id, &notice, &mut silent)).await;
+                let confirmed = group.dispatcher.lock().handle_replies(&notice, &busy, now_ms);
+                self.wake_members(&group.id, confirmed.iter());
+                group.room_freed.notify_waiters();
                 sent = notice;
             }
-            let has_changed = timeout(NOTICE_INTERVAL, group.claims_changed.notified()).await.is_ok();
+            has_changed = timeout(NOTICE_INTERVAL, group.claims_changed.notified()).await.is_ok();
             if is_empty && !has_backlog && !has_changed {
                 tokio::select! {
                     biased;
@@ -153,26 +169,42 @@ impl Queues {
         }
     }
 
-    /// Returns the claimed members that hold records elsewhere.
-    async fn broadcast(self: &Arc<Self>, group: &Arc<str>, notice: &Notice) -> Members {
-        let calls = self.other_brokers().into_iter().map(|to| {
+    /// Returns the claimed members that hold records elsewhere. `silent` has the times of recent timeouts.
+    async fn broadcast(
+        self: &Arc<Self>,
+        group: &Arc<str>,
+        notice: &Notice,
+        silent: &mut BTreeMap<BrokerId, Instant>,
+    ) -> Members {
+        silent.retain(|_, since| since.elapsed() < SILENCE_TIME);
+        let brokers = self.other_brokers();
+        let calls = brokers.iter().map(|to| {
             let call = Call::Notice(group.clone(), self.broker.config.node_id, notice.clone());
-            timeout(REPLY_TIMEOUT, self.ask(to, call))
+            timeout(
+                if silent.contains_key(to) { SILENT_REPLY_TIMEOUT } else { REPLY_TIMEOUT },
+                self.ask(*to, call),
+            )
         });
         let mut busy = Members::new();
-        for reply in join_all(calls).await {
+        for (from, reply) in brokers.iter().zip(join_all(calls).await) {
             if let Ok(Ok(Reply::Busy(members))) = reply {
+                silent.remove(from);
                 busy.extend(members);
+            } else {
+                silent.entry(*from).or_insert_with(Instant::now);
             }
         }
         busy
     }
 
-    pub(super) fn handle_notice(self: &Arc<Self>, id: &Arc<str>, from: BrokerId, notice: &Notice) -> Members {
+    pub(super) fn handle_notice(self: &Arc<Self>, id: &Arc<str>, from: BrokerId, notice: Notice) -> Members {
         let group = self.serve_group(id);
-        let busy = group.dispatcher.lock().handle_notice(from, notice.clone(), self.broker.clock.now_ms());
-        self.wake_members(id, notice.claimed.union(&notice.summoned));
-        busy
+        let reaction = group.dispatcher.lock().handle_notice(from, notice, self.broker.clock.now_ms());
+        self.wake_members(id, reaction.affected.iter());
+        if reaction.is_notice_due {
+            group.claims_changed.notify_one();
+        }
+        reaction.busy
     }
 
     async fn renew_permits(self: &Arc<Self>, group: &ServedGroup) {

@@ -123,8 +123,8 @@ spec:
                     type: boolean
                   prefetch:
                     description: >-
-                      Maximum number of jobs that a worker holds from one broker. Defaults to 1; 0
-                      leaves it to the client.
+                      Maximum number of jobs that a worker holds, above 1 from each broker. Defaults
+                      to 1; 0 leaves it to the client.
                     format: int32
                     maximum: 1000000000.0
                     minimum: 0.0

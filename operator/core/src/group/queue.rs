@@ -30,7 +30,7 @@ pub struct Queue {
     /// Whether a job waits until the earlier jobs of its key and partition are finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order_by_key: Option<bool>,
-    /// Maximum number of jobs that a worker holds from one broker. Defaults to 1; 0 leaves it to the client.
+    /// Maximum number of jobs that a worker holds, above 1 from each broker. Defaults to 1; 0 leaves it to the client.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 1_000_000_000))]
     pub prefetch: Option<i32>,

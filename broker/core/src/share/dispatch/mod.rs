@@ -6,13 +6,13 @@
 mod notices;
 mod permits;
 
-pub use notices::{Members, Notice};
+pub use notices::{Members, Notice, Reaction};
 pub use permits::{Demand, Ledger};
 
 use super::holder::LockKind;
 use super::{Holder, Need, group_value};
 use crate::metadata::{Image, StaticSettings};
-use notices::Claim;
+use notices::{Claim, Received};
 use ottla_types::BrokerId;
 use ottla_types::share::{JOB_RULES, KEY_ORDER, MAX_IN_FLIGHT, PREFETCH};
 use std::collections::BTreeMap;
@@ -24,6 +24,8 @@ const DEFAULT_MAX_RECORDS: i64 = 500;
 /// The waits of a fetch whose member should turn to something else.
 const SHORT_WAIT_MS: u64 = 1;
 const MEDIUM_WAIT_MS: u64 = 50;
+/// One job wakes all idle members, but only this many claims await their first replies at a time.
+const MAX_NEW_CLAIMS: usize = 4;
 /// A member that has lacked a permit counts as demand for this long.
 const DEMAND_MS: u64 = 300;
 
@@ -54,7 +56,7 @@ impl Rules {
 #[derive(Debug)]
 struct Worker {
     holder: Arc<Holder>,
-    /// The fetches and the attempts in progress. A cancelled fetch can overlap with the next one.
+    /// The fetches and the attempts in progress that may get records. A cancelled fetch can overlap with the next one.
     fetches: usize,
     attempts: usize,
     /// The times at which the last fetch ended, and at which the member last got records.
@@ -65,13 +67,31 @@ struct Worker {
     is_summoned: bool,
 }
 
-/// The fields mean the same as in [`super::Limits`].
+/// What a fetch asks for.
+#[derive(Debug, Clone, Copy)]
+pub struct Fetch {
+    pub max_records: i64,
+    /// The mode is `record_limit`, in which a client also fetches from one broker at a time.
+    pub is_exact: bool,
+    /// Other brokers lead some of the member's partitions. This matters only in the other mode.
+    pub has_other_leaders: bool,
+}
+
+/// The public fields mean the same as in [`super::Limits`].
 #[derive(Debug)]
 pub struct Ticket {
     pub holder: Arc<Holder>,
     pub hard_max_records: i64,
     pub is_isolated: bool,
     permits: i64,
+    /// Only a claim keeps the member from getting an ordinary record.
+    lacks_turn: bool,
+}
+
+impl Ticket {
+    const fn may_get_records(&self) -> bool {
+        self.hard_max_records > 0 || self.is_isolated
+    }
 }
 
 /// What the driver has to do after an attempt.
@@ -87,8 +107,9 @@ pub struct Dispatcher {
     broker: BrokerId,
     pub rules: Rules,
     workers: BTreeMap<Arc<str>, Worker>,
-    /// Each notice has the time at which it ends.
-    notices: BTreeMap<BrokerId, (Notice, u64)>,
+    received: Received,
+    /// The time of the latest claim that this broker knows.
+    logical_time: u64,
     has_backlog: bool,
     locks: Arc<AtomicI64>,
     /// The most locks since the last [`Self::demand`].
@@ -106,7 +127,8 @@ impl Dispatcher {
             broker,
             rules,
             workers: BTreeMap::new(),
-            notices: BTreeMap::new(),
+            received: Received::default(),
+            logical_time: 0,
             has_backlog: false,
             locks: Arc::default(),
             peak_locks: 0,
@@ -148,7 +170,7 @@ impl Dispatcher {
 
     #[must_use]
     pub fn is_unused(&self, now_ms: u64) -> bool {
-        self.workers.is_empty() && self.notices(now_ms).next().is_none()
+        self.workers.is_empty() && self.received.in_force(now_ms).next().is_none()
     }
 
     pub fn begin_fetch(&mut self, member: &str) {
@@ -164,44 +186,45 @@ impl Dispatcher {
         }
     }
 
-    /// Returns `None` if the member may take nothing now. Unless the fetch `is_exact`, it allows whole batches.
-    pub fn begin_attempt(
-        &mut self,
-        member: &str,
-        max_records: i64,
-        is_exact: bool,
-        now_ms: u64,
-    ) -> Option<Ticket> {
-        let claimant = self.first_claimant(member, now_ms);
+    /// Returns `None` if the member may take nothing now.
+    pub fn begin_attempt(&mut self, member: &str, fetch: Fetch, now_ms: u64) -> Option<Ticket> {
+        let rival = self.received.first_claim(member, now_ms);
         let free_permits = self.free_permits(now_ms);
+        let takes_turns =
+            self.rules.member_max_records == Some(1) && fetch.has_other_leaders && !fetch.is_exact;
         let worker = self.workers.get_mut(member)?;
         let held = worker.holder.records();
         // A client that prefetches also fetches from all brokers at once.
         worker.is_summoned &= held == 0;
         let room = self.rules.member_max_records.map_or(i64::MAX, |limit| limit - held);
-        let is_busy =
-            room <= 0 || worker.holder.has(LockKind::Isolated) || worker.holder.has(LockKind::Overdue);
-        let is_claimed_elsewhere =
-            claimant.is_some_and(|other| worker.claim.is_none() || other < self.broker);
-        if is_busy || is_claimed_elsewhere {
+        if room <= 0 || worker.holder.has(LockKind::Isolated) || worker.holder.has(LockKind::Overdue) {
             return None;
         }
-        let requested = match max_records {
-            _ if is_exact || self.rules.has_job_rules => max_records,
-            ..=1 => max_records,
-            2..DEFAULT_MAX_RECORDS => 2 * max_records,
+        let requested = match fetch.max_records {
+            _ if fetch.is_exact || self.rules.has_job_rules => fetch.max_records,
+            ..=1 => fetch.max_records,
+            2..DEFAULT_MAX_RECORDS => 2 * fetch.max_records,
             _ => i64::MAX,
         };
         let allowed = requested.min(room).min(free_permits.unwrap_or(i64::MAX));
-        let is_confirmed = worker.claim.is_some_and(|claim| now_ms < claim.confirmed_until_ms);
-        let ticket = Ticket {
+        if worker.owes_turn(rival) {
+            worker.claim = None;
+        }
+        let has_turn = worker.has_turn(rival, now_ms);
+        let may_take_ordinary =
+            if takes_turns { has_turn } else { worker.claim.is_none() && rival.is_none() };
+        let mut ticket = Ticket {
             holder: worker.holder.clone(),
-            hard_max_records: if worker.claim.is_some() { 0 } else { allowed },
-            is_isolated: is_confirmed && held == 0 && allowed > 0,
-            permits: free_permits.map_or(0, |_| allowed),
+            hard_max_records: if may_take_ordinary { allowed } else { 0 },
+            is_isolated: has_turn && held == 0 && allowed > 0,
+            permits: 0,
+            lacks_turn: takes_turns && !has_turn && allowed > 0,
         };
-        worker.attempts += 1;
-        self.reserved_permits += ticket.permits;
+        if ticket.may_get_records() {
+            ticket.permits = free_permits.map_or(0, |_| allowed);
+            worker.attempts += 1;
+            self.reserved_permits += ticket.permits;
+        }
         Some(ticket)
     }
 
@@ -216,33 +239,52 @@ impl Dispatcher {
         self.reserved_permits -= ticket.permits;
         self.peak_locks = self.peak_locks.max(self.locks.load(SeqCst));
         let has_permits = self.valid_permits(now_ms) > 0;
-        let worker =
-            self.workers.get_mut(&ticket.holder.member).filter(|worker| worker.holder == ticket.holder)?;
-        worker.attempts -= 1;
+        let wants_claim = need == Some(Need::Isolation) || need.is_some() && ticket.lacks_turn;
+        let may_claim = wants_claim && self.may_claim();
+        let member = &ticket.holder.member;
+        let worker = self.workers.get_mut(member).filter(|worker| worker.holder == ticket.holder)?;
+        worker.attempts -= usize::from(ticket.may_get_records());
+        if let Some(claim) = &mut worker.claim {
+            claim.wanted_ms = now_ms;
+            claim.is_used |= has_records;
+        }
         if has_records {
             worker.granted_ms = now_ms;
             worker.wants_permit_until_ms = 0;
             return None;
         }
         let has_asked = now_ms < worker.wants_permit_until_ms;
-        let had_claim = worker.claim.is_some();
-        let confirmed_until_ms = worker.claim.map_or(0, |claim| claim.confirmed_until_ms);
-        worker.claim =
-            (need == Some(Need::Isolation)).then_some(Claim { confirmed_until_ms, used_ms: now_ms });
-        worker.is_summoned = false;
+        worker.is_summoned &= wants_claim;
         worker.wants_permit_until_ms = need.map_or(0, |_| now_ms + DEMAND_MS);
-        if had_claim != worker.claim.is_some() {
+        if may_claim && worker.claim.is_none() {
+            self.logical_time += 1;
+            let rank = (self.logical_time, self.broker);
+            worker.claim = Some(Claim { rank, confirmed_until_ms: None, wanted_ms: now_ms, is_used: false });
+            return Some(Followup::Notify);
+        }
+        if worker.claim.take_if(|_| !wants_claim).is_some() {
             return Some(Followup::Notify);
         }
         let lacks_permit = self.rules.max_in_flight.is_some() && need.is_some();
         (lacks_permit && (!has_asked || !has_permits)).then_some(Followup::AskForPermits)
     }
 
+    fn may_claim(&self) -> bool {
+        let claims = self.workers.values().filter_map(|worker| worker.claim);
+        claims.filter(|claim| claim.confirmed_until_ms.is_none()).count() < MAX_NEW_CLAIMS
+    }
+
+    /// Whether this broker has a claim on the member, whose turn then wakes its fetch.
+    #[must_use]
+    pub fn is_claimed(&self, member: &str) -> bool {
+        self.workers.get(member).is_some_and(|worker| worker.claim.is_some())
+    }
+
     /// Limits the wait of a fetch that has found nothing.
     #[must_use]
     pub fn max_wait_ms(&self, member: &str, now_ms: u64) -> Option<u64> {
         let worker = self.workers.get(member)?;
-        let is_claimed_elsewhere = self.first_claimant(member, now_ms).is_some();
+        let is_claimed_elsewhere = self.received.first_claim(member, now_ms).is_some();
         let awaits_acknowledgements =
             self.rules != Rules::default() || worker.claim.is_some() || is_claimed_elsewhere;
         if awaits_acknowledgements && worker.holder.records() > 0 {
@@ -250,11 +292,12 @@ impl Dispatcher {
             // quarter of the job's duration, with few requests for a long job.
             return Some((now_ms.saturating_sub(worker.granted_ms) / 4).max(SHORT_WAIT_MS));
         }
-        let is_summoned = self.notices(now_ms).any(|(_, notice)| notice.summoned.contains(member));
-        if is_claimed_elsewhere || worker.claim.is_some() || is_summoned && self.has_backlog {
-            return Some(MEDIUM_WAIT_MS);
-        }
-        is_summoned.then_some(SHORT_WAIT_MS)
+        let is_summoned = self.received.in_force(now_ms).any(|(_, notice)| notice.summoned.contains(member));
+        is_summoned.then_some(if self.has_backlog || worker.claim.is_some() {
+            MEDIUM_WAIT_MS
+        } else {
+            SHORT_WAIT_MS
+        })
     }
 
     const fn valid_permits(&self, now_ms: u64) -> i64 {

@@ -8,7 +8,7 @@ use super::ranges::{ALL, len};
 use super::{Attempts, SharePartition};
 use crate::group::{Refusal, Timestamps};
 use crate::share::Cause;
-use crate::share::holder::LockKind;
+use crate::share::holder::{LockKind, Pin};
 use ottla_types::{ErrorCode, Offset};
 use std::ops::Range;
 
@@ -97,7 +97,10 @@ impl SharePartition {
         });
         if not_held.is_none() || self.config.has_job_rules {
             for (offsets, kind) in runs() {
-                self.apply(member, offsets, kind, is_closing, now);
+                self.apply(member, offsets.clone(), kind, is_closing, now);
+                if not_held.is_some() && kind == Acknowledgement::ACCEPT {
+                    self.note_success(offsets);
+                }
             }
             self.changed();
         }
@@ -112,7 +115,13 @@ impl SharePartition {
         Ok(runs().any(|(_, kind)| kind != Acknowledgement::RENEW))
     }
 
+    fn pin_holders(&self, offsets: Range<Offset>, is_selected: impl Fn(&Lock) -> bool) -> Vec<Pin> {
+        let locks = self.acquired.within(offsets.clone()).chain(self.overdue.within(offsets));
+        locks.filter(|(_, lock)| is_selected(lock)).map(|(_, lock)| Pin::new(&lock.holder)).collect()
+    }
+
     fn apply(&mut self, member: &str, offsets: Range<Offset>, kind: i8, is_closing: bool, now: Timestamps) {
+        let _pins = (kind == Acknowledgement::RENEW).then(|| self.pin_holders(offsets.clone(), |_| true));
         let mut locks = self.acquired.take(offsets.clone(), |lock| lock.is_of(member));
         for (offsets, lock) in self.overdue.take(offsets, |lock| lock.is_of(member)) {
             // The expiry has already counted this delivery, which a close does not undo.
@@ -136,6 +145,20 @@ impl SharePartition {
         }
     }
 
+    /// Handles the refused ACCEPT of a member whose expired record another member has taken. A job that is longer than
+    /// its lock would otherwise pass from member to member, succeed every time, and be given up.
+    fn note_success(&mut self, offsets: Range<Offset>) {
+        let _pins = self.pin_holders(offsets.clone(), |_| true);
+        for (own, lock) in self.acquired.take(offsets.clone(), |lock| lock.attempts.interruptions > 0) {
+            self.acquired.insert(own, Lock { has_succeeded: true, ..lock });
+        }
+        for (own, _) in self.overdue.take(offsets, |lock| lock.attempts.interruptions > 0) {
+            self.take_waiting(own.clone());
+            self.counters.accepted += len(&own);
+            self.settle(own);
+        }
+    }
+
     /// Releases the records of a member whose session has ended.
     pub fn release_member(&mut self, member: &str, end: SessionEnd, now: Timestamps) {
         self.overdue.take(ALL, |lock| lock.is_of(member));
@@ -153,6 +176,7 @@ impl SharePartition {
     }
 
     pub(super) fn expire_locks(&mut self, now: Timestamps) {
+        let _pins = self.pin_holders(ALL, |lock| lock.deadline_ms <= now.now_ms);
         self.overdue.take(ALL, |lock| lock.deadline_ms <= now.now_ms);
         for (offsets, lock) in self.acquired.take(ALL, |lock| lock.deadline_ms <= now.now_ms) {
             self.counters.lock_expired += len(&offsets);
@@ -181,6 +205,10 @@ impl SharePartition {
 
     /// A last attempt that was not isolated is repeated.
     fn interrupt(&mut self, offsets: Range<Offset>, lock: &Lock, now: Timestamps) {
+        if lock.has_succeeded {
+            self.counters.accepted += len(&offsets);
+            return self.settle(offsets);
+        }
         let mut count = lock.attempts.count + 1;
         if lock.kind != LockKind::Isolated {
             count = count.min(self.config.delivery_limit - 1);

@@ -117,7 +117,11 @@ impl SharePartition {
             self.available.remove(offsets.clone());
             self.overdue.remove(offsets.clone());
             self.delivered_end = self.delivered_end.max(offsets.end);
-            self.lock(offsets.clone(), Lock { holder: holder.clone(), kind, attempts, deadline_ms: 0 }, now);
+            self.lock(
+                offsets.clone(),
+                Lock { holder: holder.clone(), kind, attempts, deadline_ms: 0, has_succeeded: false },
+                now,
+            );
             grant.add(batch, Acquired { offsets, delivery_count: attempts.count + 1 }, limits.batch_size);
             grant.is_alone = is_last;
             if attempts.count > 0 && throttle.is_none() {

@@ -8,6 +8,7 @@
 
 use super::ranges::ALL;
 use super::{Attempts, SharePartition, Wait};
+use crate::fail_point;
 use crate::share::{Log, Lookup};
 use ottla_types::Offset;
 use rangemap::RangeSet;
@@ -83,6 +84,7 @@ impl SharePartition {
     }
 
     fn block_followers(&mut self, offsets: &Range<Offset>) {
+        fail_point!("ignore-key-order", return);
         let Some(keys) = &self.keys else { return };
         for (run, key) in keys.overlapping(offsets) {
             let first_follower = run.start + i64::from(keys.first_of(key) == Some(run.start));

@@ -14,6 +14,8 @@ pub(super) struct Lock {
     /// Excludes the delivery that this lock is for.
     pub attempts: Attempts,
     pub deadline_ms: u64,
+    /// An earlier holder has accepted the record, so an interruption finishes it.
+    pub has_succeeded: bool,
 }
 
 impl Lock {

@@ -4,6 +4,7 @@
 
 use super::ranges::len;
 use super::{Attempts, SharePartition};
+use crate::fail_point;
 use crate::share::{Cause, Removed};
 use ottla_types::Offset;
 use std::ops::Range;
@@ -60,6 +61,7 @@ impl SharePartition {
     }
 
     pub(super) fn record_removal(&mut self, new: Removed) {
+        fail_point!("forget-removed-jobs", return);
         self.is_touched = true;
         self.counters.given_up[Cause::Removed as usize] += new.jobs;
         if self.config.dead_letter_topic.is_none() || new.jobs == 0 {

@@ -66,6 +66,20 @@ fn a_record_on_which_consumers_crash_or_throw_is_given_up_alone_at_every_limit()
 }
 
 #[test]
+fn a_job_that_succeeds_after_another_member_took_it_is_not_passed_on_again() {
+    for accepted_after_ms in [0, 30_000] {
+        let mut world = World::with_records(Config { has_job_rules: true, ..config() }, 1, 1);
+        world.fetch("a", 1);
+        world.wait(30_000);
+        assert_eq!(world.fetch("b", 1), [(0..1, 2)]);
+        world.wait(accepted_after_ms);
+        assert_eq!(world.ack("a", 0..1, &[ACCEPT]), Err(ErrorCode::InvalidRecordState));
+        world.wait(30_000);
+        assert_eq!((world.leader.start_offset(), world.leader.counts(0).dead), (1, 0));
+    }
+}
+
+#[test]
 fn a_backlog_is_divided_among_the_idle_members() {
     let mut world = World::with_records(config(), 1, 60);
     world.follow_log();

@@ -1,7 +1,7 @@
 //! The promises of a job queue, in random histories with slow, throwing, crashing and absent workers on two brokers.
 
 use super::*;
-use crate::share::dispatch::{Dispatcher, Rules};
+use crate::share::dispatch::{Dispatcher, Fetch, Rules};
 use ottla_types::BrokerId;
 use ottla_types::random::SplitMix64;
 use proptest::prelude::*;
@@ -10,6 +10,7 @@ const WORKERS: [&str; 3] = ["a", "b", "c"];
 const PARTITIONS: usize = 3;
 const TICK_MS: i64 = 160;
 const LOCK_MS: i64 = 5 * TICK_MS;
+const FETCH: Fetch = Fetch { max_records: 500, is_exact: false, has_other_leaders: true };
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum State {
@@ -171,7 +172,7 @@ impl History {
 
     fn attempt(&mut self, worker: &'static str, broker: usize) -> bool {
         let now = self.now();
-        let Some(ticket) = self.brokers[broker].begin_attempt(worker, 500, false, now.now_ms) else {
+        let Some(ticket) = self.brokers[broker].begin_attempt(worker, FETCH, now.now_ms) else {
             return false;
         };
         let limits = Limits { is_isolated: ticket.is_isolated, ..exactly(ticket.hard_max_records) };
@@ -200,6 +201,7 @@ impl History {
                 other.may_be_blamed = false;
                 is_alone = false;
             }
+            assert!(is_alone || self.brokers[0].rules.member_max_records != Some(1), "{worker} has two jobs");
             let job = &mut self.jobs[index];
             job.state = State::Locked { until: now.wall_ms + LOCK_MS };
             job.worker = Some(worker);
@@ -210,9 +212,9 @@ impl History {
 
     fn exchange_notices(&mut self, from: usize) {
         let now_ms = self.now().now_ms;
-        let notice = self.brokers[from].notice(false, now_ms);
-        let busy = self.brokers[1 - from].handle_notice(BrokerId(from as i32), notice.clone(), now_ms);
-        self.brokers[from].handle_replies(&notice, &busy, now_ms);
+        let notice = self.brokers[from].notice(true, now_ms);
+        let reaction = self.brokers[1 - from].handle_notice(BrokerId(from as i32), notice.clone(), now_ms);
+        self.brokers[from].handle_replies(&notice, &reaction.busy, now_ms);
     }
 
     /// This succeeds however late it is.
@@ -239,6 +241,8 @@ impl History {
     }
 
     fn wait(&mut self, ms: i64) {
+        // The driver repeats a notice long before it ends.
+        (0..2).for_each(|from| self.exchange_notices(from));
         self.partitions.iter_mut().for_each(|world| world.wait(ms));
         let now = self.now().wall_ms;
         for job in &mut self.jobs {

@@ -7,7 +7,7 @@ use super::session::Session;
 use crate::queues::{LedPartition, OUT_OF_MEMORY};
 use ottla_core::controller::ApiError;
 use ottla_core::metadata::Image;
-use ottla_core::share::dispatch::{Followup, Ticket};
+use ottla_core::share::dispatch::{Fetch, Followup, Ticket};
 use ottla_core::share::{Grant, Limits, Need};
 use ottla_protocol::ErrorFields;
 use ottla_protocol::newer_messages::share_fetch_response::{AcquiredRecords, PartitionData};
@@ -26,6 +26,7 @@ const RESTRICTED_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct Acquisition<'a> {
     session: &'a Session<'a>,
+    fetch: Fetch,
     limits: Limits,
     response: &'a mut BTreeMap<TopicIdPartition, PartitionData>,
     /// The share-partitions at which this fetch may be waiting.
@@ -40,8 +41,9 @@ pub(super) struct Acquisition<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Awaited {
     Records,
-    Permit,
-    /// The member holds too many records, or has to be isolated.
+    /// The broker lacks a permit, or has too many new claims.
+    Room,
+    /// The member holds too many records, or the broker awaits its turn.
     Turn,
 }
 
@@ -59,8 +61,11 @@ impl<'a> Acquisition<'a> {
         response: &'a mut BTreeMap<TopicIdPartition, PartitionData>,
     ) -> Self {
         session.turn.group.dispatcher.lock().begin_fetch(&session.key.member);
+        let is_exact = limits.hard_max_records == limits.max_records;
+        let has_other_leaders = !is_exact && session.has_other_leaders(&session.context.image());
         Self {
             session,
+            fetch: Fetch { max_records: limits.max_records, is_exact, has_other_leaders },
             limits,
             response,
             visited: BTreeMap::new(),
@@ -123,7 +128,7 @@ impl<'a> Acquisition<'a> {
         tokio::select! {
             biased;
             () = turn.waiter.wake.notified() => true,
-            () = turn.group.permit_freed.notified(), if awaited == Awaited::Permit => true,
+            () = turn.group.room_freed.notified(), if awaited == Awaited::Room => true,
             () = sleep_until(until) => until < deadline,
         }
     }
@@ -142,13 +147,7 @@ impl<'a> Acquisition<'a> {
     fn attempt(&mut self, image: Arc<Image>) -> Awaited {
         let Session { key, turn, .. } = self.session;
         let now_ms = self.now_ms();
-        let is_exact = self.limits.hard_max_records == self.limits.max_records;
-        let ticket = turn.group.dispatcher.lock().begin_attempt(
-            &key.member,
-            self.limits.max_records,
-            is_exact,
-            now_ms,
-        );
+        let ticket = turn.group.dispatcher.lock().begin_attempt(&key.member, self.fetch, now_ms);
         let Some(ticket) = ticket else {
             self.leave_partitions();
             return Awaited::Turn;
@@ -164,8 +163,8 @@ impl<'a> Acquisition<'a> {
             None => {}
         }
         match need {
-            Some(Need::Room) => Awaited::Permit,
-            Some(Need::Isolation) => Awaited::Turn,
+            Some(_) if turn.group.dispatcher.lock().is_claimed(&key.member) => Awaited::Turn,
+            Some(_) => Awaited::Room,
             None => {
                 turn.group.offer_free_permit(now_ms);
                 Awaited::Records

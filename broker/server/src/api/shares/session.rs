@@ -6,11 +6,11 @@ use crate::queues::LedPartition;
 use crate::queues::sessions::{CLOSE_EPOCH, Changes, OPEN_EPOCH, SessionKey, Turn};
 use ottla_core::controller::ApiError;
 use ottla_core::metadata::Image;
-use ottla_core::share::{Acknowledgement, OVERDUE_MS, SessionEnd, ShareKey, group_value};
+use ottla_core::share::{Acknowledgement, OVERDUE_MS, SessionEnd, ShareKey, declared_topics, group_value};
 use ottla_protocol::StrBytes;
 use ottla_types::acl::Operation;
 use ottla_types::{ErrorCode, TopicIdPartition};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
@@ -80,6 +80,18 @@ impl<'a> Session<'a> {
         Ok(Self { context, key, epoch, turn, authorized_at: context.image().offset() })
     }
 
+    /// Whether other brokers may lead partitions of the member. Only a declaration tells this broker all its topics.
+    pub fn has_other_leaders(&self, image: &Image) -> bool {
+        if declared_topics(image, &self.key.group).next().is_none() {
+            return image.data_brokers().nth(1).is_some();
+        }
+        let declared = declared_topics(image, &self.key.group).filter_map(|name| image.topic_id(name));
+        let topics: BTreeSet<_> = self.turn.partitions.iter().map(|id| id.topic_id).chain(declared).collect();
+        let mut partitions =
+            topics.into_iter().filter_map(|id| image.topic(id)).flat_map(|topic| &topic.partitions);
+        partitions.any(|partition| partition.leader != self.context.broker.id())
+    }
+
     pub fn share_key(&self, id: TopicIdPartition) -> ShareKey {
         ShareKey { group: self.key.group.clone(), id }
     }
@@ -99,7 +111,7 @@ impl<'a> Session<'a> {
         if self.epoch == CLOSE_EPOCH {
             queues.release(&self.key, SessionEnd::Closed);
         }
-        self.turn.group.offer_free_permit(self.context.broker.clock.now_ms());
+        self.turn.group.acknowledged(&self.key.member, self.context.broker.clock.now_ms());
         let (deadline, mut results) = (Instant::now() + queues.write_timeout, Results::new());
         for (id, applied) in applied {
             let result = match applied {

@@ -32,7 +32,7 @@ pub const ROWS: &[Setting] = &[
         "Maximum number of records that a share group has in flight in the cluster; 0 means no limit.",
     ),
     row("ottla.share.member.max.records", Kind::Int, "0", at_least(0), Medium, ClusterWide).applied(
-        "Maximum number of records that a member holds from one broker; 0 leaves that to the client.",
+        "Maximum number of records that a member holds, above 1 from each broker; 0 leaves that to the client.",
     ),
     row("ottla.share.paused", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .applied("Whether a share group delivers no records."),
