@@ -67,6 +67,20 @@ def test_a_job_outlasts_an_idle_connection_while_its_worker_heartbeats(broker, q
         assert eventually(other.fetch, 30) == {0: 2}
 
 
+@pytest.mark.long
+def test_a_success_on_a_new_connection_ends_the_retries_of_a_job_that_another_worker_has_taken(broker, queue):
+    queue.create("--lock 8s --backoff 0s").write([b"a"])
+    slow, other = queue.member(broker.wire()), queue.member()
+    assert (slow.fetch(), eventually(other.fetch)) == ({0: 1}, {0: 2})
+    time.sleep(3)
+    slow.join()
+    slow.wire.close()
+    time.sleep(2)
+    slow.wire = broker.wire()
+    assert slow.ack((0, 0, ACCEPT)) == INVALID_RECORD_STATE
+    queue.wait_for(lag=0, dead=0)
+
+
 def test_the_counts_need_no_worker(queue, client):
     queue.create("--filter kind!=other")
     later, overdue = (b"ottla-deliver-after", b"600000"), (b"ottla-deliver-after", b"-3")

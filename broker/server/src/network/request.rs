@@ -117,7 +117,7 @@ impl ConnectionInfo {
         self.principal.get_or_init(|| principal.clone()) == principal
     }
 
-    pub(super) fn job_time(&self) -> std::time::Duration {
+    pub(crate) fn job_time(&self) -> std::time::Duration {
         std::time::Duration::from_millis(self.job_ms.load(Relaxed))
     }
 

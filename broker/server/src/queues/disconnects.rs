@@ -13,6 +13,8 @@ use std::time::Duration;
 
 /// A connection that ends sooner after its last request was not closed for being idle.
 const MIN_IDLE_TIME: Duration = Duration::from_secs(10);
+/// The longest lock, and the time for a late acknowledgement.
+const MAX_WORKING_TIME: Duration = Duration::from_hours(24);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Queues {
@@ -26,7 +28,8 @@ impl Queues {
         let end = if connection.is_ended_by_broker() { SessionEnd::Evicted } else { SessionEnd::Failed };
         let keys = self.sessions.lock().of_connection(connection.id);
         for key in keys {
-            let is_working = self.sessions.lock().working_time(&key, connection.id) >= Some(MIN_IDLE_TIME);
+            let is_working = !connection.job_time().is_zero()
+                && self.sessions.lock().silence(&key, connection.id) >= Some(MIN_IDLE_TIME);
             if is_working && end == SessionEnd::Failed && self.has_job_queues() {
                 ottla_runtime::spawn(self.clone().await_return(key, connection.id));
             } else {
@@ -43,8 +46,9 @@ impl Queues {
         }
     }
 
+    /// The session also outlasts its records, because a late ACCEPT still ends their retries.
     async fn await_return(self: Arc<Self>, key: SessionKey, connection: u64) {
-        while self.sessions.lock().working_time(&key, connection).is_some() {
+        while self.sessions.lock().silence(&key, connection).is_some_and(|time| time < MAX_WORKING_TIME) {
             let call = Call::IsAlive(key.group.clone(), key.member.clone());
             if let Ok(Reply::IsAlive(false)) = self.ask_group_coordinator(&key.group, call).await {
                 break;

@@ -141,10 +141,10 @@ impl Sessions {
         self.by_key.get(key).filter(|session| session.connection == connection)
     }
 
-    /// The time since the last request, if that came over `connection` and the member holds records.
-    pub(super) fn working_time(&self, key: &SessionKey, connection: u64) -> Option<Duration> {
+    /// The time since the last request, if that came over `connection`.
+    pub(super) fn silence(&self, key: &SessionKey, connection: u64) -> Option<Duration> {
         let session = self.find(key, connection)?;
-        session.group.dispatcher.lock().has_records(&key.member).then(|| session.requested_at.elapsed())
+        Some(session.requested_at.elapsed())
     }
 
     /// Returns false unless `connection` has used the session last.

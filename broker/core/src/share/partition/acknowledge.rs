@@ -124,6 +124,13 @@ impl SharePartition {
         let _pins = (kind == Acknowledgement::RENEW).then(|| self.pin_holders(offsets.clone(), |_| true));
         let mut locks = self.acquired.take(offsets.clone(), |lock| lock.is_of(member));
         for (offsets, lock) in self.overdue.take(offsets, |lock| lock.is_of(member)) {
+            if lock.has_succeeded {
+                // The record is finished, whatever this member reports.
+                if kind == Acknowledgement::RENEW {
+                    self.overdue.insert(offsets, lock);
+                }
+                continue;
+            }
             // The expiry has already counted this delivery, which a close does not undo.
             if kind != Acknowledgement::RELEASE || !is_closing {
                 self.take_waiting(offsets.clone());
@@ -152,10 +159,13 @@ impl SharePartition {
         for (own, lock) in self.acquired.take(offsets.clone(), |lock| lock.attempts.interruptions > 0) {
             self.acquired.insert(own, Lock { has_succeeded: true, ..lock });
         }
-        for (own, _) in self.overdue.take(offsets, |lock| lock.attempts.interruptions > 0) {
+        for (own, lock) in
+            self.overdue.take(offsets, |lock| lock.attempts.interruptions > 0 && !lock.has_succeeded)
+        {
             self.take_waiting(own.clone());
             self.counters.accepted += len(&own);
-            self.settle(own);
+            self.settle(own.clone());
+            self.overdue.insert(own, Lock { has_succeeded: true, ..lock });
         }
     }
 

@@ -107,7 +107,7 @@ pub struct SharePartition {
     behind_key: Ranges<Attempts>,
     delayed: Ranges<(Attempts, TimestampMs)>,
     acquired: Locks,
-    /// The expired locks of waiting records that nobody has taken since.
+    /// The expired locks of waiting records that nobody has taken since, and of records that have succeeded.
     overdue: Locks,
     /// The values have the number of deliveries.
     archiving: Ranges<(i16, Cause)>,
@@ -284,7 +284,7 @@ impl SharePartition {
 
     /// Follows the removal of records that will never be delivered again.
     fn settle(&mut self, offsets: Range<Offset>) {
-        self.overdue.remove(offsets.clone());
+        self.overdue.take(offsets.clone(), |lock| !lock.has_succeeded);
         if let Some(keys) = &mut self.keys {
             keys.unwritten.insert(offsets.clone());
         }

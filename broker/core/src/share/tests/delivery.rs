@@ -75,6 +75,7 @@ fn a_job_that_succeeds_after_another_member_took_it_is_not_passed_on_again() {
         world.wait(accepted_after_ms);
         assert_eq!(world.ack("a", 0..1, &[ACCEPT]), Err(ErrorCode::InvalidRecordState));
         world.wait(30_000);
+        assert_eq!([RENEW, RELEASE].map(|kind| world.ack("b", 0..1, &[kind])), [Ok(()); 2]);
         assert_eq!((world.leader.start_offset(), world.leader.counts(0).dead), (1, 0));
     }
 }

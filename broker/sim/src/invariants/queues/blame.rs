@@ -38,15 +38,11 @@ pub(super) fn has_failed_alone(history: &mut History, id: TopicIdPartition, offs
 }
 
 /// Checks the jobs of one partition, [`TRANSIT_MS`] after their acknowledgement was refused.
-pub fn refusal_has_cause(history: &mut History, refused: &[Delivery]) {
+pub fn refusal_has_cause(history: &History, refused: &[Delivery]) {
     let may_be_gone = |delivery: &Delivery| {
         let partition = &history.partitions[&delivery.id];
         let latest = partition.queue.attempts[&delivery.offset].delivery;
-        // The refused accept of an earlier holder finishes a job when its lock expires again.
-        let may_have_succeeded = partition.queue.refused.contains(&delivery.offset)
-            && partition.queue.sent.contains(&(delivery.offset, super::Verdict::Accept));
-        may_have_succeeded
-            || latest.received_ms > delivery.received_ms
+        latest.received_ms > delivery.received_ms
             || delivery.count == DELIVERY_LIMIT
             || delivery.offset < partition.log_start_offset
             || !is_history_complete(history, delivery)
@@ -55,7 +51,4 @@ pub fn refusal_has_cause(history: &mut History, refused: &[Delivery]) {
         refused.iter().any(may_be_gone),
         "a late acknowledgement was refused, although nobody else has taken its jobs: {refused:?}"
     );
-    for delivery in refused {
-        history.partition(delivery.id).queue.refused.insert(delivery.offset);
-    }
 }

@@ -34,8 +34,6 @@ pub enum Verdict {
 pub struct Queue {
     /// Each of these acknowledgements may have taken effect, whatever the response.
     pub sent: BTreeSet<(Offset, Verdict)>,
-    /// The jobs for which an acknowledgement was refused.
-    refused: BTreeSet<Offset>,
     /// The records that a member has released in their last attempt, other than by closing its session.
     pub released_at_limit: BTreeSet<Offset>,
     /// The records with a confirmed accept.

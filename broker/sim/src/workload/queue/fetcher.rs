@@ -200,7 +200,7 @@ impl Fetcher {
         }
         sleep_ms(TRANSIT_MS).await;
         for of_partition in refused.chunk_by(|first, second| first.id == second.id) {
-            blame::refusal_has_cause(&mut self.history.lock(), of_partition);
+            blame::refusal_has_cause(&self.history.lock(), of_partition);
         }
         Ok(())
     }
