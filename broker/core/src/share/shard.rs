@@ -69,7 +69,7 @@ impl Entry {
             }
         }
         self.ranges.remove(Offset::MIN..update.start_offset.max(0));
-        self.state = update;
+        self.state = Update { origin: update.origin.or(self.state.origin), ..update };
         self.charge.set(
             ENTRY_BYTES + key.group.len() + (self.ranges.len() + self.state.removed.len()) * RANGE_BYTES,
         );
@@ -119,6 +119,7 @@ impl<T> Shard<T> {
             Record::Snapshot(key, Some(Snapshot { version, state })) => {
                 let entry = self.entry(&key);
                 (entry.version, entry.next_slot, entry.ranges) = (Some(version), 0, RangeMap::new());
+                entry.state.origin = None;
                 entry.apply(&key, state);
             }
             Record::Update(key, slot, Some(update)) => {

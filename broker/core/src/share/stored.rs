@@ -92,6 +92,7 @@ pub struct Update {
     pub dead: i64,
     #[serde(default, skip_serializing_if = "is_default")]
     pub removed: Vec<Removed>,
+    /// An update without this keeps the stored one.
     #[serde(default, skip_serializing_if = "is_default")]
     pub origin: Option<Origin>,
 }

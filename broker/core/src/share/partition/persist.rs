@@ -105,6 +105,8 @@ impl SharePartition {
             ranges.push((self.end_offset..dirty.end, RecordState::NEW));
         }
         ranges.retain(|(offsets, _)| !offsets.is_empty());
+        // The first write after a load has the origin, and those of acknowledgements stay small.
+        let origin = self.is_touched.then_some(self.origin);
         self.is_touched = false;
         if let Some(keys) = &mut self.keys {
             keys.unconfirmed.extend(std::mem::take(&mut keys.unwritten));
@@ -116,7 +118,7 @@ impl SharePartition {
             schedule: self.schedule.position(),
             dead: self.dead,
             removed: self.removed.clone(),
-            origin: Some(self.origin),
+            origin,
         }
     }
 

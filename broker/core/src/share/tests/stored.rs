@@ -55,6 +55,18 @@ fn the_formats_of_share_version_3_are_unchanged() {
 }
 
 #[test]
+fn the_origin_outlasts_the_updates_that_omit_it_but_not_a_reset() {
+    let mut world = World::new(config());
+    (0..13).for_each(|_| world.write());
+    let mut coordinator = Coordinator::load(&world.coordinator.log, world.coordinator.log.len());
+    assert!(coordinator.call(Operation::Read).unwrap().unwrap().state.origin.is_some());
+    coordinator
+        .call(Operation::Reset { created_ms: Some(world.version.created_ms), start_offset: Some(0) })
+        .unwrap();
+    assert_eq!(coordinator.call(Operation::Read).unwrap().unwrap().state.origin, None);
+}
+
+#[test]
 fn compaction_leaves_nothing_of_a_deleted_share_partition() {
     let mut world = World::new(config());
     (0..13).for_each(|_| world.write());
