@@ -7,8 +7,8 @@ use super::locks::Lock;
 use super::ranges::{ALL, len};
 use super::{Attempts, SharePartition};
 use crate::group::{Refusal, Timestamps};
-use crate::share::Cause;
 use crate::share::holder::{LockKind, Pin};
+use crate::share::{Cause, RecordState};
 use ottla_types::{ErrorCode, Offset};
 use std::ops::Range;
 
@@ -159,14 +159,21 @@ impl SharePartition {
         for (own, lock) in self.acquired.take(offsets.clone(), |lock| lock.attempts.interruptions > 0) {
             self.acquired.insert(own, Lock { has_succeeded: true, ..lock });
         }
-        for (own, lock) in
-            self.overdue.take(offsets, |lock| lock.attempts.interruptions > 0 && !lock.has_succeeded)
-        {
-            self.take_waiting(own.clone());
-            self.counters.accepted += len(&own);
-            self.settle(own.clone());
+        for (own, lock) in self.overdue.take(offsets.clone(), |_| true) {
             self.overdue.insert(own, Lock { has_succeeded: true, ..lock });
         }
+        for (own, state) in self.tracked(offsets) {
+            let is_unlocked = self.acquired.within(own.clone()).next().is_none();
+            if is_unlocked && matches!(state, RecordState::Available { interruptions: 1.., .. }) {
+                self.take_waiting(own.clone());
+                self.finish_succeeded(own);
+            }
+        }
+    }
+
+    fn finish_succeeded(&mut self, offsets: Range<Offset>) {
+        self.counters.accepted += len(&offsets);
+        self.settle(offsets);
     }
 
     /// Releases the records of a member whose session has ended.
@@ -179,6 +186,7 @@ impl SharePartition {
                     self.counters.released += len(&offsets);
                     self.interrupt(offsets, &lock, now);
                 }
+                SessionEnd::Evicted if lock.has_succeeded => self.finish_succeeded(offsets),
                 SessionEnd::Evicted => self.delay(offsets, lock.attempts, None),
             }
         }
@@ -203,7 +211,7 @@ impl SharePartition {
 
     fn close(&mut self, offsets: Range<Offset>, lock: &Lock, now: Timestamps) {
         let forgiven = if self.config.has_job_rules { FORGIVEN_CLOSES_OF_JOBS } else { FORGIVEN_CLOSES };
-        if lock.attempts.interruptions >= forgiven {
+        if lock.has_succeeded || lock.attempts.interruptions >= forgiven {
             return self.interrupt(offsets, lock, now);
         }
         self.delay(
@@ -216,8 +224,7 @@ impl SharePartition {
     /// A last attempt that was not isolated is repeated.
     fn interrupt(&mut self, offsets: Range<Offset>, lock: &Lock, now: Timestamps) {
         if lock.has_succeeded {
-            self.counters.accepted += len(&offsets);
-            return self.settle(offsets);
+            return self.finish_succeeded(offsets);
         }
         let mut count = lock.attempts.count + 1;
         if lock.kind != LockKind::Isolated {

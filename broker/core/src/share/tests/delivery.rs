@@ -81,6 +81,24 @@ fn a_job_that_succeeds_after_another_member_took_it_is_not_passed_on_again() {
 }
 
 #[test]
+fn a_late_success_counts_however_and_whenever_the_next_holder_leaves() {
+    for end in [SessionEnd::Closed, SessionEnd::Failed, SessionEnd::Evicted] {
+        for has_left_before in [false, true] {
+            let mut world = World::with_records(Config { has_job_rules: true, ..config() }, 1, 2);
+            world.fetch("a", 1);
+            world.wait(30_000);
+            world.fetch("b", 1);
+            if has_left_before {
+                world.leader.release_member("b", end, world.now);
+            }
+            assert!(world.ack("a", 0..2, &[ACCEPT]).is_err());
+            world.leader.release_member("b", end, world.now);
+            assert_eq!(world.fetch("c", 2), [(1..2, 1)]);
+        }
+    }
+}
+
+#[test]
 fn a_backlog_is_divided_among_the_idle_members() {
     let mut world = World::with_records(config(), 1, 60);
     world.follow_log();
