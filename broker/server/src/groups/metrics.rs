@@ -8,12 +8,12 @@ use crate::config::BrokerConfig;
 use crate::groups::GroupCoordinator;
 use crate::metadata::Metadata;
 use crate::metrics::{Exposition, Metrics};
-use crate::queues::Queues;
 use arc_swap::ArcSwap;
 use ottla_core::diagnostics::TotalLag;
 use ottla_core::group::Counters;
 use ottla_core::group::coordinator::GroupType;
 use ottla_protocol::cluster_admin::{BrokerReport, GroupReport};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -55,13 +55,19 @@ const PARTITION_ROWS: [PartitionRow; 3] = [
     }),
 ];
 
+/// The source of the lag of share groups, which commit no offsets.
+pub trait QueueLags: std::fmt::Debug + Send + Sync {
+    /// The unfinished records of each group, with the age of the oldest due one.
+    fn group_lags(&self) -> BTreeMap<Arc<str>, TotalLag>;
+}
+
 /// Samples the groups on demand and caches the result.
 #[derive(Debug)]
 pub struct GroupMetrics {
     config: Arc<BrokerConfig>,
     metadata: Arc<Metadata>,
     groups: Arc<GroupCoordinator>,
-    queues: Arc<Queues>,
+    queues: Arc<dyn QueueLags>,
     lag: LagMeter,
     /// Locked during a refresh, so that concurrent scrapes share it.
     taken_at: Mutex<Option<Instant>>,
@@ -73,7 +79,7 @@ impl GroupMetrics {
         config: Arc<BrokerConfig>,
         metadata: Arc<Metadata>,
         groups: Arc<GroupCoordinator>,
-        queues: Arc<Queues>,
+        queues: Arc<dyn QueueLags>,
         lag: LagMeter,
     ) -> Arc<Self> {
         Arc::new(Self {

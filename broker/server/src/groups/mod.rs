@@ -12,7 +12,7 @@ mod settings;
 mod shard;
 mod snapshot;
 
-pub use metrics::GroupMetrics;
+pub use metrics::{GroupMetrics, QueueLags};
 pub use settings::coordinator_config;
 pub use shard::{RebalanceReply, Shard, TransactionalWrite};
 

@@ -30,7 +30,7 @@ pub(super) struct GroupSample {
     pub members: usize,
     /// Sorted by topic and partition; `None` if the partition limit was reached.
     pub partitions: Option<Vec<PartitionSample>>,
-    /// A share group has no positions, and is sampled by [`crate::queues`].
+    /// A share group has no positions, so its lag comes from [`super::metrics::QueueLags`].
     pub queue_lag: Option<TotalLag>,
 }
 

@@ -37,7 +37,7 @@ impl Queues {
                 causes.entry(key.group.to_string()).or_insert_with(|| cause.clone());
             }
         }
-        for group in self.group_lags().into_keys() {
+        for group in self.samples_by_group().into_keys() {
             let status = self.status(&group);
             if let Some((topic, problem)) = status.dead_letter_topic.zip(status.dead_letter_problem) {
                 causes.insert(group.to_string(), format!("{topic}: {problem}"));

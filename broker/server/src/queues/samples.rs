@@ -2,6 +2,7 @@
 
 use super::Queues;
 use super::describe::Progress;
+use crate::groups::QueueLags;
 use crate::metrics::Exposition;
 use futures::future::join_all;
 use ottla_core::coordinator::Presence;
@@ -58,6 +59,12 @@ fn total_counts(samples: &[Sample]) -> RecordCounts {
 
 fn by_topic(samples: &[Sample]) -> impl Iterator<Item = &[Sample]> {
     samples.chunk_by(|a, b| a.topic == b.topic)
+}
+
+impl QueueLags for Queues {
+    fn group_lags(&self) -> BTreeMap<Arc<str>, TotalLag> {
+        self.samples_by_group().into_iter().map(|(group, samples)| (group, total_lag(&samples))).collect()
+    }
 }
 
 impl Queues {
@@ -118,7 +125,7 @@ impl Queues {
         lost.into_iter().for_each(|(group, ids)| self.initialize(group, ids));
     }
 
-    fn samples_by_group(&self) -> BTreeMap<Arc<str>, Vec<Sample>> {
+    pub(super) fn samples_by_group(&self) -> BTreeMap<Arc<str>, Vec<Sample>> {
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for (key, sample) in self.samples.lock().iter() {
             groups.entry(key.group.clone()).or_default().push(sample.clone());
@@ -135,11 +142,6 @@ impl Queues {
             }
         }
         lags
-    }
-
-    /// The unfinished records of each group, with the age of the oldest due one.
-    pub fn group_lags(&self) -> BTreeMap<Arc<str>, TotalLag> {
-        self.samples_by_group().into_iter().map(|(group, samples)| (group, total_lag(&samples))).collect()
     }
 
     /// The groups that a broker's limit holds up, each with one cause.
