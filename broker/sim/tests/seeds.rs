@@ -23,29 +23,32 @@ fn round() -> usize {
     simulate("--list").0.matches("profile=").count()
 }
 
-/// The profiles whose further seeds run while the first round has missed a path, and the limit on their rounds.
-fn search_for(path: &str) -> (&'static [&'static str], usize) {
+/// The profiles whose further seeds run while the first round has missed a path, and their rounds.
+fn search_for(path: &str) -> (&'static [&'static str], std::ops::Range<usize>) {
     let starts_with = |prefixes: &[&str]| prefixes.iter().any(|prefix| path.starts_with(prefix));
     if starts_with(&["Mirror"]) {
         // A mirror run has only some of the operations, and crashes in only some states.
-        (&["mirror"], 40)
+        (&["mirror"], 1..40)
     } else if starts_with(&["ShapeLarge", "RackLostAmongFaults", "PlannedMove"]) {
-        (&["scaling"], 20)
+        (&["scaling"], 1..20)
     } else if starts_with(&["Shape", "Rack"]) {
-        (&["racks"], 20)
+        (&["racks"], 1..20)
     } else if starts_with(&["Distant", "Starved"]) {
-        (&["distance"], 10)
+        (&["distance"], 1..10)
     } else if starts_with(&["Health"]) {
-        (&["outages"], 20)
+        (&["outages"], 1..20)
+    } else if starts_with(&["QueueFailure"]) {
+        // Few runs have an outage of a queue, so the search begins at a round that is known to have one.
+        (&["queues"], 60..160)
     } else if starts_with(&["Queue", "Acknowledgement", "Redelivered", "Delivered", "DeadLetter"]) {
-        (&["queues"], 60)
+        (&["queues"], 1..60)
     } else if starts_with(&["Directory", "Log"]) {
-        (&["log-dirs"], 20)
+        (&["log-dirs"], 1..20)
     } else if starts_with(&["Volume", "ColdBackup", "Addresses", "ChangedByte", "MissingSegment"]) {
-        (&["disasters"], 20)
+        (&["disasters"], 1..20)
     } else {
         // In many runs, records expire before the log reaches its size limit, or no crash meets a cleaning.
-        (&["retention", "compaction"], 20)
+        (&["retention", "compaction"], 1..20)
     }
 }
 
@@ -57,8 +60,8 @@ fn the_first_seeds_pass_and_reach_every_profile_shape_and_path() {
     let mut further = BTreeMap::new();
     for expected in simulate("--list").0.lines() {
         let (profiles, rounds) = search_for(expected);
-        let candidates = further.entry(profiles).or_insert_with(|| {
-            (1..rounds).flat_map(move |n| profiles.iter().map(move |profile| (profile, n * round())))
+        let candidates = further.entry((profiles, rounds.start)).or_insert_with(|| {
+            rounds.flat_map(move |n| profiles.iter().map(move |profile| (profile, n * round())))
         });
         while !report.contains(&format!(" {expected}")) {
             let (profile, from) =
