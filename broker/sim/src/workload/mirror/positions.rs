@@ -2,6 +2,7 @@
 
 use super::link::Link;
 use crate::coverage::Path;
+use crate::invariants::mirrors::ledger::is_marker;
 use crate::workload::session::sleep_ms;
 use ottla_client::ClientError;
 use ottla_types::{Offset, TopicPartition};
@@ -42,12 +43,25 @@ impl Link {
     /// The source must be out of reach, so that only what was copied before the stop counts.
     pub async fn await_positions(&self, expected: Offset) {
         let work = async {
-            while self.positions().await != Ok([Some(expected); 2]) {
+            while !self.has_positions(expected).await {
                 sleep_ms(100).await;
             }
         };
         self.stage.step(&format!("the positions {expected} at {:?}", self.site), work).await;
         self.stage.count(Path::MirrorMovedPositions);
+    }
+
+    /// A queue passes transaction markers without a worker, because they are not jobs.
+    async fn has_positions(&self, expected: Offset) -> bool {
+        let Ok([Some(group), Some(queue)]) = self.positions().await else { return false };
+        if group != expected || queue < expected {
+            return false;
+        }
+        let skips_only_markers = self.map(|copy, _| {
+            queue <= copy.end().max(expected)
+                && copy.committed.range(expected..queue).all(|(_, record)| is_marker(record))
+        });
+        skips_only_markers[0]
     }
 
     async fn positions(&self) -> Result<[Option<Offset>; 2], ClientError> {
