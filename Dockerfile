@@ -15,7 +15,7 @@ RUN OTTLA_COMMIT=${COMMIT} sh packaging/build /out && sh packaging/volumes /volu
 
 # packaging/release reuses this stage with binaries from the host.
 FROM scratch
-ARG VERSION=0.1.0
+ARG VERSION=0.5.0
 ARG COMMIT=unknown
 LABEL org.opencontainers.image.title="Ottla" \
       org.opencontainers.image.description="A replicated log for Kubernetes that speaks Kafka's protocol: broker, tools and operator" \

@@ -20,7 +20,7 @@ x-environment: &environment
   OTTLA_BOOTSTRAP: localhost:19092
 
 x-broker: &broker
-  image: ${IMAGE:-ottla:0.1.0}
+  image: ${IMAGE:-ottla:0.5.0}
   # A broker that stops alone waits up to 60 seconds until the others can do without it.
   stop_grace_period: 90s
 

@@ -14,7 +14,7 @@ spec:
       securityContext: {runAsUser: 65532, runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: recover
-          image: ottla:0.1.0
+          image: ottla:0.5.0
           args:
             - recover
             - --data-dir=/var/lib/ottla

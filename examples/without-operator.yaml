@@ -62,7 +62,7 @@ spec:
             matchLabels: *labels
       containers:
         - name: broker
-          image: ottla:0.1.0
+          image: ottla:0.5.0
           imagePullPolicy: IfNotPresent
           args: [broker]
           env:

@@ -3,6 +3,7 @@
 //! This crate performs no I/O and reads no clock.
 
 pub mod acl;
+pub mod backoff;
 mod error_code;
 pub mod fail_point;
 mod ids;

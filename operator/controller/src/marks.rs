@@ -7,6 +7,7 @@ use crate::brokers::Brokers;
 use crate::lease::Leadership;
 use ottla_client::activity::{MANAGED_LIFETIME_MS, ManagedKind, ManagedResources};
 use ottla_operator_core::observed::BrokersView;
+use ottla_types::backoff::Backoff;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,11 +70,12 @@ struct Declaration {
 
 impl Declaration {
     async fn maintain(self, mut names: watch::Receiver<Option<ManagedResources>>) {
+        let mut backoff = Backoff::new(FIRST_RETRY, RENEW_INTERVAL);
         let mut retry: Option<Duration> = None;
         while let Some(current) = names.wait_for(Option::is_some).await.ok().and_then(|it| it.clone()) {
             retry = match (self.send(current).await, retry) {
                 (Ok(()), _) => None,
-                (Err(_), Some(delay)) => Some(RENEW_INTERVAL.min(delay * 2)),
+                (Err(_), Some(_)) => Some(backoff.next_delay()),
                 (Err(error), None) => {
                     let Self { cluster, broker, kind, .. } = &self;
                     tracing::info!(
@@ -83,7 +85,8 @@ impl Declaration {
                         error,
                         "cannot mark managed names, which is normal for a broker without a console"
                     );
-                    Some(FIRST_RETRY)
+                    backoff.reset();
+                    Some(backoff.next_delay())
                 }
             };
             if matches!(timeout(retry.unwrap_or(RENEW_INTERVAL), names.changed()).await, Ok(Err(_))) {

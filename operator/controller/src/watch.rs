@@ -8,6 +8,7 @@ use kube::runtime::watcher::{self, Event, watcher};
 use kube::runtime::{Predicate, predicates};
 use kube::{Api, Resource};
 use ottla_operator_core::decoding::Lenient;
+use ottla_types::backoff::Backoff;
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
@@ -129,16 +130,23 @@ fn is_missing<K: Object>(error: &watcher::Error) -> bool {
 fn with_backoff<K: Object>(
     events: impl Stream<Item = watcher::Result<Event<K>>>,
 ) -> impl Stream<Item = watcher::Result<Event<K>>> {
-    let mut last_failure: Option<(Instant, Duration)> = None;
+    let mut backoff = Backoff::new(MIN_RETRY, MAX_RETRY);
+    let mut last_failure: Option<Instant> = None;
     events.flat_map(move |event| {
-        let delay = event.as_ref().err().map(|error| match last_failure {
-            _ if is_missing::<K>(error) => MAX_RETRY,
-            Some((at, delay)) if at.elapsed() < RETRY_RESET => MAX_RETRY.min(delay * 2),
-            _ => MIN_RETRY,
-        });
-        if !matches!(event, Ok(Event::Init | Event::InitApply(_))) {
-            last_failure = delay.map(|delay| (Instant::now(), delay));
-        }
+        let delay = match &event {
+            Ok(Event::Init | Event::InitApply(_)) => None,
+            Ok(_) => {
+                last_failure = None;
+                None
+            }
+            Err(error) => {
+                let previous_failure = last_failure.replace(Instant::now());
+                if previous_failure.is_none_or(|failed_at| failed_at.elapsed() >= RETRY_RESET) {
+                    backoff.reset();
+                }
+                Some(if is_missing::<K>(error) { MAX_RETRY } else { backoff.next_delay() })
+            }
+        };
         let pause = stream::iter(delay).then(tokio::time::sleep).filter_map(|()| ready(None));
         stream::iter([event]).chain(pause)
     })

@@ -66,7 +66,7 @@ mod tests {
         for (file, definition) in definitions() {
             let path = format!("{}/../../crds/{file}", env!("CARGO_MANIFEST_DIR"));
             let text = std::fs::read_to_string(&path).unwrap_or_default();
-            let checked_in: Option<CustomResourceDefinition> = serde_yaml::from_str(&text).ok();
+            let checked_in: Option<CustomResourceDefinition> = serde_saphyr::from_str(&text).ok();
             let is_same = checked_in.as_ref() == Some(&definition);
             assert!(is_same, "crds/{file} is not up to date: run `cargo run --bin crdgen`");
         }
@@ -122,6 +122,6 @@ mod tests {
     }
 
     fn read<T: serde::de::DeserializeOwned>(document: &str) -> T {
-        serde_yaml::from_str(document).unwrap()
+        serde_saphyr::from_str(document).unwrap()
     }
 }

@@ -123,7 +123,7 @@ def _plain(worker_id):
     namespace.wipe()
     namespace.create()
     manifests = (ROOT / "examples" / "without-operator.yaml").read_text()
-    yield Plain(namespace, "plain").create(manifests.replace("ottla:0.1.0", IMAGE))
+    yield Plain(namespace, "plain").create(manifests.replace("ottla:0.5.0", IMAGE))
     namespace.wipe()
 
 

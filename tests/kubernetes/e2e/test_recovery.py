@@ -196,7 +196,7 @@ def test_a_job_keeps_the_intact_prefix_of_a_last_replica(other_cluster, image, t
     (segment,) = (volumes.directory(cluster, 0) / "kept-0").glob("*.log")
     segment.write_bytes(segment.read_bytes().replace(b"intact", b"broken"))
     example = (ROOT / "examples" / "repair-log.yaml").read_text()
-    job = example.replace("ottla:0.1.0", image).replace("demo", cluster.name).replace("orders-0", "kept-0")
+    job = example.replace("ottla:0.5.0", image).replace("demo", cluster.name).replace("orders-0", "kept-0")
     executing = job.replace("# Add --execute", "- --execute #")
     for manifest, outcome in ((job, "Nothing was changed"), (executing, "Done")):
         (tmp_path / "job.yaml").write_text(manifest)

@@ -12,6 +12,7 @@ use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
+use ottla_types::backoff;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -352,20 +353,19 @@ impl Client {
 /// Exponential backoff, capped at one second.
 #[derive(Debug)]
 pub(crate) struct Backoff {
-    next: Duration,
+    delays: backoff::Backoff,
     started: Instant,
 }
 
 impl Default for Backoff {
     fn default() -> Self {
-        Self { next: INITIAL_BACKOFF, started: Instant::now() }
+        Self { delays: backoff::Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF), started: Instant::now() }
     }
 }
 
 impl Backoff {
     pub(crate) async fn wait(&mut self, client: &Client, cause: impl std::fmt::Display) {
         client.options().on_delay.retrying(self.started.elapsed(), &cause);
-        tokio::time::sleep(self.next).await;
-        self.next = (self.next * 2).min(MAX_BACKOFF);
+        tokio::time::sleep(self.delays.next_delay()).await;
     }
 }

@@ -18,6 +18,7 @@ use hyper_util::rt::TokioExecutor;
 use ottla_security::sasl::FailureReason;
 use ottla_security::sasl::oauth::{JwtValidator, KeySet, UnknownKeys};
 use ottla_security::tls::{ClientTls, TlsSettings};
+use ottla_types::backoff::Backoff;
 use std::error::Error;
 use std::io;
 use std::path::Path;
@@ -105,15 +106,14 @@ impl Jwks {
         let OAuthConfig { refresh_interval, backoff: first_backoff, max_backoff, .. } = self.config;
         let is_file = matches!(self.config.endpoint, JwksEndpoint::File(_));
         let interval = if is_file { refresh_interval.min(FILE_INTERVAL) } else { refresh_interval };
-        let first_backoff = first_backoff.min(max_backoff);
-        let mut backoff = first_backoff;
+        let mut backoff = Backoff::new(first_backoff, max_backoff);
         let mut failing = self.is_failing.subscribe();
         loop {
             let fetching = self.fetching.lock().await;
             let has_succeeded = self.refresh(FETCH_TIMEOUT).await;
             drop(fetching);
             if has_succeeded && !self.lacks_keys() {
-                backoff = first_backoff;
+                backoff.reset();
                 // A fetch for an unknown key that fails, or finds no key at all, is repeated like a periodic one.
                 let failure = failing.wait_for(|is_failing| *is_failing || self.lacks_keys());
                 let has_failed = tokio::time::timeout(interval, failure).await.is_ok();
@@ -121,8 +121,7 @@ impl Jwks {
                     continue;
                 }
             }
-            tokio::time::sleep(backoff).await;
-            backoff = backoff.saturating_mul(2).min(max_backoff);
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 

@@ -4,6 +4,7 @@ use super::Dependencies;
 use ottla_core::controller::MirrorCommand;
 use ottla_core::metadata::{Image, Mirrored};
 use ottla_types::BrokerId;
+use ottla_types::backoff::Backoff;
 use ottla_types::mirror::MirrorState;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,12 +21,13 @@ pub(super) fn led_by(image: &Image, mirror: &str, broker: BrokerId) -> Vec<Mirro
 }
 
 pub(super) async fn run(broker: Arc<Dependencies>, mirror: String) {
-    let (mut published, mut pause) = (broker.metadata.watch_published(), MIN_PAUSE);
+    let mut published = broker.metadata.watch_published();
+    let mut pauses = Backoff::new(MIN_PAUSE, MAX_PAUSE);
     loop {
         let mut pending = led_by(&broker.metadata.image(), &mirror, broker.config.node_id);
         pending.retain(|it| matches!(it.state(), MirrorState::LogAlignment | MirrorState::Stopping));
         if pending.is_empty() {
-            pause = MIN_PAUSE;
+            pauses.reset();
             _ = published.changed().await;
         } else {
             let (replicas, now) = (broker.replicas.clone(), broker.clock.now());
@@ -39,8 +41,7 @@ pub(super) async fn run(broker: Arc<Dependencies>, mirror: String) {
                 // The next round repeats what was not recorded.
                 _ = broker.submit(&mirror, MirrorCommand::Report(chunk.to_vec())).await;
             }
-            pause = (pause * 2).min(MAX_PAUSE);
         }
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(pauses.next_delay()).await;
     }
 }

@@ -13,6 +13,7 @@ use ottla_core::share::dead_letter::{Letters, Outbox, Source, Unusable, check_to
 use ottla_core::share::{Cause, Counters, Removed, ShareKey};
 use ottla_records::RecordBatch;
 use ottla_records::validate::Validated;
+use ottla_types::backoff::Backoff;
 use ottla_types::share::ACCEPTS_DEAD_LETTERS;
 use ottla_types::{BrokerId, ErrorCode, TopicIdPartition, broker_key, topic_key};
 use std::collections::BTreeMap;
@@ -85,7 +86,7 @@ enum Failure {
 
 pub(super) async fn run(queues: &Queues, partition: &LedPartition) {
     static LIMIT: RepeatLimit = RepeatLimit::new();
-    let mut backoff = MIN_BACKOFF;
+    let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
     loop {
         partition.letters_due.notified().await;
         let due = partition.update(|state, _| {
@@ -100,23 +101,23 @@ pub(super) async fn run(queues: &Queues, partition: &LedPartition) {
         let _ = stored.await;
         let Err(error) = Box::pin(write(queues, partition, &topic)).await else {
             *partition.letter_failure.lock() = None;
-            backoff = MIN_BACKOFF;
+            backoff.reset();
             continue;
         };
         queues.metrics.dead_letter_failures.fetch_add(1, Relaxed);
-        if backoff == MAX_BACKOFF {
+        let delay = backoff.next_delay();
+        let is_lasting = delay == MAX_BACKOFF;
+        if is_lasting {
             *partition.letter_failure.lock() = Some(format!("{topic}: {error}"));
         }
-        if let Some(suppressed) = (backoff == MAX_BACKOFF).then(|| LIMIT.pass(&partition.key.group)).flatten()
-        {
+        if is_lasting && let Some(suppressed) = LIMIT.pass(&partition.key.group) {
             let group = quote(&partition.key.group);
             tracing::warn!(
                 suppressed,
                 "cannot write the dead letters of share group {group} to {topic}: {error}; retrying"
             );
         }
-        sleep(backoff).await;
-        backoff = MAX_BACKOFF.min(backoff * 2);
+        sleep(delay).await;
     }
 }
 

@@ -9,6 +9,7 @@ use ottla_core::diagnostics::quote;
 use ottla_core::group::Timestamps;
 use ottla_core::share::{Operation, SharePartition, Snapshot, SurveyStep, UNRESOLVED, Update, Version};
 use ottla_storage::cache_only;
+use ottla_types::backoff::Backoff;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -174,7 +175,9 @@ impl Driver<'_> {
     /// Repeats the operation until the coordinator has decided on it.
     async fn call(&self, operation: Operation) -> Result<Option<Snapshot>, ErrorCode> {
         static LIMIT: RepeatLimit = RepeatLimit::new();
-        let (key, started, mut backoff) = (&self.partition.key, Instant::now(), MIN_BACKOFF);
+        let key = &self.partition.key;
+        let started = Instant::now();
+        let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
         loop {
             let error = match self.queues.call_coordinator(key, operation.clone()).await {
                 decided @ (Ok(_) | Err(ErrorCode::FencedStateEpoch | ErrorCode::FencedLeaderEpoch)) => {
@@ -189,8 +192,7 @@ impl Driver<'_> {
                 let (partition, group) = (&self.partition.replica, quote(&key.group));
                 tracing::warn!(%partition, %error, suppressed, "cannot store the state of share group {group}; retrying");
             }
-            sleep(backoff).await;
-            backoff = MAX_BACKOFF.min(backoff * 2);
+            sleep(backoff.next_delay()).await;
         }
     }
 

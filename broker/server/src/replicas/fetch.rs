@@ -7,6 +7,7 @@ use super::read::{ReadRequest, ReadResult};
 use super::ready::ReadyPartitions;
 use super::residency::ReadBudget;
 use crate::process::clock::Clock;
+use ottla_types::backoff::Backoff;
 use ottla_types::{BrokerId, ErrorCode, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -66,7 +67,7 @@ pub struct Reads<K> {
     budget: ReadBudget,
     bytes: u64,
     is_urgent: bool,
-    retry_delay: Duration,
+    retries: Backoff,
 }
 
 impl<K: Ord + Copy> Reads<K> {
@@ -80,7 +81,7 @@ impl<K: Ord + Copy> Reads<K> {
             budget,
             bytes: 0,
             is_urgent: false,
-            retry_delay: Duration::ZERO,
+            retries: Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY),
         }
     }
 
@@ -107,7 +108,9 @@ impl<K: Ord + Copy> Reads<K> {
                 Some(result) => ReadResult { preferred: target.preferred, ..result },
                 None if self.is_full && replica.is_hung() => ReadResult::failed(ErrorCode::KafkaStorageError),
                 None => {
-                    self.retry_delay = if replica.is_hung() { MAX_RETRY_DELAY } else { self.retry_delay };
+                    if replica.is_hung() {
+                        self.retries = Backoff::new(MAX_RETRY_DELAY, MAX_RETRY_DELAY);
+                    }
                     self.locked.push(key);
                     return None;
                 }
@@ -146,8 +149,7 @@ impl<K: Ord + Copy> Reads<K> {
         if self.locked.is_empty() {
             return deadline;
         }
-        self.retry_delay = (self.retry_delay * 2).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY);
-        deadline.min(Instant::now() + self.retry_delay)
+        deadline.min(Instant::now() + self.retries.next_delay())
     }
 }
 

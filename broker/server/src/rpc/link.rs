@@ -9,12 +9,12 @@ use super::connector::{Connector, SILENCE_TIMEOUT};
 use super::outage::Outage;
 use super::wire::Handshake;
 use super::{PeerFailure, handshake, pieces};
-use backon::{BackoffBuilder, ExponentialBuilder};
 use bytes::Bytes;
 use ottla_client::{ClientOptions, Connection, ResponseSender};
 use ottla_protocol::ApiKey;
 use ottla_runtime::pooled;
 use ottla_types::BrokerId;
+use ottla_types::backoff::Backoff;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -31,10 +31,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Refusals count as an exit for this long after a break. Later, the peer may be back at another address.
 const EXIT_EVIDENCE: Duration = Duration::from_secs(1);
-const RECONNECT_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
-    .with_min_delay(Duration::from_millis(10))
-    .with_max_delay(Duration::from_millis(500))
-    .without_max_times();
+const RECONNECT_BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(500));
 
 /// A request failed or timed out. The peer may or may not have handled it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -132,7 +129,7 @@ async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, status: Arc<
         ..ClientOptions::default()
     };
     let outage = Outage::default();
-    let mut backoff = RECONNECT_BACKOFF.build();
+    let mut backoff = RECONNECT_BACKOFF;
     let mut lost_at: Option<tokio::time::Instant> = None;
     loop {
         *status.address.lock() = link.connector.book.address(link.peer);
@@ -148,7 +145,7 @@ async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, status: Arc<
             let _ = link.failures.send(PeerFailure::Disconnected(link.peer));
         }
         if let Ok(connection) = attempt {
-            backoff = RECONNECT_BACKOFF.build();
+            backoff.reset();
             tokio::select! {
                 biased;
                 () = connection.closed() => {}
@@ -163,7 +160,7 @@ async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, status: Arc<
         if queue.is_closed() {
             return;
         }
-        tokio::time::sleep(backoff.next().unwrap_or(CONNECT_TIMEOUT)).await;
+        tokio::time::sleep(backoff.next_delay()).await;
     }
 }
 

@@ -19,6 +19,7 @@ use ottla_protocol::write_txn_markers::{
     RECEIPTS_TAG, WritableMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use ottla_protocol::{RequestBody, StrBytes};
+use ottla_types::backoff::Backoff;
 use ottla_types::{BrokerId, ErrorCode, TopicPartition};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -60,7 +61,7 @@ impl MarkerSender {
             awaited,
             id,
             started: Instant::now(),
-            backoff: MIN_BACKOFF,
+            backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF),
             failures: Mutex::default(),
             receipts: Mutex::default(),
         };
@@ -111,7 +112,7 @@ struct Delivery {
     id: Arc<str>,
     started: Instant,
     /// The pause before the next attempt.
-    backoff: Duration,
+    backoff: Backoff,
     /// The partitions that need another attempt.
     failures: Mutex<Vec<(TopicPartition, ErrorCode)>>,
     /// The receipts that the next attempt presents.
@@ -146,8 +147,7 @@ impl Delivery {
         }
         marker.partitions = failures.into_iter().map(|(partition, _)| partition).collect();
         ottla_runtime::spawn(async move {
-            tokio::time::sleep(self.backoff).await;
-            self.backoff = MAX_BACKOFF.min(self.backoff * 2);
+            tokio::time::sleep(self.backoff.next_delay()).await;
             self.sender.clone().attempt(self, marker);
         });
     }

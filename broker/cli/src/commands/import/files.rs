@@ -43,13 +43,13 @@ fn documents(path: &Path) -> anyhow::Result<Vec<Value>> {
     if let Ok(documents) = serde_json::Deserializer::from_str(&text).into_iter().collect() {
         return Ok(documents);
     }
-    let budget = serde_yaml::budget! {
+    let budget = serde_saphyr::budget! {
         max_documents: MAX_YAML_NODES, max_nodes: MAX_YAML_NODES, max_events: 2 * MAX_YAML_NODES
     };
     // A snippet could show a Secret that shares the file.
-    let options = serde_yaml::options! { budget: budget, with_snippet: false };
+    let options = serde_saphyr::options! { budget: budget, with_snippet: false };
     let hint = if text.contains("{{") { " (render templates first, as with helm template)" } else { "" };
-    serde_yaml::from_str_multiple_with_options::<Value, _>(&text, options)
+    serde_saphyr::from_str_multiple_with_options::<Value, _>(&text, options)
         .map_err(|error| anyhow::anyhow!("{} is not valid YAML{hint}: {error}", path.display()))
 }
 

@@ -41,9 +41,9 @@ pub(crate) fn run(args: ImportArgs) -> anyhow::Result<()> {
     let mut manifests = files::read(&filename)?;
     let resources = strimzi::convert(&mut manifests, cluster.as_deref())?;
     for resource in &resources {
-        let options = serde_yaml::ser_options! { prefer_block_scalars: false };
+        let options = serde_saphyr::ser_options! { prefer_block_scalars: false };
         output::line("---")?;
-        output::lines(serde_yaml::to_string_with_options(resource, options)?.trim_end())?;
+        output::lines(serde_saphyr::to_string_with_options(resource, options)?.trim_end())?;
     }
     for manifest in &manifests {
         manifest.report().iter().for_each(|line| note!("{manifest}: {line}"));

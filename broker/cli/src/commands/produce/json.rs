@@ -6,8 +6,12 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use ottla_client::OutgoingRecord;
 use ottla_core::diagnostics::quote;
+use serde::Deserializer as _;
+use serde::de::{MapAccess, Visitor};
+use serde_json::value::RawValue;
 use serde_json::{Deserializer, Value};
 use std::collections::BTreeMap;
+use std::fmt;
 
 /// The last three describe the record's source in the output of `ottla consume`, and are not stored.
 const RECORD_FIELDS: &[&str] = &[
@@ -27,16 +31,16 @@ const PLAIN_EVENTS: &str = "to store each line as it is, omit --format json";
 
 /// Fills in `record`, whose partition and timestamp take precedence over those of the line.
 pub(super) fn record(line: &str, mut record: OutgoingRecord) -> anyhow::Result<OutgoingRecord> {
-    let value = serde_json::from_str(line).map_err(|error| syntax_error(&error))?;
-    let fields = Fields::of(&Json { text: line.trim(), value }, RECORD_FIELDS)
-        .map_err(|error| anyhow!("{error}; {PLAIN_EVENTS}"))?;
+    let object = Json::parse(line).map_err(|error| syntax_error(&error))?;
+    let fields = Fields::of(&object, RECORD_FIELDS).map_err(|error| anyhow!("{error}; {PLAIN_EVENTS}"))?;
     record.value = fields.bytes("value", "value_base64")?.with_context(|| {
         format!("the field \"value\" is missing; write \"value\":null for a tombstone; {PLAIN_EVENTS}")
     })?;
     record.key = fields.bytes("key", "key_base64")?.unwrap_or(record.key);
     if let Some(headers) = fields.get("headers") {
         ensure!(headers.value.is_array(), "headers must be an array of objects with name and value");
-        for (index, item) in headers.children()?.iter().enumerate() {
+        let items: Vec<&RawValue> = serde_json::from_str(headers.text)?;
+        for (index, item) in items.into_iter().enumerate() {
             record.headers.push(header(item).with_context(|| format!("header {}", index + 1))?);
         }
     }
@@ -51,8 +55,8 @@ pub(super) fn record(line: &str, mut record: OutgoingRecord) -> anyhow::Result<O
     Ok(record)
 }
 
-fn header(json: &Json) -> anyhow::Result<(String, Option<Bytes>)> {
-    let fields = Fields::of(json, HEADER_FIELDS)?;
+fn header(item: &RawValue) -> anyhow::Result<(String, Option<Bytes>)> {
+    let fields = Fields::of(&Json::parse(item.get())?, HEADER_FIELDS)?;
     let name = fields.get("name").and_then(|name| name.value.as_str()).context("name must be a string")?;
     Ok((name.to_owned(), fields.bytes("value", "value_base64")?.flatten()))
 }
@@ -69,18 +73,23 @@ struct Json<'a> {
 }
 
 impl<'a> Json<'a> {
-    /// The items of an array, or the alternating names and values of an object.
-    fn children(&self) -> serde_json::Result<Vec<Json<'a>>> {
-        let (mut rest, mut children) = (&self.text[1..self.text.len() - 1], Vec::new());
-        loop {
-            // The text is valid JSON, so the separators need no checks.
-            rest = rest.trim_start_matches([',', ':', ' ', '\t', '\r', '\n']);
-            let mut values = Deserializer::from_str(rest).into_iter();
-            let Some(value) = values.next().transpose()? else { return Ok(children) };
-            let (text, after) = rest.split_at(values.byte_offset());
-            children.push(Json { text, value });
-            rest = after;
-        }
+    fn parse(text: &'a str) -> serde_json::Result<Self> {
+        Ok(Self { text, value: serde_json::from_str(text)? })
+    }
+}
+
+/// Collects the entries of an object. A map would hide that a name appears twice.
+struct Entries;
+
+impl<'a> Visitor<'a> for Entries {
+    type Value = Vec<(String, &'a RawValue)>;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(self, mut object: A) -> Result<Self::Value, A::Error> {
+        std::iter::from_fn(|| object.next_entry().transpose()).collect()
     }
 }
 
@@ -89,12 +98,12 @@ struct Fields<'a>(BTreeMap<&'static str, Json<'a>>);
 impl<'a> Fields<'a> {
     fn of(object: &Json<'a>, known: &[&'static str]) -> anyhow::Result<Self> {
         ensure!(object.value.is_object(), "not a JSON object");
-        let (mut children, mut fields) = (object.children()?.into_iter(), BTreeMap::new());
-        while let Some((name, value)) = children.next().zip(children.next()) {
-            let name = name.value.as_str().unwrap_or_default();
+        let mut fields = BTreeMap::new();
+        for (name, raw) in Deserializer::from_str(object.text).deserialize_map(Entries)? {
             let Some(name) = known.iter().find(|known| **known == name) else {
-                bail!("unknown field {} (the fields are {})", quote(name), known.join(", "));
+                bail!("unknown field {} (the fields are {})", quote(&name), known.join(", "));
             };
+            let value = Json::parse(raw.get())?;
             ensure!(fields.insert(*name, value).is_none(), "the field {name:?} appears twice");
         }
         Ok(Self(fields))

@@ -109,7 +109,7 @@ impl SourceFetcher {
         {
             return;
         }
-        self.troubles.remove(&id);
+        self.retries.remove(&id);
         let stream = &self.streams[&id];
         if stream.unreplicated_bytes >= MAX_UNREPLICATED_BYTES {
             self.session.remove(&id);

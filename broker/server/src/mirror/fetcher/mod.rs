@@ -18,6 +18,7 @@ use ottla_client::{ClientError, Connection};
 use ottla_core::controller::{MirrorCommand, PartitionEvent, PartitionReport};
 use ottla_core::fetch_session::{ClientSession, FetchPartition};
 use ottla_core::mirror::Objection;
+use ottla_types::backoff::Backoff;
 use ottla_types::mirror::FailureCause;
 use ottla_types::{LeaderEpoch, Offset, TimestampMs, TopicIdPartition};
 use std::collections::BTreeMap;
@@ -106,10 +107,16 @@ impl Stream {
 }
 
 /// The setbacks of a partition since it last made progress.
-#[derive(Debug, Default)]
-struct Trouble {
-    backoff: Duration,
+#[derive(Debug)]
+struct RetryState {
+    backoff: Backoff,
     suspected_since: Option<Instant>,
+}
+
+impl Default for RetryState {
+    fn default() -> Self {
+        Self { backoff: Backoff::new(FIRST_BACKOFF, MAX_BACKOFF), suspected_since: None }
+    }
 }
 
 #[derive(Debug)]
@@ -121,7 +128,7 @@ pub(super) struct SourceFetcher {
     streams: BTreeMap<TopicIdPartition, Stream>,
     /// The streams that have left the session until their followers catch up, and since when.
     held: BTreeMap<TopicIdPartition, Instant>,
-    troubles: BTreeMap<TopicIdPartition, Trouble>,
+    retries: BTreeMap<TopicIdPartition, RetryState>,
     session: ClientSession<TopicIdPartition>,
     reports: Vec<PartitionReport>,
     upkeep_at: Instant,
@@ -134,7 +141,7 @@ pub(super) struct SourceFetcher {
 
 impl SourceFetcher {
     pub fn new(link: Arc<Link>, assignment: watch::Receiver<Assignment>) -> Self {
-        let (waiting, streams, held, troubles, session, reports) = Default::default();
+        let (waiting, streams, held, retries, session, reports) = Default::default();
         let (share, upkeep_at) = (link.broker.fetchers.clone(), Instant::now());
         Self {
             link,
@@ -142,7 +149,7 @@ impl SourceFetcher {
             waiting,
             streams,
             held,
-            troubles,
+            retries,
             session,
             reports,
             upkeep_at,
@@ -153,7 +160,7 @@ impl SourceFetcher {
     }
 
     pub async fn run(mut self, address: String) {
-        let mut backoff = FIRST_BACKOFF;
+        let mut backoff = Backoff::new(FIRST_BACKOFF, MAX_BACKOFF);
         loop {
             let began = Instant::now();
             let Err(error) = self.serve(&address).await;
@@ -166,9 +173,10 @@ impl SourceFetcher {
             self.apply_assignment();
             self.waiting.keys().for_each(|id| self.link.set_waiting(*id, &reason));
             self.link.reroute.notify_one();
-            backoff =
-                if began.elapsed() > MAX_BACKOFF { FIRST_BACKOFF } else { (backoff * 2).min(MAX_BACKOFF) };
-            sleep(backoff).await;
+            if began.elapsed() > MAX_BACKOFF {
+                backoff.reset();
+            }
+            sleep(backoff.next_delay()).await;
         }
     }
 
@@ -203,7 +211,7 @@ impl SourceFetcher {
             self.session.remove(&id);
             self.held.remove(&id);
         }
-        self.troubles.retain(|id, _| assignment.contains(id));
+        self.retries.retain(|id, _| assignment.contains(id));
         let now = Instant::now();
         self.waiting =
             assignment.into_iter().filter(|id| !self.streams.contains_key(id)).map(|id| (id, now)).collect();
@@ -246,14 +254,13 @@ impl SourceFetcher {
         self.streams.remove(&id);
         self.held.remove(&id);
         self.session.remove(&id);
-        let trouble = self.troubles.entry(id).or_default();
-        trouble.backoff = (trouble.backoff * 2).clamp(FIRST_BACKOFF, MAX_BACKOFF);
-        self.waiting.insert(id, now + trouble.backoff);
-        let since = trouble.suspected_since.take().unwrap_or(now);
+        let retry = self.retries.entry(id).or_default();
+        self.waiting.insert(id, now + retry.backoff.next_delay());
+        let since = retry.suspected_since.take().unwrap_or(now);
         let reason = match objection {
             Objection::Wait(reason) => reason,
             Objection::Suspect(failure) if now - since < Duration::from_millis(Objection::PATIENCE_MS) => {
-                trouble.suspected_since = Some(since);
+                retry.suspected_since = Some(since);
                 format!("a retry: {}", failure.message)
             }
             Objection::Suspect(failure) | Objection::Fail(failure) => {

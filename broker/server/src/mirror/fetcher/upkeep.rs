@@ -31,7 +31,7 @@ impl SourceFetcher {
                 stream.confirmed_ms = sent_ms;
             }
             if stream.position >= stream.source_end {
-                self.troubles.remove(&id);
+                self.retries.remove(&id);
             } else if stream.stalls < STALLS_BEFORE_PROBE {
                 stream.stalls += 1;
             } else {

@@ -57,7 +57,7 @@ impl Revision {
         if !document.contains("app.kubernetes.io/part-of: ottla") && !document.contains("group: ottla.dev") {
             return Ok(());
         }
-        let object: Value = serde_yaml::from_str(document)?;
+        let object: Value = serde_saphyr::from_str(document)?;
         let metadata = &object["metadata"];
         match text(&object["kind"]) {
             "CustomResourceDefinition" => self.definitions.add(&object),

@@ -1,6 +1,8 @@
 //! Writes the resource definitions and the chart's generated files below the current directory, or the one
 //! given.
 
+mod yaml;
+
 use anyhow::Context;
 use ottla_types::settings::{broker, group, topic};
 use std::collections::BTreeMap;
@@ -26,7 +28,8 @@ fn main() -> anyhow::Result<()> {
 }
 
 fn write(folder: &Path, file: &str, content: &impl serde::Serialize) -> anyhow::Result<()> {
-    let (path, text) = (folder.join(file), format!("{HEAD}{}", serde_yaml::to_string(content)?));
+    let path = folder.join(file);
+    let text = format!("{HEAD}{}", yaml::to_string(content)?);
     std::fs::create_dir_all(folder)
         .and_then(|()| std::fs::write(&path, text))
         .with_context(|| path.display().to_string())
