@@ -89,6 +89,7 @@ enum Command {
 fn main() -> ExitCode {
     remember_early_signals();
     ottla_observability::abort_on_panic();
+    ottla_observability::use_built_in_name_services();
     let cli = Cli::parse();
     let done = match cli.command {
         Command::Broker(args) => commands::broker::run(args),

@@ -9,6 +9,7 @@ use tracing_subscriber::EnvFilter;
 
 fn main() -> anyhow::Result<()> {
     ottla_observability::abort_on_panic();
+    ottla_observability::use_built_in_name_services();
     // One thread is enough for controllers that mostly wait, and it saves memory.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let stop = runtime.block_on(async { run::stop_signal() })?;
