@@ -20,7 +20,6 @@ ARG COMMIT=unknown
 LABEL org.opencontainers.image.title="Ottla" \
       org.opencontainers.image.description="A replicated log for Kubernetes that speaks Kafka's protocol: broker, tools and operator" \
       org.opencontainers.image.licenses="Apache-2.0" \
-      org.opencontainers.image.source="https://github.com/ottla/ottla" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${COMMIT}"
 COPY --from=build /out/ /

@@ -5,6 +5,4 @@ type: application
 version: 0.5.0
 appVersion: "0.5.0"
 kubeVersion: ">=1.28.0-0"
-home: https://github.com/ottla/ottla
-sources: [https://github.com/ottla/ottla]
 keywords: [kafka, log, streaming, operator]

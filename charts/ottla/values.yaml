@@ -171,6 +171,8 @@ monitoring:
     labels: {}
     # Names of alerts to omit from the PrometheusRule.
     disabled: []
+    # URL of a folder that contains the manual's `docs`. If set, each alert has a `runbook_url` below it.
+    runbookBaseUrl: ""
   dashboards:
     # Create ConfigMaps for Grafana's dashboard sidecar.
     enabled: false

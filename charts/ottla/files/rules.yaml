@@ -11,14 +11,14 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaclusterdown
+          runbook: docs/alerts.md#ottlaclusterdown
           summary: 'No broker of cluster {{ $labels.cluster }} responds'
       - alert: OttlaPartitionsOffline
         expr: sum by (namespace, cluster) (ottla_offline_partitions) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlapartitionsoffline
+          runbook: docs/alerts.md#ottlapartitionsoffline
           summary: >-
             {{ $value }} partitions of cluster {{ $labels.cluster }} have no leader
             {{- range printf "topk(3, ottla_topic_unhealthy_partitions{namespace=%q, cluster=%q, state=%q})"
@@ -29,7 +29,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlapartitionsunderminisr
+          runbook: docs/alerts.md#ottlapartitionsunderminisr
           summary: >-
             {{ $value }} partitions of cluster {{ $labels.cluster }} refuse acks=all
             {{- range printf "topk(3, ottla_topic_unhealthy_partitions{namespace=%q, cluster=%q, state=%q})"
@@ -47,7 +47,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlapartitionsunderreplicated
+          runbook: docs/alerts.md#ottlapartitionsunderreplicated
           summary: >-
             {{ $value }} partitions of cluster {{ $labels.cluster }} have replicas out of sync
             {{- range printf "topk(3, ottla_topic_unhealthy_partitions{namespace=%q, cluster=%q, state=%q})"
@@ -58,7 +58,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlabrokersfenced
+          runbook: docs/alerts.md#ottlabrokersfenced
           summary: 'Broker {{ $labels.id }} of cluster {{ $labels.cluster }} is fenced'
           description: A fenced broker leads no partition and is in no ISR.
       - alert: OttlaFollowerSlow
@@ -69,7 +69,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlafollowerslow
+          runbook: docs/alerts.md#ottlafollowerslow
           summary: 'Broker {{ $labels.follower }} of cluster {{ $labels.cluster }} lags {{ $value | humanizeDuration }} behind its leaders'
           description: While the broker is in the ISR, producers with acks=all wait for it.
       - alert: OttlaMoveStalled
@@ -80,7 +80,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamovestalled
+          runbook: docs/alerts.md#ottlamovestalled
           summary: 'Broker {{ $labels.follower }} of cluster {{ $labels.cluster }} does not copy the replicas that are moving to it'
           description: A drain, a rebalancing or another reassignment is blocked or paused.
       - alert: OttlaUncleanLeaderElection
@@ -90,7 +90,7 @@ groups:
           or ottla_unclean_leader_elections_total > 0 and time() - process_start_time_seconds < 900)
         labels: {severity: critical}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlauncleanleaderelection
+          runbook: docs/alerts.md#ottlauncleanleaderelection
           summary: 'Cluster {{ $labels.cluster }} has elected a leader that may lack acknowledged records'
       - alert: OttlaConsumerLag
         # The queue alerts use `unless`, so that they also work with brokers that report no due jobs.
@@ -100,7 +100,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaconsumerlag
+          runbook: docs/alerts.md#ottlaconsumerlag
           summary: >-
             Group {{ $labels.group }} of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind
             {{- range printf "topk(3, max by (topic) (ottla_group_topic_lag_seconds{namespace=%q, cluster=%q, group=%q}) > 600)"
@@ -110,7 +110,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlagroupsleftout
+          runbook: docs/alerts.md#ottlagroupsleftout
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} does not report the lag of all its groups'
           description: A limit on series is reached, so the omitted groups raise no alert if they fall behind.
       - alert: OttlaRebalanceStuck
@@ -118,7 +118,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlarebalancestuck
+          runbook: docs/alerts.md#ottlarebalancestuck
           summary: 'Group {{ $labels.group }} of cluster {{ $labels.cluster }} does not finish rebalancing'
       - alert: OttlaQueueStalled
         # On a gauge, resets() counts the decreases.
@@ -131,7 +131,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueuestalled
+          runbook: docs/alerts.md#ottlaqueuestalled
           summary: 'Share group {{ $labels.group }} of cluster {{ $labels.cluster }} does not reduce its backlog in {{ $labels.topic }}'
       - alert: OttlaQueueWithoutConsumers
         expr: >-
@@ -142,13 +142,13 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueuewithoutconsumers
+          runbook: docs/alerts.md#ottlaqueuewithoutconsumers
           summary: 'Share group {{ $labels.group }} of cluster {{ $labels.cluster }} has no consumer for {{ $value }} records of {{ $labels.topic }}'
       - alert: OttlaQueueRecordsGivenUp
         expr: max by (namespace, cluster, group, topic) (increase(ottla_share_group_dead_records_total[15m])) > 0
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueuerecordsgivenup
+          runbook: docs/alerts.md#ottlaqueuerecordsgivenup
           summary: 'Share group {{ $labels.group }} of cluster {{ $labels.cluster }} has given up records of {{ $labels.topic }}'
       - alert: OttlaQueueJobsRemoved
         # The second part covers jobs that a broker counted before its first scrape.
@@ -157,28 +157,28 @@ groups:
           or ottla_share_outcomes_total{outcome="removed"} > 0 and ignoring (outcome) time() - process_start_time_seconds < 900)
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueuejobsremoved
+          runbook: docs/alerts.md#ottlaqueuejobsremoved
           summary: 'Cluster {{ $labels.cluster }} has removed jobs that a share group had not finished'
       - alert: OttlaQueueRetentionNearLimit
         expr: max by (namespace, cluster, topic) (ottla_share_retained_ratio) > 0.8
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueueretentionnearlimit
+          runbook: docs/alerts.md#ottlaqueueretentionnearlimit
           summary: 'Topic {{ $labels.topic }} of cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its space for unfinished jobs'
       - alert: OttlaQueueBlocked
         expr: max by (namespace, cluster, group) (ottla_share_group_blocked) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueueblocked
+          runbook: docs/alerts.md#ottlaqueueblocked
           summary: 'Share group {{ $labels.group }} of cluster {{ $labels.cluster }} is blocked by a limit of a broker'
       - alert: OttlaDeadLettersFail
         expr: increase(ottla_share_dead_letter_failures_total[2m]) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottladeadlettersfail
+          runbook: docs/alerts.md#ottladeadlettersfail
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} cannot write dead letters'
       - alert: OttlaQueueStateFails
         # Restarts and reassignments move share coordinators, which fails some calls.
@@ -189,28 +189,28 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueuestatefails
+          runbook: docs/alerts.md#ottlaqueuestatefails
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} cannot store the state of share groups'
       - alert: OttlaQueueMemoryLow
         expr: ottla_share_memory_bytes / ottla_share_memory_limit_bytes > 0.7
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaqueuememorylow
+          runbook: docs/alerts.md#ottlaqueuememorylow
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its memory for share groups'
       - alert: OttlaMirrorFailed
         expr: sum by (namespace, cluster, mirror) (ottla_mirror_partitions{state="FAILED"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrorfailed
+          runbook: docs/alerts.md#ottlamirrorfailed
           summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} has {{ $value }} failed partitions'
       - alert: OttlaMirrorLateRecords
         expr: max by (namespace, cluster, mirror, topic) (ottla_mirror_late_records) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrorlaterecords
+          runbook: docs/alerts.md#ottlamirrorlaterecords
           summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} has left {{ $value }} offsets of {{ $labels.topic }} at its source'
       - alert: OttlaMirrorSourceDown
         # A mirror that is paused or promoted does not need its source.
@@ -220,7 +220,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrorsourcedown
+          runbook: docs/alerts.md#ottlamirrorsourcedown
           summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} cannot reach its source'
       - alert: OttlaMirrorLag
         expr: >-
@@ -230,7 +230,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrorlag
+          runbook: docs/alerts.md#ottlamirrorlag
           summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind'
       - alert: OttlaMirrorOffsetsStale
         expr: >-
@@ -240,21 +240,21 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirroroffsetsstale
+          runbook: docs/alerts.md#ottlamirroroffsetsstale
           summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} does not copy committed offsets'
       - alert: OttlaMirrorSkipsRecords
         expr: sum by (namespace, cluster, mirror) (increase(ottla_mirror_skipped_offsets_total[15m])) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrorskipsrecords
+          runbook: docs/alerts.md#ottlamirrorskipsrecords
           summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} has missed records that its source deleted'
       - alert: OttlaMirrorPromotionStuck
         expr: sum by (namespace, cluster, mirror) (ottla_mirror_partitions{state=~"DRAINING|STOPPING"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrorpromotionstuck
+          runbook: docs/alerts.md#ottlamirrorpromotionstuck
           summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} does not finish promoting {{ $value }} partitions'
       - alert: OttlaMirrorIncomplete
         expr: >-
@@ -263,14 +263,14 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrorincomplete
+          runbook: docs/alerts.md#ottlamirrorincomplete
           summary: 'Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} cannot copy some topics, settings, offsets or ACLs'
       - alert: OttlaTransactionHangs
         expr: max by (namespace, cluster, topic, partition, producer_id, start_offset) (ottla_late_transaction_idle_seconds)
         for: 1m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlatransactionhangs
+          runbook: docs/alerts.md#ottlatransactionhangs
           summary: >-
             A transaction of producer {{ $labels.producer_id }} blocks {{ $labels.topic }}-{{ $labels.partition }}
             of cluster {{ $labels.cluster }} at offset {{ $labels.start_offset }}
@@ -284,7 +284,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlanocontroller
+          runbook: docs/alerts.md#ottlanocontroller
           summary: 'Cluster {{ $labels.cluster }} has {{ $value }} active controllers'
           description: >-
             Without a controller, no leader is elected, groups and transactions stop, and partitions with more than
@@ -295,7 +295,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlazonelossnottolerated
+          runbook: docs/alerts.md#ottlazonelossnottolerated
           summary: 'Cluster {{ $labels.cluster }} would not survive the loss of a zone ({{ $labels.cause }})'
           description: >-
             Other voters or another assignment would survive it. `ottla cluster health` shows the remedy, which
@@ -305,19 +305,19 @@ groups:
         for: 3m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlabrokerunreachable
+          runbook: docs/alerts.md#ottlabrokerunreachable
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} does not answer Prometheus'
       - alert: OttlaBrokerRestarts
         expr: changes(process_start_time_seconds{cluster!="", broker!=""}[30m]) > 3
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlabrokerrestarts
+          runbook: docs/alerts.md#ottlabrokerrestarts
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} restarted {{ $value }} times in half an hour'
       - alert: OttlaDiskFailed
         expr: ottla_data_dir_offline > 0
         labels: {severity: critical}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottladiskfailed
+          runbook: docs/alerts.md#ottladiskfailed
           summary: 'The disk of broker {{ $labels.broker }} of cluster {{ $labels.cluster }} failed ({{ $labels.dir }})'
       - alert: OttlaLogDamaged
         # The second part covers damage that a broker found before its first scrape.
@@ -327,7 +327,7 @@ groups:
           or (ottla_damaged_logs_total > 0 and ottla_offline_replicas > 0)
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlalogdamaged
+          runbook: docs/alerts.md#ottlalogdamaged
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has found a damaged log'
       - alert: OttlaRecordsSetAside
         expr: >-
@@ -335,35 +335,35 @@ groups:
           or (ottla_records_set_aside_total > 0 unless ottla_records_set_aside_total offset 1h)
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlarecordssetaside
+          runbook: docs/alerts.md#ottlarecordssetaside
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has set committed records aside'
       - alert: OttlaCleanupPaused
         expr: max by (namespace, cluster) (ottla_cleanup_paused) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlacleanuppaused
+          runbook: docs/alerts.md#ottlacleanuppaused
           summary: 'Retention and compaction of cluster {{ $labels.cluster }} are paused'
       - alert: OttlaCompactionFailed
         expr: ottla_cleaner_uncleanable_partitions > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlacompactionfailed
+          runbook: docs/alerts.md#ottlacompactionfailed
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has given up compacting {{ $value }} partitions'
           description: These logs keep growing, and keep the values that were replaced or deleted.
       - alert: OttlaDiskFull
         expr: ottla_data_dir_full > 0
         labels: {severity: critical}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottladiskfull
+          runbook: docs/alerts.md#ottladiskfull
           summary: 'The disk of broker {{ $labels.broker }} of cluster {{ $labels.cluster }} is full ({{ $labels.dir }})'
       - alert: OttlaDiskAlmostFull
         expr: ottla_data_dir_free_bytes / ottla_data_dir_total_bytes < 0.1
         for: 5m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottladiskalmostfull
+          runbook: docs/alerts.md#ottladiskalmostfull
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has {{ $value | humanizePercentage }} of its disk left'
           description: A broker with a full disk refuses produce requests. Expand the volume or lower the retention.
       - alert: OttlaDiskFillsUp
@@ -373,7 +373,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottladiskfillsup
+          runbook: docs/alerts.md#ottladiskfillsup
           summary: 'The disk of broker {{ $labels.broker }} of cluster {{ $labels.cluster }} will be full within a day at this rate'
       - alert: OttlaProduceSlow
         expr: >-
@@ -382,7 +382,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaproduceslow
+          runbook: docs/alerts.md#ottlaproduceslow
           summary: 'One in a hundred produce requests to cluster {{ $labels.cluster }} takes over {{ $value | humanizeDuration }}'
       - alert: OttlaProduceFails
         # The excluded errors only send a producer to another leader, or make it wait for its previous transaction.
@@ -396,7 +396,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaproducefails
+          runbook: docs/alerts.md#ottlaproducefails
           summary: >-
             Producers of cluster {{ $labels.cluster }} are refused with {{ $labels.error }}
             {{- range printf "topk(3, sum by (topic) (rate(ottla_topic_failed_produce_requests_total{namespace=%q, cluster=%q}[5m])) > 0)"
@@ -406,7 +406,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlarequestmemoryexhausted
+          runbook: docs/alerts.md#ottlarequestmemoryexhausted
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has no memory left for requests'
           description: Clients are throttled, but no data is lost. Raise the broker's memory limit.
       - alert: OttlaFileDescriptorsLow
@@ -414,7 +414,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlafiledescriptorslow
+          runbook: docs/alerts.md#ottlafiledescriptorslow
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its file descriptors'
       - alert: OttlaCertificateExpiring
         # The second condition spares short-lived certificates that are renewed on time.
@@ -425,21 +425,21 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlacertificateexpiring
+          runbook: docs/alerts.md#ottlacertificateexpiring
           summary: 'Certificate {{ $labels.subject }} of listener {{ $labels.listener }} in cluster {{ $labels.cluster }} expires in {{ $value | humanizeDuration }}'
       - alert: OttlaCertificateReloadFails
         expr: max by (namespace, cluster, broker, listener) (ottla_tls_reload_failed) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlacertificatereloadfails
+          runbook: docs/alerts.md#ottlacertificatereloadfails
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} cannot use the new certificate of listener {{ $labels.listener }}'
       - alert: OttlaRevocationListExpired
         expr: min by (namespace, cluster, listener) (ottla_tls_crl_expiration_timestamp_seconds) < time()
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlarevocationlistexpired
+          runbook: docs/alerts.md#ottlarevocationlistexpired
           summary: 'A revocation list of listener {{ $labels.listener }} in cluster {{ $labels.cluster }} has expired'
   - name: ottla-operator
     rules:
@@ -448,7 +448,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaoperatoraway
+          runbook: docs/alerts.md#ottlaoperatoraway
           summary: No Ottla operator is active
           description: Brokers keep running and failing over, but changes to Clusters and Topics are not applied.
       - alert: OttlaOperatorNotReady
@@ -456,14 +456,14 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaoperatornotready
+          runbook: docs/alerts.md#ottlaoperatornotready
           summary: The operator cannot watch its resources or its Lease
       - alert: OttlaOperatorErrors
         expr: sum by (namespace, kind, reason) (increase(ottla_operator_reconcile_errors_total[10m])) > 3
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaoperatorerrors
+          runbook: docs/alerts.md#ottlaoperatorerrors
           summary: 'The operator fails to reconcile {{ $labels.kind }} resources ({{ $labels.reason }})'
       - alert: OttlaClusterNotReady
         # A Cluster that starts without a broker is unready. That has its own warnings while all partitions are writable.
@@ -477,7 +477,7 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaclusternotready
+          runbook: docs/alerts.md#ottlaclusternotready
           summary: 'Cluster {{ $labels.cluster }} is not Ready'
           description: Clients may be unable to connect, write or read. The condition Ready has the reason.
       - alert: OttlaClusterStalled
@@ -485,14 +485,14 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaclusterstalled
+          runbook: docs/alerts.md#ottlaclusterstalled
           summary: 'The spec of cluster {{ $labels.cluster }} cannot be applied'
       - alert: OttlaClaimDeleted
         expr: max by (namespace, cluster) (ottla_operator_cluster_problem{problem="claim_deleted"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaclaimdeleted
+          runbook: docs/alerts.md#ottlaclaimdeleted
           summary: 'A volume claim of cluster {{ $labels.cluster }} was deleted'
           description: The volume lasts only as long as its pod. Do not delete or evict that pod.
       - alert: OttlaCaLost
@@ -500,7 +500,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlacalost
+          runbook: docs/alerts.md#ottlacalost
           summary: 'The Secret of a CA of cluster {{ $labels.cluster }} was deleted'
           description: Clients can connect until the certificates expire. Restore the Secret.
       - alert: OttlaTopicNotReady
@@ -508,28 +508,28 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlatopicnotready
+          runbook: docs/alerts.md#ottlatopicnotready
           summary: '{{ $value }} Topics of cluster {{ $labels.cluster }} are not Ready'
       - alert: OttlaUserNotReady
         expr: max by (namespace, cluster) (ottla_operator_users_not_ready) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlausernotready
+          runbook: docs/alerts.md#ottlausernotready
           summary: '{{ $value }} Users of cluster {{ $labels.cluster }} are not Ready'
       - alert: OttlaGroupNotReady
         expr: max by (namespace, cluster) (ottla_operator_groups_not_ready) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlagroupnotready
+          runbook: docs/alerts.md#ottlagroupnotready
           summary: '{{ $value }} Groups of cluster {{ $labels.cluster }} are not Ready'
       - alert: OttlaMirrorNotReady
         expr: max by (namespace, cluster) (ottla_operator_mirrors_not_ready) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlamirrornotready
+          runbook: docs/alerts.md#ottlamirrornotready
           summary: '{{ $value }} Mirrors of cluster {{ $labels.cluster }} are not Ready'
       - alert: OttlaRollWaits
         expr: >-
@@ -538,7 +538,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlarollwaits
+          runbook: docs/alerts.md#ottlarollwaits
           summary: 'The rolling restart of cluster {{ $labels.cluster }} is blocked: {{ $labels.reason }}'
       - alert: OttlaOperationWaits
         # A large partition can take hours to move, so copying counts as progress.
@@ -549,5 +549,5 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaoperationwaits
+          runbook: docs/alerts.md#ottlaoperationwaits
           summary: 'The operation {{ $labels.operation }} of cluster {{ $labels.cluster }} makes no progress'

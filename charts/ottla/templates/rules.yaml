@@ -1,5 +1,6 @@
 {{- if .Values.monitoring.rules.enabled }}
 {{- $disabled := .Values.monitoring.rules.disabled }}
+{{- $runbooks := .Values.monitoring.rules.runbookBaseUrl | default "" | trimSuffix "/" }}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -16,6 +17,9 @@ spec:
       rules:
         {{- range .rules }}
         {{- if not (and .alert (has .alert $disabled)) }}
+        {{- if and .alert $runbooks }}
+        {{- $_ := set .annotations "runbook_url" (printf "%s/%s" $runbooks .annotations.runbook) }}
+        {{- end }}
         - {{- toYaml . | nindent 10 }}
         {{- end }}
         {{- end }}

@@ -368,4 +368,4 @@ def test_every_alert_has_an_incident_and_links_to_its_runbook():
     assert {f"Ottla{incident[0]}" for incident in INCIDENTS} == set(RULES)
     runbooks = (ROOT / "docs" / "alerts.md").read_text()
     for name, rule in RULES.items():
-        assert f"\n## {name}\n" in runbooks and rule["annotations"]["runbook_url"].endswith(f"/docs/alerts.md#{name.lower()}")
+        assert f"\n## {name}\n" in runbooks and rule["annotations"]["runbook"] == f"docs/alerts.md#{name.lower()}"

@@ -228,6 +228,14 @@ def test_alerts_are_those_of_the_file_without_the_disabled():
     assert [rule["alert"] for group in fewer for rule in group["rules"]] == every[3:]
 
 
+@pytest.mark.parametrize("base", ["https://example.com/ottla", "https://example.com/ottla/"])
+def test_alerts_link_to_the_manual_at_the_given_address(base):
+    groups = render(monitoring={"rules": {"enabled": True, "runbookBaseUrl": base}})["PrometheusRule", "ottla"]["spec"]["groups"]
+    for rule in (rule for group in groups for rule in group["rules"]):
+        assert rule["annotations"]["runbook_url"] == f"https://example.com/ottla/docs/alerts.md#{rule['alert'].lower()}"
+    assert "runbookBaseUrl" in run({"monitoring": {"rules": {"runbookBaseUrl": "example.com"}}}).stderr
+
+
 def test_every_panel_has_a_description():
     for path in (CHART / "files" / "dashboards").glob("*.json"):
         for panel in json.loads(path.read_text())["panels"]:
