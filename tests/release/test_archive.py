@@ -3,6 +3,7 @@
 import contextlib
 import re
 import subprocess
+import zlib
 
 from harness import (
     ROOT,
@@ -21,7 +22,7 @@ def test_the_checksums_cover_every_file():
     folder = artifact("SHA256SUMS").parent
     checked = run("sha256sum", "--check", "SHA256SUMS", cwd=folder).splitlines()
     assert sorted(checked) == sorted(f"{path.name}: OK" for path in folder.glob("ottla-*"))
-    assert len(checked) == 4
+    assert len(checked) == 5
 
 
 def test_the_binaries_are_static(prefix):
@@ -31,6 +32,34 @@ def test_the_binaries_are_static(prefix):
 def test_both_programs_name_a_commit_of_this_repository(prefix, ottla):
     assert commit_of(ottla) == commit_of(prefix / "bin/ottla-operator")
     assert run("git", "-C", ROOT, "cat-file", "-t", commit_of(ottla).removesuffix("-dirty")) == "commit"
+
+
+def test_every_file_has_the_version_of_the_binaries(prefix, ottla, image):
+    version = run(ottla, "--version").split()[1]
+    assert run(prefix / "bin/ottla-operator", "--version").split()[1] == version == image.rpartition(":")[2]
+    for path in artifact("SHA256SUMS").parent.glob("ottla-*"):
+        assert f"-{version}" in path.name
+
+
+def test_the_symbols_name_the_code_of_the_binaries(prefix, tmp_path):
+    run("tar", "-xzf", artifact("*.symbols.tar.gz"), "-C", tmp_path, "--strip-components=1")
+    for name in ("ottla", "ottla-operator"):
+        binary = prefix / "bin" / name
+        symbols = tmp_path / f"bin/.debug/{name}.debug"
+        assert ".symtab" not in run("readelf", "--sections", binary)
+        assert f"{name.replace('-', '_')}::main" in run("nm", "--demangle", symbols)
+        # A debugger accepts the file by the name and the checksum that the binary has for it.
+        run("objcopy", f"--dump-section=.gnu_debuglink={tmp_path}/link", binary, tmp_path / "unused")
+        link = (tmp_path / "link").read_bytes()
+        assert link[:-4].rstrip(b"\0").decode() == symbols.name
+        assert int.from_bytes(link[-4:], "little") == zlib.crc32(symbols.read_bytes())
+
+
+def test_the_pages_that_messages_name_are_included(prefix, ottla):
+    texts = ottla.read_bytes() + (prefix / "lib/systemd/system/ottla.service").read_bytes()
+    pages = {page.decode() for page in re.findall(rb"docs/[a-z/-]+\.md", texts)}
+    assert "docs/troubleshoot/recovery.md" in pages
+    assert [page for page in pages if not (prefix / "share/doc/ottla" / page).is_file()] == []
 
 
 def test_completions_and_licences_are_included(prefix):

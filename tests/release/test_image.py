@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import platform
 
 import pytest
 
@@ -32,6 +33,12 @@ def container(image, *flags):
 def test_the_label_names_the_commit(image, ottla):
     label = '{{index .Config.Labels "org.opencontainers.image.revision"}}'
     assert run("docker", "image", "inspect", "--format", label, image) == commit_of(ottla)
+
+
+@pytest.mark.skipif(platform.machine() != "x86_64", reason="the limit is set for x86-64")
+def test_the_unpacked_image_has_at_most_40_mb(image):
+    layers = run("docker", "history", "--human=false", "--format", "{{.Size}}", image).split()
+    assert 10e6 < sum(map(int, layers)) <= 40e6
 
 
 @pytest.mark.parametrize(

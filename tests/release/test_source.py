@@ -17,13 +17,7 @@ def _outside_the_checkout(monkeypatch, tmp_path):
 
 
 def cargo_install(repository, package, root, target_dir, *options):
-    """Has the flags of packaging/build, so that dependencies with the same features are not compiled again."""
-    env = {
-        "CARGO_TARGET_DIR": str(target_dir),
-        "CARGO_BUILD_TARGET": run("rustc", "--print", "host-tuple"),
-        "RUSTFLAGS": os.environ.get("RUSTFLAGS", "") + " -C target-feature=+crt-static",
-        "AWS_LC_SYS_NO_JITTER_ENTROPY": "1",
-    }
+    env = {"CARGO_TARGET_DIR": str(target_dir)}
     run("cargo", "install", "--locked", *options, "--git", repository.as_uri(), package, "--root", root, env=env)
 
 
