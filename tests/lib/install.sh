@@ -2,6 +2,7 @@
 
 source "$(dirname "${BASH_SOURCE[0]}")/prerequisites.sh"
 
+ACTIONLINT_VERSION=1.7.12
 CARGO_DENY_VERSION=0.19.0
 HELM_VERSION=3.19.0
 KAFKA_SOURCE_VERSIONS=(2.8.2 3.9.1)
@@ -120,6 +121,13 @@ install_deny() {
   [ -x "$DENY" ] || install_prebuilt cargo-deny "$CARGO_DENY_VERSION" ||
     CARGO_TARGET_DIR=$CACHE/tools/target CARGO_PROFILE_DEV_DEBUG=false retry \
       cargo install -q --debug --locked --root "$CACHE/tools/cargo-deny" --version "$CARGO_DENY_VERSION" cargo-deny
+}
+
+# Installs actionlint and sets ACTIONLINT.
+install_actionlint() {
+  ACTIONLINT=$(command -v actionlint || echo "$CACHE/tools/actionlint/bin/actionlint")
+  [ -x "$ACTIONLINT" ] || install_prebuilt actionlint "$ACTIONLINT_VERSION" ||
+    GOBIN=${ACTIONLINT%/*} retry go install "github.com/rhysd/actionlint/cmd/actionlint@v$ACTIONLINT_VERSION"
 }
 
 # Sets and exports HELM. The function prefers an installed Helm, then the copy in the test Kubernetes, then a prebuilt

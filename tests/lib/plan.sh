@@ -23,7 +23,7 @@ prerequisites_of() { # step
     prose) echo python git ;;
     smoke | segments | generate) echo "$clients" ;;
     lint) echo "$clients git go node shellcheck" ;;
-    charts) echo "$rust python prometheus" ;;
+    charts) echo "$rust kubectl python prometheus" ;;
     console*) echo "$clients chromium" ;;
     chaos | chaos-tls) echo "$clients go" ;;
     chaos-all | alerts) echo "$clients go prometheus" ;;

@@ -12,6 +12,7 @@ declare -A PACKAGES_OF=(
   [jdk]=default-jdk-headless
   [jq]=jq
   [kcat]=kcat
+  [kubectl]=kubernetes-client
   [librdkafka]=librdkafka-dev
   [mariadb]="mariadb-server-core mariadb-client-core"
   [mvn]=maven

@@ -49,7 +49,7 @@ mod tests {
     use std::process::{Command, Stdio};
 
     fn read_by_kubectl(yaml: &str) -> serde_json::Value {
-        let mut kubectl = Command::new(std::env::var_os("KUBECTL").unwrap_or("kubectl".into()))
+        let mut kubectl = Command::new("kubectl")
             .args(["patch", "--local", "--filename=-", "--type=merge", "--patch={}", "--output=json"])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
