@@ -1,4 +1,4 @@
-# The image: /ottla (broker and command line) and /ottla-operator, both statically linked, on an empty base.
+# The image: /ottla (broker and command line) and /ottla-operator, as one static binary on an empty base.
 #
 #   docker build -t ottla --build-arg COMMIT=$(git rev-parse --short=12 HEAD) .
 #   docker build -t ottla --build-arg BUILD_IMAGE=my-rust .      Rust, a C compiler and glibc 2.34 or later

@@ -41,18 +41,21 @@ def test_every_file_has_the_version_of_the_binaries(prefix, ottla, image):
         assert f"-{version}" in path.name
 
 
-def test_the_symbols_name_the_code_of_the_binaries(prefix, tmp_path):
+def test_the_symbols_belong_to_the_binary(ottla, tmp_path):
     run("tar", "-xzf", artifact("*.symbols.tar.gz"), "-C", tmp_path, "--strip-components=1")
+    symbols = tmp_path / "bin/.debug/ottla.debug"
+    assert ".symtab" not in run("readelf", "--sections", ottla)
+    assert "ottla::main" in run("nm", "--demangle", symbols)
+    # A debugger accepts the file by the name and the checksum that the binary has for it.
+    run("objcopy", f"--dump-section=.gnu_debuglink={tmp_path}/link", ottla, tmp_path / "unused")
+    link = (tmp_path / "link").read_bytes()
+    assert link[:-4].rstrip(b"\0").decode() == symbols.name
+    assert int.from_bytes(link[-4:], "little") == zlib.crc32(symbols.read_bytes())
+
+
+def test_each_name_runs_its_own_program(prefix):
     for name in ("ottla", "ottla-operator"):
-        binary = prefix / "bin" / name
-        symbols = tmp_path / f"bin/.debug/{name}.debug"
-        assert ".symtab" not in run("readelf", "--sections", binary)
-        assert f"{name.replace('-', '_')}::main" in run("nm", "--demangle", symbols)
-        # A debugger accepts the file by the name and the checksum that the binary has for it.
-        run("objcopy", f"--dump-section=.gnu_debuglink={tmp_path}/link", binary, tmp_path / "unused")
-        link = (tmp_path / "link").read_bytes()
-        assert link[:-4].rstrip(b"\0").decode() == symbols.name
-        assert int.from_bytes(link[-4:], "little") == zlib.crc32(symbols.read_bytes())
+        assert run(prefix / "bin" / name, "--version").split()[0] == name
 
 
 def test_the_pages_that_messages_name_are_included(prefix, ottla):

@@ -87,6 +87,10 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    #[cfg(feature = "operator")]
+    if is_called_as_operator() {
+        return ottla_operator::program::main(ottla_commit::commit!());
+    }
     remember_early_signals();
     ottla_observability::abort_on_panic();
     ottla_observability::use_built_in_name_services();
@@ -115,6 +119,12 @@ fn main() -> ExitCode {
         Command::Cluster(args) => client(commands::cluster::run(args)),
     };
     exit::code_of(done)
+}
+
+#[cfg(feature = "operator")]
+fn is_called_as_operator() -> bool {
+    let called_as = std::path::PathBuf::from(std::env::args_os().next().unwrap_or_default());
+    called_as.file_name().is_some_and(|name| name.to_string_lossy().starts_with("ottla-operator"))
 }
 
 /// Runs a client command. PID 1 of a container ignores signals by default, so it needs explicit handlers.

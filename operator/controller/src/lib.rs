@@ -21,6 +21,7 @@ pub mod lease;
 mod marks;
 pub mod metrics;
 mod mirrors;
+pub mod program;
 pub mod recovery;
 pub mod release;
 mod results;

@@ -1,11 +1,20 @@
 //! Finds what a resource uses that another version of the operator would drop or fail to read.
 
 use super::{items, text};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Feature levels stay in the brokers' metadata without the field that raised them.
 const DISPENSABLE: &str = "spec.features";
+
+/// The output of [`crate::schema::definitions`], which is far smaller than the code that generates it.
+const GENERATED: [&str; 5] = [
+    include_str!("../../../../crds/clusters.ottla.dev.yaml"),
+    include_str!("../../../../crds/groups.ottla.dev.yaml"),
+    include_str!("../../../../crds/mirrors.ottla.dev.yaml"),
+    include_str!("../../../../crds/topics.ottla.dev.yaml"),
+    include_str!("../../../../crds/users.ottla.dev.yaml"),
+];
 
 /// The schema of each kind, in one version of the chart.
 #[derive(Debug, Default)]
@@ -16,8 +25,8 @@ impl Definitions {
     #[must_use]
     pub fn current() -> Self {
         let mut all = Self::default();
-        for (_, definition) in crate::schema::definitions() {
-            all.add(&json!(definition));
+        for text in GENERATED {
+            all.add(&serde_saphyr::from_str(text).expect("crdgen writes valid YAML"));
         }
         all
     }
@@ -82,5 +91,22 @@ fn is_default(value: &Value, schema: &Value) -> bool {
                 || fields.iter().all(|(name, value)| is_default(value, field(schema, name)))
         }
         _ => *value == schema["default"] || value.as_array().is_some_and(Vec::is_empty),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_current_definitions_are_those_of_the_types() {
+        let mut expected = Definitions::default();
+        for (_, definition) in crate::schema::definitions() {
+            expected.add(&serde_json::json!(definition));
+        }
+        assert!(
+            Definitions::current().0 == expected.0,
+            "run `cargo run --bin crdgen`, and list each file here"
+        );
     }
 }
