@@ -37,9 +37,7 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: >-
-          Copies topics, committed offsets and ACLs from a running Kafka or Ottla cluster
-          into a Cluster.
+        description: Copies topics, committed offsets and ACLs from a running Kafka or Ottla cluster into a Cluster.
         properties:
           spec:
             description: Desired state of the mirror.
@@ -48,9 +46,7 @@ spec:
                 default:
                   include:
                   - .*
-                description: >-
-                  The ACLs to copy, by principal (`User:alice`) or by resource (`Topic:orders`).
-                  The principals of the Cluster's Users are always excluded.
+                description: The ACLs to copy, by principal (`User:alice`) or by resource (`Topic:orders`). The principals of the Cluster's Users are always excluded.
                 properties:
                   exclude:
                     description: Regular expressions, of which none may match the whole name.
@@ -63,9 +59,7 @@ spec:
                   include:
                     default:
                     - .*
-                    description: >-
-                      Regular expressions, of which one must match the whole name. An empty list
-                      selects nothing.
+                    description: Regular expressions, of which one must match the whole name. An empty list selects nothing.
                     items:
                       maxLength: 300
                       minLength: 1
@@ -74,9 +68,7 @@ spec:
                     type: array
                 type: object
               clusterRef:
-                description: >-
-                  The Cluster that receives the copy, which must be in the same namespace. This
-                  field is immutable.
+                description: The Cluster that receives the copy, which must be in the same namespace. This field is immutable.
                 properties:
                   name:
                     description: Name of the Cluster resource.
@@ -85,9 +77,7 @@ spec:
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
-                    description: >-
-                      Namespace of the Cluster, which must list this resource's namespace in
-                      `spec.teams`. Defaults to the namespace of this resource.
+                    description: Namespace of the Cluster, which must list this resource's namespace in `spec.teams`. Defaults to the namespace of this resource.
                     maxLength: 63
                     minLength: 1
                     nullable: true
@@ -97,25 +87,17 @@ spec:
                 - name
                 type: object
                 x-kubernetes-validations:
-                - message: "clusterRef cannot be changed: create a new Mirror for the other cluster"
+                - message: 'clusterRef cannot be changed: create a new Mirror for the other cluster'
                   rule: self == oldSelf
               config:
                 additionalProperties:
                   type: string
-                description: >-
-                  Further settings of the mirror, such as `replication.factor` or
-                  `ottla.mirror.start`. Values are strings.
+                description: Further settings of the mirror, such as `replication.factor` or `ottla.mirror.start`. Values are strings.
                 maxProperties: 50
                 type: object
                 x-kubernetes-validations:
-                - message: >-
-                    a key is unknown, or is derived from source, topics, groups or acls;
-                    credentials belong in a Secret
-                  rule: >-
-                    self.all(key, key.startsWith('mirror.') || key.startsWith('ottla.mirror.') ||
-                    key in ['client.id', 'replication.factor', 'request.timeout.ms',
-                    'source.cluster.id', 'topic.properties.exclude', 'ssl.cipher.suites', 'ssl.enabled.protocols',
-                    'ssl.endpoint.identification.algorithm', 'ssl.protocol'])
+                - message: a key is unknown, or is derived from source, topics, groups or acls; credentials belong in a Secret
+                  rule: self.all(key, key.startsWith('mirror.') || key.startsWith('ottla.mirror.') || key in ['client.id', 'replication.factor', 'request.timeout.ms', 'source.cluster.id', 'topic.properties.exclude', 'ssl.cipher.suites', 'ssl.enabled.protocols', 'ssl.endpoint.identification.algorithm', 'ssl.protocol'])
               groups:
                 default:
                   include:
@@ -133,9 +115,7 @@ spec:
                   include:
                     default:
                     - .*
-                    description: >-
-                      Regular expressions, of which one must match the whole name. An empty list
-                      selects nothing.
+                    description: Regular expressions, of which one must match the whole name. An empty list selects nothing.
                     items:
                       maxLength: 300
                       minLength: 1
@@ -148,37 +128,27 @@ spec:
                 description: Suspends all copying. A promotion with `force` still takes place.
                 type: boolean
               promote:
-                description: >-
-                  Makes topics writable. Each entry is carried out once, and removing it undoes
-                  nothing.
+                description: Makes topics writable. Each entry is carried out once, and removing it undoes nothing.
                 items:
                   description: Topics that become writable together.
                   properties:
                     fenceSource:
                       default: false
-                      description: >-
-                        Makes the topics read-only at the source, once they have caught up. The
-                        operator connects to the source for this, with the mirror's credentials.
+                      description: Makes the topics read-only at the source, once they have caught up. The operator connects to the source for this, with the mirror's credentials.
                       type: boolean
                     force:
                       default: false
-                      description: >-
-                        Fails over at once, without the source. Records that have not been copied are
-                        lost.
+                      description: Fails over at once, without the source. Records that have not been copied are lost.
                       type: boolean
                     quietPeriodSeconds:
-                      description: >-
-                        The time without a new record at the source that the promotion waits for.
-                        Defaults to 5.
+                      description: The time without a new record at the source that the promotion waits for. Defaults to 5.
                       format: int32
                       maximum: 3600.0
                       minimum: 0.0
                       nullable: true
                       type: integer
                     topics:
-                      description: >-
-                        Regular expressions, each of which must match the whole name of a mirrored
-                        topic.
+                      description: Regular expressions, each of which must match the whole name of a mirrored topic.
                       items:
                         maxLength: 300
                         minLength: 1
@@ -191,13 +161,11 @@ spec:
                   type: object
                   x-kubernetes-validations:
                   - message: force does not contact the source, so it cannot be combined with fenceSource
-                    rule: "!(self.force && self.fenceSource)"
+                    rule: '!(self.force && self.fenceSource)'
                 maxItems: 100
                 type: array
               source:
-                description: >-
-                  The cluster to copy from. Its address and credentials can change, but its
-                  cluster id cannot.
+                description: The cluster to copy from. Its address and credentials can change, but its cluster id cannot.
                 properties:
                   bootstrapServers:
                     description: Addresses as `host:port`, which the brokers must be able to reach.
@@ -216,9 +184,7 @@ spec:
                     pattern: ^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$
                     type: string
                   saslMechanism:
-                    description: >-
-                      The mechanism for a password. Defaults to the Secret's `sasl.mechanism`, or
-                      else to `SCRAM-SHA-512`.
+                    description: The mechanism for a password. Defaults to the Secret's `sasl.mechanism`, or else to `SCRAM-SHA-512`.
                     enum:
                     - PLAIN
                     - SCRAM-SHA-256
@@ -226,19 +192,14 @@ spec:
                     nullable: true
                     type: string
                   secretName:
-                    description: >-
-                      Secret with the credentials, such as that of a Strimzi or Ottla user. Its keys
-                      are `sasl.jaas.config`, `username` and `password`, `user.crt` and `user.key`, or
-                      `tls.crt` and `tls.key`.
+                    description: Secret with the credentials, such as that of a Strimzi or Ottla user. Its keys are `sasl.jaas.config`, `username` and `password`, `user.crt` and `user.key`, or `tls.crt` and `tls.key`.
                     maxLength: 253
                     minLength: 1
                     nullable: true
                     pattern: ^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$
                     type: string
                   tls:
-                    description: >-
-                      Whether connections are encrypted. By default they are if either Secret is
-                      named.
+                    description: Whether connections are encrypted. By default they are if either Secret is named.
                     nullable: true
                     type: boolean
                 required:
@@ -248,9 +209,7 @@ spec:
                 default:
                   include:
                   - .*
-                description: >-
-                  The topics to copy, except those that begin with `__`. A topic that is already
-                  mirrored continues when it is no longer selected.
+                description: The topics to copy, except those that begin with `__`. A topic that is already mirrored continues when it is no longer selected.
                 properties:
                   exclude:
                     description: Regular expressions, of which none may match the whole name.
@@ -263,9 +222,7 @@ spec:
                   include:
                     default:
                     - .*
-                    description: >-
-                      Regular expressions, of which one must match the whole name. An empty list
-                      selects nothing.
+                    description: Regular expressions, of which one must match the whole name. An empty list selects nothing.
                     items:
                       maxLength: 300
                       minLength: 1
@@ -286,36 +243,21 @@ spec:
               conditions:
                 description: The conditions are Ready, CaughtUp and, with `spec.promote`, Promoted.
                 items:
-                  description: >-
-                    Condition contains details for one aspect of the current state of this API
-                    Resource.
+                  description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: >-
-                        lastTransitionTime is the last time the condition transitioned from one status
-                        to another. This should be when the underlying condition changed.  If that is not
-                        known, then using the time when the API field changed is acceptable.
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: >-
-                        message is a human readable message indicating details about the transition.
-                        This may be an empty string.
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
                       type: string
                     observedGeneration:
-                      description: >-
-                        observedGeneration represents the .metadata.generation that the condition was
-                        set based upon. For instance, if .metadata.generation is currently 12, but the
-                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
-                        respect to the current state of the instance.
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
                       format: int64
                       type: integer
                     reason:
-                      description: >-
-                        reason contains a programmatic identifier indicating the reason for the
-                        condition's last transition. Producers of specific condition types may define expected
-                        values and meanings for this field, and whether the values are considered a
-                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
                       type: string
                     status:
                       description: status of the condition, one of True, False, Unknown.
@@ -360,16 +302,12 @@ spec:
                   type: object
                 type: array
               lagRecords:
-                description: >-
-                  The offsets that remain to be copied. Absent while that is unknown for a
-                  partition.
+                description: The offsets that remain to be copied. Absent while that is unknown for a partition.
                 format: int64
                 nullable: true
                 type: integer
               lagSeconds:
-                description: >-
-                  The copy has every record that the source had this long ago. Absent while that
-                  is unknown.
+                description: The copy has every record that the source had this long ago. Absent while that is unknown.
                 format: int64
                 nullable: true
                 type: integer
@@ -377,9 +315,7 @@ spec:
                 additionalProperties:
                   format: int64
                   type: integer
-                description: >-
-                  For the first ten such topics, the offsets that the source has beyond a
-                  promotion. They were written there afterwards, or lost in a failover.
+                description: For the first ten such topics, the offsets that the source has beyond a promotion. They were written there afterwards, or lost in a failover.
                 type: object
               observedGeneration:
                 description: The `metadata.generation` that this status reflects.
@@ -392,38 +328,28 @@ spec:
                   description: The progress of a promotion.
                   properties:
                     done:
-                      description: >-
-                        Whether all topics of the entry have become writable, after which it has no
-                        further effect.
+                      description: Whether all topics of the entry have become writable, after which it has no further effect.
                       type: boolean
                     entry:
                       description: The entry of `spec.promote`.
                       properties:
                         fenceSource:
                           default: false
-                          description: >-
-                            Makes the topics read-only at the source, once they have caught up. The
-                            operator connects to the source for this, with the mirror's credentials.
+                          description: Makes the topics read-only at the source, once they have caught up. The operator connects to the source for this, with the mirror's credentials.
                           type: boolean
                         force:
                           default: false
-                          description: >-
-                            Fails over at once, without the source. Records that have not been copied are
-                            lost.
+                          description: Fails over at once, without the source. Records that have not been copied are lost.
                           type: boolean
                         quietPeriodSeconds:
-                          description: >-
-                            The time without a new record at the source that the promotion waits for.
-                            Defaults to 5.
+                          description: The time without a new record at the source that the promotion waits for. Defaults to 5.
                           format: int32
                           maximum: 3600.0
                           minimum: 0.0
                           nullable: true
                           type: integer
                         topics:
-                          description: >-
-                            Regular expressions, each of which must match the whole name of a mirrored
-                            topic.
+                          description: Regular expressions, each of which must match the whole name of a mirrored topic.
                           items:
                             maxLength: 300
                             minLength: 1
@@ -436,7 +362,7 @@ spec:
                       type: object
                       x-kubernetes-validations:
                       - message: force does not contact the source, so it cannot be combined with fenceSource
-                        rule: "!(self.force && self.fenceSource)"
+                        rule: '!(self.force && self.fenceSource)'
                   required:
                   - done
                   - entry
@@ -465,9 +391,7 @@ spec:
                   include:
                     default:
                     - .*
-                    description: >-
-                      Regular expressions, of which one must match the whole name. An empty list
-                      selects nothing.
+                    description: Regular expressions, of which one must match the whole name. An empty list selects nothing.
                     items:
                       maxLength: 300
                       minLength: 1

@@ -49,9 +49,7 @@ spec:
             description: Desired state of the cluster.
             properties:
               authorization:
-                description: >-
-                  Enables ACLs. Without this field, every client may do everything. A change
-                  causes a rolling restart.
+                description: Enables ACLs. Without this field, every client may do everything. A change causes a rolling restart.
                 nullable: true
                 properties:
                   allowEveryoneIfNoAclFound:
@@ -63,9 +61,7 @@ spec:
                     nullable: true
                     type: boolean
                   superUsers:
-                    description: >-
-                      Principals that may do everything, such as `User:admin`. The brokers and the
-                      operator are added.
+                    description: Principals that may do everything, such as `User:admin`. The brokers and the operator are added.
                     items:
                       maxLength: 1000
                       pattern: ^User:[^;]+$
@@ -74,10 +70,7 @@ spec:
                     type: array
                 type: object
               clusterDomain:
-                description: >-
-                  DNS domain of the Kubernetes cluster, such as `cluster.local`. If set, brokers
-                  advertise fully qualified names. Otherwise their names end in `.svc`, which pods
-                  resolve in any domain. A change causes a rolling restart.
+                description: DNS domain of the Kubernetes cluster, such as `cluster.local`. If set, brokers advertise fully qualified names. Otherwise their names end in `.svc`, which pods resolve in any domain. A change causes a rolling restart.
                 maxLength: 100
                 nullable: true
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -85,25 +78,18 @@ spec:
               config:
                 additionalProperties:
                   type: string
-                description: "Broker configuration, with Kafka's keys. Settings that Kafka can update dynamically are applied without a restart; any other change causes a rolling restart. Listeners, ids and directories are set by the operator. Values are strings: quote numbers and booleans."
+                description: 'Broker configuration, with Kafka''s keys. Settings that Kafka can update dynamically are applied without a restart; any other change causes a rolling restart. Listeners, ids and directories are set by the operator. Values are strings: quote numbers and booleans.'
                 maxProperties: 500
                 type: object
                 x-kubernetes-validations:
-                - message: >-
-                    ids, racks, directories, listeners and the quorum's addresses are set by the
-                    operator
-                  rule: "!self.exists(key, key in ['node.id', 'broker.id', 'broker.rack', 'log.dir', 'log.dirs', 'metadata.log.dir', 'process.roles', 'listeners', 'advertised.listeners', 'inter.broker.listener.name', 'ottla.cluster.id', 'ottla.founding.brokers', 'ottla.http.listener', 'ottla.shutdown.permit.timeout.ms'] || key.startsWith('controller.'))"
+                - message: ids, racks, directories, listeners and the quorum's addresses are set by the operator
+                  rule: '!self.exists(key, key in [''node.id'', ''broker.id'', ''broker.rack'', ''log.dir'', ''log.dirs'', ''metadata.log.dir'', ''process.roles'', ''listeners'', ''advertised.listeners'', ''inter.broker.listener.name'', ''ottla.cluster.id'', ''ottla.founding.brokers'', ''ottla.http.listener'', ''ottla.shutdown.permit.timeout.ms''] || key.startsWith(''controller.''))'
               console:
-                description: >-
-                  Serves the web console at the Service `NAME-console`, with HTTPS and a login.
-                  Without this field, only `kubectl port-forward` reaches it. A change causes a
-                  rolling restart, and the image must have a console.
+                description: Serves the web console at the Service `NAME-console`, with HTTPS and a login. Without this field, only `kubectl port-forward` reaches it. A change causes a rolling restart, and the image must have a console.
                 nullable: true
                 properties:
                   hosts:
-                    description: >-
-                      DNS names that browsers use besides those of the Service, such as the host of
-                      an Ingress. They are added to the certificate.
+                    description: DNS names that browsers use besides those of the Service, such as the host of an Ingress. They are added to the certificate.
                     items:
                       maxLength: 253
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -111,13 +97,9 @@ spec:
                     maxItems: 20
                     type: array
                   networkPolicyPeers:
-                    description: >-
-                      The sources from which the NetworkPolicy allows connections. The default is any
-                      source.
+                    description: The sources from which the NetworkPolicy allows connections. The default is any source.
                     items:
-                      description: >-
-                        NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain
-                        combinations of fields are allowed
+                      description: NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain combinations of fields are allowed
                       properties:
                         ipBlock:
                           properties:
@@ -196,9 +178,7 @@ spec:
                     type: object
                   enabled:
                     default: true
-                    description: >-
-                      Whether to create the budget. Turn it off to use your own, because Kubernetes
-                      cannot evict a pod that has two.
+                    description: Whether to create the budget. Turn it off to use your own, because Kubernetes cannot evict a pod that has two.
                     type: boolean
                   labels:
                     additionalProperties:
@@ -208,36 +188,26 @@ spec:
                     type: object
                   maxUnavailable:
                     default: 1
-                    description: >-
-                      Number of brokers that may be evicted at a time. With 0, a node drain waits
-                      until you delete the pod. Brokers stop one at a time, so a second evicted broker
-                      could be killed while it waits for its turn.
+                    description: Number of brokers that may be evicted at a time. With 0, a node drain waits until you delete the pod. Brokers stop one at a time, so a second evicted broker could be killed while it waits for its turn.
                     format: int32
                     maximum: 1.0
                     minimum: 0.0
                     type: integer
                   unhealthyPodEvictionPolicy:
                     default: IfHealthyBudget
-                    description: >-
-                      When an unready broker may be evicted. `IfHealthyBudget` requires the budget to
-                      be met. `AlwaysAllow` lets drains continue during an outage, but also evicts
-                      brokers that are catching up.
+                    description: When an unready broker may be evicted. `IfHealthyBudget` requires the budget to be met. `AlwaysAllow` lets drains continue during an outage, but also evicts brokers that are catching up.
                     enum:
                     - IfHealthyBudget
                     - AlwaysAllow
                     type: string
                 type: object
               features:
-                description: >-
-                  Raises the feature levels after an upgrade. A new cluster starts at the highest
-                  levels of its image.
+                description: Raises the feature levels after an upgrade. A new cluster starts at the highest levels of its image.
                 nullable: true
                 properties:
                   checkImage:
                     default: true
-                    description: >-
-                      Whether a changed image first runs in a pod of its own, to prove that it
-                      supports the cluster's levels.
+                    description: Whether a changed image first runs in a pod of its own, to prove that it supports the cluster's levels.
                     type: boolean
                   minLevels:
                     additionalProperties:
@@ -245,14 +215,12 @@ spec:
                       maximum: 32767.0
                       minimum: 0.0
                       type: integer
-                    description: >-
-                      The lowest level of each feature, such as `ottla.metadata.version`. A level is
-                      raised once all brokers run `spec.image`, and is never lowered.
+                    description: The lowest level of each feature, such as `ottla.metadata.version`. A level is raised once all brokers run `spec.image`, and is never lowered.
                     maxProperties: 20
                     type: object
                   upgrade:
                     default: Manual
-                    description: "`Automatic` raises every level to the highest that the image supports, after each rollout. `Manual` applies only `minLevels`, so that the previous image can still run."
+                    description: '`Automatic` raises every level to the highest that the image supports, after each rollout. `Manual` applies only `minLevels`, so that the previous image can still run.'
                     enum:
                     - Manual
                     - Automatic
@@ -260,39 +228,27 @@ spec:
                 type: object
               hibernate:
                 default: false
-                description: >-
-                  Stops all brokers and keeps their volumes. When set back to false, the cluster
-                  resumes with all its data.
+                description: Stops all brokers and keeps their volumes. When set back to false, the cluster resumes with all its data.
                 type: boolean
               image:
-                description: >-
-                  Container image of the brokers. A change causes a rolling restart. If not set,
-                  the cluster keeps the image that was the operator's default when the cluster was
-                  created.
+                description: Container image of the brokers. A change causes a rolling restart. If not set, the cluster keeps the image that was the operator's default when the cluster was created.
                 maxLength: 500
                 minLength: 1
                 nullable: true
                 type: string
               listeners:
-                description: >-
-                  The ports on which brokers accept clients. The default is one plaintext
-                  listener on port 9092. A change causes a rolling restart.
+                description: The ports on which brokers accept clients. The default is one plaintext listener on port 9092. A change causes a rolling restart.
                 items:
                   description: A port on which the brokers accept clients.
                   properties:
                     advertisedHost:
-                      description: >-
-                        Host that each broker advertises, in which `{id}` stands for the broker's id.
-                        The default is the pod's DNS name, the IP address of its node, or the address of
-                        its load balancer.
+                      description: Host that each broker advertises, in which `{id}` stands for the broker's id. The default is the pod's DNS name, the IP address of its node, or the address of its load balancer.
                       maxLength: 253
                       nullable: true
                       pattern: ^([a-z0-9.:-]|\{id\})+$
                       type: string
                     advertisedPort:
-                      description: >-
-                        Port that each broker advertises. The default is `port`, the node port, or 443
-                        for `Ingress` and `TLSRoute`.
+                      description: Port that each broker advertises. The default is `port`, the node port, or 443 for `Ingress` and `TLSRoute`.
                       format: int32
                       maximum: 65535.0
                       minimum: 1.0
@@ -316,19 +272,19 @@ spec:
                       description: How the clients prove their identity. By default, they do not.
                       properties:
                         caSecretName:
-                          description: "For `tls`: a Secret whose `ca.crt` is trusted instead of the operator's clients CA."
+                          description: 'For `tls`: a Secret whose `ca.crt` is trusted instead of the operator''s clients CA.'
                           maxLength: 253
                           nullable: true
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                           type: string
                         crlSecretName:
-                          description: "For `tls`: a Secret whose `ca.crl` has certificate revocation lists, in PEM or DER format. Brokers reload it, and close the connections of revoked certificates."
+                          description: 'For `tls`: a Secret whose `ca.crl` has certificate revocation lists, in PEM or DER format. Brokers reload it, and close the connections of revoked certificates.'
                           maxLength: 253
                           nullable: true
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                           type: string
                         oauth:
-                          description: "For `oauth`: how tokens are validated."
+                          description: 'For `oauth`: how tokens are validated.'
                           nullable: true
                           properties:
                             audience:
@@ -337,9 +293,7 @@ spec:
                               minLength: 1
                               type: string
                             caSecretName:
-                              description: >-
-                                Secret whose `ca.crt` verifies the server of `jwksUrl`. The image contains no
-                                CAs, so either this or `useServiceAccount` is required.
+                              description: Secret whose `ca.crt` verifies the server of `jwksUrl`. The image contains no CAs, so either this or `useServiceAccount` is required.
                               maxLength: 253
                               nullable: true
                               pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -355,10 +309,7 @@ spec:
                               pattern: ^https://[^@\s]+$
                               type: string
                             useServiceAccount:
-                              description: >-
-                                Fetch `jwksUrl` with the token of the brokers' ServiceAccount, and trust the CA
-                                of Kubernetes. This lets clients log in with the tokens of their own
-                                ServiceAccounts.
+                              description: Fetch `jwksUrl` with the token of the brokers' ServiceAccount, and trust the CA of Kubernetes. This lets clients log in with the tokens of their own ServiceAccounts.
                               type: boolean
                             userNameClaim:
                               description: Claim that holds the user name. The default is `sub`.
@@ -373,7 +324,7 @@ spec:
                           type: object
                         type:
                           default: none
-                          description: "`tls` requires a client certificate. `scram` enables SCRAM-SHA-512 and SCRAM-SHA-256, `plain` checks SASL/PLAIN against the same credentials, and `oauth` enables OAUTHBEARER."
+                          description: '`tls` requires a client certificate. `scram` enables SCRAM-SHA-512 and SCRAM-SHA-256, `plain` checks SASL/PLAIN against the same credentials, and `oauth` enables OAUTHBEARER.'
                           enum:
                           - none
                           - tls
@@ -452,25 +403,19 @@ spec:
                       - id
                       x-kubernetes-list-type: map
                     certificateSecretName:
-                      description: >-
-                        Secret with `tls.crt` and `tls.key` that the listener presents instead of a
-                        managed certificate.
+                      description: Secret with `tls.crt` and `tls.key` that the listener presents instead of a managed certificate.
                       maxLength: 253
                       nullable: true
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                       type: string
                     className:
-                      description: >-
-                        The `loadBalancerClass` of the Services, or the `ingressClassName` of the
-                        Ingresses.
+                      description: The `loadBalancerClass` of the Services, or the `ingressClassName` of the Ingresses.
                       maxLength: 253
                       minLength: 1
                       nullable: true
                       type: string
                     externalTrafficPolicy:
-                      description: >-
-                        The `externalTrafficPolicy` of NodePort and LoadBalancer Services. `Local`
-                        preserves the addresses of clients, which ACLs and quotas can refer to.
+                      description: The `externalTrafficPolicy` of NodePort and LoadBalancer Services. `Local` preserves the addresses of clients, which ACLs and quotas can refer to.
                       enum:
                       - Cluster
                       - Local
@@ -489,13 +434,9 @@ spec:
                       pattern: ^[a-z][a-z0-9]*$
                       type: string
                     networkPolicyPeers:
-                      description: >-
-                        The sources from which the NetworkPolicy allows connections. The default is any
-                        source.
+                      description: The sources from which the NetworkPolicy allows connections. The default is any source.
                       items:
-                        description: >-
-                          NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain
-                          combinations of fields are allowed
+                        description: NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain combinations of fields are allowed
                         properties:
                           ipBlock:
                             properties:
@@ -579,15 +520,13 @@ spec:
                       maxItems: 32
                       type: array
                     port:
-                      description: >-
-                        Port on the broker pods. The brokers use 9092 among themselves, and share it
-                        only with an `Internal` listener without TLS and authentication.
+                      description: Port on the broker pods. The brokers use 9092 among themselves, and share it only with an `Internal` listener without TLS and authentication.
                       format: int32
                       maximum: 65535.0
                       minimum: 1024.0
                       type: integer
                     skipChecks:
-                      description: "Checks that do not apply to this listener: `CertificateNames` if its clients do not verify host names, and `RouteStatus` if its proxy writes no status."
+                      description: 'Checks that do not apply to this listener: `CertificateNames` if its clients do not verify host names, and `RouteStatus` if its proxy writes no status.'
                       items:
                         description: A check of a listener that can be turned off.
                         enum:
@@ -602,9 +541,7 @@ spec:
                       type: boolean
                     type:
                       default: Internal
-                      description: >-
-                        How clients reach the listener. `Ingress` and `TLSRoute` pass TLS through to
-                        the brokers.
+                      description: How clients reach the listener. `Ingress` and `TLSRoute` pass TLS through to the brokers.
                       enum:
                       - Internal
                       - NodePort
@@ -617,18 +554,12 @@ spec:
                   - port
                   type: object
                   x-kubernetes-validations:
-                  - message: "removing authentication would open the listener to everyone: set its type to none instead"
-                    rule: >-
-                      has(self.authentication) || !has(oldSelf.authentication) ||
-                      oldSelf.authentication.type == 'none'
-                  - message: "removing networkPolicyPeers would allow any source: set an empty list instead"
-                    rule: >-
-                      has(self.networkPolicyPeers) || !has(oldSelf.networkPolicyPeers) ||
-                      size(oldSelf.networkPolicyPeers) == 0
-                  - message: "removing loadBalancerSourceRanges would allow any source: set an empty list instead"
-                    rule: >-
-                      has(self.loadBalancerSourceRanges) || !has(oldSelf.loadBalancerSourceRanges) ||
-                      size(oldSelf.loadBalancerSourceRanges) == 0
+                  - message: 'removing authentication would open the listener to everyone: set its type to none instead'
+                    rule: has(self.authentication) || !has(oldSelf.authentication) || oldSelf.authentication.type == 'none'
+                  - message: 'removing networkPolicyPeers would allow any source: set an empty list instead'
+                    rule: has(self.networkPolicyPeers) || !has(oldSelf.networkPolicyPeers) || size(oldSelf.networkPolicyPeers) == 0
+                  - message: 'removing loadBalancerSourceRanges would allow any source: set an empty list instead'
+                    rule: has(self.loadBalancerSourceRanges) || !has(oldSelf.loadBalancerSourceRanges) || size(oldSelf.loadBalancerSourceRanges) == 0
                 maxItems: 10
                 minItems: 1
                 nullable: true
@@ -643,24 +574,17 @@ spec:
                 properties:
                   enabled:
                     default: true
-                    description: >-
-                      Whether to create a NetworkPolicy that allows ingress only to the listeners and
-                      the metrics port.
+                    description: Whether to create a NetworkPolicy that allows ingress only to the listeners and the metrics port.
                     type: boolean
                 type: object
               paused:
                 default: false
-                description: >-
-                  Pauses reconciliation. The operator still updates the status, but applies no
-                  changes.
+                description: Pauses reconciliation. The operator still updates the status, but applies no changes.
                 type: boolean
               podAnnotations:
                 additionalProperties:
                   type: string
-                description: >-
-                  Annotations of new and running broker pods, such as
-                  `karpenter.sh/do-not-disrupt`. A change restarts no broker. Annotations that are read only when a pod is
-                  created belong in `podTemplate`.
+                description: Annotations of new and running broker pods, such as `karpenter.sh/do-not-disrupt`. A change restarts no broker. Annotations that are read only when a pod is created belong in `podTemplate`.
                 maxProperties: 100
                 type: object
               podTemplate:
@@ -1063,9 +987,7 @@ spec:
                     maxProperties: 100
                     type: object
                   containerSecurityContext:
-                    description: >-
-                      Security context of the broker container. Fields that it omits keep their
-                      restricted defaults.
+                    description: Security context of the broker container. Fields that it omits keep their restricted defaults.
                     nullable: true
                     properties:
                       allowPrivilegeEscalation:
@@ -1137,10 +1059,7 @@ spec:
                         type: object
                     type: object
                   env:
-                    description: >-
-                      Additional environment variables of the broker container. Names that start with
-                      `OTTLA_` or `KAFKA_` are broker settings and belong in `config`. `POD_NAME` and
-                      `POD_NAMESPACE` are already defined.
+                    description: Additional environment variables of the broker container. Names that start with `OTTLA_` or `KAFKA_` are broker settings and belong in `config`. `POD_NAME` and `POD_NAMESPACE` are already defined.
                     items:
                       properties:
                         name:
@@ -1215,9 +1134,7 @@ spec:
                       type: object
                     type: array
                   imagePullSecrets:
-                    description: >-
-                      Secrets with credentials for pulling the images, in addition to those of the
-                      operator's default image.
+                    description: Secrets with credentials for pulling the images, in addition to those of the operator's default image.
                     items:
                       properties:
                         name:
@@ -1227,7 +1144,7 @@ spec:
                       type: object
                     type: array
                   initContainers:
-                    description: "Containers that start before the broker, with the same rules as `sidecars`. A proxy that must outlive the broker's shutdown belongs here, with `restartPolicy: Always`."
+                    description: 'Containers that start before the broker, with the same rules as `sidecars`. A proxy that must outlive the broker''s shutdown belongs here, with `restartPolicy: Always`.'
                     items:
                       properties:
                         args:
@@ -1867,14 +1784,12 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: >-
-                      Additional pod labels. The prefixes `ottla.dev/` and `app.kubernetes.io/` are
-                      reserved.
+                    description: Additional pod labels. The prefixes `ottla.dev/` and `app.kubernetes.io/` are reserved.
                     maxProperties: 100
                     type: object
                     x-kubernetes-validations:
                     - message: labels with the prefix ottla.dev/ or app.kubernetes.io/ are set by the operator
-                      rule: "!self.exists(key, key.startsWith('ottla.dev/') || key.startsWith('app.kubernetes.io/'))"
+                      rule: '!self.exists(key, key.startsWith(''ottla.dev/'') || key.startsWith(''app.kubernetes.io/''))'
                   nodeSelector:
                     additionalProperties:
                       type: string
@@ -1885,10 +1800,7 @@ spec:
                     nullable: true
                     type: string
                   securityContext:
-                    description: >-
-                      Security context of the pod. Without it, user, group and `fsGroup` are 65532.
-                      With it, only the ids that it names are set, so `{}` leaves them to OpenShift.
-                      `runAsNonRoot` and `seccompProfile` keep their restricted defaults.
+                    description: Security context of the pod. Without it, user, group and `fsGroup` are 65532. With it, only the ids that it names are set, so `{}` leaves them to OpenShift. `runAsNonRoot` and `seccompProfile` keep their restricted defaults.
                     nullable: true
                     properties:
                       appArmorProfile:
@@ -1967,10 +1879,7 @@ spec:
                         type: object
                     type: object
                   sidecars:
-                    description: >-
-                      Containers that run beside the broker. They can mount `data` read-only and
-                      cannot use the broker's ports. A container without a `securityContext` gets one that
-                      satisfies the restricted Pod Security Standard.
+                    description: Containers that run beside the broker. They can mount `data` read-only and cannot use the broker's ports. A container without a `securityContext` gets one that satisfies the restricted Pod Security Standard.
                     items:
                       properties:
                         args:
@@ -2609,9 +2518,7 @@ spec:
                     type: array
                   terminationGracePeriodSeconds:
                     default: 180
-                    description: >-
-                      Seconds that a terminating broker has to obtain a restart permit, transfer
-                      leadership and flush its logs.
+                    description: Seconds that a terminating broker has to obtain a restart permit, transfer leadership and flush its logs.
                     format: int64
                     maximum: 3600.0
                     minimum: 30.0
@@ -2634,9 +2541,7 @@ spec:
                       type: object
                     type: array
                   topologySpreadConstraints:
-                    description: >-
-                      Topology spread constraints. If not set, pods are spread across zones and nodes
-                      on a best-effort basis.
+                    description: Topology spread constraints. If not set, pods are spread across zones and nodes on a best-effort basis.
                     items:
                       properties:
                         labelSelector:
@@ -2688,9 +2593,7 @@ spec:
                     nullable: true
                     type: array
                   volumeMounts:
-                    description: >-
-                      Additional mounts of the broker container. They must not overlap its binary,
-                      configuration or data.
+                    description: Additional mounts of the broker container. They must not overlap its binary, configuration or data.
                     items:
                       properties:
                         mountPath:
@@ -3545,18 +3448,12 @@ spec:
                     type: array
                 type: object
               rack:
-                description: >-
-                  Enables rack awareness, which spreads the replicas of each partition across
-                  racks or zones.
+                description: Enables rack awareness, which spreads the replicas of each partition across racks or zones.
                 nullable: true
                 properties:
                   topologyKey:
                     default: topology.kubernetes.io/zone
-                    description: >-
-                      Pod label whose value is the broker's rack. Kubernetes 1.35 and later sets
-                      `topology.kubernetes.io/zone` on pods. Otherwise the operator copies the label from
-                      the node, which requires the chart value `operator.readNodes`. A broker that
-                      started without the label, or with another rack, is restarted.
+                    description: Pod label whose value is the broker's rack. Kubernetes 1.35 and later sets `topology.kubernetes.io/zone` on pods. Otherwise the operator copies the label from the node, which requires the chart value `operator.readNodes`. A broker that started without the label, or with another rack, is restarted.
                     maxLength: 317
                     minLength: 1
                     type: string
@@ -3573,9 +3470,7 @@ spec:
                     nullable: true
                     type: integer
                   id:
-                    description: >-
-                      Any name for this request, such as a date. It runs once; change the name to
-                      rebalance again.
+                    description: Any name for this request, such as a date. It runs once; change the name to rebalance again.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[-A-Za-z0-9_.:]+$
@@ -3589,7 +3484,7 @@ spec:
                     type: integer
                   state:
                     default: Running
-                    description: "`Paused` stops the copying until the state is `Running` again. `Cancelled` reverts the moves in progress and ends the request, as does removing it."
+                    description: '`Paused` stops the copying until the state is `Running` again. `Cancelled` reverts the moves in progress and ends the request, as does removing it.'
                     enum:
                     - Running
                     - Paused
@@ -3599,39 +3494,26 @@ spec:
                 - id
                 type: object
               recovery:
-                description: >-
-                  Recovers the cluster after volumes were lost or restored. The condition
-                  `Stalled` names the values to set. They apply to one incident only, and may stay in the
-                  spec afterwards.
+                description: Recovers the cluster after volumes were lost or restored. The condition `Stalled` names the values to set. They apply to one incident only, and may stay in the spec afterwards.
                 nullable: true
                 properties:
                   acceptPlan:
-                    description: >-
-                      The value of `status.recovery.plan.id`. This executes the plan and accepts the
-                      loss that it describes.
+                    description: The value of `status.recovery.plan.id`. This executes the plan and accepts the loss that it describes.
                     nullable: true
                     pattern: ^plan-[0-9a-f]{16}$
                     type: string
                   incident:
-                    description: >-
-                      The value of `status.recovery.incident`. If the cluster has no quorum, the
-                      operator stops all brokers, inspects their volumes without changing them, and shows a
-                      plan. Any other value has no effect.
+                    description: The value of `status.recovery.incident`. If the cluster has no quorum, the operator stops all brokers, inspects their volumes without changing them, and shows a plan. Any other value has no effect.
                     pattern: ^incident-[0-9a-f]{16}$
                     type: string
                   metadataBackup:
-                    description: >-
-                      Absolute path of a metadata backup to recover from, in a volume of
-                      `podTemplate.volumeMounts`. If not set, the newest metadata on the brokers' volumes is used.
+                    description: Absolute path of a metadata backup to recover from, in a volume of `podTemplate.volumeMounts`. If not set, the newest metadata on the brokers' volumes is used.
                     maxLength: 500
                     nullable: true
                     pattern: ^/[-A-Za-z0-9_./:+]+$
                     type: string
                   resumeCleanup:
-                    description: >-
-                      The value of `acceptPlan`. This resumes retention and compaction, which that
-                      recovery has paused because it may have restored older settings. Any other value
-                      has no effect.
+                    description: The value of `acceptPlan`. This resumes retention and compaction, which that recovery has paused because it may have restored older settings. Any other value has no effect.
                     nullable: true
                     pattern: ^plan-[0-9a-f]{16}$
                     type: string
@@ -3640,10 +3522,7 @@ spec:
                 type: object
               replicas:
                 default: 3
-                description: >-
-                  Number of brokers. On scale-up, partitions are rebalanced onto the new brokers.
-                  On scale-down, the brokers with the highest ids are drained before they are
-                  removed. Restoring the previous number cancels a scale-down at any time.
+                description: Number of brokers. On scale-up, partitions are rebalanced onto the new brokers. On scale-down, the brokers with the highest ids are drained before they are removed. Restoring the previous number cancels a scale-down at any time.
                 format: int32
                 maximum: 100.0
                 minimum: 1.0
@@ -3651,13 +3530,11 @@ spec:
               resources:
                 default:
                   limits:
-                    memory: 512Mi
+                    memory: "512Mi"
                   requests:
-                    cpu: 100m
-                    memory: 64Mi
-                description: >-
-                  CPU and memory of each broker container. The broker sizes its buffers from the
-                  memory limit.
+                    cpu: "100m"
+                    memory: "64Mi"
+                description: CPU and memory of each broker container. The broker sizes its buffers from the memory limit.
                 properties:
                   claims:
                     description: |-
@@ -3679,12 +3556,12 @@ spec:
                   limits:
                     additionalProperties:
                       x-kubernetes-int-or-string: true
-                    description: "Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
+                    description: 'Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
                     type: object
                   requests:
                     additionalProperties:
                       x-kubernetes-int-or-string: true
-                    description: "Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
+                    description: 'Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
                     type: object
                 type: object
               rollout:
@@ -3696,10 +3573,7 @@ spec:
                 description: Controls rolling restarts and partition reassignments.
                 properties:
                   keepZoneTolerance:
-                    description: >-
-                      Forbids a scale-down after which the cluster would survive the loss of fewer
-                      zones or brokers, or for which that is unknown. Otherwise such a scale-down is only
-                      reported.
+                    description: Forbids a scale-down after which the cluster would survive the loss of fewer zones or brokers, or for which that is unknown. Otherwise such a scale-down is only reported.
                     type: boolean
                   maxMoves:
                     default: 20
@@ -3709,10 +3583,7 @@ spec:
                     minimum: 1.0
                     type: integer
                   moveBytesPerSecond:
-                    description: >-
-                      Rate at which each broker sends and receives the replicas that are moved. The
-                      default is 10 MiB a second. Moves are throttled only from `ottla.metadata.version`
-                      4.
+                    description: Rate at which each broker sends and receives the replicas that are moved. The default is 10 MiB a second. Moves are throttled only from `ottla.metadata.version` 4.
                     format: int64
                     maximum: 1000000000000.0
                     minimum: 1.0
@@ -3720,33 +3591,24 @@ spec:
                     type: integer
                   paused:
                     default: false
-                    description: >-
-                      The operator restarts no broker while this is set; all other reconciliation
-                      continues.
+                    description: The operator restarts no broker while this is set; all other reconciliation continues.
                     type: boolean
                   restartBy:
-                    description: "`Broker`, the default, restarts one broker at a time. `Zone` restarts the brokers of one rack together, as far as every partition and the quorum can spare them, and requires `rack`."
+                    description: '`Broker`, the default, restarts one broker at a time. `Zone` restarts the brokers of one rack together, as far as every partition and the quorum can spare them, and requires `rack`.'
                     enum:
                     - Broker
                     - Zone
                     type: string
                   singleReplica:
                     default: Allow
-                    description: >-
-                      Policy for partitions with a single replica, which are offline while their
-                      broker restarts. `Allow` restarts the broker anyway, `Refuse` blocks the restart, and
-                      `MoveAway` reassigns them first.
+                    description: Policy for partitions with a single replica, which are offline while their broker restarts. `Allow` restarts the broker anyway, `Refuse` blocks the restart, and `MoveAway` reassigns them first.
                     enum:
                     - Allow
                     - Refuse
                     - MoveAway
                     type: string
                   skipSchedulingCheck:
-                    description: >-
-                      Restarts brokers without first asking the scheduler, through a small pod,
-                      whether they would get a node again. The operator asks only if the spec or a node has
-                      changed in a way that could prevent that. This also skips the checks of the
-                      image, the Secrets, admission and quotas.
+                    description: Restarts brokers without first asking the scheduler, through a small pod, whether they would get a node again. The operator asks only if the spec or a node has changed in a way that could prevent that. This also skips the checks of the image, the Secrets, admission and quotas.
                     type: boolean
                   spread:
                     default: true
@@ -3794,7 +3656,7 @@ spec:
                         type: object
                     type: object
                   ipFamilies:
-                    description: "`ipFamilies` of both Services. Kubernetes does not allow the first family to change."
+                    description: '`ipFamilies` of both Services. Kubernetes does not allow the first family to change.'
                     items:
                       description: The values of `Service.spec.ipFamilies`.
                       enum:
@@ -3806,7 +3668,7 @@ spec:
                     nullable: true
                     type: array
                   ipFamilyPolicy:
-                    description: "`ipFamilyPolicy` of both Services. Brokers always listen on IPv4 and IPv6."
+                    description: '`ipFamilyPolicy` of both Services. Brokers always listen on IPv4 and IPv6.'
                     enum:
                     - SingleStack
                     - PreferDualStack
@@ -3821,7 +3683,7 @@ spec:
                   retention:
                     whenDeleted: Retain
                     whenScaled: Retain
-                  size: 10Gi
+                  size: "10Gi"
                   updateStrategy: InPlace
                 description: Data volume of each broker.
                 properties:
@@ -3832,9 +3694,7 @@ spec:
                     maxProperties: 100
                     type: object
                   class:
-                    description: >-
-                      Storage class of the volumes. If not set, new volumes get the default class and
-                      existing ones keep theirs.
+                    description: Storage class of the volumes. If not set, new volumes get the default class and existing ones keep theirs.
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -3842,9 +3702,7 @@ spec:
                     type: string
                   ephemeral:
                     default: false
-                    description: >-
-                      Stores data in an `emptyDir` volume, for tests. All records are lost if all
-                      pods are deleted at once. This field is immutable.
+                    description: Stores data in an `emptyDir` volume, for tests. All records are lost if all pods are deleted at once. This field is immutable.
                     type: boolean
                   labels:
                     additionalProperties:
@@ -3853,11 +3711,7 @@ spec:
                     maxProperties: 100
                     type: object
                   lostNodeTimeoutSeconds:
-                    description: >-
-                      Seconds after which a broker gets a new volume if the node of its local volume
-                      is deleted or not ready. A volume that holds the last in-sync replica of a
-                      partition is never replaced. Disabled if not set. Requires the chart value
-                      `operator.readNodes`.
+                    description: Seconds after which a broker gets a new volume if the node of its local volume is deleted or not ready. A volume that holds the last in-sync replica of a partition is never replaced. Disabled if not set. Requires the chart value `operator.readNodes`.
                     format: int64
                     minimum: 1.0
                     nullable: true
@@ -3877,19 +3731,15 @@ spec:
                         type: string
                       whenScaled:
                         default: Retain
-                        description: >-
-                          Whether a claim is retained or deleted after a scale-down has drained and
-                          removed its broker.
+                        description: Whether a claim is retained or deleted after a scale-down has drained and removed its broker.
                         enum:
                         - Retain
                         - Delete
                         type: string
                     type: object
                   size:
-                    default: 10Gi
-                    description: >-
-                      Minimum size of each broker's volume. `updateStrategy` decides how a change
-                      reaches existing volumes.
+                    default: "10Gi"
+                    description: Minimum size of each broker's volume. `updateStrategy` decides how a change reaches existing volumes.
                     maxLength: 40
                     minLength: 1
                     type: string
@@ -3898,12 +3748,7 @@ spec:
                       rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
                   updateStrategy:
                     default: InPlace
-                    description: >-
-                      How `size` and `class` reach existing volumes. `InPlace` expands them if their
-                      class allows it, and reports any other difference. `Replace` gives one broker at
-                      a time a new volume, which is refilled from the other brokers. It also replaces a
-                      volume whose claim was deleted, or that no node of a changed `podTemplate`
-                      reaches.
+                    description: How `size` and `class` reach existing volumes. `InPlace` expands them if their class allows it, and reports any other difference. `Replace` gives one broker at a time a new volume, which is refilled from the other brokers. It also replaces a volume whose claim was deleted, or that no node of a changed `podTemplate` reaches.
                     enum:
                     - InPlace
                     - Replace
@@ -3913,18 +3758,12 @@ spec:
                 - message: ephemeral cannot be changed
                   rule: self.ephemeral == oldSelf.ephemeral
               teams:
-                description: >-
-                  Other namespaces whose resources may refer to this Cluster. Removing an entry
-                  revokes the access of its Users and keeps its topics.
+                description: Other namespaces whose resources may refer to this Cluster. Removing an entry revokes the access of its Users and keeps its topics.
                 items:
-                  description: >-
-                    The names and rights that the resources of one namespace may claim. A name that
-                    matches the prefixes of several teams belongs to those with the longest.
+                  description: The names and rights that the resources of one namespace may claim. A name that matches the prefixes of several teams belongs to those with the longest.
                   properties:
                     grants:
-                      description: >-
-                        Further rights that the team may give its Users, such as reading a topic of
-                        another team.
+                      description: Further rights that the team may give its Users, such as reading a topic of another team.
                       items:
                         description: Operations that a team may allow on the resources that match a name.
                         properties:
@@ -3995,10 +3834,7 @@ spec:
                       minimum: 0.0
                       type: integer
                     maxPartitions:
-                      description: >-
-                        Maximum number of partitions in all topics of the team. With this limit, the
-                        topic operations `Create`, `Alter` and `All` need an entry in `grants`, because
-                        clients could use them to exceed it.
+                      description: Maximum number of partitions in all topics of the team. With this limit, the topic operations `Create`, `Alter` and `All` need an entry in `grants`, because clients could use them to exceed it.
                       format: int32
                       maximum: 1000000.0
                       minimum: 0.0
@@ -4027,9 +3863,7 @@ spec:
                           nullable: true
                           type: integer
                         requestPercentage:
-                          description: >-
-                            The time that each broker may spend on the user's requests, where 100 is one
-                            thread.
+                          description: The time that each broker may spend on the user's requests, where 100 is one thread.
                           format: double
                           minimum: 0.001
                           nullable: true
@@ -4049,9 +3883,7 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     topicPrefixes:
-                      description: >-
-                        Prefixes of the topics that the team may manage, grant access to and use for
-                        dead letters.
+                      description: Prefixes of the topics that the team may manage, grant access to and use for dead letters.
                       items:
                         maxLength: 200
                         pattern: ^[a-zA-Z0-9][!-)+-~]*$
@@ -4083,17 +3915,12 @@ spec:
                 - namespace
                 x-kubernetes-list-type: map
               tls:
-                description: >-
-                  Controls the certificates. Brokers use mutual TLS among themselves once this
-                  field or `authorization` is set, or a listener has TLS or authentication.
-                  Certificates are renewed without a restart.
+                description: Controls the certificates. Brokers use mutual TLS among themselves once this field or `authorization` is set, or a listener has TLS or authentication. Certificates are renewed without a restart.
                 nullable: true
                 properties:
                   certificateValiditySeconds:
                     default: 31536000
-                    description: >-
-                      Lifetime of the certificates that the operator signs. They are renewed after
-                      two thirds of it.
+                    description: Lifetime of the certificates that the operator signs. They are renewed after two thirds of it.
                     format: int64
                     maximum: 315360000.0
                     minimum: 60.0
@@ -4113,18 +3940,13 @@ spec:
                         type: integer
                       overlapSeconds:
                         default: 604800
-                        description: >-
-                          Time for clients to follow a replacement. The new CA is trusted for this long
-                          before it signs certificates, and the old one for this long afterwards.
+                        description: Time for clients to follow a replacement. The new CA is trusted for this long before it signs certificates, and the old one for this long afterwards.
                         format: int64
                         maximum: 31536000.0
                         minimum: 0.0
                         type: integer
                       secretName:
-                        description: >-
-                          Secret with your own CA in `tls.crt` and `tls.key`, and the CAs above it in
-                          `ca.crt`. The operator only reads it, and replaces the CA in use when its
-                          certificate changes. By default, it generates a CA.
+                        description: Secret with your own CA in `tls.crt` and `tls.key`, and the CAs above it in `ca.crt`. The operator only reads it, and replaces the CA in use when its certificate changes. By default, it generates a CA.
                         maxLength: 253
                         nullable: true
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -4152,18 +3974,13 @@ spec:
                         type: integer
                       overlapSeconds:
                         default: 604800
-                        description: >-
-                          Time for clients to follow a replacement. The new CA is trusted for this long
-                          before it signs certificates, and the old one for this long afterwards.
+                        description: Time for clients to follow a replacement. The new CA is trusted for this long before it signs certificates, and the old one for this long afterwards.
                         format: int64
                         maximum: 31536000.0
                         minimum: 0.0
                         type: integer
                       secretName:
-                        description: >-
-                          Secret with your own CA in `tls.crt` and `tls.key`, and the CAs above it in
-                          `ca.crt`. The operator only reads it, and replaces the CA in use when its
-                          certificate changes. By default, it generates a CA.
+                        description: Secret with your own CA in `tls.crt` and `tls.key`, and the CAs above it in `ca.crt`. The operator only reads it, and replaces the CA in use when its certificate changes. By default, it generates a CA.
                         maxLength: 253
                         nullable: true
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -4177,10 +3994,7 @@ spec:
                         type: integer
                     type: object
                   issuerRef:
-                    description: >-
-                      A cert-manager issuer for the certificate that the client listeners present. By
-                      default, the cluster CA signs it. Connections between brokers always use the
-                      cluster CA.
+                    description: A cert-manager issuer for the certificate that the client listeners present. By default, the cluster CA signs it. Connections between brokers always use the cluster CA.
                     nullable: true
                     properties:
                       group:
@@ -4188,7 +4002,7 @@ spec:
                         nullable: true
                         type: string
                       kind:
-                        description: "`Issuer`, which is the default, `ClusterIssuer`, or the kind of an external issuer."
+                        description: '`Issuer`, which is the default, `ClusterIssuer`, or the kind of an external issuer.'
                         nullable: true
                         type: string
                       name:
@@ -4202,14 +4016,14 @@ spec:
                 type: object
             type: object
             x-kubernetes-validations:
-            - message: "a cluster with ephemeral storage cannot hibernate: it would lose every record"
-              rule: "!(self.hibernate && self.storage.ephemeral)"
-            - message: "removing spec.listeners would open the cluster to everyone: list a plaintext listener instead"
-              rule: "!has(oldSelf.listeners) || has(self.listeners)"
-            - message: "removing spec.authorization would turn off all ACLs: set spec.authorization.enabled to false first"
-              rule: "!has(oldSelf.authorization) || has(self.authorization) || has(oldSelf.authorization.enabled) && !oldSelf.authorization.enabled"
-            - message: "allowEveryoneIfNoAclFound would let teams reach the topics of others: remove spec.teams first"
-              rule: "!has(self.teams) || size(self.teams) == 0 || !has(self.authorization) || !self.authorization.allowEveryoneIfNoAclFound"
+            - message: 'a cluster with ephemeral storage cannot hibernate: it would lose every record'
+              rule: '!(self.hibernate && self.storage.ephemeral)'
+            - message: 'removing spec.listeners would open the cluster to everyone: list a plaintext listener instead'
+              rule: '!has(oldSelf.listeners) || has(self.listeners)'
+            - message: 'removing spec.authorization would turn off all ACLs: set spec.authorization.enabled to false first'
+              rule: '!has(oldSelf.authorization) || has(self.authorization) || has(oldSelf.authorization.enabled) && !oldSelf.authorization.enabled'
+            - message: 'allowEveryoneIfNoAclFound would let teams reach the topics of others: remove spec.teams first'
+              rule: '!has(self.teams) || size(self.teams) == 0 || !has(self.authorization) || !self.authorization.allowEveryoneIfNoAclFound'
           status:
             default:
               observedGeneration: -1
@@ -4283,42 +4097,23 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: >-
-                  Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant.
-                  Reconciling, Stalled, Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while
-                  they are true, ToleranceAtRisk only during a scale-down, and RollbackPossible only
-                  after a change of the image.
+                description: Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Reconciling, Stalled, Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a scale-down, and RollbackPossible only after a change of the image.
                 items:
-                  description: >-
-                    Condition contains details for one aspect of the current state of this API
-                    Resource.
+                  description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: >-
-                        lastTransitionTime is the last time the condition transitioned from one status
-                        to another. This should be when the underlying condition changed.  If that is not
-                        known, then using the time when the API field changed is acceptable.
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: >-
-                        message is a human readable message indicating details about the transition.
-                        This may be an empty string.
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
                       type: string
                     observedGeneration:
-                      description: >-
-                        observedGeneration represents the .metadata.generation that the condition was
-                        set based upon. For instance, if .metadata.generation is currently 12, but the
-                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
-                        respect to the current state of the instance.
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
                       format: int64
                       type: integer
                     reason:
-                      description: >-
-                        reason contains a programmatic identifier indicating the reason for the
-                        condition's last transition. Producers of specific condition types may define expected
-                        values and meanings for this field, and whether the values are considered a
-                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
                       type: string
                     status:
                       description: status of the condition, one of True, False, Unknown.
@@ -4343,13 +4138,11 @@ spec:
                 nullable: true
                 type: integer
               defaultImage:
-                description: "Image that applies while `spec.image` is not set: the operator's default when the cluster was created."
+                description: 'Image that applies while `spec.image` is not set: the operator''s default when the cluster was created.'
                 nullable: true
                 type: string
               dynamicConfigKeys:
-                description: >-
-                  Dynamic settings that the operator manages. Each is reset when it is removed
-                  from `spec.config`.
+                description: Dynamic settings that the operator manages. Each is reset when it is removed from `spec.config`.
                 items:
                   type: string
                 type: array
@@ -4473,9 +4266,7 @@ spec:
                     format: int32
                     type: integer
                   singleReplica:
-                    description: >-
-                      Number of partitions with a single replica, which are offline whenever their
-                      broker is down.
+                    description: Number of partitions with a single replica, which are offline whenever their broker is down.
                     format: int32
                     type: integer
                   total:
@@ -4498,7 +4289,7 @@ spec:
                 - underReplicated
                 type: object
               readyBrokers:
-                default: ""
+                default: ''
                 description: Ready and desired brokers, such as `3/3`.
                 type: string
               rebalance:
@@ -4506,9 +4297,7 @@ spec:
                 nullable: true
                 properties:
                   bytesPerSecond:
-                    description: >-
-                      Current rate limit of each broker, which the controller lowers after an ISR has
-                      shrunk.
+                    description: Current rate limit of each broker, which the controller lowers after an ISR has shrunk.
                     format: int64
                     nullable: true
                     type: integer
@@ -4528,7 +4317,7 @@ spec:
                     format: int32
                     type: integer
                   phase:
-                    description: "`Completed` and `Cancelled` are final."
+                    description: '`Completed` and `Cancelled` are final.'
                     enum:
                     - Pending
                     - Running
@@ -4553,15 +4342,11 @@ spec:
                 - total
                 type: object
               recovery:
-                description: >-
-                  The current incident, if the brokers have no quorum or one of them cannot use
-                  its metadata log.
+                description: The current incident, if the brokers have no quorum or one of them cannot use its metadata log.
                 nullable: true
                 properties:
                   incident:
-                    description: >-
-                      The value for `spec.recovery.incident`. Every incident of every Cluster has
-                      another one.
+                    description: The value for `spec.recovery.incident`. Every incident of every Cluster has another one.
                     type: string
                   phase:
                     description: Progress of the recovery.
@@ -4635,9 +4420,7 @@ spec:
                           format: int64
                           type: integer
                         partitionsAtRisk:
-                          description: >-
-                            The first few partitions of both kinds. The log of the pod's container
-                            `ottla-recovery` names all.
+                          description: The first few partitions of both kinds. The log of the pod's container `ottla-recovery` names all.
                           items:
                             type: string
                           type: array
@@ -4650,7 +4433,7 @@ spec:
                           format: int64
                           type: integer
                         source:
-                          description: "Origin of the metadata in a recovery from this volume: `metadata-log`, `backup` or `partition-logs`. Absent if there is nothing to recover."
+                          description: 'Origin of the metadata in a recovery from this volume: `metadata-log`, `backup` or `partition-logs`. Absent if there is nothing to recover.'
                           nullable: true
                           type: string
                       required:
@@ -4674,7 +4457,7 @@ spec:
                 format: int32
                 type: integer
               selector:
-                default: ""
+                default: ''
                 description: Selector of the brokers' pods, for `kubectl scale` and autoscalers.
                 type: string
               spreading:
@@ -4698,13 +4481,10 @@ spec:
                     nullable: true
                     type: string
                   kind:
-                    description: >-
-                      Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize,
-                      VolumeReplacement, ListenerSetup, CertificateRenewal, ImageCheck, FeatureUpgrade,
-                      Rebalance or Recovery.
+                    description: Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize, VolumeReplacement, ListenerSetup, CertificateRenewal, ImageCheck, FeatureUpgrade, Rebalance or Recovery.
                     type: string
                   message:
-                    default: ""
+                    default: ''
                     description: Human-readable description of the operation's current state.
                     type: string
                   remaining:
@@ -4728,9 +4508,7 @@ spec:
                     format: int32
                     type: integer
                   waitingFor:
-                    description: >-
-                      Machine-readable reason why the operation is waiting, as in the metric
-                      `ottla_operator_roll_waiting`.
+                    description: Machine-readable reason why the operation is waiting, as in the metric `ottla_operator_roll_waiting`.
                     nullable: true
                     type: string
                   waitingSince:
@@ -4804,9 +4582,7 @@ spec:
                     - phase
                     type: object
                   interBrokerMode:
-                    description: >-
-                      The mode that all brokers have reached. Only `require` keeps plaintext
-                      connections off port 9092.
+                    description: The mode that all brokers have reached. Only `require` keeps plaintext connections off port 9092.
                     enum:
                     - disabled
                     - allow
@@ -4814,18 +4590,14 @@ spec:
                     - require
                     type: string
                   issuer:
-                    description: >-
-                      Name of the cert-manager issuer, if one signs the certificate of the client
-                      listeners.
+                    description: Name of the cert-manager issuer, if one signs the certificate of the client listeners.
                     nullable: true
                     type: string
                   lostCas:
                     additionalProperties:
                       format: int64
                       type: integer
-                    description: >-
-                      The deleted Secrets of CAs, each with the `generation` of the spec at that
-                      time. A higher `generation` creates a new CA.
+                    description: The deleted Secrets of CAs, each with the `generation` of the spec at that time. A higher `generation` creates a new CA.
                     type: object
                   notAfter:
                     description: Time at which the brokers' certificate expires.
@@ -4851,13 +4623,9 @@ spec:
         title: Cluster
         type: object
         x-kubernetes-validations:
-        - message: >-
-            the name must have at most 40 characters, because it prefixes pod and Service
-            names
+        - message: the name must have at most 40 characters, because it prefixes pod and Service names
           rule: size(self.metadata.name) <= 40
-        - message: >-
-            the name must start with a letter and contain only a-z, 0-9 and '-', because it
-            prefixes Service names
+        - message: the name must start with a letter and contain only a-z, 0-9 and '-', because it prefixes Service names
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
     served: true
     storage: true

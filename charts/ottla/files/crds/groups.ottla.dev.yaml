@@ -51,9 +51,7 @@ spec:
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
-                    description: >-
-                      Namespace of the Cluster, which must list this resource's namespace in
-                      `spec.teams`. Defaults to the namespace of this resource.
+                    description: Namespace of the Cluster, which must list this resource's namespace in `spec.teams`. Defaults to the namespace of this resource.
                     maxLength: 63
                     minLength: 1
                     nullable: true
@@ -63,42 +61,32 @@ spec:
                 - name
                 type: object
                 x-kubernetes-validations:
-                - message: "clusterRef cannot be changed: create a new Group for the other cluster"
+                - message: 'clusterRef cannot be changed: create a new Group for the other cluster'
                   rule: self == oldSelf
               config:
                 additionalProperties:
                   type: string
-                description: "Group configuration, with Kafka's keys. Values are strings: quote numbers and booleans. Other overrides are kept, unless this resource set them earlier."
+                description: 'Group configuration, with Kafka''s keys. Values are strings: quote numbers and booleans. Other overrides are kept, unless this resource set them earlier.'
                 maxProperties: 100
                 type: object
               groupId:
-                description: >-
-                  The `group.id` of the consumers. Defaults to `metadata.name`. This field is
-                  immutable.
+                description: The `group.id` of the consumers. Defaults to `metadata.name`. This field is immutable.
                 maxLength: 255
                 minLength: 1
                 nullable: true
                 type: string
               queue:
-                description: >-
-                  Declares the group as a job queue with a retry backoff and dead letters. This
-                  needs `share.version` 3. `config` can override the defaults of a queue, but must
-                  not contain a setting that has a field here.
+                description: Declares the group as a job queue with a retry backoff and dead letters. This needs `share.version` 3. `config` can override the defaults of a queue, but must not contain a setting that has a field here.
                 nullable: true
                 properties:
                   deadLetterTopic:
-                    description: >-
-                      Topic for the jobs that are given up, or an empty string for none. Defaults to
-                      `dlq.` and the group id. The operator creates it unless a Topic resource declares
-                      it, and never deletes it.
+                    description: Topic for the jobs that are given up, or an empty string for none. Defaults to `dlq.` and the group id. The operator creates it unless a Topic resource declares it, and never deletes it.
                     maxLength: 249
                     nullable: true
                     pattern: ^[a-zA-Z0-9._-]*$
                     type: string
                   filter:
-                    description: >-
-                      Conditions on the headers of a job, such as `type=email|sms,region!=eu`. Other
-                      records are skipped.
+                    description: Conditions on the headers of a job, such as `type=email|sms,region!=eu`. Other records are skipped.
                     maxLength: 4000
                     nullable: true
                     type: string
@@ -110,30 +98,22 @@ spec:
                     nullable: true
                     type: integer
                   orderByKey:
-                    description: >-
-                      Whether a job waits until the earlier jobs of its key and partition are
-                      finished.
+                    description: Whether a job waits until the earlier jobs of its key and partition are finished.
                     nullable: true
                     type: boolean
                   paused:
-                    description: >-
-                      Whether the queue delivers no jobs. If not set, other tools can pause and
-                      resume the queue.
+                    description: Whether the queue delivers no jobs. If not set, other tools can pause and resume the queue.
                     nullable: true
                     type: boolean
                   prefetch:
-                    description: >-
-                      Maximum number of jobs that a worker holds, above 1 from each broker. Defaults
-                      to 1; 0 leaves it to the client.
+                    description: Maximum number of jobs that a worker holds, above 1 from each broker. Defaults to 1; 0 leaves it to the client.
                     format: int32
                     maximum: 1000000000.0
                     minimum: 0.0
                     nullable: true
                     type: integer
                   redrive:
-                    description: >-
-                      Any token, such as a date. Each new token returns the dead letters to this
-                      group, and to no other share group. Removing the token cancels a running redrive.
+                    description: Any token, such as a date. Each new token returns the dead letters to this group, and to no other share group. Removing the token cancels a running redrive.
                     maxLength: 63
                     minLength: 1
                     nullable: true
@@ -155,10 +135,8 @@ spec:
             - clusterRef
             type: object
             x-kubernetes-validations:
-            - message: "groupId cannot be changed: create a new Group for the other group"
-              rule: >-
-                has(self.groupId) == has(oldSelf.groupId) && (!has(self.groupId) ||
-                self.groupId == oldSelf.groupId)
+            - message: 'groupId cannot be changed: create a new Group for the other group'
+              rule: has(self.groupId) == has(oldSelf.groupId) && (!has(self.groupId) || self.groupId == oldSelf.groupId)
           status:
             default:
               observedGeneration: -1
@@ -168,36 +146,21 @@ spec:
               conditions:
                 description: The only condition is Ready.
                 items:
-                  description: >-
-                    Condition contains details for one aspect of the current state of this API
-                    Resource.
+                  description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: >-
-                        lastTransitionTime is the last time the condition transitioned from one status
-                        to another. This should be when the underlying condition changed.  If that is not
-                        known, then using the time when the API field changed is acceptable.
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: >-
-                        message is a human readable message indicating details about the transition.
-                        This may be an empty string.
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
                       type: string
                     observedGeneration:
-                      description: >-
-                        observedGeneration represents the .metadata.generation that the condition was
-                        set based upon. For instance, if .metadata.generation is currently 12, but the
-                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
-                        respect to the current state of the instance.
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
                       format: int64
                       type: integer
                     reason:
-                      description: >-
-                        reason contains a programmatic identifier indicating the reason for the
-                        condition's last transition. Producers of specific condition types may define expected
-                        values and meanings for this field, and whether the values are considered a
-                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
                       type: string
                     status:
                       description: status of the condition, one of True, False, Unknown.
@@ -217,9 +180,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               configKeys:
-                description: >-
-                  Config overrides that this resource manages. Each is deleted with the resource,
-                  or when it is removed from the spec.
+                description: Config overrides that this resource manages. Each is deleted with the resource, or when it is removed from the spec.
                 items:
                   type: string
                 type: array
@@ -246,16 +207,12 @@ spec:
                 nullable: true
                 properties:
                   earlierTokens:
-                    description: >-
-                      The ten previous tokens, newest first. A rollback to one of them starts no
-                      redrive.
+                    description: The ten previous tokens, newest first. A rollback to one of them starts no redrive.
                     items:
                       type: string
                     type: array
                   endOffsets:
-                    description: >-
-                      The offset at which the redrive ends in each partition of that topic. Later
-                      letters wait for the next one.
+                    description: The offset at which the redrive ends in each partition of that topic. Later letters wait for the next one.
                     items:
                       format: int64
                       type: integer
@@ -265,7 +222,7 @@ spec:
                     nullable: true
                     type: string
                   phase:
-                    description: "`Completed`, `Failed` and `Cancelled` are final."
+                    description: '`Completed`, `Failed` and `Cancelled` are final.'
                     enum:
                     - Pending
                     - Running
@@ -274,15 +231,11 @@ spec:
                     - Cancelled
                     type: string
                   redriven:
-                    description: >-
-                      Number of jobs that were returned to the queue. An interrupted step may be
-                      missing from the counts.
+                    description: Number of jobs that were returned to the queue. An interrupted step may be missing from the counts.
                     format: int64
                     type: integer
                   skipped:
-                    description: >-
-                      Number of jobs that cannot return, because their record is gone or their letter
-                      is malformed.
+                    description: Number of jobs that cannot return, because their record is gone or their letter is malformed.
                     format: int64
                     type: integer
                   token:

@@ -50,9 +50,7 @@ spec:
             properties:
               adoptionPolicy:
                 default: Adopt
-                description: >-
-                  Policy for a Kafka topic that already exists. `Adopt` manages it and applies
-                  this spec. `Refuse` leaves it unchanged and reports the reason `Exists`.
+                description: Policy for a Kafka topic that already exists. `Adopt` manages it and applies this spec. `Refuse` leaves it unchanged and reports the reason `Exists`.
                 enum:
                 - Adopt
                 - Refuse
@@ -67,9 +65,7 @@ spec:
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
-                    description: >-
-                      Namespace of the Cluster, which must list this resource's namespace in
-                      `spec.teams`. Defaults to the namespace of this resource.
+                    description: Namespace of the Cluster, which must list this resource's namespace in `spec.teams`. Defaults to the namespace of this resource.
                     maxLength: 63
                     minLength: 1
                     nullable: true
@@ -79,28 +75,24 @@ spec:
                 - name
                 type: object
                 x-kubernetes-validations:
-                - message: "clusterRef cannot be changed: create a new Topic for the other cluster"
+                - message: 'clusterRef cannot be changed: create a new Topic for the other cluster'
                   rule: self == oldSelf
               config:
                 additionalProperties:
                   type: string
-                description: "Topic configuration, with Kafka's keys. Values are strings: quote numbers and booleans."
+                description: 'Topic configuration, with Kafka''s keys. Values are strings: quote numbers and booleans.'
                 maxProperties: 100
                 type: object
               configPolicy:
                 default: Additive
-                description: >-
-                  Policy for config overrides that are not in `config`. `Additive` keeps them,
-                  unless this resource set them earlier. `Exact` deletes them.
+                description: Policy for config overrides that are not in `config`. `Additive` keeps them, unless this resource set them earlier. `Exact` deletes them.
                 enum:
                 - Additive
                 - Exact
                 type: string
               deletionPolicy:
                 default: Retain
-                description: >-
-                  Whether the Kafka topic and its records are retained or deleted when this
-                  resource is deleted. A topic that another Topic refers to is always retained.
+                description: Whether the Kafka topic and its records are retained or deleted when this resource is deleted. A topic that another Topic refers to is always retained.
                 enum:
                 - Retain
                 - Delete
@@ -117,10 +109,7 @@ spec:
                 nullable: true
                 properties:
                   racks:
-                    description: >-
-                      Racks whose brokers may receive replicas, also in scaling and rebalancing. A
-                      change moves no replica by itself. From `ottla.metadata.version` 6, the racks are
-                      stored in the setting `ottla.placement.racks`.
+                    description: Racks whose brokers may receive replicas, also in scaling and rebalancing. A change moves no replica by itself. From `ottla.metadata.version` 6, the racks are stored in the setting `ottla.placement.racks`.
                     items:
                       type: string
                     maxItems: 50
@@ -130,10 +119,7 @@ spec:
                 - racks
                 type: object
               replicationFactor:
-                description: >-
-                  Number of replicas of each partition. A change starts a reassignment. If not
-                  set, the topic is created with the cluster's default, or 1 with `placement`, and
-                  the operator does not manage its replication factor.
+                description: Number of replicas of each partition. A change starts a reassignment. If not set, the topic is created with the cluster's default, or 1 with `placement`, and the operator does not manage its replication factor.
                 format: int32
                 maximum: 15.0
                 minimum: 1.0
@@ -147,19 +133,17 @@ spec:
                 pattern: ^[a-zA-Z0-9._-]+$
                 type: string
                 x-kubernetes-validations:
-                - message: "\".\" and \"..\" are not valid topic names"
+                - message: '"." and ".." are not valid topic names'
                   rule: self != '.' && self != '..'
                 - message: names that begin with __ are reserved for internal topics
-                  rule: "!self.startsWith('__')"
+                  rule: '!self.startsWith(''__'')'
             required:
             - clusterRef
             type: object
             x-kubernetes-validations:
-            - message: "topicName cannot be changed: a topic cannot be renamed"
-              rule: >-
-                has(self.topicName) == has(oldSelf.topicName) && (!has(self.topicName) ||
-                self.topicName == oldSelf.topicName)
-            - message: "partitions can only grow: Kafka does not support removing partitions"
+            - message: 'topicName cannot be changed: a topic cannot be renamed'
+              rule: has(self.topicName) == has(oldSelf.topicName) && (!has(self.topicName) || self.topicName == oldSelf.topicName)
+            - message: 'partitions can only grow: Kafka does not support removing partitions'
               rule: self.partitions >= oldSelf.partitions
           status:
             default:
@@ -170,36 +154,21 @@ spec:
               conditions:
                 description: The conditions Ready and Progressing.
                 items:
-                  description: >-
-                    Condition contains details for one aspect of the current state of this API
-                    Resource.
+                  description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: >-
-                        lastTransitionTime is the last time the condition transitioned from one status
-                        to another. This should be when the underlying condition changed.  If that is not
-                        known, then using the time when the API field changed is acceptable.
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: >-
-                        message is a human readable message indicating details about the transition.
-                        This may be an empty string.
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
                       type: string
                     observedGeneration:
-                      description: >-
-                        observedGeneration represents the .metadata.generation that the condition was
-                        set based upon. For instance, if .metadata.generation is currently 12, but the
-                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
-                        respect to the current state of the instance.
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
                       format: int64
                       type: integer
                     reason:
-                      description: >-
-                        reason contains a programmatic identifier indicating the reason for the
-                        condition's last transition. Producers of specific condition types may define expected
-                        values and meanings for this field, and whether the values are considered a
-                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
                       type: string
                     status:
                       description: status of the condition, one of True, False, Unknown.
@@ -219,14 +188,12 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               configKeys:
-                description: >-
-                  Config overrides that this resource manages. Each is deleted when it is removed
-                  from `spec.config`.
+                description: Config overrides that this resource manages. Each is deleted when it is removed from `spec.config`.
                 items:
                   type: string
                 type: array
               creating:
-                description: "True while the operator creates the topic, so that `adoptionPolicy: Refuse` does not reject the result."
+                description: 'True while the operator creates the topic, so that `adoptionPolicy: Refuse` does not reject the result.'
                 type: boolean
               observedGeneration:
                 description: The `metadata.generation` that this status reflects.
@@ -265,9 +232,7 @@ spec:
                 - underReplicated
                 type: object
               topicId:
-                description: >-
-                  Kafka topic id, by which the operator detects that the topic was deleted and
-                  recreated.
+                description: Kafka topic id, by which the operator detects that the topic was deleted and recreated.
                 nullable: true
                 type: string
               topicName:

@@ -48,32 +48,24 @@ spec:
             description: Desired state of the user.
             properties:
               acls:
-                description: >-
-                  The operations that the user may or may not perform. The Cluster must have
-                  `spec.authorization`.
+                description: The operations that the user may or may not perform. The Cluster must have `spec.authorization`.
                 items:
                   description: Allows or denies operations on the resources that match a name.
                   properties:
                     host:
-                      default: "*"
-                      description: >-
-                        The IP address of the client as brokers see it, its network such as
-                        `10.0.0.0/8`, or `*` for any.
+                      default: '*'
+                      description: The IP address of the client as brokers see it, its network such as `10.0.0.0/8`, or `*` for any.
                       maxLength: 45
                       minLength: 1
                       type: string
                     name:
-                      description: >-
-                        The name of a resource, a prefix, or `*` for all. It is required except for
-                        `Cluster`.
+                      description: The name of a resource, a prefix, or `*` for all. It is required except for `Cluster`.
                       maxLength: 255
                       minLength: 1
                       nullable: true
                       type: string
                     operations:
-                      description: >-
-                        The operations, such as `Read`, `Write` or `All`. Allowing `Read` or `Write`
-                        also allows `Describe`.
+                      description: The operations, such as `Read`, `Write` or `All`. Allowing `Read` or `Write` also allows `Describe`.
                       items:
                         enum:
                         - All
@@ -125,25 +117,18 @@ spec:
                 maxItems: 200
                 type: array
               adoptionPolicy:
-                description: >-
-                  Policy for a password that the principal already has. `Refuse`, the default,
-                  changes nothing and reports the reason `Exists`. `Adopt` replaces it, for all SCRAM
-                  mechanisms.
+                description: Policy for a password that the principal already has. `Refuse`, the default, changes nothing and reports the reason `Exists`. `Adopt` replaces it, for all SCRAM mechanisms.
                 enum:
                 - Adopt
                 - Refuse
                 nullable: true
                 type: string
               authentication:
-                description: >-
-                  How the user authenticates. If not set, the operator manages only ACLs and
-                  quotas for `User:<userName>`, as is needed with OAuth.
+                description: How the user authenticates. If not set, the operator manages only ACLs and quotas for `User:<userName>`, as is needed with OAuth.
                 nullable: true
                 properties:
                   passwordFrom:
-                    description: >-
-                      The key of a Secret in the same namespace that holds the password. By default,
-                      one is generated.
+                    description: The key of a Secret in the same namespace that holds the password. By default, one is generated.
                     nullable: true
                     properties:
                       key:
@@ -162,7 +147,7 @@ spec:
                     - name
                     type: object
                   type:
-                    description: "`scram-sha-512` and `scram-sha-256` use a password. With `tls`, the operator issues a certificate from the cluster's clients CA and renews it. With `tls-external`, the user obtains a certificate elsewhere."
+                    description: '`scram-sha-512` and `scram-sha-256` use a password. With `tls`, the operator issues a certificate from the cluster''s clients CA and renews it. With `tls-external`, the user obtains a certificate elsewhere.'
                     enum:
                     - scram-sha-512
                     - scram-sha-256
@@ -174,7 +159,7 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: passwordFrom requires a SCRAM type
-                  rule: "!has(self.passwordFrom) || self.type.startsWith('scram')"
+                  rule: '!has(self.passwordFrom) || self.type.startsWith(''scram'')'
               clusterRef:
                 description: The Cluster that the user connects to. This field is immutable.
                 properties:
@@ -185,9 +170,7 @@ spec:
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
-                    description: >-
-                      Namespace of the Cluster, which must list this resource's namespace in
-                      `spec.teams`. Defaults to the namespace of this resource.
+                    description: Namespace of the Cluster, which must list this resource's namespace in `spec.teams`. Defaults to the namespace of this resource.
                     maxLength: 63
                     minLength: 1
                     nullable: true
@@ -197,28 +180,23 @@ spec:
                 - name
                 type: object
                 x-kubernetes-validations:
-                - message: "clusterRef cannot be changed: create a new User for the other cluster"
+                - message: 'clusterRef cannot be changed: create a new User for the other cluster'
                   rule: self == oldSelf
               deletionPolicy:
                 default: Delete
-                description: >-
-                  Whether the credential, ACLs, quotas and Secret that this resource manages are
-                  deleted with it.
+                description: Whether the credential, ACLs, quotas and Secret that this resource manages are deleted with it.
                 enum:
                 - Delete
                 - Retain
                 type: string
               listener:
-                description: >-
-                  The listener whose address the Secret holds. Defaults to the first one that
-                  accepts the user's authentication. This does not keep the user from connecting to
-                  other listeners.
+                description: The listener whose address the Secret holds. Defaults to the first one that accepts the user's authentication. This does not keep the user from connecting to other listeners.
                 maxLength: 63
                 minLength: 1
                 nullable: true
                 type: string
               pkcs12:
-                description: "Whether the Secret also holds the CAs and the client certificate as PKCS #12 stores."
+                description: 'Whether the Secret also holds the CAs and the client certificate as PKCS #12 stores.'
                 type: boolean
               quotas:
                 description: Limits that all connections of the user share.
@@ -243,18 +221,14 @@ spec:
                     nullable: true
                     type: integer
                   requestPercentage:
-                    description: >-
-                      The time that each broker may spend on the user's requests, where 100 is one
-                      thread.
+                    description: The time that each broker may spend on the user's requests, where 100 is one thread.
                     format: double
                     minimum: 0.001
                     nullable: true
                     type: number
                 type: object
               secretName:
-                description: >-
-                  Name of the Secret that the operator creates for clients. Defaults to
-                  `metadata.name`. This field is immutable.
+                description: Name of the Secret that the operator creates for clients. Defaults to `metadata.name`. This field is immutable.
                 maxLength: 253
                 minLength: 1
                 nullable: true
@@ -278,10 +252,7 @@ spec:
                     type: object
                 type: object
               userName:
-                description: >-
-                  The SCRAM user name, or the common name of the certificate. Defaults to
-                  `metadata.name`. With `tls-external`, a value that contains `=` is the certificate's
-                  whole subject, such as `CN=app,O=shop`.
+                description: The SCRAM user name, or the common name of the certificate. Defaults to `metadata.name`. With `tls-external`, a value that contains `=` is the certificate's whole subject, such as `CN=app,O=shop`.
                 maxLength: 255
                 minLength: 1
                 nullable: true
@@ -290,10 +261,8 @@ spec:
             - clusterRef
             type: object
             x-kubernetes-validations:
-            - message: "secretName cannot be changed: create a new User"
-              rule: >-
-                has(self.secretName) == has(oldSelf.secretName) && (!has(self.secretName) ||
-                self.secretName == oldSelf.secretName)
+            - message: 'secretName cannot be changed: create a new User'
+              rule: has(self.secretName) == has(oldSelf.secretName) && (!has(self.secretName) || self.secretName == oldSelf.secretName)
           status:
             default:
               observedGeneration: -1
@@ -308,36 +277,21 @@ spec:
               conditions:
                 description: Conditions of the user, of which Ready is the only one.
                 items:
-                  description: >-
-                    Condition contains details for one aspect of the current state of this API
-                    Resource.
+                  description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: >-
-                        lastTransitionTime is the last time the condition transitioned from one status
-                        to another. This should be when the underlying condition changed.  If that is not
-                        known, then using the time when the API field changed is acceptable.
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: >-
-                        message is a human readable message indicating details about the transition.
-                        This may be an empty string.
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
                       type: string
                     observedGeneration:
-                      description: >-
-                        observedGeneration represents the .metadata.generation that the condition was
-                        set based upon. For instance, if .metadata.generation is currently 12, but the
-                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
-                        respect to the current state of the instance.
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
                       format: int64
                       type: integer
                     reason:
-                      description: >-
-                        reason contains a programmatic identifier indicating the reason for the
-                        condition's last transition. Producers of specific condition types may define expected
-                        values and meanings for this field, and whether the values are considered a
-                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
                       type: string
                     status:
                       description: status of the condition, one of True, False, Unknown.
@@ -357,9 +311,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               managed:
-                description: >-
-                  Everything that this resource manages for the principal. The operator removes
-                  nothing else.
+                description: Everything that this resource manages for the principal. The operator removes nothing else.
                 properties:
                   acls:
                     description: The ACLs, grouped by resource.
@@ -367,25 +319,19 @@ spec:
                       description: Allows or denies operations on the resources that match a name.
                       properties:
                         host:
-                          default: "*"
-                          description: >-
-                            The IP address of the client as brokers see it, its network such as
-                            `10.0.0.0/8`, or `*` for any.
+                          default: '*'
+                          description: The IP address of the client as brokers see it, its network such as `10.0.0.0/8`, or `*` for any.
                           maxLength: 45
                           minLength: 1
                           type: string
                         name:
-                          description: >-
-                            The name of a resource, a prefix, or `*` for all. It is required except for
-                            `Cluster`.
+                          description: The name of a resource, a prefix, or `*` for all. It is required except for `Cluster`.
                           maxLength: 255
                           minLength: 1
                           nullable: true
                           type: string
                         operations:
-                          description: >-
-                            The operations, such as `Read`, `Write` or `All`. Allowing `Read` or `Write`
-                            also allows `Describe`.
+                          description: The operations, such as `Read`, `Write` or `All`. Allowing `Read` or `Write` also allows `Describe`.
                           items:
                             enum:
                             - All
@@ -452,15 +398,11 @@ spec:
                 nullable: true
                 type: integer
               passwordRevision:
-                description: >-
-                  Identifies the password that the brokers have, by the time at which the
-                  operator first saw it.
+                description: Identifies the password that the brokers have, by the time at which the operator first saw it.
                 nullable: true
                 type: string
               principal:
-                description: >-
-                  The principal that this resource manages, as it appears in ACLs and in the
-                  audit log.
+                description: The principal that this resource manages, as it appears in ACLs and in the audit log.
                 nullable: true
                 type: string
               secretName:
