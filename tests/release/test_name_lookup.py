@@ -1,4 +1,4 @@
-"""The static binaries on hosts whose name-service modules would crash them, with and without DNS."""
+"""The static binary on hosts whose name-service modules would crash it, with and without DNS."""
 
 import subprocess
 import sys
