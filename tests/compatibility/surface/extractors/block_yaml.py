@@ -35,6 +35,8 @@ def _block(lines: list[str]) -> Any:
 
 
 def _scalar(first: str, lines: list[str], indent: int) -> str:
+    if first[0] == "'":
+        return first[1:-1].replace("''", "'")
     if first[0] not in ">|":
         return json.loads(first) if first[0] == '"' else first
     parts = []
