@@ -72,8 +72,9 @@ def test_brokers_outlast_a_failure_of_dns_and_then_serve_a_record(host, ottla):
         assert subprocess.run([*client, "topic", "list"]).returncode == 3
         assert subprocess.run([*host, ottla, "ready", "--http", "listed.test:9641", "--wait", "2"]).returncode == 1
         assert (first.poll(), second.poll()) == (None, None)
-        with started(*host, sys.executable, "-c", DNS_SERVER, stdout=subprocess.PIPE) as dns:
-            dns.stdout.readline()
+        # Without -S, Python would look for its user's home, and load a module itself.
+        with started(*host, sys.executable, "-S", "-c", DNS_SERVER, stdout=subprocess.PIPE) as dns:
+            assert dns.stdout.readline() == b"\n"
             for node in (1, 2):
                 run(*host, ottla, "ready", "--http", f"listed.test:964{node}", "--wait", 60)
             write_record(*client)
