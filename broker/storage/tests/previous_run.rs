@@ -40,6 +40,25 @@ fn a_shutdown_is_trusted_after_a_power_loss_only_with_all_its_records() {
 }
 
 #[test]
+fn an_append_during_the_last_sync_leaves_the_shutdown_clean() {
+    let (mut machine, dirs) = running(0);
+    let [first, second] = [0, 1].map(|partition| log_of(&dirs, partition).unwrap());
+    std::thread::scope(|scope| {
+        // The shutdown plans the sync of the first log, and then waits for the second.
+        let _held = second.lock();
+        scope.spawn(|| dirs.shutdown(1));
+        while first.lock().unflushed_since().is_some() {
+            std::thread::yield_now();
+        }
+        append(&first, 5_000).unwrap();
+    });
+    lose_power(&mut machine);
+    let dirs = machine.start();
+    assert_eq!(dirs.previous_run(), Some(STOPPED));
+    assert_eq!(end_of(&dirs, 0), Some(2));
+}
+
+#[test]
 fn a_shutdown_counts_until_the_next_registration() {
     let (mut machine, dirs) = running(0);
     dirs.shutdown(1);

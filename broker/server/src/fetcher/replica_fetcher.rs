@@ -148,6 +148,10 @@ impl ReplicaFetcher {
     ) {
         let response = self.send_fetch(connection, request).await;
         self.fetch_in_flight.store(false, Ordering::Release);
+        if self.stopped.load(Ordering::Acquire) {
+            // The logs are being synced and closed.
+            return;
+        }
         let now_ms = self.context.clock.now_ms();
         let response = match response {
             Ok(response) => response,

@@ -50,11 +50,13 @@ impl LogDirs {
         let unclean = Mutex::new(Vec::new());
         for_each_in_parallel(&logs, threads, |hosted| {
             let mut log = hosted.log.lock();
+            // An append that was in flight may have followed the common sync. Under this lock, no other can.
+            let synced = if log.flushed_offset() < log.log_end_offset() { log.sync() } else { Ok(()) };
             if let Err(error) = log.close_in_place() {
                 tracing::warn!(partition = %log.partition(), %error, "cannot close the log");
                 unclean.lock().push(hosted.dir);
-            } else if log.flushed_offset() < log.log_end_offset() {
-                tracing::warn!(partition = %log.partition(), "cannot sync the log");
+            } else if let Err(error) = synced {
+                tracing::warn!(partition = %log.partition(), %error, "cannot sync the log");
                 unclean.lock().push(hosted.dir);
             }
         });
