@@ -51,6 +51,8 @@ def arguments():
     parser.add_argument("--quota-cores", type=float, default=0.1, help="of each broker in the scenario throttled")
     parser.add_argument("--down-seconds", type=float, default=5.0, help="between a broker's exit and its start in coordinator-moves")
     parser.add_argument("--scratch-volume", action="store_true", help="steady loads on a loop device, for a quick clean-up")
+    parser.add_argument("--reuse-clusters", action="store_true", help="steady loads on one cluster for all rounds of a system")
+    parser.add_argument("--json", type=Path, metavar="PATH", help="also write the rounds to this file, unless one fails")
     parser.add_argument("--no-unavoidable", action="store_true", help="skip the lower bounds")
     parser.add_argument("--gigabytes", type=float, default=4.0, help="produced and consumed with 1,000 B")
     parser.add_argument("--cluster-gigabytes", type=float, default=2.0, help="produced to three replicas")
@@ -131,6 +133,8 @@ def main():
         try:
             if name not in job_scenarios.SCENARIOS:
                 job_scenarios.stop_clusters()
+            if name != "steady":
+                steady_scenarios.stop_clusters()
             numbers = ALL[name](system, options)
         except Exception:  # noqa: BLE001 one failed measurement must not cost the others
             failures += 1
@@ -151,6 +155,8 @@ def main():
     stamp = time.strftime("%Y%m%d-%H%M%S")
     (folder / f"{stamp}.md").write_text(text)
     (folder / f"{stamp}.json").write_text(json.dumps(rounds, indent=1))
+    if options.json and not failures:
+        options.json.write_text(json.dumps(rounds))
     print(text)
     print(f"Written to {folder / stamp}.md and .json", file=sys.stderr)
     sys.exit(1 if failures else 0)
@@ -159,4 +165,5 @@ def main():
 try:
     main()
 finally:
+    steady_scenarios.stop_clusters()
     job_scenarios.stop_clusters()

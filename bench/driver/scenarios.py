@@ -16,6 +16,8 @@ PARTITIONS = 8
 SLICES = 8
 # Records of 1,000 B that are sent before a measurement of throughput, so that the JVM has compiled its code.
 WARMUP_RECORDS = 2_000_000
+# The first change of clients makes a JVM compile its code again, which must not happen in the measurement.
+WARMUP_CLIENTS = 5
 # The config resource type of a topic.
 TOPIC = 2
 SETTINGS = {"log.retention.check.interval.ms": 300_000}
@@ -157,7 +159,9 @@ def latency(system, options):
     tuning = ["acks=-1", "linger.ms=0", "socket.nagle.disable=true"]
     with running(system) as broker:
         make_topic(broker, "t", PARTITIONS)
-        systems.load("latency", broker.bootstrap, "t", PARTITIONS, 1000, 2000, warmup_seconds(system, options), *tuning)
+        seconds_each = max(1, warmup_seconds(system, options) // WARMUP_CLIENTS)
+        for _ in range(WARMUP_CLIENTS):
+            systems.load("latency", broker.bootstrap, "t", PARTITIONS, 1000, 2000, seconds_each, *tuning)
         with proc.Cost(broker.pid) as cost:
             seen = systems.load("latency", broker.bootstrap, "t", PARTITIONS, 1000, 2000, options.latency_seconds, *tuning)
         return {
@@ -165,6 +169,9 @@ def latency(system, options):
             "latency_p99_us": seen["p99_us"],
             "latency_p999_us": seen["p999_us"],
             "latency_cpu_pct": 100 * cost.cpu / seen["seconds"],
+            "latency_cores": cost.cpu / seen["seconds"],
+            "latency_client_cores": seen["client_cpu_s"] / seen["seconds"],
+            "latency_sustained": (seen["messages"] - seen["failed"]) / seen["seconds"] / 2000,
         }
 
 

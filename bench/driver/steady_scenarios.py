@@ -19,6 +19,9 @@ LOADS = [*SHAPES, "sparse"]
 SPARSE_RATE = 1000
 SCRATCH_BYTES = 32 << 30
 
+_running = contextlib.ExitStack()
+_reused: dict[str, Cluster] = {}
+
 
 def selected(options: argparse.Namespace) -> list[str]:
     return LOADS if "steady" in options.only else [name for name in LOADS if name in options.only]
@@ -50,6 +53,26 @@ def scratch_folder(system: str, options: argparse.Namespace) -> Iterator[Path]:
         yield folder
 
 
+@contextlib.contextmanager
+def _warm_cluster(system: str, options: argparse.Namespace) -> Iterator[Cluster]:
+    with scratch_folder(system, options) as folder, clusters.new(system, folder=folder) as cluster:
+        warm_up(system, options, bootstrap=cluster.bootstrap)
+        yield cluster
+
+
+def _cluster_of_round(system: str, options: argparse.Namespace) -> contextlib.AbstractContextManager[Cluster]:
+    if not options.reuse_clusters:
+        return _warm_cluster(system, options)
+    if system not in _reused:
+        _reused[system] = _running.enter_context(_warm_cluster(system, options))
+    return contextlib.nullcontext(_reused[system])
+
+
+def stop_clusters() -> None:
+    _reused.clear()
+    _running.close()
+
+
 def _measure(cluster: Cluster, name: str, shape: Shape, options: argparse.Namespace) -> Numbers:
     shape = shape.scaled(options.rate_scale)
     timeout = f"{120 + shape.partitions // 100}s"
@@ -70,8 +93,7 @@ def _sparse(cluster: Cluster, partitions: int, options: argparse.Namespace) -> N
 def steady(system: str, options: argparse.Namespace) -> Numbers:
     """Runs the selected loads in turn. One that fails is counted in `failed_loads`, and the others are kept."""
     out: Numbers = {"failed_loads": 0}
-    with scratch_folder(system, options) as folder, clusters.new(system, folder=folder) as cluster:
-        warm_up(system, options, bootstrap=cluster.bootstrap)
+    with _cluster_of_round(system, options) as cluster:
         for name in selected(options):
             try:
                 shape = SHAPES.get(name)
@@ -84,8 +106,7 @@ def steady(system: str, options: argparse.Namespace) -> Numbers:
 
 
 def sparse_30000(system: str, options: argparse.Namespace) -> Numbers:
-    with scratch_folder(system, options) as folder, clusters.new(system, folder=folder) as cluster:
-        warm_up(system, options, bootstrap=cluster.bootstrap)
+    with _warm_cluster(system, options) as cluster:
         return prefixed("sparse-30000", _sparse(cluster, 30_000, options))
 
 

@@ -10,12 +10,16 @@ step_generate() { install_kafka && python3 broker/protocol/generate.py; }
 step_lint() {
   install_kafka && install_script_linters && install_python tests/lint/requirements.txt || return
   "$PYTHON" broker/protocol/generate.py --check || return
-  "$PYTHON" tests/lint/lint.py && PYTHONDONTWRITEBYTECODE=1 "$PYTHON" -m pytest -q -p no:cacheprovider tests/lint
+  "$PYTHON" -B -m bench.publication --check || return
+  install_actionlint && "$ACTIONLINT" || return
+  "$PYTHON" tests/lint/lint.py || return
+  PYTHONDONTWRITEBYTECODE=1 "$PYTHON" -m pytest -q -p no:cacheprovider tests/lint bench/publication
 }
 
 # The second command has the features that users get: the simulation and the tests enable fail points in the first.
 step_clippy() {
-  cargo clippy --workspace --all-targets --locked -- -D warnings && cargo clippy --locked -- -D warnings
+  cargo clippy --workspace --all-targets --locked -- -D warnings &&
+    cargo clippy --locked --features ottla-cli/operator -- -D warnings
 }
 
 # Formatting, clippy and the tests of the crates in the directories CRATES, without building their dependents.

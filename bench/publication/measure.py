@@ -1,0 +1,87 @@
+"""Calls bench/run for each group of published scenarios, always with the same binary."""
+
+import datetime
+import hashlib
+import json
+import os
+import platform
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+from .results import MIN_ROUNDS, ROOT, Results, Rounds
+
+SCRATCH = ROOT / "bench/results/publication"
+RABBITMQ_SCRIPTS = Path(os.environ.get("OTTLA_BENCH_RABBITMQ", "/usr/lib/rabbitmq/bin"))
+# The arguments of bench/run, by the name that figures refer to.
+RUNS = {
+    "start": "--only start",
+    "throughput": "--only throughput tls --gigabytes 2 --tls-connections 100 --no-unavoidable",
+    "latency": "--only latency --latency-seconds 20 --no-unavoidable",
+    "replication": "--only cluster-throughput",
+    # Three JVMs on few cores take minutes to compile their code, so their cluster is warmed up once.
+    "light": "--only live services --rate-scale 0.2 --reuse-clusters --jvm-warmup-seconds 240 --no-unavoidable",
+    "failover": "--only kill-leader cluster-restart --systems ottla",
+    "queues": "--only jobs-acks jobs-order jobs-workers --seconds 4",
+    "small": "--only services --systems ottla --seconds 5",
+    "disks": "--only backfill-tls live-copy --systems ottla --seconds 5",
+    "mirror": "--only mirror-copy --systems ottla",
+    "overload": "--only cluster-overload --systems ottla",
+    "flush": "--only cluster-flush --systems ottla --idle-seconds 2",
+}
+
+
+def measure(resume: bool) -> Results:
+    if os.geteuid() != 0:
+        sys.exit("bench/publish: the scenarios with slow volumes need root")
+    peers = _peers()
+    SCRATCH.mkdir(parents=True, exist_ok=True)
+    binary = _binary()
+    runs = {name: _run(binary, arguments, resume) for name, arguments in RUNS.items()}
+    build = _output(binary, "--version").removeprefix("ottla ")
+    cores = len(os.sched_getaffinity(0))
+    return Results(build, datetime.date.today().isoformat(), _machine(), cores, peers, runs)
+
+
+def _output(*command: str | Path) -> str:
+    return subprocess.check_output(command, text=True).strip()
+
+
+def _binary() -> Path:
+    if given := os.environ.get("OTTLA_BIN"):
+        return Path(given).resolve()
+    subprocess.run([ROOT / "packaging/build", SCRATCH / "programs"], check=True)
+    return SCRATCH / "programs/ottla"
+
+
+def _run(binary: Path, arguments: str, resume: bool) -> Rounds:
+    digest = hashlib.sha256(binary.read_bytes() + arguments.encode()).hexdigest()
+    output = SCRATCH / f"{digest[:16]}.json"
+    if not (resume and output.exists()):
+        output.unlink(missing_ok=True)
+        command = [str(ROOT / "bench/run"), *arguments.split(), f"--rounds={MIN_ROUNDS}", f"--json={output}"]
+        done = subprocess.run(command, env=os.environ | {"OTTLA_BIN": str(binary)}, stdout=subprocess.DEVNULL)
+        if done.returncode != 0:
+            sys.exit(f"bench/publish: `bench/run {arguments}` failed; correct the cause, and continue with --resume")
+    rounds: Rounds = {}
+    for system, measurements in json.loads(output.read_text()).items():
+        for measurement in measurements:
+            for key, value in measurement.items():
+                rounds.setdefault(system, {}).setdefault(key, []).append(float(f"{value:.4g}"))
+    return rounds
+
+
+def _machine() -> str:
+    model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
+    gigabytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 1e9
+    kernel = ".".join(platform.release().split(".")[:2])
+    return f"{model[1] if model else platform.machine()}, {gigabytes:.0f} GB of memory, Linux {kernel}"
+
+
+def _peers() -> str:
+    control = RABBITMQ_SCRIPTS / "rabbitmqctl"
+    if not control.is_file():
+        sys.exit(f"bench/publish: {control} is missing; see bench/README.md#job-queues")
+    java = _output("java", "--version").split()[1]
+    return f"Apache Kafka 4.3.1 on Java {java}, and RabbitMQ {_output(control, 'version')}"

@@ -1,0 +1,76 @@
+"""Fills the marked parts of the README and of the manual's page. The text around them is not generated."""
+
+import dataclasses
+import re
+import textwrap
+from pathlib import Path
+
+from . import figures
+from .results import ROOT, Figure, Results, number
+
+COLUMNS = 110
+
+
+def render(results: Results) -> dict[Path, str]:
+    """Returns the new text of each page."""
+    parts = {
+        ROOT / "README.md": {"headlines": _comparison(results, "One broker", figures.HEADLINES)},
+        ROOT / "docs/concepts/performance.md": {
+            "one-broker": _comparison(results, "Measurement", figures.ONE_BROKER),
+            "three-brokers": _comparison(results, "Measurement", figures.THREE_BROKERS),
+            "queues": _comparison(results, "Measurement", figures.QUEUES),
+            "weak": _weak(results),
+            "setup": _setup(results),
+        },
+    }
+    return {path: fill(path.read_text(), contents) for path, contents in parts.items()}
+
+
+def fill(text: str, contents: dict[str, str]) -> str:
+    for name, content in contents.items():
+        part = re.search(rf"<!-- bench/publish: {name} -->\n(.*?)<!-- end -->", text, re.DOTALL)
+        if not part:
+            raise ValueError(f"the page has no part {name}")
+        text = f"{text[: part.start(1)]}{content}\n{text[part.end(1) :]}"
+    return text
+
+
+def cell(results: Results, figure: Figure, system: str) -> str:
+    if system != "ottla" and not results.has(figure, system):
+        return "Not measured"
+    summary = results.summary(figure, system)
+    if not summary:
+        return "Not sustained"
+    return f"{number(summary.median)} {figure.unit} ({summary.range})"
+
+
+def _table(header: list[str], rows: list[list[str]]) -> str:
+    lines = [f"| {' | '.join(row)} |" for row in [header, *rows]]
+    lines.insert(1, "|---|" + "--:|" * (len(header) - 1))
+    return "\n".join(lines)
+
+
+def _comparison(results: Results, title: str, shown: list[Figure]) -> str:
+    systems = [system for system in figures.SYSTEMS if any(results.has(figure, system) for figure in shown)]
+    rows = [[figure.title, *(cell(results, figure, system) for system in systems)] for figure in shown]
+    return _table([title, *(figures.SYSTEMS[system] for system in systems)], rows)
+
+
+def _weak(results: Results) -> str:
+    rows = []
+    for figure, reference in figures.WEAK:
+        comparison = ""
+        if reference:
+            other = dataclasses.replace(figure, key=reference.key)
+            comparison = f"{cell(results, other, reference.system)} {reference.title}"
+        rows.append([figure.title, cell(results, figure, "ottla"), comparison])
+    return _table(["Measurement", "Ottla", "For comparison"], rows)
+
+
+def _setup(results: Results) -> str:
+    version = results.build.split()[0]
+    text = (
+        f"The figures were measured on {results.date} with the static binary of Ottla {version}, {results.peers}. "
+        f"All brokers and clients shared one machine with {results.cores} cores ({results.machine})."
+    )
+    return textwrap.fill(text, COLUMNS)

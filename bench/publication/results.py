@@ -1,0 +1,83 @@
+"""The stored rounds, and the rules by which they become figures."""
+
+import dataclasses
+import json
+import re
+import statistics
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+STORED = ROOT / "bench/published.json"
+MIN_ROUNDS = 3
+# A system sustains a load if it acknowledges this share of the rate, while this share of the machine is busy at most.
+MIN_ACKNOWLEDGED_SHARE = 0.98
+MAX_BUSY_SHARE = 0.9
+
+# The value of each round, by system and by key.
+Rounds = dict[str, dict[str, list[float]]]
+
+
+@dataclasses.dataclass(frozen=True)
+class Figure:
+    """One key of a run. `paced_load` is the prefix of its load's keys, if that load has a fixed rate."""
+
+    title: str
+    run: str
+    key: str
+    unit: str
+    factor: float = 1
+    paced_load: str | None = None
+
+
+@dataclasses.dataclass(frozen=True)
+class Summary:
+    median: float
+    low: float
+    high: float
+
+    @property
+    def range(self) -> str:
+        return f"{number(self.low)}\N{EN DASH}{number(self.high)}"
+
+
+@dataclasses.dataclass(frozen=True)
+class Results:
+    build: str
+    date: str
+    machine: str
+    cores: int
+    peers: str
+    runs: dict[str, Rounds]
+
+    @staticmethod
+    def load() -> "Results":
+        return Results(**json.loads(STORED.read_text()))
+
+    def store(self) -> None:
+        text = json.dumps(dataclasses.asdict(self), indent=1)
+        with_short_lists = re.sub(r"\[\n[^]]*]", lambda values: json.dumps(json.loads(values[0])), text)
+        STORED.write_text(with_short_lists + "\n")
+
+    def has(self, figure: Figure, system: str) -> bool:
+        return figure.key in self.runs[figure.run].get(system, {})
+
+    def summary(self, figure: Figure, system: str) -> Summary | None:
+        """Returns None if the system fell behind in any round, because the figure would then describe a backlog."""
+        measured = self.runs[figure.run][system]
+        values = [value * figure.factor for value in measured[figure.key]]
+        if len(values) < MIN_ROUNDS:
+            raise ValueError(f"{figure.key} of {system} has fewer than {MIN_ROUNDS} rounds")
+        if figure.paced_load and not self._sustains(measured, figure.paced_load):
+            return None
+        return Summary(statistics.median(values), min(values), max(values))
+
+    def _sustains(self, measured: dict[str, list[float]], load: str) -> bool:
+        rounds = zip(measured[f"{load}_cores"], measured[f"{load}_client_cores"], strict=True)
+        busy_share = max(brokers + client for brokers, client in rounds) / self.cores
+        return min(measured[f"{load}_sustained"]) >= MIN_ACKNOWLEDGED_SHARE and busy_share <= MAX_BUSY_SHARE
+
+
+def number(value: float) -> str:
+    """Rounds to two digits, or to three from 100 on."""
+    rounded = float(f"{value:.3g}" if value >= 100 else f"{value:.2g}")
+    return f"{rounded:,.0f}" if rounded >= 10 else f"{rounded:g}"

@@ -1,0 +1,34 @@
+"""The rules by which rounds become published figures."""
+
+import pytest
+
+from .pages import cell, fill
+from .results import Figure, Results
+
+P99 = Figure("p99", "run", "live_p99", "ms", paced_load="live")
+STEADY = {"live_p99": [1234, 0.456, 20], "live_sustained": [1] * 3, "live_cores": [1] * 3, "live_client_cores": [0] * 3}
+
+
+def shown(**changes):
+    return cell(Results("", "", "", 2, "", {"run": {"kafka": STEADY | changes}}), P99, "kafka")
+
+
+def test_a_figure_is_the_median_with_the_range():
+    assert shown() == "20 ms (0.46\N{EN DASH}1,230)"
+
+
+@pytest.mark.parametrize("changes", [{"live_sustained": [1, 0.9, 1]}, {"live_client_cores": [0, 0, 0.9]}])
+def test_one_overloaded_round_withholds_the_figure(changes):
+    assert shown(**changes) == "Not sustained"
+
+
+def test_two_rounds_are_too_few():
+    with pytest.raises(ValueError, match="fewer than 3 rounds"):
+        shown(live_p99=[1, 2])
+
+
+def test_only_the_marked_part_of_a_page_is_replaced():
+    page = "before\n<!-- bench/publish: table -->\n{}\n<!-- end -->\nafter<!-- end -->"
+    assert fill(page.format("old"), {"table": "new"}) == page.format("new")
+    with pytest.raises(ValueError, match="no part"):
+        fill(page, {"other": "new"})
