@@ -18,7 +18,6 @@ use std::cell::{Cell, OnceCell};
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
-use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
@@ -85,19 +84,18 @@ pub(crate) struct Worker {
 }
 
 impl Pool {
-    /// Runs `main` on a new pool, which this thread watches meanwhile. `threads` defaults to one for each CPU.
+    /// Runs `main` on a new pool, which this thread watches meanwhile.
     ///
     /// # Errors
     /// Fails if the system refuses the first thread or the descriptors for polling.
     pub fn run<R: Send + 'static>(
-        threads: Option<usize>,
+        threads: usize,
         main: impl Future<Output = R> + Send + 'static,
     ) -> io::Result<R> {
         let now = Instant::now();
         let pool: &'static Self = Box::leak(Box::new(Self {
             runtime: Builder::new_current_thread().enable_all().thread_name("ottla-blocking").build()?,
-            max_active: threads
-                .unwrap_or_else(|| std::thread::available_parallelism().map_or(1, NonZeroUsize::get)),
+            max_active: threads,
             watchdog: Condvar::new(),
             state: Mutex::new(State {
                 queue: VecDeque::new(),

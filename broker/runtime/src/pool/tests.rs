@@ -7,7 +7,7 @@ use tokio::sync::{mpsc, oneshot};
 
 fn run<R: Send + 'static>(threads: usize, main: impl Future<Output = R> + Send + 'static) -> R {
     let (sender, result) = std::sync::mpsc::channel();
-    std::thread::spawn(move || sender.send(Pool::run(Some(threads), main).unwrap()));
+    std::thread::spawn(move || sender.send(Pool::run(threads, main).unwrap()));
     result.recv_timeout(Duration::from_secs(60)).expect("the pool is stuck")
 }
 

@@ -291,7 +291,7 @@ impl node::Transport for PeerTransport {
 
 fn load_replicas(config: &BrokerConfig, clock: Clock, dirs: &LogDirs, image: &Image) {
     use crate::replicas::topic_settings::TopicSettings;
-    let threads = std::thread::available_parallelism().map_or(1, std::num::NonZero::get) * 2;
+    let threads = config.worker_threads * 2;
     let settings_of = |partition: &ottla_types::TopicPartition, _: Option<ottla_types::TopicId>| {
         TopicSettings::resolve(image, &partition.topic, config.node_id, config).log
     };

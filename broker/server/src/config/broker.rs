@@ -17,6 +17,7 @@ use super::memory::memory_limit_bytes;
 use super::sasl::SaslConfig;
 use super::settings::{RawSettings, Sources};
 use super::shares::MemoryBudget;
+use super::threads::default_threads;
 use super::tls::TlsConfig;
 use super::topology::{ControllerListener, Topology};
 use crate::config::seeds::Seeds;
@@ -83,8 +84,8 @@ pub struct BrokerConfig {
     pub log_format: LogFormat,
     /// A log level or a list of `tracing` filter directives.
     pub log_level: String,
-    /// The size of the runtime's thread pool; `None` means one thread per CPU.
-    pub worker_threads: Option<usize>,
+    /// The size of the runtime's thread pool.
+    pub worker_threads: usize,
     /// The segment files that may stay open between appends, once the descriptor limit is known.
     pub max_idle_files: usize,
     /// The maximum time that shutdown waits for in-flight requests.
@@ -143,7 +144,10 @@ impl BrokerConfig {
         let topology = (!lacks_listeners).then(|| Topology::parse(&settings, node_id, errors))??;
         let sasl = SaslConfig::parse(&settings, &topology, node_id, errors);
         let memory = memory(&settings);
-        let worker_threads = settings.get(broker_key!("ottla.worker.threads"));
+        let worker_threads = match settings.get(broker_key!("ottla.worker.threads")) {
+            0 => default_threads(memory.limit_bytes),
+            threads => threads,
+        };
         let mut config = Self {
             node_id,
             rack: non_empty(settings.explicit_value("broker.rack")),
@@ -170,7 +174,7 @@ impl BrokerConfig {
             log_format: LogFormat::parse(settings.text("ottla.log.format")),
             log_level: settings.text("ottla.log.level").to_owned(),
             max_idle_files: 0,
-            worker_threads: (worker_threads > 0).then_some(worker_threads),
+            worker_threads,
             shutdown_timeout: settings.get(broker_key!("ottla.shutdown.timeout.ms")),
             // Kubernetes replaces pods that are deleted together, so the permits turn that into a rolling restart.
             stops_together: settings

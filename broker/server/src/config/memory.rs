@@ -1,10 +1,13 @@
 //! Detects the memory limit of the process.
 
+use super::cgroup;
 use crate::process::machine::physical_memory_bytes;
 use std::fs;
 use std::path::Path;
 
 const MIB: u64 = 1024 * 1024;
+/// The kernel throttles a process above `memory.high`, which systemd sets for `MemoryHigh=`.
+const LIMIT_FILES: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_bytes"];
 
 /// The smaller of the cgroup limit (v1 or v2) and the physical memory.
 pub fn memory_limit_bytes() -> u64 {
@@ -12,25 +15,12 @@ pub fn memory_limit_bytes() -> u64 {
 }
 
 fn memory_limit_under(root: &Path) -> u64 {
-    let groups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let machine = machine_bytes(&fs::read_to_string(root.join("proc/meminfo")).unwrap_or_default());
-    let limits = groups.lines().flat_map(|line| cgroup_limits(root, line));
+    let files = cgroup::folders(root, "memory")
+        .into_iter()
+        .flat_map(|group| LIMIT_FILES.map(|name| group.join(name)));
+    let limits = files.filter_map(|file| cgroup::numbers(&file)).map(|[bytes]| bytes);
     limits.chain(machine.or_else(physical_memory_bytes)).min().unwrap_or(1024 * MIB)
-}
-
-/// The limits of the cgroup in a line of `/proc/self/cgroup` and of its ancestors. In a container the path
-/// may not exist, because the container's cgroup is mounted as the root.
-fn cgroup_limits(root: &Path, line: &str) -> Vec<u64> {
-    let mut fields = line.splitn(3, ':').skip(1);
-    let (Some(controllers), Some(path)) = (fields.next(), fields.next()) else { return Vec::new() };
-    let (mount, file) = match controllers {
-        "" => (root.join("sys/fs/cgroup"), "memory.max"),
-        "memory" => (root.join("sys/fs/cgroup/memory"), "memory.limit_in_bytes"),
-        _ => return Vec::new(),
-    };
-    let group = Path::new(path.trim_start_matches('/'));
-    let read = |group: &Path| fs::read_to_string(mount.join(group).join(file)).ok()?.trim().parse().ok();
-    group.ancestors().filter_map(read).collect()
 }
 
 fn machine_bytes(meminfo: &str) -> Option<u64> {
@@ -41,15 +31,16 @@ fn machine_bytes(meminfo: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use cgroup::root;
 
-    fn root(files: &[(&str, &str)]) -> tempfile::TempDir {
-        let root = tempfile::tempdir().unwrap();
-        for (path, content) in files {
-            let path = root.path().join(path);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, content).unwrap();
-        }
-        root
+    #[test]
+    fn the_threshold_for_throttling_is_a_limit() {
+        let root = root(&[
+            ("proc/self/cgroup", "0::/unit\n"),
+            ("sys/fs/cgroup/unit/memory.max", "900\n"),
+            ("sys/fs/cgroup/unit/memory.high", "700\n"),
+        ]);
+        assert_eq!(memory_limit_under(root.path()), 700);
     }
 
     #[test]

@@ -10,6 +10,7 @@
 
 mod authorization;
 mod broker;
+mod cgroup;
 mod console;
 mod console_logins;
 mod environment;
@@ -40,6 +41,7 @@ mod shares;
 #[cfg(test)]
 mod tests;
 mod text_file;
+mod threads;
 mod tls;
 mod topology;
 mod warnings;

@@ -163,5 +163,5 @@ pub const ROWS: &[Setting] = &[
         "Time a majority of a partition's last ISR waits for the other replicas after a power loss.",
     ),
     row("ottla.worker.threads", Kind::Long, "0", between(0, 1024), Medium, ReadOnly)
-        .applied("Number of threads that serve connections; 0 means one per CPU."),
+        .applied("Number of threads that serve connections; 0 means one per CPU and per 64 MiB, whichever is fewer."),
 ];
