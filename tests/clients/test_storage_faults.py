@@ -1,5 +1,6 @@
 """Full disks, log directories and the damaged log of a single broker, as docs/troubleshoot/disks.md describes them."""
 
+import json
 import os
 import shutil
 import subprocess
@@ -70,6 +71,27 @@ def test_a_damaged_last_replica_stays_offline_until_its_segment_is_restored(star
     broker.stop()
     path.write_bytes(backup)
     assert offsets(broker.start()) == (0, 10)
+
+
+def test_the_scrub_continues_after_a_crash(start_broker):
+    broker = with_records(start_broker({"ottla.scrub.enable": "false"}), count=40)
+    broker.stop()
+    broker.settings |= {
+        "ottla.scrub.enable": "true",
+        "ottla.scrub.interval.ms": 4_000,
+        "ottla.scrub.bytes.per.second": len(VALUE),
+    }
+    broker.start()
+    position = broker.data_dirs[0] / ".ottla_scrub"
+    eventually(position.exists, 30)
+    broker.kill()
+    verified = json.loads(position.read_text())["offset"]
+    assert 0 < verified < 40
+    broker.settings["ottla.scrub.bytes.per.second"] = 1 << 30
+    broker.start()
+    eventually(lambda: scrape(broker)["ottla_scrub_passes_total"] == "1", 30)
+    assert int(scrape(broker)["ottla_scrub_verified_bytes_total"]) // len(VALUE) == 40 - verified
+    assert json.loads(position.read_text())["offset"] == 0
 
 
 def test_deleted_records_stay_deleted_after_a_crash(start_broker):

@@ -57,6 +57,8 @@ pub const BOOT_ID: &str = ".ottla_boot";
 pub const VOLUME_ID: &str = ".ottla_volume";
 /// The mount points of all log directories of a broker that has several.
 pub const MOUNTS: &str = ".ottla_mounts";
+/// The place at which the scrub continues after a restart.
+pub const SCRUB_POSITION: &str = ".ottla_scrub";
 /// Contains `<broker epoch> <boot id>` of the last process that registered.
 pub const REGISTRATION: &str = ".ottla_registration";
 /// Contains the broker epoch of a process that synced the log directory and then stopped.

@@ -21,6 +21,7 @@ pub mod refetches;
 pub mod reporter;
 pub mod residency;
 pub mod scrub;
+mod scrub_position;
 pub mod tasks;
 #[cfg(test)]
 pub mod test_leader;

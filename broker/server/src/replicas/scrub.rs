@@ -1,8 +1,9 @@
 //! The scrub: reads every local log again and again, so that damage is found while another replica is intact.
 //!
-//! A pass visits the logs in order from a random one, so that frequent restarts do not starve the last ones. The
-//! log takes itself offline when a step finds damage, and its replica is then copied again.
+//! A pass visits the logs in order, and continues after a restart. The log takes itself offline when a step finds
+//! damage, and its replica is then copied again.
 
+use super::scrub_position::{Position, PositionFile};
 use super::{Partition, Replicas};
 use crate::config::BrokerConfig;
 use crate::metrics::Exposition;
@@ -22,6 +23,8 @@ const MIN_STEP_BYTES: u64 = 64 << 10;
 const MIN_PAUSE: Duration = Duration::from_secs(10);
 /// The pause after a pass as a multiple of its duration, which keeps the disk idle for most of the time.
 const PAUSE_FACTOR: u32 = 9;
+/// A restart repeats at most this much of a pass.
+const STORE_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, Copy)]
 struct Pace {
@@ -36,6 +39,29 @@ impl Pace {
 
     fn after_pass(self, elapsed: Duration) -> Duration {
         (elapsed * PAUSE_FACTOR).max(MIN_PAUSE).min(self.max_pause)
+    }
+}
+
+/// A pass in progress.
+struct Pass<'a> {
+    pace: Pace,
+    file: &'a PositionFile,
+    next_store: Instant,
+    /// The file has a position within this pass.
+    is_stored: bool,
+}
+
+impl Pass<'_> {
+    fn reached(&mut self, replica: &Partition, offset: Offset) {
+        if Instant::now() >= self.next_store {
+            self.file.store(&Position {
+                topic: replica.topic.to_string(),
+                partition: replica.id.partition,
+                offset,
+            });
+            self.next_store = Instant::now() + STORE_INTERVAL;
+            self.is_stored = true;
+        }
     }
 }
 
@@ -70,15 +96,23 @@ impl Scrubber {
     /// Runs one pass after another until the task is aborted.
     pub async fn run(self: Arc<Self>) {
         let Some(pace) = self.pace else { return };
-        let (first, mut elapsed) = (rand::random::<u32>() as usize, Duration::ZERO);
+        let Some((dir, _)) = self.dirs.metadata_dir() else { return };
+        let file = PositionFile::new(dir.disk().clone(), dir.path());
+        let mut position = file.load();
+        let mut elapsed = Duration::ZERO;
         loop {
             sleep(pace.after_pass(elapsed)).await;
             let started = Instant::now();
-            let mut replicas = self.replicas.partitions();
-            let first = first % replicas.len().max(1);
-            replicas.rotate_left(first);
-            for replica in replicas {
-                self.scrub(replica, pace).await;
+            let is_stored = position != Position::default();
+            let mut pass = Pass { pace, file: &file, next_store: started + STORE_INTERVAL, is_stored };
+            for replica in self.replicas.partitions() {
+                if let Some(offset) = position.start_in(&replica.topic, replica.id.partition) {
+                    self.scrub(replica, offset, &mut pass).await;
+                }
+            }
+            position = Position::default();
+            if pass.is_stored {
+                file.store(&position);
             }
             elapsed = started.elapsed();
             self.last_pass_unix_seconds.store(self.clock.wall_ms().unsigned_abs() / 1_000, Relaxed);
@@ -87,10 +121,11 @@ impl Scrubber {
     }
 
     /// Verifies the records that the replica has now. Later ones are left to the next pass.
-    async fn scrub(&self, replica: Arc<Partition>, pace: Pace) {
+    async fn scrub(&self, replica: Arc<Partition>, mut offset: Offset, pass: &mut Pass<'_>) {
         let Ok(end) = replica.lock().log().map(|log| log.log_end_offset()) else { return };
-        let mut offset = 0;
+        let pace = pass.pace;
         while offset < end {
+            pass.reached(&replica, offset);
             let (replica, now) = (replica.clone(), self.clock.wall_ms());
             let max_bytes = STEP_BYTES.min(pace.bytes_per_second);
             let step = ottla_runtime::spawn_blocking(move || replica.verify_step(offset, max_bytes, now));
