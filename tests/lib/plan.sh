@@ -29,6 +29,7 @@ prerequisites_of() { # step
     chaos-all | alerts) echo "$clients go prometheus" ;;
     kubernetes* | image | release) echo "$clients busybox go prometheus" ;;
     registry) echo "$clients busybox go mariadb openssl prometheus" ;;
+    cluster) echo "$clients go jq kcat mkfs.xfs openssl" ;;
     clients-long) echo "$clients go jq kcat openssl prometheus" ;;
     *) echo "$clients go jq kcat openssl" ;;
   esac

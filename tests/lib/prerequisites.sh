@@ -15,6 +15,7 @@ declare -A PACKAGES_OF=(
   [kubectl]=kubernetes-client
   [librdkafka]=librdkafka-dev
   [mariadb]="mariadb-server-core mariadb-client-core"
+  [mkfs.xfs]=xfsprogs
   [mvn]=maven
   [node]="nodejs npm"
   [openssl]=openssl
@@ -52,6 +53,7 @@ is_present() { # prerequisite
     jdk) on_path java && [[ $(javac -version 2>&1) =~ javac\ ([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 17 ] ;;
     librdkafka) echo '#include <librdkafka/rdkafka.h>' | cc -E - >/dev/null 2>&1 ;;
     mariadb) on_path mariadb && on_path mariadb-install-db && PATH=$PATH:/usr/sbin on_path mariadbd ;;
+    mkfs.xfs) PATH=$PATH:/usr/sbin on_path mkfs.xfs ;;
     node) on_path node && on_path npm ;;
     prometheus) on_path prometheus && on_path promtool ;;
     python) python3 -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 10))' 2>/dev/null ;;

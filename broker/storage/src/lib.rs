@@ -31,7 +31,10 @@ pub use dirs::{
     LoadReport, LogDirDescription, LogDirs, LogHandle, MetaProperties, MoveError, PreviousRun,
     find_metadata_dir, refuse_kafka_dirs, refuse_unmounted_dirs,
 };
-pub use disk::{DirEntry, Disk, DiskFile, DiskLock, FsDisk, Mounts, read_full_at, write_all_at};
+pub use disk::{
+    CacheTest, Capabilities, Completed, DeviceCounters, DeviceWork, DirEntry, Disk, DiskFile, DiskLock,
+    FsDisk, Mounts, is_unsupported, read_full_at, write_all_at,
+};
 pub use epoch_cache::LeaderEpochCache;
 pub use error::{AppendError, DiskError, LogError, OpenError, ReadError, is_out_of_descriptors};
 pub use log::{

@@ -34,8 +34,8 @@ def small_disk(mebibytes):
         evidence.after_test(unmount)
 
 
-def block_disk(mebibytes):
-    """An ext4 file system on a loop device until the test ends. Unlike a tmpfs, it can be frozen and evicted."""
+def block_disk(mebibytes, kind="ext4"):
+    """An ext4 or XFS file system on a loop device until the test ends. Unlike a tmpfs, it can be frozen and evicted."""
     folder = Path(tempfile.mkdtemp(prefix="ottla-block-"))
     image, mount = folder / "image", folder / "mount"
     mount.mkdir()
@@ -45,10 +45,46 @@ def block_disk(mebibytes):
         shutil.rmtree(folder, ignore_errors=True)
 
     evidence.after_test(unmount)
-    for command in (["mkfs.ext4", "-q", "-b", "4096", image, f"{mebibytes}m"], ["mount", "-o", "loop", image, mount]):
+    with image.open("wb") as file:
+        file.truncate(mebibytes << 20)
+    options = ["-b", "4096"] if kind == "ext4" else []
+    for command in ([f"mkfs.{kind}", "-q", *options, image], ["mount", "-o", "loop", image, mount]):
         if not shutil.which(command[0]) or subprocess.run(command, check=False, capture_output=True).returncode != 0:
             pytest.skip("a loop device cannot be mounted here")
     return mount
+
+
+def overlay_on(mount):
+    """An overlay file system, like the root of a container. It is unmounted with its `block_disk`."""
+    for name in ("lower", "upper", "work", "merged"):
+        (mount / name).mkdir()
+    layers = "lowerdir=lower,upperdir=upper,workdir=work"
+    subprocess.run(["mount", "-t", "overlay", "-o", layers, "overlay", "merged"], cwd=mount, check=True)
+    return mount / "merged"
+
+
+@contextlib.contextmanager
+def stalled(mount, broker, direction):
+    """The device of a `block_disk` completes no "read" or no "write" of this broker. The page cache still works."""
+    first_version = Path("/sys/fs/cgroup/blkio")
+    parent = first_version if first_version.exists() else Path("/sys/fs/cgroup")
+    group = parent / f"ottla-test-{broker.pid}"
+    device = f"{os.major(mount.stat().st_dev)}:{os.minor(mount.stat().st_dev)}"
+
+    def limit(bytes_per_second):
+        if parent == first_version:
+            (group / f"blkio.throttle.{direction}_bps_device").write_text(f"{device} {bytes_per_second or 0}")
+        else:
+            (group / "io.max").write_text(f"{device} {direction[0]}bps={bytes_per_second or 'max'}")
+
+    with contextlib.ExitStack() as undo:
+        group.mkdir()
+        undo.callback(group.rmdir)
+        (group / "cgroup.procs").write_text(str(broker.pid))
+        undo.callback((parent / "cgroup.procs").write_text, str(broker.pid))
+        limit(2)
+        undo.callback(limit, None)
+        yield
 
 
 @contextlib.contextmanager

@@ -108,8 +108,7 @@ impl Broker {
     pub async fn start(config: BrokerConfig, levels: Levels, host: Host) -> Result<Self, StartError> {
         config.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
         ottla_runtime::hand_off();
-        ottla_storage::refuse_kafka_dirs(&*host.disk, &config.data_dirs())?;
-        ottla_storage::refuse_unmounted_dirs(&*host.disk, &config.data_dirs())?;
+        refuse_wrong_dirs(&config, &host)?;
         let partition_dirs = config.log_dirs.clone();
         let config = with_metadata_dir_first(config, &*host.disk);
         let activities = DirActivities::new(&config.log_dirs);
@@ -155,6 +154,7 @@ impl Broker {
         tasks.spawn(pooled(config.quorum.clone().report_unresolved()));
         let mode = discovery::discover(&config, &host.disk, &peers, &founding).await?;
         let dirs = Arc::new(open_dirs(&config, partition_dirs, &host, &mode)?);
+        replicas.dirs.probe(&*host.disk);
         rack::cache(&config, &*host.disk);
         if let Some(late_rack) = rack::cache_late(config.clone(), host.disk.clone()) {
             tasks.spawn(pooled(late_rack));
@@ -274,6 +274,12 @@ impl Broker {
         // A closed stdout is no reason to stop.
         let _ = std::io::stdout().write_all(format!("{}\n", logging::banner(&banner)).as_bytes());
     }
+}
+
+fn refuse_wrong_dirs(config: &BrokerConfig, host: &Host) -> Result<(), StartError> {
+    ottla_storage::refuse_kafka_dirs(&*host.disk, &config.data_dirs())?;
+    ottla_storage::refuse_unmounted_dirs(&*host.disk, &config.data_dirs())?;
+    Ok(())
 }
 
 /// Kafka's files do not name an HTTP port, so several nodes on one machine compete for the default.

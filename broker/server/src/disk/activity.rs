@@ -1,10 +1,12 @@
 //! The calls that are in progress in each log directory, from which it counts as slow or hung.
 
+use super::device_waits::{Backlog, DeviceWaits, Wait};
 use crate::metrics::Exposition;
 use ottla_core::fail_point;
+use ottla_storage::{CacheTest, Capabilities, Disk, names};
 use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
@@ -27,9 +29,18 @@ pub(super) enum Operation {
 
 const OPERATION_LABELS: [&str; 4] = ["read", "write", "sync", "metadata"];
 
+/// The call that is most overdue.
+#[derive(Debug, Clone, Copy)]
+pub struct Stall {
+    pub kind: &'static str,
+    pub age: Duration,
+    pub overdue: Duration,
+}
+
 #[derive(Debug)]
 pub struct DirActivity {
     pub path: PathBuf,
+    capabilities: OnceLock<Capabilities>,
     calls: Mutex<Calls>,
     /// Limits the threads that read records into the page cache.
     pub loads: Semaphore,
@@ -41,6 +52,9 @@ pub struct DirActivity {
 struct Calls {
     /// The start of each running call that normally returns at once, oldest first.
     started: Vec<Instant>,
+    reads: DeviceWaits,
+    syncs: DeviceWaits,
+    backlog: Backlog,
     slow_until: Option<Instant>,
     total: [Duration; OPERATION_LABELS.len()],
 }
@@ -48,11 +62,16 @@ struct Calls {
 impl Calls {
     fn is_slow(&mut self) -> bool {
         self.slow_until.take_if(|until| *until <= Instant::now());
-        self.slow_until.is_some() || self.stall() >= SLOW_CALL
+        self.slow_until.is_some() || self.started.first().is_some_and(|at| at.elapsed() >= SLOW_CALL)
     }
 
-    fn stall(&self) -> Duration {
-        self.started.first().map_or(Duration::ZERO, Instant::elapsed)
+    fn waits_of(&mut self, operation: Operation) -> Option<&mut DeviceWaits> {
+        match operation {
+            Operation::Read => Some(&mut self.reads),
+            Operation::Write | Operation::Sync => Some(&mut self.syncs),
+            // Removing a large directory has no upper bound.
+            Operation::Metadata => None,
+        }
     }
 }
 
@@ -60,6 +79,7 @@ impl Default for DirActivity {
     fn default() -> Self {
         Self {
             path: PathBuf::new(),
+            capabilities: OnceLock::new(),
             calls: Mutex::default(),
             loads: Semaphore::new(CONCURRENT_LOADS),
             appends: Semaphore::new(CONCURRENT_SLOW_APPENDS),
@@ -68,9 +88,40 @@ impl Default for DirActivity {
 }
 
 impl DirActivity {
-    /// The age of the oldest running call that normally returns at once.
+    pub(super) fn cache_test(&self) -> CacheTest {
+        self.capabilities.get().map(|found| found.cache_test).unwrap_or_default()
+    }
+
+    pub(super) fn reads_block_writes(&self) -> bool {
+        self.capabilities.get().is_some_and(|found| found.reads_block_writes)
+    }
+
+    /// The longest time by which a running call is overdue.
     pub fn stall(&self) -> Duration {
-        self.calls.lock().stall()
+        self.worst_stall().map_or(Duration::ZERO, |stall| stall.overdue)
+    }
+
+    /// The call because of which the directory counts as hung.
+    pub fn hang(&self) -> Option<Stall> {
+        self.worst_stall().filter(|stall| stall.overdue >= HUNG_CALL)
+    }
+
+    fn worst_stall(&self) -> Option<Stall> {
+        let mut calls = self.calls.lock();
+        let device_work = || self.capabilities.get()?.device.as_ref()?.read();
+        let write =
+            calls.started.first().map(Instant::elapsed).map(|age| Stall { kind: "write", age, overdue: age });
+        let read = calls.reads.oldest_start().map(|started| {
+            let now = Instant::now();
+            let overdue = calls.reads.overdue(now, || Some(device_work()?.reads));
+            Stall { kind: "read", age: now - started, overdue }
+        });
+        let sync = calls.syncs.oldest_start().map(|started| {
+            let now = Instant::now();
+            let overdue = calls.syncs.overdue(now, || Some(device_work()?.writes));
+            Stall { kind: "sync", age: now - started, overdue }
+        });
+        [read, sync, write].into_iter().flatten().max_by_key(|stall| stall.overdue)
     }
 
     /// True if the next write is likely to wait.
@@ -79,15 +130,25 @@ impl DirActivity {
     }
 
     pub fn is_hung(&self) -> bool {
-        self.stall() >= HUNG_CALL
+        self.hang().is_some()
     }
 
     /// Makes a call that is expected to wait for the device.
     pub(super) fn waiting<R>(&self, operation: Operation, call: impl FnOnce() -> R) -> R {
         ottla_runtime::hand_off();
+        let mut calls = self.calls.lock();
         let started = Instant::now();
+        let wait = Wait { started, backlog: calls.backlog.at(started) };
+        if let Some(waits) = calls.waits_of(operation) {
+            waits.begin(wait);
+        }
+        drop(calls);
         let result = call();
-        self.calls.lock().total[operation as usize] += started.elapsed();
+        let mut calls = self.calls.lock();
+        if let Some(waits) = calls.waits_of(operation) {
+            waits.end(wait);
+        }
+        calls.total[operation as usize] += started.elapsed();
         result
     }
 
@@ -100,9 +161,19 @@ impl DirActivity {
     /// Makes a call that the page cache normally serves. Once such a call has cost the pool a thread, the following
     /// ones hand off in advance.
     pub(super) fn cached<R>(&self, operation: Operation, call: impl FnOnce() -> R) -> R {
+        self.watch(operation, 0, call)
+    }
+
+    /// Like [`Self::cached`], for a call that leaves the device `bytes` to write back.
+    pub(super) fn writing<R>(&self, bytes: usize, call: impl FnOnce() -> R) -> R {
+        self.watch(Operation::Write, bytes, call)
+    }
+
+    fn watch<R>(&self, operation: Operation, written_bytes: usize, call: impl FnOnce() -> R) -> R {
         let mut calls = self.calls.lock();
         let (started, is_slow) = (Instant::now(), calls.is_slow());
         calls.started.push(started);
+        calls.backlog.add(written_bytes, started);
         drop(calls);
         fail_point!("write-on-serving-thread", let is_slow = false);
         if is_slow {
@@ -138,6 +209,23 @@ impl DirActivities {
         Self { dirs: dirs.collect(), elsewhere: Arc::default() }
     }
 
+    /// Finds out what each formatted directory can do, and logs what it lacks. Until then, and if that fails, each
+    /// call finds out by itself.
+    pub fn probe(&self, disk: &dyn Disk) {
+        for activity in &self.dirs {
+            let dir = activity.path.display();
+            match disk.probe(&activity.path.join(names::META_PROPERTIES)) {
+                Ok(found) => {
+                    if !found.lacks.is_empty() {
+                        tracing::info!(%dir, "the file system has {}", found.lacks.join("; "));
+                    }
+                    activity.capabilities.set(found).expect("a directory is probed once");
+                }
+                Err(error) => tracing::warn!(%dir, %error, "cannot find out what the file system supports"),
+            }
+        }
+    }
+
     pub fn all(&self) -> &[Arc<DirActivity>] {
         &self.dirs
     }
@@ -169,7 +257,11 @@ impl DirActivities {
             }
         }
         let name = "ottla_log_dir_stall_seconds";
-        out.family(name, "gauge", "Age of the oldest write to a log directory that has not returned.");
+        out.family(
+            name,
+            "gauge",
+            "Longest time by which a write, read or sync of a log directory is overdue.",
+        );
         for dir in &self.dirs {
             out.sample(name, &[("dir", &dir.path.to_string_lossy())], dir.stall().as_secs_f64());
         }

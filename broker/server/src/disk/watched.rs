@@ -5,8 +5,9 @@
 use super::activity::Operation::{Metadata, Read, Sync, Write};
 use super::{DirActivities, DirActivity};
 use ottla_core::fail_point;
-use ottla_storage::{DirEntry, Disk, DiskFile, DiskLock, cache_only, read_full_at};
-use std::io::{self, ErrorKind::WouldBlock, IoSlice};
+use ottla_storage::{CacheTest, Capabilities, DirEntry, Disk, DiskFile, DiskLock, cache_only, read_full_at};
+use std::io::ErrorKind::{Unsupported, WouldBlock};
+use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::os::fd::RawFd;
 use std::path::Path;
@@ -34,7 +35,7 @@ impl Disk for WatchedDisk {
                     disk.open(&path).is_ok() && disk.inner.open_cached(&path).is_ok()
                 }))
             }
-            Err(error) if error.kind() == WouldBlock => dir.waiting(Metadata, || self.inner.open(path)),
+            Err(error) if error.kind() == WouldBlock => dir.waiting(Read, || self.inner.open(path)),
             opened => opened,
         }?;
         Ok(Arc::new(WatchedFile { inner, dir }))
@@ -43,6 +44,10 @@ impl Disk for WatchedDisk {
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let dir = self.dirs.of(path).clone();
         Ok(Arc::new(WatchedFile { inner: dir.brief(Metadata, || self.inner.create(path))?, dir }))
+    }
+
+    fn probe(&self, sample: &Path) -> io::Result<Capabilities> {
+        self.dirs.of(sample).waiting(Read, || self.inner.probe(sample))
     }
 
     fn is_hung(&self, path: &Path) -> bool {
@@ -118,25 +123,46 @@ impl DiskFile for WatchedFile {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         fail_point!("read-on-serving-thread", return self.inner.read_at(buffer, position));
         let is_attempting = cache_only::is_attempting();
-        if is_attempting || ottla_runtime::is_serving() {
+        let loads_first = self.dir.reads_block_writes();
+        if is_attempting || loads_first || ottla_runtime::is_serving() {
             match self.read_cached_at(buffer, position) {
-                Err(error) if error.kind() == WouldBlock => {}
+                Err(error) if error.kind() == WouldBlock && is_attempting => {
+                    let file = self.clone();
+                    let bytes = buffer.len();
+                    return Err(cache_only::miss(move || {
+                        read_full_at(&file, &mut vec![0; bytes], position).is_ok()
+                    }));
+                }
+                // An attempt must wait too if the file system cannot tell, because no load would change that answer.
+                Err(error) if matches!(error.kind(), WouldBlock | Unsupported) => {}
                 read => return read,
             }
         }
-        if is_attempting {
-            let (file, bytes) = (self.clone(), buffer.len());
-            return Err(cache_only::miss(move || read_full_at(&file, &mut vec![0; bytes], position).is_ok()));
-        }
-        self.dir.waiting(Read, || self.inner.read_at(buffer, position))
+        self.dir.waiting(Read, || {
+            if loads_first {
+                self.inner.load(position..position + buffer.len() as u64);
+            }
+            self.inner.read_at(buffer, position)
+        })
     }
 
     fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        self.dir.cached(Read, || self.inner.read_cached_at(buffer, position))
+        self.dir.cached(Read, || match self.dir.cache_test() {
+            CacheTest::Read => self.inner.read_cached_at(buffer, position),
+            CacheTest::Mapping => match self.inner.is_cached(position..position + buffer.len() as u64) {
+                Ok(true) => self.inner.read_at(buffer, position),
+                Ok(false) => Err(WouldBlock.into()),
+                // A refused mapping is no fault of the disk.
+                Err(_) => Err(Unsupported.into()),
+            },
+            CacheTest::Needless => self.inner.read_at(buffer, position),
+            CacheTest::Missing => Err(Unsupported.into()),
+        })
     }
 
     fn write_all_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        self.dir.cached(Write, || self.inner.write_all_at(slices, position))
+        let bytes = slices.iter().map(|slice| slice.len()).sum();
+        self.dir.writing(bytes, || self.inner.write_all_at(slices, position))
     }
 
     fn sync_data(&self) -> io::Result<()> {

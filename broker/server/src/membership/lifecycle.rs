@@ -303,7 +303,7 @@ impl Lifecycle {
         Some((id, ReplicaLogInfo::new(state.leader_epoch(), log.epochs(), log.log_end_offset())))
     }
 
-    /// The directories in which a write has been waiting for a whole session. Like full ones, they should not lead.
+    /// The directories in which a call has been overdue for a whole session. Like full ones, they should not lead.
     fn hung_directories(&self) -> Vec<DirectoryId> {
         static LIMIT: RepeatLimit = RepeatLimit::new();
         let mut hung = Vec::new();

@@ -267,7 +267,7 @@ fn send_file(stream: &TcpStream, slice: &mut LogSlice) -> Result<FileStep, Write
             slice.bytes -= sent as u64;
             Ok(FileStep::Sent(sent as u64))
         }
-        Err(error) if error.kind() == io::ErrorKind::Unsupported => copy_file(slice),
+        Err(error) if ottla_storage::is_unsupported(&error) => copy_file(slice),
         Err(error) if is_transient(&error) => Ok(FileStep::Sent(0)),
         Err(error) if is_socket_error(&error) => Err(WriteError::Socket(error)),
         Err(error) => Err(file_error(slice, Some(error))),
@@ -322,5 +322,9 @@ fn is_socket_error(error: &io::Error) -> bool {
             | io::ErrorKind::ConnectionAborted
             | io::ErrorKind::NotConnected
             | io::ErrorKind::TimedOut
+            | io::ErrorKind::ConnectionRefused
+            | io::ErrorKind::HostUnreachable
+            | io::ErrorKind::NetworkUnreachable
+            | io::ErrorKind::NetworkDown
     )
 }

@@ -11,7 +11,8 @@ use bytes::Bytes;
 use ottla_storage::LogSlice;
 use ottla_storage::cache_only::{self, Miss};
 use ottla_types::Offset;
-use std::io::{self, ErrorKind::WouldBlock};
+use std::io;
+use std::io::ErrorKind::{Unsupported, WouldBlock};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -21,7 +22,9 @@ const SMALL_SLICE_BYTES: u64 = 16 << 10;
 const RESPONSE_COPY_BYTES: u64 = 128 << 10;
 /// A slice counts as cached if a byte at every such distance is.
 const PROBE_STEP_BYTES: usize = 1 << 20;
-const READ_STEP_BYTES: u64 = 256 << 10;
+const LOAD_STEP_BYTES: u64 = 256 << 10;
+/// A larger buffer would be mapped anew by the allocator for every check.
+const CHECK_STEP_BYTES: u64 = 64 << 10;
 /// Records that are loaded far ahead of their reader could be evicted before it asks again.
 const LOADS_PER_FETCH: usize = 16;
 const LOADS_PER_PARTITION: usize = 16;
@@ -172,7 +175,7 @@ impl Partition {
         let _permit = dir.loads.acquire().await;
         let load = move || {
             if let Some(slice) = cache_only::retry(|| self.lock().locate(&request)) {
-                let _ = read_through(&slice, |buffer, at| slice.file.read_at(buffer, at));
+                let _ = read_through(&slice, LOAD_STEP_BYTES, |buffer, at| slice.file.read_at(buffer, at));
             }
             let mut state = self.lock();
             if let Some(load) = state.loads.running(request.fetch_offset) {
@@ -185,8 +188,8 @@ impl Partition {
     }
 }
 
-/// Copies the records if they are few, and removes them from the result if they are not cached. Other errors
-/// recur when the file is sent, and are reported then.
+/// Copies the records if they are few, and removes them from the result unless they are known to be cached. Other
+/// errors recur when the file is sent, and are reported then.
 fn find_in_memory(
     state: &ReplicaState,
     result: &mut ReadResult,
@@ -206,22 +209,26 @@ fn find_in_memory(
         }
     }
     let checked = if checks_all_pages {
-        read_through(slice, |buffer, at| slice.file.read_cached_at(buffer, at))
+        read_through(slice, CHECK_STEP_BYTES, |buffer, at| slice.file.read_cached_at(buffer, at))
     } else {
         let last = slice.position + slice.bytes - 1;
         let mut probes = (slice.position..last).step_by(PROBE_STEP_BYTES).chain([last]);
         probes.try_for_each(|at| slice.file.read_cached_at(&mut [0], at).map(drop))
     };
-    if checked.is_err_and(|error| error.kind() == WouldBlock) {
+    if checked.is_err_and(|error| matches!(error.kind(), WouldBlock | Unsupported)) {
         (result.slice, result.aborted, result.is_cold) = (None, Vec::new(), true);
     }
 }
 
-fn read_through(slice: &LogSlice, read: impl Fn(&mut [u8], u64) -> io::Result<usize>) -> io::Result<()> {
-    let mut buffer = vec![0; READ_STEP_BYTES.min(slice.bytes) as usize];
+fn read_through(
+    slice: &LogSlice,
+    step_bytes: u64,
+    read: impl Fn(&mut [u8], u64) -> io::Result<usize>,
+) -> io::Result<()> {
+    let mut buffer = vec![0; step_bytes.min(slice.bytes) as usize];
     let (mut position, end) = (slice.position, slice.position + slice.bytes);
     while position < end
-        && let bytes @ 1.. = read(&mut buffer[..READ_STEP_BYTES.min(end - position) as usize], position)?
+        && let bytes @ 1.. = read(&mut buffer[..step_bytes.min(end - position) as usize], position)?
     {
         position += bytes as u64;
     }

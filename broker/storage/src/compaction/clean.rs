@@ -217,8 +217,11 @@ impl Pass<'_> {
         let CleanPlan { disk, dir, .. } = self.plan;
         let written_bytes = output.size_bytes() - output.buffer.len() as u64;
         let needed_bytes = output.size_bytes() + (output.size_bytes() / 8).min(MAX_MARGIN_BYTES);
-        let free =
-            || disk.space_bytes(dir).during("check the free space of", dir).map(|it| it.0 + written_bytes);
+        let free = || match disk.space_bytes(dir) {
+            // On a volume without a size, only the write itself can find out.
+            Err(error) if crate::is_unsupported(&error) => Ok(u64::MAX),
+            space => space.during("check the free space of", dir).map(|it| it.0 + written_bytes),
+        };
         if free()? >= needed_bytes {
             return Ok(());
         }

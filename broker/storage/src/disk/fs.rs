@@ -2,7 +2,9 @@
 //!
 //! Syncs use the standard library, which also flushes the drive's cache on macOS (`F_FULLFSYNC`).
 
-use super::{DirEntry, Disk, DiskFile, DiskLock, Mounts, mounts, system};
+use super::{
+    CacheTest, Capabilities, DirEntry, Disk, DiskFile, DiskLock, Mounts, is_unsupported, mounts, system,
+};
 use parking_lot::Mutex;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
@@ -14,6 +16,7 @@ use std::sync::Arc;
 
 /// The maximum number of slices per `pwritev` call (`IOV_MAX`).
 const MAX_SLICES: usize = 1_024;
+const ZEROS_BYTES: usize = 64 << 10;
 
 /// The host's real file system.
 #[derive(Debug, Clone, Copy, Default)]
@@ -105,7 +108,23 @@ impl Disk for FsDisk {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        File::open(path)?.sync_all()
+        File::open(path)?.sync_all().map_err(|error| require("sync directories", error))
+    }
+
+    fn probe(&self, sample: &Path) -> io::Result<Capabilities> {
+        let mut found = system::probe(&OpenOptions::new().read(true).write(true).open(sample)?)?;
+        found.lacks.extend(match found.cache_test {
+            CacheTest::Read | CacheTest::Needless => None,
+            CacheTest::Mapping => Some("no RWF_NOWAIT, so cached records are found with mincore"),
+            CacheTest::Missing => Some("no test for cached records, so they are read in the background"),
+        });
+        if found.device.is_none() && found.cache_test != CacheTest::Needless {
+            found.lacks.push("no statistics of its device, so a hung read or sync may be noticed later");
+        }
+        if self.space_bytes(sample).is_err_and(|error| is_unsupported(&error)) {
+            found.lacks.push("no size, so no space is reserved for a full volume");
+        }
+        Ok(found)
     }
 
     fn sync_volume(&self, dir: &Path) -> io::Result<bool> {
@@ -121,6 +140,9 @@ impl Disk for FsDisk {
 
     fn space_bytes(&self, path: &Path) -> io::Result<(u64, u64)> {
         let volume = rustix::fs::statvfs(path)?;
+        if volume.f_blocks == 0 {
+            return Err(io::Error::new(io::ErrorKind::Unsupported, "the file system reports no size"));
+        }
         let block_bytes = volume.f_frsize;
         Ok((volume.f_bavail.saturating_mul(block_bytes), volume.f_blocks.saturating_mul(block_bytes)))
     }
@@ -139,9 +161,28 @@ impl Disk for FsDisk {
         match file.try_lock() {
             Ok(()) => Ok(Box::new(FsLock(file))),
             Err(fs::TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
-            Err(fs::TryLockError::Error(error)) => Err(error),
+            Err(fs::TryLockError::Error(error)) => Err(require("lock files", error)),
         }
     }
+}
+
+/// Tells a missing feature that has no safe replacement from a failed disk.
+fn require(ability: &str, error: io::Error) -> io::Error {
+    if !is_unsupported(&error) && error.raw_os_error() != Some(libc::ENOLCK) {
+        return error;
+    }
+    let reason = format!("the file system cannot {ability} ({error}); use another one, such as ext4 or XFS");
+    io::Error::new(io::ErrorKind::Unsupported, reason)
+}
+
+/// Appends zeros, because `ftruncate` would leave a hole that occupies no space.
+fn allocate_by_writing(file: &File, len_bytes: u64) -> io::Result<()> {
+    let zeros = vec![0; ZEROS_BYTES];
+    for position in (file.metadata()?.len()..len_bytes).step_by(ZEROS_BYTES) {
+        let bytes = (len_bytes - position).min(ZEROS_BYTES as u64);
+        file.write_all_at(&zeros[..bytes as usize], position)?;
+    }
+    Ok(())
 }
 
 impl FsFile {
@@ -191,11 +232,20 @@ impl DiskFile for FsFile {
 
     fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         match system::read_cached_at(&self.file, buffer, position) {
-            Ok(read @ 1..) => Ok(read),
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(error),
-            // Not every file system supports the call, and Linux 5.9 and 5.10 may return 0 before the end.
-            _ => self.read_at(buffer, position),
+            // Linux 5.9 and 5.10 may return 0 before the end.
+            Ok(0) => self.read_at(buffer, position),
+            Err(error) if is_unsupported(&error) => Err(io::ErrorKind::Unsupported.into()),
+            read => read,
         }
+    }
+
+    fn is_cached(&self, range: Range<u64>) -> io::Result<bool> {
+        let existing = range.start..range.end.min(self.len()?);
+        Ok(existing.is_empty() || system::is_cached(&self.file, &existing)?)
+    }
+
+    fn load(&self, range: Range<u64>) {
+        let _ = system::load(&self.file, &range);
     }
 
     fn write_all_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()> {
@@ -221,7 +271,10 @@ impl DiskFile for FsFile {
     }
 
     fn check_writeback(&self) -> io::Result<()> {
-        self.sync_with(system::check_writeback)
+        self.sync_with(|file| match system::check_writeback(file) {
+            Err(error) if is_unsupported(&error) => file.sync_data(),
+            checked => checked,
+        })
     }
 
     fn evict(&self, range: Range<u64>) {
@@ -233,7 +286,10 @@ impl DiskFile for FsFile {
     }
 
     fn allocate(&self, len_bytes: u64) -> io::Result<()> {
-        system::allocate(&self.file, len_bytes)
+        match system::allocate(&self.file, len_bytes) {
+            Err(error) if is_unsupported(&error) => allocate_by_writing(&self.file, len_bytes),
+            allocated => allocated,
+        }
     }
 
     fn len(&self) -> io::Result<u64> {
@@ -242,5 +298,35 @@ impl DiskFile for FsFile {
 
     fn raw_fd(&self) -> Option<RawFd> {
         Some(self.file.as_raw_fd())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn allocation_by_writing_occupies_blocks_and_keeps_the_content() {
+        let file = tempfile::tempfile().unwrap();
+        file.write_all_at(b"kept", 0).unwrap();
+        allocate_by_writing(&file, 200_001).unwrap();
+        allocate_by_writing(&file, 2).unwrap();
+        let metadata = file.metadata().unwrap();
+        assert_eq!(metadata.len(), 200_001);
+        assert!(metadata.blocks() * 512 >= 200_001);
+        let mut start = [1; 6];
+        file.read_exact_at(&mut start, 0).unwrap();
+        assert_eq!(&start, b"kept\0\0");
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_load_caches_its_pages_and_may_reach_beyond_the_end() {
+        let file = FsFile::new(tempfile::tempfile().unwrap());
+        file.set_len(1_000_000).unwrap();
+        assert!(!file.is_cached(900_001..1_100_000).unwrap());
+        file.load(900_001..1_100_000);
+        assert!(file.is_cached(900_001..1_100_000).unwrap());
+        assert!(file.is_cached(2_000_000..2_000_001).unwrap());
     }
 }

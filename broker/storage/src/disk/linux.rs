@@ -1,25 +1,73 @@
 //! The file system calls that only Linux has. `portable` has the same functions for other systems.
 
+pub(super) use super::mapping::{is_cached, load};
+use super::{CacheTest, Capabilities, DeviceCounters, is_unsupported};
 use std::fs::{self, File};
 use std::io;
 use std::num::NonZeroU64;
 use std::ops::Range;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 
 const MAX_FOLIO_BYTES: u64 = 2 << 20;
 
-/// The `statfs` magic numbers of ext4, XFS, Btrfs and tmpfs.
-const SYNCFS_FILE_SYSTEMS: [u32; 4] = [0xEF53, 0x5846_5342, 0x9123_683E, 0x0102_1994];
+// The magic numbers of `statfs`.
+const EXT4: u32 = 0xEF53;
+const XFS: u32 = 0x5846_5342;
+const BTRFS: u32 = 0x9123_683E;
+const TMPFS: u32 = 0x0102_1994;
+const OVERLAYFS: u32 = 0x794C_7630;
+
+/// Network and FUSE file systems may implement `syncfs` as less than an `fsync` of every file.
+const SYNCFS_FILE_SYSTEMS: [u32; 4] = [EXT4, XFS, BTRFS, TMPFS];
+
+fn file_system_of(file: &File) -> io::Result<u32> {
+    Ok(rustix::fs::fstatfs(file)?.f_type as u32)
+}
+
+pub(super) fn probe(sample: &File) -> io::Result<Capabilities> {
+    let file_system = file_system_of(sample)?;
+    let cache_test = if file_system == TMPFS { CacheTest::Needless } else { find_cache_test(sample)? };
+    let counters = File::open(format!("{}/stat", sysfs_entry(sample.metadata()?.dev()))).map(DeviceCounters);
+    // A device whose statistics are turned off reports zeros.
+    let device = counters.ok().filter(|it| it.read().is_some_and(|work| work.writes.requests > 0));
+    let mut lacks = Vec::new();
+    if !SYNCFS_FILE_SYSTEMS.contains(&file_system) {
+        lacks.push("no reliable syncfs, so files are synced one by one");
+    } else if check_writeback(sample).is_err_and(|error| is_unsupported(&error)) {
+        lacks.push("no sync_file_range, so files are synced one by one");
+    }
+    // An overlay does not tell whether XFS is below it.
+    let reads_block_writes = [XFS, OVERLAYFS].contains(&file_system);
+    Ok(Capabilities { cache_test, reads_block_writes, device, lacks })
+}
+
+fn find_cache_test(sample: &File) -> io::Result<CacheTest> {
+    sample.read_exact_at(&mut [0], 0)?;
+    if read_cached_at(sample, &mut [0], 0).is_ok() {
+        return Ok(CacheTest::Read);
+    }
+    // ZFS reads past the page cache, and gVisor calls every page cached, so both answers are tested.
+    let absent = sample.metadata()?.len() + MAX_FOLIO_BYTES;
+    let finds_cached = matches!(is_cached(sample, &(0..1)), Ok(true));
+    let finds_absent = matches!(is_cached(sample, &(absent..absent + 1)), Ok(false));
+    Ok(if finds_cached && finds_absent { CacheTest::Mapping } else { CacheTest::Missing })
+}
+
+fn sysfs_entry(device: u64) -> String {
+    format!("/sys/dev/block/{}:{}", rustix::fs::major(device), rustix::fs::minor(device))
+}
 
 pub(super) fn sync_volume(dir: &Path) -> io::Result<bool> {
     let dir = File::open(dir)?;
-    // Network and FUSE file systems may implement `syncfs` as less than an `fsync` of every file.
-    if !SYNCFS_FILE_SYSTEMS.contains(&(rustix::fs::fstatfs(&dir)?.f_type as u32)) {
+    if !SYNCFS_FILE_SYSTEMS.contains(&file_system_of(&dir)?) {
         return Ok(false);
     }
-    rustix::fs::syncfs(&dir)?;
+    match rustix::fs::syncfs(&dir).map_err(io::Error::from) {
+        Err(error) if is_unsupported(&error) => return Ok(false),
+        synced => synced?,
+    }
     // Without a journal, ext4 writes inodes after its cache flush; this sync flushes the device's cache
     // again.
     dir.sync_all()?;
@@ -29,8 +77,7 @@ pub(super) fn sync_volume(dir: &Path) -> io::Result<bool> {
 /// Distinguishes the mounts of a block device, but not their bind mounts into containers. ext4 and XFS create a
 /// directory in sysfs for each mount, and sysfs does not reuse inode numbers.
 pub(super) fn mount_number(device: u64) -> Option<u64> {
-    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
-    let target = fs::read_link(format!("/sys/dev/block/{major}:{minor}")).ok()?;
+    let target = fs::read_link(sysfs_entry(device)).ok()?;
     let name = target.file_name()?;
     let entry = |kind: &str| fs::metadata(Path::new("/sys/fs").join(kind).join(name)).ok();
     ["ext4", "xfs"].into_iter().find_map(entry).map(|entry| entry.ino())

@@ -6,13 +6,18 @@
 //! - `sync_dir` makes a directory's entries durable;
 //! - `rename` replaces its target atomically.
 
+mod capabilities;
 mod fs;
 #[cfg(target_os = "linux")]
 mod linux;
+#[cfg(target_os = "linux")]
+mod mapping;
 mod mounts;
 #[cfg(any(test, not(target_os = "linux")))]
+#[cfg_attr(target_os = "linux", expect(dead_code, reason = "compiled only to be checked"))]
 mod portable;
 
+pub use capabilities::{CacheTest, Capabilities, Completed, DeviceCounters, DeviceWork};
 pub use fs::FsDisk;
 #[cfg(target_os = "linux")]
 use linux as system;
@@ -64,7 +69,7 @@ pub trait Disk: Send + Sync + Debug {
     }
     /// Makes the directory's entries durable.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
-    /// The available and total bytes of the volume that contains `path`.
+    /// The available and total bytes of the volume that contains `path`. Fails with `Unsupported` if it has no size.
     fn space_bytes(&self, path: &Path) -> io::Result<(u64, u64)>;
     /// The number of files that can still be created on that volume; `None` if it sets no limit.
     fn free_inodes(&self, _path: &Path) -> io::Result<Option<u64>> {
@@ -93,7 +98,12 @@ pub trait Disk: Send + Sync + Debug {
         self.open(path)
     }
 
-    /// True while a write below `path` has been waiting for seconds. Periodic work then skips that directory.
+    /// Finds out what the file system can do, by reading a file that is not empty. It needs no free space.
+    fn probe(&self, _sample: &Path) -> io::Result<Capabilities> {
+        Ok(Capabilities::default())
+    }
+
+    /// True while a call below `path` has been overdue for seconds. Periodic work then skips that directory.
     fn is_hung(&self, _path: &Path) -> bool {
         false
     }
@@ -116,11 +126,17 @@ pub trait Disk: Send + Sync + Debug {
 pub trait DiskFile: Send + Sync + Debug {
     /// Reads up to `buffer.len()` bytes; 0 at the end of the file.
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
-    /// Like [`Self::read_at`], but fails with `WouldBlock` instead of waiting for the device, where the file
-    /// system can tell.
+    /// Like [`Self::read_at`], but fails with `WouldBlock` instead of waiting for the device, and with
+    /// `Unsupported` if the file system cannot tell.
     fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.read_at(buffer, position)
     }
+    /// True if the page cache has all the bytes of `range` that exist. See [`CacheTest::Mapping`].
+    fn is_cached(&self, _range: Range<u64>) -> io::Result<bool> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// Reads these bytes into the page cache without blocking writes. An error is left for a read to find.
+    fn load(&self, _range: Range<u64>) {}
     /// Writes all slices contiguously. On error any prefix may have been written.
     fn write_all_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()>;
     /// Makes all earlier writes durable.
@@ -143,6 +159,13 @@ pub trait DiskFile: Send + Sync + Debug {
     }
     /// The descriptor for `sendfile`, if there is one. It is valid for the lifetime of `self`.
     fn raw_fd(&self) -> Option<RawFd>;
+}
+
+/// True if the kernel, a sandbox or the file system does not offer an optional call. That says nothing about the disk.
+pub fn is_unsupported(error: &io::Error) -> bool {
+    // Seccomp profiles answer with `EPERM`, and file systems without an operation with `EINVAL`.
+    error.kind() == io::ErrorKind::Unsupported
+        || matches!(error.raw_os_error(), Some(libc::ENOSYS | libc::EOPNOTSUPP | libc::EINVAL | libc::EPERM))
 }
 
 /// Reads until `buffer` is full or the file ends, and returns the number of bytes read.

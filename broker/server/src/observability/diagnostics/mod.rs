@@ -181,9 +181,11 @@ impl Diagnostics {
     }
 
     fn hang(&self, dir: &std::path::Path) -> Option<String> {
-        let seconds = Some(self.replicas.dirs.of(dir)).filter(|dir| dir.is_hung())?.stall().as_secs();
+        let call = self.replicas.dirs.of(dir).hang()?;
         Some(format!(
-            "a write has hung for {seconds} s; the directory resumes if it returns (see docs/troubleshoot/disks.md)"
+            "a {} has hung for {} s; the directory resumes if it returns (see docs/troubleshoot/disks.md)",
+            call.kind,
+            call.age.as_secs()
         ))
     }
 
