@@ -48,6 +48,7 @@ def arguments():
     parser.add_argument("--seconds", type=float, default=10.0, help="measured in each production load")
     parser.add_argument("--warmup-seconds", type=float, default=1.0, help="of each production load")
     parser.add_argument("--rate-scale", type=float, default=1.0, help="multiplies the rates of the production loads")
+    parser.add_argument("--file-system", choices=["ext4", "xfs", "overlay"], default="ext4", help="of the slow volumes")
     parser.add_argument("--quota-cores", type=float, default=0.1, help="of each broker in the scenario throttled")
     parser.add_argument("--down-seconds", type=float, default=5.0, help="between a broker's exit and its start in coordinator-moves")
     parser.add_argument("--scratch-volume", action="store_true", help="steady loads on a loop device, for a quick clean-up")

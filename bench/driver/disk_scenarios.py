@@ -104,7 +104,10 @@ def _running(system: str, options: argparse.Namespace, tls: bool = False, two_di
     folder = Path(systems.new_folder(system)).resolve()
     with contextlib.ExitStack() as stack:
         size = 3 * _cold_bytes(options) + 2_000_000_000
-        volumes = {number: stack.enter_context(volume(folder / f"volume{number}", size)) for number in BROKERS}
+        volumes = {
+            number: stack.enter_context(volume(folder / f"volume{number}", size, kind=options.file_system))
+            for number in BROKERS
+        }
 
         def make(settings: dict[str, Any], node_id: int) -> Any:
             home = folder / str(node_id)

@@ -8,18 +8,22 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO
 
+from harness.disks import overlay_on
+
 V1, V2 = Path("/sys/fs/cgroup/blkio"), Path("/sys/fs/cgroup")
 
 
 @dataclass(frozen=True)
 class Volume:
     path: Path
+    # The file system of the device. With an overlay, `path` is below it.
+    mount: Path
     group: Path
     image: BinaryIO
 
     @property
     def device(self) -> str:
-        number = self.path.stat().st_dev
+        number = self.mount.stat().st_dev
         return f"{os.major(number)}:{os.minor(number)}"
 
     def limit(self, pid: int, bytes_per_second: int) -> None:
@@ -48,10 +52,10 @@ class Volume:
     @contextlib.contextmanager
     def frozen(self) -> Iterator[None]:
         """Blocks all writes. A child thaws the volume when its input closes, even if this process is killed."""
-        if not self.path.is_mount():
+        if not self.mount.is_mount():
             raise RuntimeError(f"{self.path} is not mounted, and freezing it would stop the file system around it")
         script = 'trap "" PIPE TERM; fsfreeze --freeze "$0" || exit; echo; read -r _; fsfreeze --unfreeze "$0"'
-        command = ["sh", "-c", script, str(self.path)]
+        command = ["sh", "-c", script, str(self.mount)]
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True) as child:
             if not (child.stdout and child.stdout.readline()):
                 raise RuntimeError(f"{self.path} could not be frozen")
@@ -73,7 +77,7 @@ class Volume:
 
 
 @contextlib.contextmanager
-def volume(path: Path, size_bytes: int, journal: bool = True) -> Iterator[Volume]:
+def volume(path: Path, size_bytes: int, journal: bool = True, kind: str = "ext4") -> Iterator[Volume]:
     """Mounts an empty volume at `path`. The limited process must have ended before the context does."""
     image = path.with_suffix(".img")
     group = (V1 if V1.exists() else V2) / f"ottla-bench-{os.getpid()}-{path.name}"
@@ -83,8 +87,9 @@ def volume(path: Path, size_bytes: int, journal: bool = True) -> Iterator[Volume
         path.mkdir()
         file = stack.enter_context(image.open("wb"))
         file.truncate(size_bytes)
-        subprocess.run(["mkfs.ext4", "-q", "-F", "-O", "has_journal" if journal else "^has_journal", image], check=True)
+        ext4 = ["mkfs.ext4", "-F", "-O", "has_journal" if journal else "^has_journal"]
+        subprocess.run([*(["mkfs.xfs"] if kind == "xfs" else ext4), "-q", image], check=True)
         subprocess.run(["mount", "-o", "loop,noatime", image, path], check=True)
         stack.callback(lambda: subprocess.run(["umount", "--lazy", path], check=True))
         image.unlink()
-        yield Volume(path, group, file)
+        yield Volume(overlay_on(path) if kind == "overlay" else path, path, group, file)
