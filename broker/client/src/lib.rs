@@ -15,6 +15,7 @@ mod options;
 mod partitioner;
 mod producer;
 mod reader;
+mod response_memory;
 mod share_consumer;
 
 pub use admin::{
@@ -38,10 +39,11 @@ pub use options::{ClientOptions, DelayListener};
 pub use ottla_protocol::cluster_admin::activity;
 pub use ottla_protocol::cluster_admin::{
     AwaitedMember, BrokerReport, BrokerStatus, ClusterStatus, Disconnected, GroupReport, HeldPermit,
-    HiddenFindings, LateTransaction, MetadataState, PartitionCounts, PermitDecision, PermitRequest, Reason,
-    ReasonKind, Reasons, SLOW_FOLLOWER_MS, SingleReplicaPolicy,
+    HiddenFindings, LateTransaction, MetadataState, NearLimit, PartitionCounts, PermitDecision,
+    PermitRequest, Reason, ReasonKind, Reasons, SLOW_FOLLOWER_MS, SingleReplicaPolicy,
 };
 pub use reader::Batches;
+pub use response_memory::{Reservation, ResponseMemory};
 // These former names are re-exports, because `use` cannot import variants through a type alias.
 #[doc(hidden)]
 pub use ottla_protocol::cluster_admin::{

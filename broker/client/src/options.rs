@@ -1,9 +1,11 @@
 //! Options common to all clients.
 
+use crate::ResponseMemory;
 use ottla_security::sasl::Login;
 use ottla_security::tls::ClientTls;
 use ottla_types::limits;
 use std::fmt::Display;
+use std::sync::Arc;
 use std::time::Duration;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +24,8 @@ pub struct ClientOptions {
     /// one-way requests are sent.
     pub write_timeout: Option<Duration>,
     pub max_response_bytes: usize,
+    /// Bounds the responses of all connections that share it; `None` bounds only each response.
+    pub response_memory: Option<Arc<dyn ResponseMemory>>,
     /// Receives the cause when an operation has been waiting or retrying for three seconds.
     pub on_delay: DelayListener,
     /// Encrypts all connections; `None` connects in plaintext.
@@ -40,6 +44,7 @@ impl Default for ClientOptions {
             silence_timeout: None,
             write_timeout: None,
             max_response_bytes: limits::RESPONSE_BYTES,
+            response_memory: None,
             on_delay: DelayListener(None),
             tls: None,
             sasl: None,

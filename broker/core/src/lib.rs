@@ -9,6 +9,7 @@ pub mod coordinator;
 pub mod diagnostics;
 pub mod fetch_session;
 pub mod group;
+pub mod memory;
 pub mod metadata;
 pub mod mirror;
 pub mod permit;

@@ -9,7 +9,7 @@
 use libfuzzer_sys::fuzz_target;
 use ottla_core::group::records::{Decoded, Record};
 use ottla_core::group::{RequestContext, GroupSettings, Timestamps, NoTopics, Shard, consumer_protocol};
-use ottla_core::transaction::{self, Config, MemoryQuota, Sequence};
+use ottla_core::transaction::{self, Config, Sequence};
 use ottla_types::{LeaderEpoch, ProducerId};
 
 const TOMBSTONE: u16 = u16::MAX;
@@ -54,7 +54,7 @@ fuzz_target!(|data: &[u8]| {
 
 /// Every transaction that a coordinator can load must end once its timeout has passed.
 fn end_transactions(records: Vec<transaction::Record>, at: Timestamps) {
-    let quota = MemoryQuota::new(usize::MAX).into();
+    let quota = std::sync::Arc::default();
     let mut shard = transaction::Shard::<()>::new(Config::default(), LeaderEpoch(1), quota);
     records.into_iter().for_each(|record| shard.replay(record, at));
     shard.loaded(at);

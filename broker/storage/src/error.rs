@@ -18,6 +18,9 @@ pub struct DiskError {
     pub source: io::Error,
 }
 
+/// The action of a sync that opens a file which its plan did not hold.
+pub(crate) const REOPEN: &str = "reopen";
+
 /// True for `EMFILE` and `ENFILE`.
 #[must_use]
 pub fn is_out_of_descriptors(error: &std::io::Error) -> bool {
@@ -41,10 +44,15 @@ impl DiskError {
         is_out_of_descriptors(&self.source)
     }
 
-    /// True if a retry may succeed because only space or file descriptors ran out.
+    /// True if a file was renamed or deleted between the planning of a sync and its execution.
+    pub(crate) fn is_outdated_plan(&self) -> bool {
+        self.action == REOPEN && self.source.kind() == io::ErrorKind::NotFound
+    }
+
+    /// True if a retry may succeed, because only space or file descriptors ran out, or a sync needs a new plan.
     #[must_use]
     pub fn is_transient(&self) -> bool {
-        self.is_full() || self.is_out_of_descriptors()
+        self.is_full() || self.is_out_of_descriptors() || self.is_outdated_plan()
     }
 
     #[must_use]

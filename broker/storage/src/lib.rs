@@ -29,11 +29,11 @@ pub use config::LogConfig;
 pub use dirs::{
     CopyProgress, CreateError, DirsError, DirsOptions, FailedLog, FutureLogDescription, HostedLog,
     LoadReport, LogDirDescription, LogDirs, LogHandle, MetaProperties, MoveError, PreviousRun,
-    find_metadata_dir, refuse_kafka_dirs, refuse_unmounted_dirs,
+    ProducerTotals, find_metadata_dir, refuse_kafka_dirs, refuse_unmounted_dirs,
 };
 pub use disk::{
-    CacheTest, Capabilities, Completed, DeviceCounters, DeviceWork, DirEntry, Disk, DiskFile, DiskLock,
-    FsDisk, Mounts, is_unsupported, read_full_at, write_all_at,
+    CacheTest, Capabilities, Completed, Descriptors, DeviceCounters, DeviceWork, DirEntry, Disk, DiskFile,
+    DiskLock, FsDisk, Mounts, is_unsupported, read_full_at, write_all_at,
 };
 pub use epoch_cache::LeaderEpochCache;
 pub use error::{AppendError, DiskError, LogError, OpenError, ReadError, is_out_of_descriptors};

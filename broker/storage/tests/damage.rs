@@ -19,6 +19,7 @@ pub const CLEAN: CleanOptions = CleanOptions {
     replicated_offset: Offset::MAX,
     now: NOW,
     key_bytes: 1 << 16,
+    mark_bytes: 0,
     load_factor: 0.9,
     buffer_bytes: 1_000,
     hash_key: (1, 2),

@@ -263,6 +263,38 @@ fn a_truncation_invalidates_a_planned_sync() {
 }
 
 #[test]
+fn a_sync_whose_closed_file_was_deleted_meanwhile_credits_nothing_and_can_be_repeated() {
+    let disk = SimDisk::new(1);
+    disk.set_descriptors(ottla_storage::Descriptors::Scarce);
+    let config = LogConfig::default();
+    let dirs = start(&disk, &config);
+    let log = create(&dirs, &config, 0);
+    append_ten(&log);
+    let mut log = log.lock();
+    log.roll(NOW).unwrap();
+    let plan = log.checkpoint_plan().unwrap().unwrap();
+    log.truncate_to(3, NOW).unwrap();
+    let error = plan.sync().unwrap_err();
+    log.flush_failed(&plan, &error);
+    assert!(error.is_transient());
+    assert_eq!((log.flushed_offset(), log.offline_reason()), (0, None));
+    log.sync().unwrap();
+    assert_eq!(log.flushed_offset(), 3);
+}
+
+#[test]
+fn without_descriptors_only_the_first_partition_of_a_fetch_opens_a_file() {
+    let disk = SimDisk::new(1);
+    disk.set_descriptors(ottla_storage::Descriptors::Exhausted);
+    let config = LogConfig::default();
+    let dirs = start(&disk, &config);
+    let log = create(&dirs, &config, 0);
+    append_ten(&log);
+    let ends = [true, false].map(|is_first| log.lock().read(0, 1 << 20, is_first, 10).unwrap().next_offset);
+    assert_eq!(ends, [10, 0]);
+}
+
+#[test]
 fn corruption_found_by_a_read_takes_the_log_offline() {
     let disk = SimDisk::new(1);
     let config = LogConfig::default();

@@ -23,6 +23,7 @@ const CLEAN_OPTIONS: CleanOptions = CleanOptions {
     replicated_offset: Offset::MAX,
     now: NOW,
     key_bytes: 1 << 12,
+    mark_bytes: 0,
     load_factor: 0.9,
     buffer_bytes: 1_000,
     hash_key: (1, 2),

@@ -2,6 +2,7 @@
 
 mod groups;
 mod hidden;
+mod limits;
 mod mirrors;
 mod placement;
 mod security;
@@ -149,6 +150,7 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
     let lag_limit = groups::LagLimit(max_lag_seconds);
     findings.add_groups(&reports, lag_limit);
     findings.add_hidden(&reports, lag_limit);
+    findings.add_near_limits(&reports);
     findings.add_tolerance(admin.tolerance().await);
     findings.notices.extend(placement::assignments(&admin, &status).await.unwrap_or_else(|error| {
         vec![problem("the assignments cannot be checked", error.to_string(), "`ottla cluster rebalance`")]

@@ -85,6 +85,7 @@ impl Connection {
             reading,
             in_flight.clone(),
             options.max_response_bytes,
+            options.response_memory.clone(),
         )));
         let (requests, write_timeout) = (in_flight.clone(), options.write_timeout);
         ottla_runtime::spawn(async move {

@@ -1,6 +1,7 @@
 //! The reader task: reads response frames and completes the matching requests.
 
 use super::in_flight::InFlight;
+use crate::{Reservation, ResponseMemory};
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_protocol::frame::{self, LENGTH_BYTES};
 use ottla_runtime::ReadHalf;
@@ -15,8 +16,70 @@ const BUFFER_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The buffer grows in steps as bytes arrive, so that a bogus length cannot exhaust memory.
 const GROWTH_STEP_BYTES: usize = 1 << 20;
 
-pub(super) async fn read(mut half: ReadHalf, in_flight: Arc<InFlight>, max_bytes: usize) {
-    let mut buffer = BytesMut::new();
+/// The reusable buffer of a connection.
+#[derive(Default)]
+struct Buffer {
+    bytes: BytesMut,
+    memory: Option<Arc<dyn ResponseMemory>>,
+    /// Covers the allocation of `bytes`, and is shared with the responses in it.
+    reservation: Option<Reservation>,
+}
+
+struct ReservedResponse {
+    bytes: Bytes,
+    _reservation: Reservation,
+}
+
+impl AsRef<[u8]> for ReservedResponse {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Buffer {
+    fn is_allocated(&self) -> bool {
+        self.bytes.capacity() > 0 || self.reservation.is_some()
+    }
+
+    fn free(&mut self) {
+        self.bytes = BytesMut::new();
+        self.reservation = None;
+    }
+
+    fn free_if_short(&mut self) {
+        if self.reservation.is_some() && self.memory.as_ref().is_some_and(|memory| memory.is_short()) {
+            self.free();
+        }
+    }
+
+    async fn prepare(&mut self, length: usize) {
+        // Reclaiming the whole length up front avoids growing in steps.
+        if !self.bytes.try_reclaim(length)
+            && let Some(memory) = self.memory.clone()
+        {
+            self.free();
+            let capacity = length.next_multiple_of(LARGE_RESPONSE_BYTES);
+            self.reservation = Some(memory.reserve(capacity).await);
+            self.bytes = BytesMut::with_capacity(capacity);
+        }
+    }
+
+    fn take_response(&mut self) -> Bytes {
+        let bytes = self.bytes.split().freeze();
+        match self.reservation.clone() {
+            Some(reservation) => Bytes::from_owner(ReservedResponse { bytes, _reservation: reservation }),
+            None => bytes,
+        }
+    }
+}
+
+pub(super) async fn read(
+    mut half: ReadHalf,
+    in_flight: Arc<InFlight>,
+    max_bytes: usize,
+    memory: Option<Arc<dyn ResponseMemory>>,
+) {
+    let mut buffer = Buffer { memory, ..Buffer::default() };
     let reason = loop {
         match read_frame(&mut half, &mut buffer, max_bytes).await {
             Ok(Some(response)) => {
@@ -35,16 +98,17 @@ pub(super) async fn read(mut half: ReadHalf, in_flight: Arc<InFlight>, max_bytes
 /// response has been dropped. Small responses get their own allocation, so that holding one does not pin it.
 async fn read_frame(
     half: &mut ReadHalf,
-    buffer: &mut BytesMut,
+    buffer: &mut Buffer,
     max_bytes: usize,
 ) -> Result<Option<Bytes>, String> {
+    buffer.free_if_short();
     let mut prefix = [0u8; LENGTH_BYTES];
     let mut reading = std::pin::pin!(half.read_exact(&mut prefix));
     let read = tokio::select! {
         biased;
         read = &mut reading => read,
-        () = tokio::time::sleep(BUFFER_IDLE_TIMEOUT), if buffer.capacity() > 0 => {
-            *buffer = BytesMut::new();
+        () = tokio::time::sleep(BUFFER_IDLE_TIMEOUT), if buffer.is_allocated() => {
+            buffer.free();
             reading.await
         }
     };
@@ -54,10 +118,17 @@ async fn read_frame(
         Err(error) => return Err(error.to_string()),
     }
     let length = frame::length(prefix, max_bytes).map_err(|error| error.to_string())?;
-    let mut own = BytesMut::new();
-    let body = if length > LARGE_RESPONSE_BYTES { buffer } else { &mut own };
-    // Reclaiming the whole length up front avoids growing in steps.
-    let _ = body.try_reclaim(length);
+    if length <= LARGE_RESPONSE_BYTES {
+        let mut own = BytesMut::new();
+        fill(half, &mut own, length).await?;
+        return Ok(Some(own.freeze()));
+    }
+    buffer.prepare(length).await;
+    fill(half, &mut buffer.bytes, length).await?;
+    Ok(Some(buffer.take_response()))
+}
+
+async fn fill(half: &mut ReadHalf, body: &mut BytesMut, length: usize) -> Result<(), String> {
     while body.len() < length {
         let missing = length - body.len();
         body.reserve(missing.min(GROWTH_STEP_BYTES));
@@ -67,7 +138,7 @@ async fn read_frame(
             return Err("the connection ended in the middle of a response".to_owned());
         }
     }
-    Ok(Some(body.split().freeze()))
+    Ok(())
 }
 
 #[cfg(test)]
@@ -84,7 +155,7 @@ mod tests {
         (listener.accept().await.unwrap().0, reading.into_split().0)
     }
 
-    async fn response(to: &mut TcpStream, half: &mut ReadHalf, buffer: &mut BytesMut, bytes: usize) -> Bytes {
+    async fn response(to: &mut TcpStream, half: &mut ReadHalf, buffer: &mut Buffer, bytes: usize) -> Bytes {
         let mut frame = u32::try_from(bytes).unwrap().to_be_bytes().to_vec();
         frame.resize(LENGTH_BYTES + bytes, 7);
         let (written, read) = tokio::join!(to.write_all(&frame), read_frame(half, buffer, 1 << 24));
@@ -96,7 +167,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_buffer_is_reused_once_the_previous_response_is_dropped() {
-        let ((mut to, mut half), mut buffer) = (pair().await, BytesMut::new());
+        let ((mut to, mut half), mut buffer) = (pair().await, Buffer::default());
         let first = response(&mut to, &mut half, &mut buffer, 3 << 20).await;
         let address = first.as_ptr();
         drop(first);
@@ -108,11 +179,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_small_response_does_not_pin_the_buffer() {
-        let ((mut to, mut half), mut buffer) = (pair().await, BytesMut::new());
+        let ((mut to, mut half), mut buffer) = (pair().await, Buffer::default());
         drop(response(&mut to, &mut half, &mut buffer, 3 << 20).await);
-        let kept = buffer.capacity();
+        let kept = buffer.bytes.capacity();
         let _small = response(&mut to, &mut half, &mut buffer, 100).await;
-        assert_eq!(buffer.capacity(), kept);
-        assert!(buffer.try_reclaim(3 << 20));
+        assert_eq!(buffer.bytes.capacity(), kept);
+        assert!(buffer.bytes.try_reclaim(3 << 20));
     }
 }

@@ -160,7 +160,16 @@ impl Source {
         end: Offset,
         pace: Pace<'_>,
     ) -> Result<Option<Offset>, ClientError> {
-        let table_bytes = self.admin().client().options().max_response_bytes / 4;
+        let options = self.admin().client().options();
+        let table_bytes = options.max_response_bytes / 4;
+        let _reservation = match &options.response_memory {
+            Some(memory) => {
+                // The comparison's own responses need room beside the table.
+                drop(memory.reserve(2 * table_bytes).await);
+                Some(memory.reserve(table_bytes).await)
+            }
+            None => None,
+        };
         let mut search = DeletedKeys::new(copy, self.admin(), at, end, table_bytes);
         while let Some(keys) = search.next_pass(pace).await? {
             if let Some(offset) = keys.into_values().min() {

@@ -226,7 +226,8 @@ impl Reader {
             return Ok(ControlFlow::Continue(()));
         }
         batch.verify_crc()?;
-        let (records, batch) = (batch.records(self.gateway.memory().decompressed_bytes())?, &batch.header);
+        let (records, batch) =
+            (batch.records(self.gateway.memory().console_decompressed_bytes())?, &batch.header);
         let marker =
             batch.is_control().then(|| match records.clone().next().map(|record| control::parse(&record?)) {
                 Some(Ok(ControlRecord::EndTransaction { marker: Marker::Commit, .. })) => "Commit marker",

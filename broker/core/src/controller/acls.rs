@@ -3,6 +3,7 @@
 use super::draft::Draft;
 use super::error::ApiError;
 use super::{Controller, ControllerResult, Reply};
+use crate::memory::{Claimant, Use};
 use crate::metadata::record::{AccessControlEntry, RemoveAccessControlEntry};
 use crate::metadata::{Acls, feature};
 use ottla_types::ErrorCode;
@@ -40,18 +41,12 @@ impl Controller {
             let message = format!("Cannot create more than {ACLS_CHANGED_PER_REQUEST} ACLs in one request.");
             return Err(ApiError::new(ErrorCode::PolicyViolation, message));
         }
-        if existing.memory_bytes() + self.revocation_bytes() + Acls::memory_bytes_of(acl)
-            > self.config.max_acl_bytes
-        {
-            let mut message = format!(
-                "The cluster's {} ACLs have reached their share of the brokers' memory limit; delete ACLs, use \
-                 prefixed patterns, or raise the limit.",
-                existing.len()
-            );
+        let bytes = self.revocation_bytes() + Acls::memory_bytes_of(acl);
+        if let Err(mut error) = self.check_memory(&draft.image, Use::Acls, Claimant::New, bytes) {
             if self.revocation_bytes() > 0 {
-                message += " Deleted ACLs count until each mirror has seen that its source lacks them, or is deleted.";
+                *error.message.get_or_insert_default() += " Deleted ACLs count until each mirror has seen that its source lacks them, or is deleted.";
             }
-            return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+            return Err(error);
         }
         draft.push(AccessControlEntry::from(acl));
         Ok(true)

@@ -207,12 +207,12 @@ impl Adopter {
         let mut new = old.clone();
         let is_placeholder = old.partition_epoch.0 == 0 && old.directories == [LOST_DIRECTORY];
         if is_placeholder {
-            new.replicas = vec![self.broker];
+            new.replicas = vec![self.broker].into();
         }
         match new.replicas.iter().position(|id| *id == self.broker) {
             Some(at) => new.directories[at] = log.directory,
             None => {
-                new.replicas.push(self.broker);
+                new.replicas.edit(|replicas| replicas.push(self.broker));
                 new.directories.push(log.directory);
             }
         }
@@ -220,17 +220,19 @@ impl Adopter {
         // The broker was killed as the only in-sync replica, and must not resume as if nothing were lost.
         let resigns = log.is_repaired && log.is_intact && old.leader == self.broker;
         if resigns {
-            new.isr.clear();
+            new.isr.edit(Vec::clear);
         }
         if (old.leader.is_none() || resigns) && log.is_intact && !is_partial_copy {
+            let mut candidates = new.last_known_elr.to_vec();
             if log.is_repaired {
                 // A clean election would truncate the repaired log without comparing it.
-                new.last_known_elr.append(&mut new.elr);
-                new.last_known_elr.retain(|id| old.directory(*id) != LOST_DIRECTORY);
+                new.elr.edit(|eligible| candidates.append(eligible));
+                candidates.retain(|id| old.directory(*id) != LOST_DIRECTORY);
             }
-            new.last_known_elr.extend((!new.elr.contains(&self.broker)).then_some(self.broker));
-            new.last_known_elr.sort_unstable();
-            new.last_known_elr.dedup();
+            candidates.extend((!new.elr.contains(&self.broker)).then_some(self.broker));
+            candidates.sort_unstable();
+            candidates.dedup();
+            new.last_known_elr = candidates.into();
         }
         if new.replicas != old.replicas {
             moves::release(&mut self.draft, key);

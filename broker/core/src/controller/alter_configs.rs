@@ -4,6 +4,8 @@ use super::draft::Draft;
 use super::error::ApiError;
 use super::topics::internal::{CLEANUP_POLICY, check_cleanup_policy};
 use super::{Controller, ControllerResult, Reply, group_configs, topics, validate_configs};
+use crate::memory::{Claimant, Use};
+use crate::metadata::footprint::setting_bytes;
 use crate::metadata::record::Config;
 use crate::metadata::{ConfigResource, ConfigResourceKind, Image};
 use ottla_types::{BrokerId, ErrorCode};
@@ -88,9 +90,6 @@ impl Controller {
         let repeated: Vec<bool> = resources.iter().map(|(resource, _)| times[resource] > 1).collect();
         let mut draft = self.draft();
         let mut results = Vec::with_capacity(resources.len());
-        let used: usize =
-            draft.image.configs().iter().map(|(resource, settings)| memory_bytes(resource, settings)).sum();
-        let mut budget = self.config.max_setting_bytes.saturating_sub(used);
         for ((resource, changes), is_repeated) in resources.into_iter().zip(repeated) {
             let result = if is_repeated {
                 Err(ApiError::new(ErrorCode::InvalidRequest, "Each resource must appear at most once."))
@@ -98,7 +97,6 @@ impl Controller {
                 check_resource(&draft.image, &resource)
                     .and_then(|()| after(&draft.image, &resource, &changes))
                     .and_then(|after| self.check_copied_settings(&resource, &after).map(|()| after))
-                    .and_then(|after| reserve(&mut budget, &draft.image, &resource, &after).map(|()| after))
                     .and_then(|after| self.store(&mut draft, &resource, &after))
             };
             results.push((resource, result));
@@ -133,6 +131,12 @@ impl Controller {
         {
             check_cleanup_policy(&resource.name, after.get(CLEANUP_POLICY).map(String::as_str))?;
         }
+        // Any name can have group settings, so the first ones count as something new.
+        let is_new = before.is_empty()
+            && !matches!(resource.kind, ConfigResourceKind::Topic | ConfigResourceKind::Broker);
+        let claimant = if is_new { Claimant::New } else { Claimant::Existing };
+        let growth = setting_bytes(resource, after).saturating_sub(setting_bytes(resource, &before));
+        self.check_memory(&draft.image, Use::Settings, claimant, growth)?;
         let previous = draft.image.clone();
         let record = |key: &String, value: Option<&String>| Config {
             resource_type: resource.kind.id(),
@@ -151,33 +155,6 @@ impl Controller {
         }
         Ok(())
     }
-}
-
-/// The estimated memory of a resource's settings, excluding their text.
-const RESOURCE_BYTES: usize = 1024;
-
-fn memory_bytes(resource: &ConfigResource, settings: &Overrides) -> usize {
-    let text: usize = settings.iter().map(|(key, value)| key.len() + value.len()).sum();
-    if settings.is_empty() { 0 } else { RESOURCE_BYTES + resource.name.len() * settings.len() + text }
-}
-
-/// Charges the growth of a resource's settings to `budget`. Group names are arbitrary, so nothing else bounds
-/// them.
-fn reserve(
-    budget: &mut usize,
-    image: &Image,
-    resource: &ConfigResource,
-    after: &Overrides,
-) -> Result<(), ApiError> {
-    let before = image.config(resource).map_or(0, |before| memory_bytes(resource, before));
-    let left = budget.checked_sub(memory_bytes(resource, after).saturating_sub(before));
-    *budget = left.ok_or_else(|| {
-        ApiError::new(
-            ErrorCode::PolicyViolation,
-            "The cluster's dynamic settings would exceed what the brokers' memory limit allows.",
-        )
-    })?;
-    Ok(())
 }
 
 fn null_value(key: &str) -> ApiError {

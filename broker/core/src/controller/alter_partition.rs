@@ -113,7 +113,7 @@ impl Controller {
         Ok(LeaderAndIsr {
             leader: after.leader,
             leader_epoch: after.leader_epoch,
-            isr: after.isr.clone(),
+            isr: after.isr.to_vec(),
             recovering: after.recovering,
             partition_epoch: after.partition_epoch,
         })

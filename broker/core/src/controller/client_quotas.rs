@@ -3,7 +3,9 @@
 use super::draft::Draft;
 use super::error::ApiError;
 use super::{Controller, ControllerResult, Reply};
+use crate::memory::{Claimant, Use};
 use crate::metadata::feature;
+use crate::metadata::footprint::quota_bytes;
 use crate::quota::{QuotaAlteration, QuotaValue};
 use ottla_types::ErrorCode;
 use ottla_types::limits::{QUOTA_ENTITIES, QUOTA_ENTITIES_PER_REQUEST};
@@ -24,7 +26,7 @@ impl Controller {
         }
         let mut draft = self.draft();
         let results = alterations.iter().map(|alteration| match mentions[&alteration.entity] {
-            1 => alter(&mut draft, alteration),
+            1 => self.alter_quota(&mut draft, alteration),
             _ => Err(ApiError::new(ErrorCode::InvalidRequest, "The entity occurs more than once.")),
         });
         let reply = Reply::AlterClientQuotas(results.collect());
@@ -39,22 +41,31 @@ impl Controller {
         }
         Ok(())
     }
-}
 
-fn alter(draft: &mut Draft, QuotaAlteration { entity, changes }: &QuotaAlteration) -> Result<(), ApiError> {
-    let entities = draft.image.client_quotas().entities();
-    let before = entities.get(entity).copied().unwrap_or_default();
-    let mut after = before;
-    for (key, value) in changes {
-        after.set(*key, value.map(QuotaValue::get));
+    fn alter_quota(
+        &self,
+        draft: &mut Draft,
+        QuotaAlteration { entity, changes }: &QuotaAlteration,
+    ) -> Result<(), ApiError> {
+        let entities = draft.image.client_quotas().entities();
+        let before = entities.get(entity).copied().unwrap_or_default();
+        let mut after = before;
+        for (key, value) in changes {
+            after.set(*key, value.map(QuotaValue::get));
+        }
+        if after == before {
+            return Ok(());
+        }
+        if before.is_empty() && entities.len() >= QUOTA_ENTITIES {
+            let message = format!(
+                "The cluster has reached its limit of {QUOTA_ENTITIES} quota entities; delete unused ones, or use default quotas."
+            );
+            return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+        }
+        if before.is_empty() {
+            self.check_memory(&draft.image, Use::Users, Claimant::New, quota_bytes(entity))?;
+        }
+        draft.push(after.to_record(entity));
+        Ok(())
     }
-    if after == before {
-        return Ok(());
-    }
-    if before.is_empty() && entities.len() >= QUOTA_ENTITIES {
-        let message = format!("The cluster has reached its limit of {QUOTA_ENTITIES} quota entities.");
-        return Err(ApiError::new(ErrorCode::PolicyViolation, message));
-    }
-    draft.push(after.to_record(entity));
-    Ok(())
 }

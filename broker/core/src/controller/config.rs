@@ -1,8 +1,11 @@
 //! The static configuration of the controller.
 
+use crate::memory::Ledger;
 use crate::metadata::StaticSettings;
 use crate::permit::PermitPolicy;
 use crate::quota::Window;
+use ottla_types::BrokerId;
+use std::sync::Arc;
 
 /// The controller's settings, which are fixed for its term.
 #[derive(Debug, Clone)]
@@ -24,13 +27,10 @@ pub struct ControllerConfig {
     pub default_replication_factor: i16,
     /// How many brokers the quorum settings name; internal topics wait briefly for them to register.
     pub configured_brokers: usize,
-    /// The most replicas per broker plus topics that fit into a broker's memory, assuming that all brokers
-    /// have as much.
-    pub max_replicas: usize,
-    /// The memory that all dynamic settings together may take in each broker.
-    pub max_setting_bytes: usize,
-    /// The memory that all ACLs together may take in each broker.
-    pub max_acl_bytes: usize,
+    /// The node on which this controller runs.
+    pub node: BrokerId,
+    /// The memory of that node. The others report theirs in heartbeats.
+    pub memory: Arc<Ledger>,
     /// The interval of automatic preferred leader election; `None` unless `auto.leader.rebalance.enable` is
     /// set.
     pub balance_interval_ms: Option<u64>,
@@ -57,9 +57,8 @@ impl ControllerConfig {
             default_partitions: 1,
             default_replication_factor: 1,
             configured_brokers: 1,
-            max_replicas: usize::MAX,
-            max_setting_bytes: usize::MAX,
-            max_acl_bytes: usize::MAX,
+            node: BrokerId::NONE,
+            memory: Arc::default(),
             balance_interval_ms: Some(300_000),
             file: StaticSettings::new(),
             deletes_topics: true,

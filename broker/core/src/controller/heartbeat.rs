@@ -5,6 +5,7 @@ use super::sessions::{Session, Shutdown};
 use super::sweep::{self, RemovalCause};
 use super::{Controller, ControllerResult, Draft, ReplicaLogInfo, Reply, membership};
 use crate::fail_point;
+use crate::memory::Room;
 use crate::metadata::record::{BrokerChange, directory_bytes};
 use crate::metadata::{BrokerImage, NodeId};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition};
@@ -29,6 +30,9 @@ pub struct BrokerHeartbeat {
     /// The node has refused a renewal, or uses a store that is not valid.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_tls_problems: bool,
+    /// The memory that its other uses leave for metadata and replicas; `None` from 0.4.0 and earlier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metadata_room: Option<Room>,
     /// `None` leaves the cordon unchanged.
     pub cordoned: Option<bool>,
     /// An empty string keeps the last reported version.
@@ -78,6 +82,7 @@ impl Controller {
             session.full_directories.clone_from(&request.full_directories);
             session.hung_directories.clone_from(&request.hung_directories);
             session.has_tls_problems = request.has_tls_problems;
+            session.metadata_room = request.metadata_room;
             session.static_min_insync_replicas = request.static_min_insync_replicas;
             session.leaderless_logs = request.leaderless_logs.iter().cloned().collect();
         }
@@ -94,10 +99,14 @@ impl Controller {
             && self.sessions.get(id).is_some_and(|session| session.metadata.is_caught_up(&self.config));
         let next = self.next_state(&draft, &broker, request, is_caught_up);
         let next = self.await_voters(now_ms, &draft, &broker, next);
+        if broker.fenced && next == BrokerState::Unfenced {
+            // A wait that began with this broker's report must not count the time for which it was away.
+            self.recover_partitions(now_ms, &mut draft, id);
+        }
         self.transition(&mut draft, &broker, next);
         self.move_leaders_off_full_disks(&mut draft, id);
         self.drop_hung_followers(&mut draft, id);
-        self.recover_partitions(now_ms, &mut draft);
+        self.recover_partitions(now_ms, &mut draft, id);
         self.replicate_internal_topics(&mut draft);
         self.adjust_internal_min_isr(&mut draft);
         let is_fenced = draft.image.broker(id).is_none_or(|broker| broker.fenced);

@@ -15,6 +15,7 @@ mod acls;
 mod adoption;
 mod alter_configs;
 mod alter_partition;
+mod capacity;
 mod client_quotas;
 mod config;
 mod describe;
@@ -82,8 +83,8 @@ use crate::metadata::{Image, Membership};
 use crate::permit::Deadlines;
 use draft::Draft;
 use mutation_quota::MutationQuota;
-use ottla_types::TopicIdPartition;
 use ottla_types::random::SplitMix64;
+use ottla_types::{LeaderEpoch, TopicIdPartition};
 use sessions::{Sessions, Shutdown};
 use std::collections::BTreeMap;
 
@@ -109,8 +110,9 @@ pub struct Controller {
     balance_at_ms: Option<u64>,
     /// The earliest time of the next search for displaced partitions that can move back.
     repair_at_ms: u64,
-    /// Since when each partition in unclean recovery has had enough reports, monotonic milliseconds.
-    recoverable_since_ms: BTreeMap<TopicIdPartition, u64>,
+    /// Since when each partition in unclean recovery has had enough reports, monotonic milliseconds. An entry
+    /// is valid only in its leader epoch.
+    recoverable_since_ms: BTreeMap<TopicIdPartition, (LeaderEpoch, u64)>,
 }
 
 impl Controller {

@@ -76,10 +76,10 @@ impl<'a> PartitionUpdate<'a> {
             index,
             min_insync_replicas,
             election: Election::Online,
-            isr: partition.isr.clone(),
-            replicas: partition.replicas.clone(),
-            adding: partition.adding.clone(),
-            removing: partition.removing.clone(),
+            isr: partition.isr.to_vec(),
+            replicas: partition.replicas.to_vec(),
+            adding: partition.adding.to_vec(),
+            removing: partition.removing.to_vec(),
             unclean_shutdown: None,
             killed: None,
             lost: None,
@@ -91,8 +91,8 @@ impl<'a> PartitionUpdate<'a> {
             is_confirmed: false,
             begins_epoch: false,
             leader: partition.leader,
-            elr: partition.elr.clone(),
-            last_known_elr: partition.last_known_elr.clone(),
+            elr: partition.elr.to_vec(),
+            last_known_elr: partition.last_known_elr.to_vec(),
         }
     }
 
@@ -139,7 +139,7 @@ impl<'a> PartitionUpdate<'a> {
     }
 
     fn update_eligible(&mut self) {
-        let mut eligible: Vec<BrokerId> = self.partition.elr.clone();
+        let mut eligible: Vec<BrokerId> = self.partition.elr.to_vec();
         eligible.extend(self.partition.isr.iter().filter(|broker| !self.partition.elr.contains(broker)));
         let unclean = self
             .unclean_shutdown

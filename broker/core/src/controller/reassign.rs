@@ -3,6 +3,7 @@
 //! During a reassignment, a partition has both its old and its new replicas. The `partition` module completes
 //! it once the new ones are in sync. Cancelling removes the new replicas.
 
+use super::capacity::ReplicaGrowth;
 use super::draft::Draft;
 use super::error::ApiError;
 use super::partition::Election;
@@ -24,7 +25,13 @@ impl Controller {
         let mut draft = self.draft();
         let mut results = Vec::with_capacity(moves.len());
         for (partition, target) in moves {
-            let result = self.reassign_one(&mut draft, &partition, target, allow_replication_factor_change);
+            let mut growth = ReplicaGrowth::default();
+            if let Some((current, target)) = draft.image.partition_by_name(&partition).zip(target.as_ref()) {
+                growth.replace(&current.replicas, target);
+            }
+            let result = self.check_moved_replicas(&draft.image, &growth).and_then(|()| {
+                self.reassign_one(&mut draft, &partition, target, allow_replication_factor_change)
+            });
             results.push((partition, result));
         }
         self.finish(draft, Reply::Reassign(results))
@@ -129,7 +136,7 @@ fn abandoned_replicas(
     target: &[BrokerId],
     min_insync_replicas: usize,
 ) -> Vec<BrokerId> {
-    let mut abandoned = partition.adding.clone();
+    let mut abandoned = partition.adding.to_vec();
     abandoned.retain(|broker| !target.contains(broker));
     let remaining_isr = partition.isr.iter().filter(|broker| !abandoned.contains(broker)).count();
     if remaining_isr < min_insync_replicas {

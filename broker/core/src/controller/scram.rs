@@ -2,6 +2,8 @@
 
 use super::error::ApiError;
 use super::{Controller, ControllerResult, Reply};
+use crate::memory::{Claimant, Use};
+use crate::metadata::footprint::credential_bytes;
 use crate::metadata::record::{RemoveUserScramCredential, UserScramCredential};
 use crate::metadata::{Image, MetadataRecord, feature};
 use ottla_types::scram::{ITERATIONS, ScramCredential, ScramMechanism};
@@ -31,38 +33,48 @@ impl Controller {
         let mut results = Vec::new();
         for alteration in alterations {
             let Some((user, count)) = counts.remove_entry(&alteration.user) else { continue };
-            let record = match supported.clone().and_then(|()| record(&draft.image, alteration)) {
-                Ok(_) if count > 1 => Err(ApiError::new(
-                    ErrorCode::DuplicateResource,
-                    "A user credential cannot be altered twice in the same request",
-                )),
-                record => record,
-            };
+            let record =
+                match supported.clone().and_then(|()| self.credential_record(&draft.image, alteration)) {
+                    Ok(_) if count > 1 => Err(ApiError::new(
+                        ErrorCode::DuplicateResource,
+                        "A user credential cannot be altered twice in the same request",
+                    )),
+                    record => record,
+                };
             results.push((user, record.map(|record| draft.push(record))));
         }
         self.finish(draft, Reply::AlterScramCredentials(results))
     }
-}
 
-fn record(image: &Image, alteration: ScramAlteration) -> Result<MetadataRecord, ApiError> {
-    let ScramAlteration { user, mechanism, credential } = alteration;
-    if user.is_empty() {
-        return Err(unacceptable("Username must not be empty"));
-    }
-    let mechanism = ScramMechanism::from_id(mechanism.into())
-        .ok_or_else(|| ApiError::new(ErrorCode::UnsupportedSaslMechanism, "Unknown SCRAM mechanism"))?;
-    match credential {
-        Some(credential) => {
-            check_credential(image, &user, &credential)?;
-            Ok(UserScramCredential::new(&user, mechanism, credential).into())
+    fn credential_record(
+        &self,
+        image: &Image,
+        alteration: ScramAlteration,
+    ) -> Result<MetadataRecord, ApiError> {
+        let ScramAlteration { user, mechanism, credential } = alteration;
+        if user.is_empty() {
+            return Err(unacceptable("Username must not be empty"));
         }
-        None if image.scram_credential(&user, mechanism).is_some() => {
-            Ok(RemoveUserScramCredential { user, mechanism: mechanism.id().into() }.into())
+        let mechanism = ScramMechanism::from_id(mechanism.into())
+            .ok_or_else(|| ApiError::new(ErrorCode::UnsupportedSaslMechanism, "Unknown SCRAM mechanism"))?;
+        match credential {
+            Some(credential) => {
+                check_credential(image, &user, &credential)?;
+                let replaced_bytes =
+                    image.scram_credential(&user, mechanism).map(|old| credential_bytes(&user, old));
+                let claimant = if replaced_bytes.is_some() { Claimant::Existing } else { Claimant::New };
+                let growth = credential_bytes(&user, &credential).saturating_sub(replaced_bytes.unwrap_or(0));
+                self.check_memory(image, Use::Users, claimant, growth)?;
+                Ok(UserScramCredential::new(&user, mechanism, credential).into())
+            }
+            None if image.scram_credential(&user, mechanism).is_some() => {
+                Ok(RemoveUserScramCredential { user, mechanism: mechanism.id().into() }.into())
+            }
+            None => Err(ApiError::new(
+                ErrorCode::ResourceNotFound,
+                "Attempt to delete a user credential that does not exist",
+            )),
         }
-        None => Err(ApiError::new(
-            ErrorCode::ResourceNotFound,
-            "Attempt to delete a user credential that does not exist",
-        )),
     }
 }
 
@@ -82,7 +94,10 @@ fn check_credential(image: &Image, user: &str, credential: &ScramCredential) -> 
             limits::SCRAM_FIELD_BYTES
         )))
     } else if users.len() >= limits::SCRAM_USERS && !users.contains_key(user) {
-        let message = format!("The cluster has reached its limit of {} SCRAM users", limits::SCRAM_USERS);
+        let message = format!(
+            "The cluster has reached its limit of {} SCRAM users; delete unused ones",
+            limits::SCRAM_USERS
+        );
         Err(ApiError::new(ErrorCode::PolicyViolation, message))
     } else {
         Ok(())

@@ -4,6 +4,7 @@ use super::ReplicaLogInfo;
 use super::config::ControllerConfig;
 use super::metadata_progress::MetadataProgress;
 use super::suspicion::Suspicion;
+use crate::memory::Room;
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicIdPartition};
 use std::collections::BTreeMap;
 
@@ -26,6 +27,7 @@ pub(super) struct Session {
     pub full_directories: Vec<DirectoryId>,
     pub hung_directories: Vec<DirectoryId>,
     pub has_tls_problems: bool,
+    pub metadata_room: Option<Room>,
     /// False until this controller has had a heartbeat: the process may have died before the controller
     /// began.
     pub has_heartbeat: bool,
@@ -68,6 +70,7 @@ impl Sessions {
             full_directories: Vec::new(),
             hung_directories: Vec::new(),
             has_tls_problems: false,
+            metadata_room: None,
             has_heartbeat: false,
             static_min_insync_replicas: None,
             leaderless_logs: BTreeMap::new(),

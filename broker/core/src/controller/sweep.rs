@@ -99,15 +99,12 @@ pub(super) fn remove_from_isrs(
 
 /// Holds elections for the leaderless partitions that have a replica on `broker`.
 pub(super) fn elect_leaderless(draft: &mut Draft, config: &ControllerConfig, broker: BrokerId) {
-    let leaderless: Vec<TopicIdPartition> = draft.image.leaderless().iter().copied().collect();
     let mut policies = TopicPolicyCache::default();
-    for key in leaderless {
+    for key in draft.image.leaderless_of(broker) {
         let Some(partition) = draft.image.partition(key) else { continue };
-        if partition.replicas.contains(&broker) {
-            let policy = policies.get(config, &draft.image, key.topic_id);
-            let change = update(draft, partition, key, policy).build();
-            apply(draft, key, change);
-        }
+        let policy = policies.get(config, &draft.image, key.topic_id);
+        let change = update(draft, partition, key, policy).build();
+        apply(draft, key, change);
     }
 }
 

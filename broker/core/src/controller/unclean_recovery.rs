@@ -51,11 +51,8 @@ impl ReplicaLogInfo {
 
     /// The partitions that `broker` has to report.
     pub fn wanted_from(image: &Image, broker: BrokerId) -> impl Iterator<Item = TopicIdPartition> {
-        image.leaderless().iter().copied().filter(move |key| {
-            image
-                .partition(*key)
-                .is_some_and(|partition| partition.replicas.len() > 1 && partition.replicas.contains(&broker))
-        })
+        let leaderless = image.leaderless_of(broker).into_iter();
+        leaderless.filter(|key| image.partition(*key).is_some_and(|partition| partition.replicas.len() > 1))
     }
 
     /// The epoch of the last record and the log end offset. The epoch is `NONE` if retention has left no
@@ -79,11 +76,15 @@ impl ReplicaLogInfo {
 type Report<'a> = (BrokerId, &'a ReplicaLogInfo);
 
 impl Controller {
-    /// Elects leaders for the partitions whose logs can be compared now.
-    pub(super) fn recover_partitions(&mut self, now_ms: u64, draft: &mut Draft) {
-        let waiting = std::mem::take(&mut self.recoverable_since_ms);
+    /// Elects leaders for those partitions of `broker` whose logs can be compared now. A partition that can be
+    /// recovered has a live replica, so the heartbeats of all brokers cover it.
+    pub(super) fn recover_partitions(&mut self, now_ms: u64, draft: &mut Draft, broker: BrokerId) {
+        if self.recoverable_since_ms.len() > draft.image.leaderless().len() {
+            self.recoverable_since_ms.retain(|key, _| draft.image.leaderless().contains(key));
+        }
         let mut policies = TopicPolicyCache::default();
-        for key in draft.image.leaderless().clone() {
+        for key in self.recovery_candidates(&draft.image, broker) {
+            let waiting = self.recoverable_since_ms.remove(&key);
             let partition = draft.image.partition(key);
             let Some(partition) = partition.filter(|partition| !partition.last_known_elr.is_empty()) else {
                 continue;
@@ -97,7 +98,9 @@ impl Controller {
             {
                 continue;
             }
-            let since_ms = waiting.get(&key).copied().unwrap_or(now_ms);
+            let since_ms = waiting
+                .filter(|(epoch, _)| *epoch == partition.leader_epoch)
+                .map_or(now_ms, |(_, since_ms)| since_ms);
             let wanted = if is_clean {
                 policy.min_insync_replicas.max(2).min(partition.elr.len())
             } else {
@@ -106,7 +109,7 @@ impl Controller {
             if reports.len() < wanted
                 && now_ms < since_ms.saturating_add(self.config.unclean_recovery_timeout_ms)
             {
-                self.recoverable_since_ms.insert(key, since_ms);
+                self.recoverable_since_ms.insert(key, (partition.leader_epoch, since_ms));
                 continue;
             }
             let mut update = sweep::update(draft, partition, key, policy);
@@ -116,6 +119,16 @@ impl Controller {
             let change = update.build();
             sweep::apply(draft, key, change);
         }
+    }
+
+    /// The leaderless partitions that a broker has reported. A fenced broker may not know all of its own yet.
+    fn recovery_candidates(&self, image: &Image, broker: BrokerId) -> Vec<TopicIdPartition> {
+        if !self.image.is_active(broker) {
+            return image.leaderless_of(broker);
+        }
+        let reported =
+            self.sessions.get(broker).into_iter().flat_map(|session| session.leaderless_logs.keys());
+        reported.copied().filter(|key| image.leaderless().contains(key)).collect()
     }
 
     /// The current reports of the replicas that can lead, in the order of the assignment.

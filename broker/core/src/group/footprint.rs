@@ -1,7 +1,7 @@
 //! Memory estimates for group state, in bytes. They include map nodes and timers but not variable-length
 //! text.
 
-pub(super) const GROUP_BYTES: usize = 1_024;
+pub(super) const GROUP_BYTES: usize = 768;
 /// The first member of a group allocates the nodes of several maps.
 pub(super) const FIRST_MEMBER_BYTES: usize = 3_072;
 pub(super) const MEMBER_BYTES: usize = 1_024;
@@ -10,8 +10,8 @@ pub(super) const NAME_BYTES: usize = 64;
 /// A partition in a target assignment, a current assignment and the index of owners.
 pub(super) const PARTITION_BYTES: usize = 200;
 /// A topic for which a group has offsets.
-pub(super) const OFFSET_TOPIC_BYTES: usize = 900;
-pub(super) const OFFSET_BYTES: usize = 160;
+pub(super) const OFFSET_TOPIC_BYTES: usize = 96;
+pub(super) const OFFSET_BYTES: usize = 112;
 /// An open transaction that has written offsets for a group.
 pub(super) const TRANSACTION_BYTES: usize = 1_024;
 

@@ -99,6 +99,12 @@ pub struct Harness {
 pub const WALL: i64 = 1_700_000_000_000;
 
 impl Harness {
+    /// Leaves the shard only its minimums: 48 KiB for members, and half of that for each kind of offsets.
+    pub fn limit_memory(&mut self) {
+        let ledger = crate::memory::Ledger::new(3 << 20, 0);
+        self.shard = std::mem::take(&mut self.shard).with_memory(ledger.into());
+    }
+
     pub fn new(adjust: impl FnOnce(&mut CoordinatorConfig)) -> Self {
         let mut settings = GroupSettings::default();
         settings.broker.group_initial_rebalance_delay_ms = 0;

@@ -184,8 +184,7 @@ fn members_with_equal_subscriptions_share_one_list() {
 #[test]
 fn a_full_coordinator_refuses_new_groups_and_keeps_serving_the_others() {
     let mut harness = harness();
-    let quota = super::coordinator::MemoryQuota::new(50_000, 50_000);
-    harness.shard = std::mem::take(&mut harness.shard).with_quota(quota.into());
+    harness.limit_memory();
     harness.commit("g", "", -1, 1);
     assert!(
         (0..100)

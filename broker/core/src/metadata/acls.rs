@@ -72,7 +72,9 @@ impl Acls {
     #[must_use]
     pub fn memory_bytes_of(acl: &Acl) -> usize {
         const FIXED_BYTES: usize = 768;
-        FIXED_BYTES + 2 * (acl.principal.len() + acl.resource_name.len()) + acl.host.len()
+        FIXED_BYTES
+            + (super::footprint::TEXT_COPIES + 1)
+                * (acl.principal.len() + acl.resource_name.len() + acl.host.len())
     }
 
     #[must_use]

@@ -12,8 +12,9 @@ pub const FORMAT_VERSION: u8 = 1;
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct Batch {
-    #[prost(message, repeated, tag = "1")]
-    records: Vec<MetadataRecord>,
+    /// Each is a [`MetadataRecord`]. Protobuf frames a nested message exactly as it frames bytes.
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    records: Vec<Bytes>,
 }
 
 /// A batch or snapshot that is corrupt, or was written by a newer version.
@@ -51,8 +52,24 @@ pub fn encode(records: &[MetadataRecord]) -> Bytes {
     bytes.into()
 }
 
+/// Like [`encode`], for more records than should be in memory at once.
+pub(super) fn encode_each(records: impl Iterator<Item = MetadataRecord>) -> Bytes {
+    let mut bytes = vec![FORMAT_VERSION];
+    for record in records {
+        BatchRef(&[record]).encode(&mut bytes);
+    }
+    bytes.into()
+}
+
 /// Decodes one log entry. A record of an unknown kind is an error and is never skipped.
-pub fn decode(mut bytes: Bytes) -> Result<Vec<MetadataRecord>, DecodeError> {
+pub fn decode(bytes: Bytes) -> Result<Vec<MetadataRecord>, DecodeError> {
+    decode_each(bytes)?.collect()
+}
+
+/// Like [`decode`], but decodes each record only when it is needed.
+pub(super) fn decode_each(
+    mut bytes: Bytes,
+) -> Result<impl Iterator<Item = Result<MetadataRecord, DecodeError>>, DecodeError> {
     if bytes.is_empty() {
         return Err(DecodeError::Empty);
     }
@@ -60,11 +77,12 @@ pub fn decode(mut bytes: Bytes) -> Result<Vec<MetadataRecord>, DecodeError> {
     if version != FORMAT_VERSION {
         return Err(DecodeError::Format(version));
     }
-    let batch = Batch::decode(bytes).map_err(|error| DecodeError::Corrupt(error.to_string()))?;
-    match batch.records.iter().position(|record| record.kind.is_none()) {
-        Some(index) => Err(DecodeError::UnknownRecord { index }),
-        None => Ok(batch.records),
-    }
+    let corrupt = |error: prost::DecodeError| DecodeError::Corrupt(error.to_string());
+    let batch = Batch::decode(bytes).map_err(corrupt)?;
+    Ok(batch.records.into_iter().enumerate().map(move |(index, encoded)| {
+        let record = MetadataRecord::decode(encoded).map_err(corrupt)?;
+        if record.kind.is_some() { Ok(record) } else { Err(DecodeError::UnknownRecord { index }) }
+    }))
 }
 
 /// A batch that borrows its records.

@@ -50,7 +50,9 @@ impl ImageDelta {
     /// Extends this delta with the one that follows it.
     pub fn merge(&mut self, later: Self) {
         for (id, topic) in later.topics_deleted {
-            self.partitions.retain(|partition| partition.topic_id != id);
+            for partition in 0..topic.partitions.len() as i32 {
+                self.partitions.remove(&TopicIdPartition { topic_id: id, partition });
+            }
             // A creation and a deletion within one delta cancel out.
             if !self.topics_created.remove(&id) {
                 self.topics_deleted.insert(id, topic);

@@ -5,11 +5,14 @@
 //! [`replay`](Image::replay), which keeps the derived indexes consistent with the topics.
 
 use super::acls::Acls;
+use super::broker_ids::BrokerIds;
+use super::footprint::Footprint;
 use super::membership::{Membership, NodeId};
 use super::mirrors::{MirrorImage, MirrorTopicImage};
 use super::move_plans::MovePlanImage;
 use super::placement::Loads;
 use super::record::{Endpoint, FeatureRange, Preference};
+use super::replica_index::ReplicaIndex;
 use super::resource::ConfigResource;
 use super::scram::ScramUser;
 use crate::quota::ClientQuotas;
@@ -34,7 +37,8 @@ pub struct Image {
     pub(super) topic_ids: OrdMap<Arc<str>, TopicId>,
     /// The most recently deleted topics, oldest first.
     pub(super) deleted_topics: Vector<TopicId>,
-    pub(super) by_broker: OrdMap<BrokerId, OrdSet<TopicIdPartition>>,
+    pub(super) by_broker: ReplicaIndex,
+    pub(super) footprint: Footprint,
     pub(super) leaderless: OrdSet<TopicIdPartition>,
     pub(super) reassigning: OrdSet<TopicIdPartition>,
     pub(super) loads: Loads,
@@ -147,19 +151,19 @@ impl TopicImage {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionImage {
     /// The assigned brokers, preferred leader first. Never empty and without duplicates.
-    pub replicas: Vec<BrokerId>,
+    pub replicas: BrokerIds,
     /// The replicas in sync; empty only if there is no leader.
-    pub isr: Vec<BrokerId>,
+    pub isr: BrokerIds,
     /// Replicas that a reassignment adds; all of them are in `replicas`.
-    pub adding: Vec<BrokerId>,
+    pub adding: BrokerIds,
     /// Replicas that a reassignment removes; all of them are in `replicas`.
-    pub removing: Vec<BrokerId>,
+    pub removing: BrokerIds,
     /// Eligible leader replicas: outside the ISR, but with every committed record (KIP-966).
-    pub elr: Vec<BrokerId>,
+    pub elr: BrokerIds,
     /// Until a leader has confirmed its ISR: former members of the ISR or ELR that shut down uncleanly. They
     /// had every committed record and may have lost those that were not flushed (KIP-966). One that is
     /// also in the ELR was only killed, and stays here until it leads, has caught up or leaves the ELR.
-    pub last_known_elr: Vec<BrokerId>,
+    pub last_known_elr: BrokerIds,
     /// The data directory of each replica, in the order of `replicas`; zero if not known.
     pub directories: Vec<DirectoryId>,
     /// The leader, or [`BrokerId::NONE`].
@@ -298,19 +302,34 @@ impl Image {
 
     /// The partitions of which a broker holds a replica, in order.
     pub fn partitions_of(&self, broker: BrokerId) -> impl Iterator<Item = TopicIdPartition> + '_ {
-        self.by_broker.get(&broker).into_iter().flat_map(|set| set.iter().copied())
+        self.by_broker.of(broker)
+    }
+
+    #[must_use]
+    pub fn has_replica(&self, broker: BrokerId, partition: TopicIdPartition) -> bool {
+        self.by_broker.contains(broker, partition)
     }
 
     /// The number of replicas assigned to a broker.
     #[must_use]
     pub fn replica_count(&self, broker: BrokerId) -> usize {
-        self.by_broker.get(&broker).map_or(0, OrdSet::len)
+        self.by_broker.count(broker)
     }
 
     /// The partitions that have no leader, in order.
     #[must_use]
     pub const fn leaderless(&self) -> &OrdSet<TopicIdPartition> {
         &self.leaderless
+    }
+
+    /// The partitions without a leader of which a broker holds a replica, in order.
+    #[must_use]
+    pub fn leaderless_of(&self, broker: BrokerId) -> Vec<TopicIdPartition> {
+        if self.leaderless.len() < self.replica_count(broker) {
+            self.leaderless.iter().copied().filter(|key| self.by_broker.contains(broker, *key)).collect()
+        } else {
+            self.partitions_of(broker).filter(|key| self.leaderless.contains(key)).collect()
+        }
     }
 
     /// The partitions whose replicas are being reassigned, in order.

@@ -28,7 +28,7 @@ impl Image {
                 "reassigning index: {key:?}"
             );
             for broker in &partition.replicas {
-                let is_indexed = self.by_broker.get(broker).is_some_and(|index| index.contains(&key));
+                let is_indexed = self.by_broker.contains(*broker, key);
                 assert!(is_indexed, "{key:?} is missing from the index of broker {broker}");
             }
         }
@@ -38,7 +38,8 @@ impl Image {
                 && self.topic(topic_id).is_none()
             {
                 let key = |partition| TopicIdPartition { topic_id, partition };
-                for index in self.by_broker.values().chain([&self.leaderless, &self.reassigning]) {
+                assert!(!self.by_broker.contains_topic(key(0)), "deleted topic is still indexed");
+                for index in [&self.leaderless, &self.reassigning] {
                     assert_eq!(
                         index.range(key(0)..=key(i32::MAX)).next(),
                         None,

@@ -11,6 +11,7 @@
 mod acl_record;
 mod acls;
 mod batch;
+mod broker_ids;
 #[cfg(test)]
 mod compatibility;
 mod config;
@@ -18,6 +19,7 @@ mod delta;
 mod diff;
 mod error;
 pub mod feature;
+pub(crate) mod footprint;
 mod handovers;
 mod image;
 mod invariants;
@@ -30,6 +32,7 @@ mod placement;
 mod quota_record;
 pub mod record;
 mod replay;
+mod replica_index;
 mod resource;
 mod scram;
 mod snapshot;
@@ -39,6 +42,7 @@ mod tests;
 
 pub use acls::Acls;
 pub use batch::{DecodeError, FORMAT_VERSION, decode, encode};
+pub use broker_ids::BrokerIds;
 pub use config::{ConfigSource, ConfigSynonym, MIN_INSYNC_REPLICAS, StaticSettings};
 pub use delta::ImageDelta;
 pub use error::ReplayError;

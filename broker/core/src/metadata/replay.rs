@@ -5,6 +5,7 @@
 
 use super::delta::ImageDelta;
 use super::error::ReplayError;
+use super::footprint;
 use super::image::{BrokerImage, Image, PartitionImage, Permit, TopicImage};
 use super::membership::Membership;
 use super::record::{
@@ -13,7 +14,7 @@ use super::record::{
 };
 use super::resource::ConfigResource;
 use bytes::Bytes;
-use imbl::{OrdMap, OrdSet};
+use imbl::OrdSet;
 use ottla_types::{
     BrokerEpoch, BrokerId, DirectoryId, LeaderEpoch, PartitionEpoch, TopicId, TopicIdPartition, Uuid,
 };
@@ -28,7 +29,7 @@ fn directories(bytes: &Bytes) -> Result<Vec<DirectoryId>, ReplayError> {
     }
 }
 
-pub(super) fn broker_ids(ids: &[i32]) -> Vec<BrokerId> {
+pub(super) fn broker_ids<List: FromIterator<BrokerId>>(ids: &[i32]) -> List {
     ids.iter().copied().map(BrokerId).collect()
 }
 
@@ -193,6 +194,7 @@ impl Image {
         if self.topic_ids.contains_key(name) || self.topics.contains_key(&id) {
             return Err(ReplayError::TopicExists(name.to_owned()));
         }
+        self.footprint.topic_bytes += footprint::topic_bytes(name);
         let name: Arc<str> = name.into();
         self.topic_ids.insert(name.clone(), id);
         self.topics.insert(id, Arc::new(TopicImage { name, id, partitions: imbl::Vector::new() }));
@@ -209,7 +211,7 @@ impl Image {
             let partition = partition_image(new)?;
             let key = TopicIdPartition { topic_id: id, partition: new.partition };
             for &replica in &partition.replicas {
-                self.by_broker.entry(replica).or_default().insert(key);
+                self.by_broker.insert(replica, key);
             }
             set_member(&mut self.leaderless, key, partition.leader.is_none());
             set_member(&mut self.reassigning, key, partition.is_reassigning());
@@ -230,10 +232,10 @@ impl Image {
             let key = TopicIdPartition { topic_id: id, partition: change.partition };
             if let Some(replicas) = &change.replicas {
                 for old in partition.replicas.iter().filter(|old| !replicas.ids.contains(&old.0)) {
-                    unindex(&mut self.by_broker, *old, &key);
+                    self.by_broker.remove(*old, key);
                 }
                 for &new in &replicas.ids {
-                    self.by_broker.entry(BrokerId(new)).or_default().insert(key);
+                    self.by_broker.insert(BrokerId(new), key);
                 }
             }
             // Most changes concern only the leader and the ISR, on which no load depends.
@@ -255,10 +257,10 @@ impl Image {
     fn remove_topic(&mut self, record: &RemoveTopic) -> Result<(), ReplayError> {
         let id = parse_topic_id(&record.topic_id)?;
         let topic = self.topics.remove(&id).ok_or(ReplayError::UnknownTopic(id))?;
-        for (index, partition) in topic.partitions.iter().enumerate() {
+        for (index, partition) in topic.partitions.iter().enumerate().rev() {
             let key = TopicIdPartition { topic_id: id, partition: index as i32 };
             for replica in &partition.replicas {
-                unindex(&mut self.by_broker, *replica, &key);
+                self.by_broker.remove(*replica, key);
             }
             let intended = self.displaced.remove(&key);
             self.loads.count(partition, intended.as_ref(), -1);
@@ -269,36 +271,29 @@ impl Image {
         self.topic_ids.remove(&topic.name);
         self.record_deletion(id);
         self.remove_mirror_topic(&topic);
-        self.configs.remove(&ConfigResource::topic(&*topic.name));
+        self.footprint.topic_bytes -= footprint::topic_bytes(&topic.name);
+        let resource = ConfigResource::topic(&*topic.name);
+        if let Some(settings) = self.configs.remove(&resource) {
+            self.footprint.setting_bytes -= footprint::setting_bytes(&resource, &settings);
+        }
         Ok(())
     }
 
     fn set_config(&mut self, record: &Config) -> Result<(), ReplayError> {
         let resource = ConfigResource::from_record(record)?;
         let mut settings = self.configs.get(&resource).map(|known| (**known).clone()).unwrap_or_default();
+        self.footprint.setting_bytes -= footprint::setting_bytes(&resource, &settings);
         match &record.value {
             Some(value) => settings.insert(record.key.clone(), value.clone()),
             None => settings.remove(&record.key),
         };
+        self.footprint.setting_bytes += footprint::setting_bytes(&resource, &settings);
         if settings.is_empty() {
             self.configs.remove(&resource);
         } else {
             self.configs.insert(resource, Arc::new(settings));
         }
         Ok(())
-    }
-}
-
-/// Removes a partition from a broker's index. Empty sets are dropped so that equal images compare equal.
-fn unindex(
-    by_broker: &mut OrdMap<BrokerId, OrdSet<TopicIdPartition>>,
-    broker: BrokerId,
-    key: &TopicIdPartition,
-) {
-    let Some(set) = by_broker.get_mut(&broker) else { return };
-    set.remove(key);
-    if set.is_empty() {
-        by_broker.remove(&broker);
     }
 }
 

@@ -1,6 +1,7 @@
 //! The SCRAM credentials of users, and their records (Kafka's `ScramImage`).
 
 use super::error::ReplayError;
+use super::footprint::credential_bytes;
 use super::image::Image;
 use super::record::MetadataRecord;
 use imbl::OrdMap;
@@ -84,7 +85,11 @@ impl Image {
             record.clone();
         let mechanism = parse_mechanism(mechanism)?;
         let credentials = Arc::make_mut(self.scram_users.entry(user.into()).or_default());
-        credentials.insert(mechanism, ScramCredential { salt, stored_key, server_key, iterations });
+        let credential = ScramCredential { salt, stored_key, server_key, iterations };
+        self.footprint.credential_bytes += credential_bytes(&record.user, &credential);
+        if let Some(replaced) = credentials.insert(mechanism, credential) {
+            self.footprint.credential_bytes -= credential_bytes(&record.user, &replaced);
+        }
         self.has_had_scram_users = true;
         Ok(())
     }
@@ -95,7 +100,9 @@ impl Image {
     ) -> Result<(), ReplayError> {
         let mechanism = parse_mechanism(record.mechanism)?;
         if let Some(credentials) = self.scram_users.get_mut(record.user.as_str()) {
-            Arc::make_mut(credentials).remove(&mechanism);
+            if let Some(removed) = Arc::make_mut(credentials).remove(&mechanism) {
+                self.footprint.credential_bytes -= credential_bytes(&record.user, &removed);
+            }
             if credentials.is_empty() {
                 self.scram_users.remove(record.user.as_str());
             }

@@ -42,7 +42,7 @@ impl Image {
             last_permit_epoch: self.last_permit_epoch,
             voters: self.membership.voters.iter().map(|node| node.0).collect(),
             learners: self.membership.learners.iter().map(|node| node.0).collect(),
-            records: batch::encode(&self.to_records()),
+            records: batch::encode_each(self.to_records()),
             deleted_topics: self.deleted_topics.iter().copied().map(topic_id_bytes).collect(),
         };
         snapshot.encode_to_vec().into()
@@ -55,10 +55,11 @@ impl Image {
     pub fn from_snapshot(bytes: Bytes) -> Result<Self, DecodeError> {
         let snapshot = Snapshot::decode(bytes).map_err(|error| DecodeError::Corrupt(error.to_string()))?;
         let mut image = Image::default();
-        let records = batch::decode(snapshot.records)?;
-        for (index, record) in records.iter().enumerate() {
+        for (index, record) in batch::decode_each(snapshot.records)?.enumerate() {
+            let record = record?;
             let invalid = |error| DecodeError::Invalid { index, reason: format!("{error}") };
-            image.replay(record).map_err(invalid)?;
+            image.replay(&record).map_err(invalid)?;
+            image.check(&[record]);
         }
         for id in &snapshot.deleted_topics {
             image.record_deletion(
@@ -72,14 +73,24 @@ impl Image {
             voters: snapshot.voters.into_iter().map(NodeId).collect(),
             learners: snapshot.learners.into_iter().map(NodeId).collect(),
         });
-        image.check(&records);
         Ok(image)
     }
 
     /// Returns the minimal records that rebuild this image, in replay order.
-    #[must_use]
-    pub fn to_records(&self) -> Vec<MetadataRecord> {
-        let mut records = Vec::with_capacity(4 + self.brokers.len() + 2 * self.topics.len());
+    pub fn to_records(&self) -> impl Iterator<Item = MetadataRecord> {
+        let quotas = self.client_quotas.entities().iter();
+        self.leading_records()
+            .into_iter()
+            .chain(self.topics.values().flat_map(|topic| topic_records(topic)))
+            .chain(self.configs.iter().flat_map(|(resource, settings)| config_records(resource, settings)))
+            .chain(self.acls.iter().map(|acl| AccessControlEntry::from(acl).into()))
+            .chain(self.scram_records())
+            .chain(quotas.map(|(entity, values)| values.to_record(entity).into()))
+            .chain(self.trailing_records())
+    }
+
+    fn leading_records(&self) -> Vec<MetadataRecord> {
+        let mut records = Vec::new();
         if !self.cluster_id.is_empty() {
             records.push(Cluster { cluster_id: self.cluster_id.as_ref().into() }.into());
         }
@@ -92,16 +103,11 @@ impl Image {
             let preference = broker.preference as i32;
             MetadataRecord::from(VotePreference { broker_id: broker.id.0, preference })
         }));
-        for topic in self.topics.values() {
-            topic_records(topic, &mut records);
-        }
-        for (resource, settings) in &self.configs {
-            config_records(resource, settings, &mut records);
-        }
-        records.extend(self.acls.iter().map(|acl| MetadataRecord::from(AccessControlEntry::from(acl))));
-        records.extend(self.scram_records());
-        let quotas = self.client_quotas.entities().iter();
-        records.extend(quotas.map(|(entity, values)| MetadataRecord::from(values.to_record(entity))));
+        records
+    }
+
+    fn trailing_records(&self) -> Vec<MetadataRecord> {
+        let mut records = Vec::new();
         if self.next_producer_id != 0 {
             let ids =
                 ProducerIds { broker_id: -1, broker_epoch: -1, next_producer_id: self.next_producer_id };
@@ -142,12 +148,12 @@ fn broker_record(broker: &Arc<BrokerImage>) -> MetadataRecord {
     .into()
 }
 
-fn topic_records(topic: &TopicImage, records: &mut Vec<MetadataRecord>) {
+fn topic_records(topic: &TopicImage) -> [MetadataRecord; 2] {
     let topic_id = topic_id_bytes(topic.id);
-    records.push(Topic { name: topic.name.as_ref().into(), topic_id: topic_id.clone() }.into());
+    let creation = Topic { name: topic.name.as_ref().into(), topic_id: topic_id.clone() };
     let partitions = topic.partitions.iter().enumerate();
     let partitions = partitions.map(|(index, partition)| partition_record(index as i32, partition)).collect();
-    records.push(Partitions { topic_id, partitions }.into());
+    [creation.into(), Partitions { topic_id, partitions }.into()]
 }
 
 #[must_use]
@@ -172,14 +178,13 @@ pub(crate) fn partition_record(index: i32, partition: &PartitionImage) -> Partit
 fn config_records(
     resource: &ConfigResource,
     settings: &BTreeMap<String, String>,
-    records: &mut Vec<MetadataRecord>,
-) {
-    records.extend(settings.iter().map(|(key, value)| {
+) -> impl Iterator<Item = MetadataRecord> {
+    settings.iter().map(|(key, value)| {
         MetadataRecord::from(Config {
             resource_type: resource.kind.id(),
             resource_name: resource.name.clone(),
             key: key.clone(),
             value: Some(value.clone()),
         })
-    }));
+    })
 }

@@ -2,6 +2,7 @@
 
 use super::ip_name;
 use crate::metadata::ReplayError;
+use crate::metadata::footprint::quota_bytes;
 use crate::metadata::record::{ClientQuota, QuotaEntityPart, QuotaLimit};
 use imbl::OrdMap;
 use ottla_types::quota::{EntityName, QuotaEntity, QuotaKey};
@@ -65,18 +66,25 @@ impl Limits {
 
 /// The client quotas of a cluster. No entity is stored without a limit.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct ClientQuotas(OrdMap<QuotaEntity, QuotaValues>);
+pub struct ClientQuotas {
+    entities: OrdMap<QuotaEntity, QuotaValues>,
+    memory_bytes: usize,
+}
 
 impl ClientQuotas {
+    pub(crate) const fn memory_bytes(&self) -> usize {
+        self.memory_bytes
+    }
+
     #[must_use]
     pub const fn entities(&self) -> &OrdMap<QuotaEntity, QuotaValues> {
-        &self.0
+        &self.entities
     }
 
     /// The limits of a user and client id, or `None` if there are none. Each key is resolved separately.
     #[must_use]
     pub fn of_client(&self, user: &str, client_id: &str) -> Option<Box<Limits>> {
-        if self.0.is_empty() {
+        if self.entities.is_empty() {
             return None;
         }
         let client =
@@ -96,7 +104,7 @@ impl ClientQuotas {
     /// The `connection_creation_rate` of an address.
     #[must_use]
     pub fn of_address(&self, address: IpAddr) -> Option<Limit> {
-        if self.0.is_empty() {
+        if self.entities.is_empty() {
             return None;
         }
         let entity = |name| QuotaEntity { ip: Some(name), ..QuotaEntity::default() };
@@ -113,7 +121,7 @@ impl ClientQuotas {
     ) -> Option<Box<Limits>> {
         let mut limits: Option<Box<Limits>> = None;
         for configured in candidates {
-            for (key, value) in self.0.get(&configured).into_iter().flat_map(QuotaValues::iter) {
+            for (key, value) in self.entities.get(&configured).into_iter().flat_map(QuotaValues::iter) {
                 limits.get_or_insert_default().0[key as usize].get_or_insert_with(|| Limit {
                     value,
                     configured: configured.clone(),
@@ -142,10 +150,14 @@ impl ClientQuotas {
             }
             values.set(QuotaKey::from_name(key).ok_or_else(|| unknown(key))?, Some(*value));
         }
+        if self.entities.contains_key(&entity) {
+            self.memory_bytes -= quota_bytes(&entity);
+        }
         if values.is_empty() {
-            self.0.remove(&entity);
+            self.entities.remove(&entity);
         } else {
-            self.0.insert(entity, values);
+            self.memory_bytes += quota_bytes(&entity);
+            self.entities.insert(entity, values);
         }
         Ok(())
     }

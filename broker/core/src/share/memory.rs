@@ -5,43 +5,49 @@
 //! A group may use a multiple of what is still free, so the largest group waits first and leaves room for the others.
 //! At 200%, one group gets two thirds of the quota, and two groups get 40% each.
 
+use crate::memory::{Claimant, Ledger, Use};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 /// The estimated memory of a range of offsets in a map.
 pub(super) const RANGE_BYTES: usize = 64;
-/// A group that uses less than this fraction of the quota is small.
+/// A group that uses less than this fraction of the guaranteed minimum is small.
 const SMALL_GROUP_DIVISOR: usize = 64;
-/// Small groups may use this fraction of the quota even if large ones have used all of it.
+/// Small groups may use this fraction of the minimum even if large ones have used the whole quota.
 const RESERVE_DIVISOR: usize = 4;
 
 #[derive(Debug)]
 pub struct MemoryQuota {
-    pub limit_bytes: usize,
-    used: AtomicUsize,
-    /// Like `used`, but no group counts for more than a small one.
+    ledger: Arc<Ledger>,
+    /// The memory in use, if no group counts for more than a small one.
     reserve_used: AtomicUsize,
+    /// The size of a small group. It is fixed, because `reserve_used` must lose what it has gained.
+    small_bytes: usize,
     accounts: Mutex<BTreeMap<Arc<str>, Weak<Account>>>,
 }
 
 impl MemoryQuota {
     #[must_use]
-    pub fn new(limit_bytes: usize) -> Arc<Self> {
+    pub fn new(ledger: Arc<Ledger>) -> Arc<Self> {
         Arc::new(Self {
-            limit_bytes,
-            used: AtomicUsize::new(0),
+            small_bytes: ledger.minimum_bytes(Use::Queues) / SMALL_GROUP_DIVISOR,
+            ledger,
             reserve_used: AtomicUsize::new(0),
             accounts: Mutex::default(),
         })
     }
 
     pub fn used_bytes(&self) -> usize {
-        self.used.load(Relaxed)
+        self.ledger.used_bytes(Use::Queues)
+    }
+
+    pub fn limit_bytes(&self) -> usize {
+        self.ledger.limit_of(Use::Queues, Claimant::Existing)
     }
 
     pub fn is_below(&self, percent: usize) -> bool {
-        self.used_bytes() < self.limit_bytes / 100 * percent
+        self.used_bytes() < self.limit_bytes() / 100 * percent
     }
 
     pub fn account(self: &Arc<Self>, group: &Arc<str>) -> Arc<Account> {
@@ -55,12 +61,8 @@ impl MemoryQuota {
         account
     }
 
-    fn free_bytes(&self) -> usize {
-        self.limit_bytes.saturating_sub(self.used_bytes())
-    }
-
-    const fn small_bytes(&self) -> usize {
-        self.limit_bytes / SMALL_GROUP_DIVISOR
+    fn has_free(&self, bytes: usize) -> bool {
+        self.ledger.fits(Use::Queues, Claimant::Existing, bytes)
     }
 }
 
@@ -81,18 +83,18 @@ impl Account {
 
     /// True if the group uses less than `percent` of the free memory.
     pub fn may_grow(&self, percent: usize) -> bool {
-        self.used.load(Relaxed) < (self.quota.free_bytes() / 100).saturating_mul(percent)
-            || self.fits_reserve(0)
+        self.quota.has_free(self.used.load(Relaxed) * 100 / percent + 1) || self.fits_reserve(0)
     }
 
     /// For the memory without which consumers could not return to drain a queue.
     pub fn fits(&self, bytes: usize) -> bool {
-        bytes <= self.quota.free_bytes() || self.fits_reserve(bytes)
+        self.quota.has_free(bytes) || self.fits_reserve(bytes)
     }
 
     fn fits_reserve(&self, bytes: usize) -> bool {
-        let is_small = self.used.load(Relaxed) + bytes < self.quota.small_bytes();
-        is_small && self.quota.reserve_used.load(Relaxed) < self.quota.limit_bytes / RESERVE_DIVISOR
+        let is_small = self.used.load(Relaxed) + bytes < self.quota.small_bytes;
+        let reserve_bytes = self.quota.ledger.minimum_bytes(Use::Queues) / RESERVE_DIVISOR;
+        is_small && self.quota.reserve_used.load(Relaxed) < reserve_bytes
     }
 }
 
@@ -122,8 +124,8 @@ impl Charge {
         let quota = &self.account.quota;
         let before = self.account.used.fetch_add(growth, Relaxed);
         let after = before.wrapping_add(growth);
-        let small_bytes = quota.small_bytes();
-        quota.used.fetch_add(growth, Relaxed);
+        let small_bytes = quota.small_bytes;
+        quota.ledger.replace(Use::Queues, before, after);
         quota.reserve_used.fetch_add(after.min(small_bytes).wrapping_sub(before.min(small_bytes)), Relaxed);
     }
 
@@ -145,7 +147,8 @@ mod tests {
 
     #[test]
     fn the_largest_group_waits_first_and_a_small_one_starts_in_any_case() {
-        let quota = MemoryQuota::new(64_000);
+        let quota = MemoryQuota::new(Ledger::new(3 << 20, 0).into());
+        assert_eq!(quota.limit_bytes(), 64_512);
         let mut large = quota.account(&"large".into()).charge(40_000);
         let medium = quota.account(&"medium".into()).charge(5_000);
         assert!(!large.account.may_grow(200));

@@ -159,7 +159,7 @@ fn partition(image: &Image, topic: &TopicImage, index: i32, state: &PartitionIma
         index,
         directories: replicas.iter().map(|broker| state.directory(*broker)).collect(),
         replicas,
-        isr: state.isr.clone(),
+        isr: state.isr.to_vec(),
         is_displaced: image
             .displaced()
             .contains_key(&TopicIdPartition { topic_id: topic.id, partition: index }),

@@ -22,7 +22,6 @@ mod waiting;
 pub use crate::coordinator::{Batch, EncodedRecord, Sequence};
 pub use config::Config;
 pub use filter::ListFilter;
-pub use memory::MemoryQuota;
 pub use record::Record;
 pub use request::{Marker, MarkerOutcome, Operation, PartitionsRequest, Reply, Request, Response};
 pub use shard::{Counters, Shard, Stats};

@@ -6,7 +6,7 @@
 //!   written.
 
 use super::config::Config;
-use super::memory::MemoryQuota;
+use super::memory::admits;
 use super::record::Record;
 use super::request::{Marker, Operation, Request, Response};
 use super::state::{State, Transaction};
@@ -16,6 +16,7 @@ use super::waiting::{Held, Parked, Waiting};
 use super::{Batch, Sequence};
 use crate::fail_point;
 use crate::group::Timestamps;
+use crate::memory::{Ledger, Use};
 use crate::recovery::Generation;
 use ottla_types::{ErrorCode, LeaderEpoch, TransactionVersion};
 use std::collections::VecDeque;
@@ -43,8 +44,6 @@ pub struct Counters {
     pub commits: u64,
     /// All completed aborts, whether a client or the coordinator began them.
     pub aborts: u64,
-    /// Requests that exceeded the memory limit.
-    pub memory_refusals: u64,
 }
 
 /// The current size of a shard.
@@ -88,13 +87,13 @@ pub struct Shard<T> {
 
 impl<T> Shard<T> {
     #[must_use]
-    pub fn new(config: Config, coordinator_epoch: LeaderEpoch, quota: Arc<MemoryQuota>) -> Self {
+    pub fn new(config: Config, coordinator_epoch: LeaderEpoch, ledger: Arc<Ledger>) -> Self {
         Self {
             config,
             coordinator_epoch,
             unclean_epoch: Generation::of_leader_epoch(coordinator_epoch).first_leader_epoch(),
             is_loaded: false,
-            store: Store::new(quota),
+            store: Store::new(ledger),
             waiting: Waiting::new(),
             next_ticket: 0,
             uncommitted: VecDeque::new(),
@@ -133,6 +132,7 @@ impl<T> Shard<T> {
     /// Opens the shard for requests.
     pub fn loaded(&mut self, at: Timestamps) {
         self.is_loaded = true;
+        self.store.ledger.note_load();
         self.expire_at_ms = at.now_ms.saturating_add(self.config.expiration_interval_ms);
         fail_point!("skip-markers-at-transaction-load", return);
         self.uncommitted.extend(self.store.prepared().iter().map(|id| (Sequence::LOADED, id.clone())));
@@ -176,11 +176,11 @@ impl<T> Shard<T> {
         let Decision { next, mut response } =
             transition::decide(current, &parked.request, self.unclean_epoch, at.wall_ms);
         match next {
-            Some(next) if self.store.quota().admits(id, current, &next) => {
+            Some(next) if admits(&self.store.ledger, id, current, &next) => {
                 sequence = self.write(id, next, at)
             }
             Some(_) => {
-                self.counters.memory_refusals += 1;
+                self.store.ledger.count_refusal(Use::Transactions);
                 response = Err(ErrorCode::CoordinatorNotAvailable);
             }
             None => {}

@@ -7,9 +7,10 @@
 //! - Replaying the log and then `unwritten` yields `entries`.
 //! - `deadlines` has exactly the ongoing transactions, and `prepared` the prepared ones.
 
-use super::memory::{MemoryQuota, footprint};
+use super::memory::footprint;
 use super::state::{State, Transaction};
 use super::{Batch, EncodedRecord, Sequence, record};
+use crate::memory::{Charge, Ledger, Use};
 use ottla_types::TransactionVersion;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -52,12 +53,12 @@ pub(super) struct Store {
     appended: Sequence,
     /// The finalized `transaction.version`, which selects the record format.
     pub level: TransactionVersion,
-    quota: Arc<MemoryQuota>,
-    bytes: usize,
+    pub ledger: Arc<Ledger>,
+    charge: Charge,
 }
 
 impl Store {
-    pub fn new(quota: Arc<MemoryQuota>) -> Self {
+    pub fn new(ledger: Arc<Ledger>) -> Self {
         Self {
             entries: BTreeMap::new(),
             deadlines: BTreeSet::new(),
@@ -66,8 +67,8 @@ impl Store {
             latest: Sequence::LOADED,
             appended: Sequence::LOADED,
             level: TransactionVersion::V0,
-            quota,
-            bytes: 0,
+            charge: ledger.charge(Use::Transactions, 0),
+            ledger,
         }
     }
 
@@ -86,10 +87,6 @@ impl Store {
 
     pub const fn prepared(&self) -> &BTreeSet<Arc<str>> {
         &self.prepared
-    }
-
-    pub fn quota(&self) -> &MemoryQuota {
-        &self.quota
     }
 
     /// Replaces the state of `id` without a record, and returns the former state.
@@ -111,13 +108,7 @@ impl Store {
             _ => {}
         }
         let old_bytes = footprint(id, old.as_ref().map(|old| &old.transaction));
-        self.quota.replace(old_bytes, new_bytes);
-        match (&old, added) {
-            (None, Some(_)) => self.quota.add_id(id),
-            (Some(_), None) => self.quota.remove_id(id),
-            _ => {}
-        }
-        self.bytes = self.bytes + new_bytes - old_bytes;
+        self.charge.set(self.charge.bytes() + new_bytes - old_bytes);
         old
     }
 
@@ -166,7 +157,7 @@ impl Store {
             "the index of prepared transactions is wrong"
         );
         let bytes: usize = self.entries().map(|(id, entry)| footprint(id, Some(&entry.transaction))).sum();
-        assert_eq!(self.bytes, bytes, "the quota is not charged with the size of the entries");
+        assert_eq!(self.charge.bytes(), bytes, "the ledger is not charged with the size of the entries");
     }
 
     pub fn appended(&mut self, sequence: Sequence) {
@@ -183,12 +174,5 @@ impl Store {
             }
         }
         self.appended
-    }
-}
-
-impl Drop for Store {
-    fn drop(&mut self) {
-        self.quota.replace(self.bytes, 0);
-        self.entries.keys().for_each(|id| self.quota.remove_id(id));
     }
 }

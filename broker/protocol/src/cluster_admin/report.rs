@@ -78,8 +78,24 @@ pub struct BrokerReport {
     pub dormant_acls: String,
     /// Some of the ACLs whose host matches no client; empty if there are none.
     pub ineffective_acls: String,
+    /// The limits that it has nearly used up, or at which it has recently refused something.
+    pub near_limits: Vec<NearLimit>,
     /// The findings that the other fields leave out, because the client may not describe their groups or topics.
     pub hidden: HiddenFindings,
+}
+
+/// A limit of a broker that needs attention.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NearLimit {
+    /// The label `limit` of `ottla_limit_used_ratio`.
+    pub name: String,
+    pub used_percent: usize,
+    /// Something was refused, evicted or delayed within the last minute.
+    pub has_refused: bool,
+    /// The limit is reached, and makes clients fail.
+    pub fails_clients: bool,
+    pub remedy: String,
 }
 
 /// The findings of a broker in the groups and topics whose names it may not tell the client.

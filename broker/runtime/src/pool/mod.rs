@@ -49,7 +49,6 @@ thread_local! {
 /// An executor that lasts as long as its process.
 pub struct Pool {
     runtime: Runtime,
-    max_active: usize,
     state: Mutex<State>,
     watchdog: Condvar,
 }
@@ -60,6 +59,7 @@ struct State {
     parked: Vec<Arc<Worker>>,
     /// The threads that are neither parked nor blocked.
     active: usize,
+    max_active: usize,
     has_poller: bool,
     /// Ends the poll of a thread that found the queue empty.
     poller: Option<Waker>,
@@ -95,13 +95,13 @@ impl Pool {
         let now = Instant::now();
         let pool: &'static Self = Box::leak(Box::new(Self {
             runtime: Builder::new_current_thread().enable_all().thread_name("ottla-blocking").build()?,
-            max_active: threads,
             watchdog: Condvar::new(),
             state: Mutex::new(State {
                 queue: VecDeque::new(),
                 workers: Vec::new(),
                 parked: Vec::new(),
                 active: 0,
+                max_active: threads,
                 has_poller: false,
                 poller: None,
                 polled_at: now,
@@ -121,6 +121,14 @@ impl Pool {
             if let Ok(result) = result.try_recv() {
                 return Ok(result);
             }
+        }
+    }
+
+    /// Changes the number of threads that serve at a time. Surplus threads park after their present task.
+    pub fn set_threads(threads: usize) {
+        assert!(threads > 0, "a pool needs a thread");
+        if let Some(pool) = Self::current() {
+            pool.state.lock().max_active = threads;
         }
     }
 
@@ -163,11 +171,11 @@ impl Pool {
         }
         if let Some(poller) = state.poller.take() {
             poller.wake();
-        } else if state.active < self.max_active {
+        } else if state.active < state.max_active {
             if let Some(worker) = state.parked.pop() {
                 state.active += 1;
                 worker.unparked.notify_one();
-            } else if state.workers.len() < self.max_active + MAX_BLOCKED {
+            } else if state.workers.len() < state.max_active + MAX_BLOCKED {
                 // If the system refuses, the watchdog tries again.
                 let _ = self.start_thread(state);
             }
@@ -196,7 +204,7 @@ impl Pool {
         let mut state = self.state.lock();
         loop {
             let mut now = Instant::now();
-            if state.active > self.max_active || state.queue.is_empty() && state.has_poller {
+            if state.active > state.max_active || state.queue.is_empty() && state.has_poller {
                 if self.park(me, &mut state) {
                     continue;
                 }

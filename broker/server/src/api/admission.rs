@@ -10,6 +10,7 @@ use crate::config::MemoryBudget;
 use crate::network::Response;
 use crate::process::blocking;
 use crate::process::memory;
+use crate::process::permits::Permits;
 use bytes::Bytes;
 use ottla_protocol::count_elements;
 use parking_lot::Mutex;
@@ -31,9 +32,10 @@ const DECOMPRESSION_WAITERS: usize = 32;
 /// Limits the concurrency of large requests and large decompressions.
 #[derive(Debug)]
 pub struct Admission {
-    max_elements: usize,
-    max_broker_elements: usize,
-    elements: Semaphore,
+    memory: MemoryBudget,
+    elements: Permits,
+    /// Admits one large listing at a time.
+    pub(super) listing: Semaphore,
     heavy: Semaphore,
     decompression_waiters: Semaphore,
     decompression: Mutex<()>,
@@ -43,13 +45,18 @@ impl Admission {
     /// Derives the limits from the memory limit.
     pub fn new(memory: &MemoryBudget) -> Self {
         Self {
-            max_elements: memory.elements(),
-            max_broker_elements: memory.broker_elements(),
-            elements: Semaphore::new(memory.elements()),
+            memory: memory.clone(),
+            elements: Permits::new(memory.elements()),
+            listing: Semaphore::new(1),
             heavy: Semaphore::new(1),
             decompression_waiters: Semaphore::new(DECOMPRESSION_WAITERS),
             decompression: Mutex::new(()),
         }
+    }
+
+    /// Follows the memory limit. Call this every few seconds.
+    pub fn resize(&self) {
+        self.elements.resize(self.memory.elements());
     }
 
     /// The number of elements in a request, estimated if it is small. Fails if it is malformed or has too
@@ -58,7 +65,11 @@ impl Admission {
         if body.len() < SMALL_ELEMENTS {
             return Ok(body.len() / 32);
         }
-        let max = if context.connection.is_broker() { self.max_broker_elements } else { self.max_elements };
+        let max = if context.connection.is_broker() {
+            self.memory.broker_elements()
+        } else {
+            self.memory.elements()
+        };
         count_elements(context.key, context.version, body, max).map_err(|error| error.to_string())
     }
 
@@ -75,8 +86,10 @@ impl Admission {
         let _permits = if is_exempt || table::wait(context.key) != Wait::Brief {
             None
         } else {
-            let acquire =
-                tokio::time::timeout(ADMISSION_TIMEOUT, self.elements.acquire_many(elements as u32));
+            let acquire = tokio::time::timeout(
+                ADMISSION_TIMEOUT,
+                self.elements.semaphore.acquire_many(elements as u32),
+            );
             connection.in_order(acquire).await.ok()
         };
         let is_heavy = !is_exempt && elements >= HEAVY_ELEMENTS;
@@ -85,7 +98,7 @@ impl Admission {
         if let Some(_guard) = heavy_permit {
             let mut first_poll = |cx: &mut std::task::Context<'_>| {
                 let polled = handler.as_mut().poll(cx);
-                if elements > self.max_elements / 16 {
+                if elements > self.memory.elements() / 16 {
                     memory::release_freed();
                 }
                 polled

@@ -19,6 +19,7 @@ mod errors;
 pub mod groups;
 pub mod inter_broker;
 mod leader_hint;
+mod listing;
 pub mod partitions;
 mod quotas;
 pub mod records;

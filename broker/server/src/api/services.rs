@@ -16,6 +16,7 @@ use crate::mirror::Mirrors;
 use crate::network::Connections;
 use crate::observability::diagnostics::Diagnostics;
 use crate::observability::diagnostics::quorum::QuorumMonitor;
+use crate::observability::limits::Limits;
 use crate::observability::logging::Levels;
 use crate::process::clock::Clock;
 use crate::queues::Queues;
@@ -54,6 +55,7 @@ pub struct Services {
     pub metrics: Arc<Metrics>,
     pub diagnostics: Arc<Diagnostics>,
     pub quorum_monitor: Arc<QuorumMonitor>,
+    pub limits: Arc<Limits>,
     pub levels: Levels,
     pub authenticator: Arc<Authenticator>,
     pub connections: Connections,

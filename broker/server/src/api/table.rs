@@ -11,7 +11,7 @@ use super::denied::{self, failed};
 use super::duplicates::{self, merge, unique};
 use super::errors::or_error;
 use super::row::{IntoResponse, Wait, apis};
-use super::{Context, api_versions, boxed};
+use super::{Context, api_versions, boxed, listing};
 use super::{
     acls::*, cluster::*, configs::*, groups::*, partitions::*, quotas::*, records::*, shares::*, topics::*,
     transactions::*, users::*,
@@ -44,7 +44,7 @@ apis! { |context, request|
         => describe_groups::handle(context, &request).await;
     ListGroups: Brief, PerResource,
         first (unique(&mut request.states_filter), unique(&mut request.types_filter))
-        => list_groups::handle(context, &request).await;
+        => listing::whole(context, list_groups::handle(context, &request)).await;
     SaslHandshake: Brief, Nothing => sasl::handshake();
     ApiVersions: Brief, Nothing => api_versions::handle(context, &request);
     CreateTopics: Brief, PerResource => create_topics::handle(context, request).await;
@@ -59,7 +59,7 @@ apis! { |context, request|
     TxnOffsetCommit: Brief, PerResource => txn_offset_commit::handle(context, request).await;
     DescribeAcls: Brief, Cluster(Describe),
         else describe_acls::refuse(denied::error())
-        => describe_acls::handle(context, &request);
+        => listing::whole(context, async { describe_acls::handle(context, &request) }).await;
     CreateAcls: Brief, Cluster(Alter),
         else create_acls::refuse(&request, denied::error())
         => create_acls::handle(context, request).await;
@@ -75,7 +75,7 @@ apis! { |context, request|
         => alter_replica_log_dirs::handle(context, &request);
     DescribeLogDirs: Brief, Cluster(Describe),
         else describe_log_dirs::refuse(denied::ERROR)
-        => describe_log_dirs::handle(context, &request);
+        => listing::whole(context, async { describe_log_dirs::handle(context, &request) }).await;
     SaslAuthenticate: Brief, Nothing => sasl::authenticate();
     CreatePartitions: Brief, PerResource => create_partitions::handle(context, request).await;
     DeleteGroups: Brief, PerResource => delete_groups::handle(context, request).await;
@@ -89,17 +89,17 @@ apis! { |context, request|
     ListPartitionReassignments: Brief, Cluster(Describe),
         else failed::<m::ListPartitionReassignmentsResponse>(),
         first merge(request.topics.as_mut(), |it| it.name.clone(), |it| &mut it.partition_indexes)
-        => list_partition_reassignments::handle(context, &request);
+        => listing::whole(context, async { list_partition_reassignments::handle(context, &request) }).await;
     OffsetDelete: Brief, PerResource => offset_delete::handle(context, request).await;
     DescribeClientQuotas: Brief, Cluster(DescribeConfigs),
         else failed::<m::DescribeClientQuotasResponse>().with_entries(None)
-        => describe_client_quotas::handle(context, &request);
+        => listing::whole(context, async { describe_client_quotas::handle(context, &request) }).await;
     AlterClientQuotas: Brief, Cluster(AlterConfigs),
         else alter_client_quotas::refuse(&request, &denied::error())
         => alter_client_quotas::handle(context, request).await;
     DescribeUserScramCredentials: Brief, Cluster(Describe),
         else denied::describe_credentials(&request)
-        => describe_user_scram_credentials::handle(context, &request);
+        => listing::whole(context, async { describe_user_scram_credentials::handle(context, &request) }).await;
     AlterUserScramCredentials: Brief, Cluster(Alter),
         else alter_user_scram_credentials::refuse(&request, &denied::error())
         => alter_user_scram_credentials::handle(context, &request).await;
@@ -112,14 +112,15 @@ apis! { |context, request|
     DescribeCluster: Brief, Nothing => describe_cluster::handle(context, &request);
     DescribeProducers: Brief, PerResource,
         first merge(Some(&mut request.topics), |it| it.name.clone(), |it| &mut it.partition_indexes)
-        => describe_producers::handle(context, &request);
+        => listing::whole(context, async { describe_producers::handle(context, &request) }).await;
     UnregisterBroker: Brief, Cluster(Alter),
         else failed::<m::UnregisterBrokerResponse>()
         => unregister_broker::handle(context, &request).await;
     DescribeTransactions: Brief, PerResource,
         first unique(&mut request.transactional_ids)
         => describe_transactions::handle(context, request);
-    ListTransactions: Brief, PerResource => list_transactions::handle(context, &request).await;
+    ListTransactions: Brief, PerResource
+        => listing::whole(context, list_transactions::handle(context, &request)).await;
     ConsumerGroupHeartbeat: Brief, PerResource => consumer_group_heartbeat::handle(context, request).await;
     ConsumerGroupDescribe: Brief, PerResource,
         first unique(&mut request.group_ids)
@@ -127,7 +128,7 @@ apis! { |context, request|
     ListConfigResources: Brief, Cluster(DescribeConfigs),
         else m::ListConfigResourcesResponse::default().with_error_code(denied::ERROR.code()),
         first unique(&mut request.resource_types)
-        => list_config_resources::handle(context, &request);
+        => listing::whole(context, async { list_config_resources::handle(context, &request) }).await;
     DescribeTopicPartitions: Brief, PerResource => describe_topic_partitions::handle(context, &request);
     ShareGroupHeartbeat: Brief, PerResource => or_error(share_group_heartbeat::handle(context, &request).await);
     ShareGroupDescribe: Brief, PerResource,

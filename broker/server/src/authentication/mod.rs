@@ -91,7 +91,6 @@ impl Authenticator {
             }
             listeners.insert(name.clone(), Arc::new(listener));
         }
-        let cpus = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         Ok(Arc::new(Self {
             listeners,
             tls,
@@ -102,7 +101,7 @@ impl Authenticator {
             authorization: authorization.clone(),
             metadata: OnceLock::new(),
             is_current: SetOnce::new(),
-            expensive_checks: Arc::new(Semaphore::new(cpus.div_ceil(2))),
+            expensive_checks: Arc::new(Semaphore::new(config.worker_threads.div_ceil(2))),
         }))
     }
 

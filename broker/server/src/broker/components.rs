@@ -17,6 +17,7 @@ use crate::network::Connections;
 use crate::observability::diagnostics::Diagnostics;
 use crate::observability::diagnostics::quorum::QuorumMonitor;
 use crate::observability::health::BrokerHealth;
+use crate::observability::limits::Limits;
 use crate::observability::logging::Levels;
 use crate::process::clock::Clock;
 use crate::queues::{self, Queues};
@@ -104,11 +105,19 @@ impl Base {
         });
         let limits = fetch_session::CacheLimits {
             slots: config.settings.get(broker_key!("max.incremental.fetch.session.cache.slots")),
-            partitions: config.memory.session_partitions(),
+            // The sizing task sets this limit.
+            partitions: 0,
             eviction_ms: SESSION_EVICTION_MS,
         };
         let mirrors = self.mirrors(groups.clone(), queues.clone(), lag.clone());
         Arc::new(Services {
+            limits: Limits::new(
+                config.clone(),
+                metadata.clone(),
+                queues.clone(),
+                connections.clone(),
+                metrics,
+            ),
             config: config.clone(),
             clock,
             metadata: metadata.clone(),

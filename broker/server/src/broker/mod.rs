@@ -9,6 +9,7 @@
 mod check;
 mod components;
 mod console;
+mod sizing;
 
 pub use check::{Checked, check, check_dirs};
 
@@ -37,7 +38,7 @@ use crate::network::{BindError, BoundListener, NetConfig, Server};
 use crate::observability::http::{HttpServer, HttpState};
 use crate::observability::logging::{self, Banner, Levels};
 use crate::process::signals::StopSignals;
-use crate::process::{Host, memory};
+use crate::process::{Host, container, memory};
 use crate::replicas::Replicas;
 use crate::replicas::maintenance;
 use crate::rpc::Peers;
@@ -61,7 +62,7 @@ pub fn run(mut config: BrokerConfig, start_console: Option<Start>) -> Result<(),
     let levels = logging::init_with_audit(config.log_format, &config.log_level, &config.audit)?;
     match crate::network::raise_descriptor_limit() {
         Ok(limit) => {
-            config.max_idle_files = crate::network::idle_files_within(limit);
+            config.descriptor_limit = Some(limit);
             config.net.max_connections =
                 config.net.max_connections.min(crate::network::connections_within(limit))
         }
@@ -85,6 +86,7 @@ async fn serve(config: BrokerConfig, levels: Levels, start_console: Option<Start
         let broker = Broker::start(config, levels, Host::local()).await?;
         broker.services.mirrors.connect_in_process(LocalConnector::new(&broker.server));
         broker.print_banner(start_console.and_then(|start| broker.start_console(console, start)).as_deref());
+        ottla_runtime::spawn(container::follow(broker.services.config.clone()));
         memory::drop_startup_pages();
         Ok(broker)
     };
@@ -111,9 +113,7 @@ impl Broker {
         refuse_wrong_dirs(&config, &host)?;
         let partition_dirs = config.log_dirs.clone();
         let config = with_metadata_dir_first(config, &*host.disk);
-        let activities = DirActivities::new(&config.log_dirs);
-        let host =
-            Host { disk: Arc::new(WatchedDisk { inner: host.disk, dirs: activities.clone() }), ..host };
+        let (host, activities) = watch_disks(&config, host);
         let config = rack::resolve(config, &*host.disk).await?;
         let clock = host.clock;
         let tls = Tls::start(&config, clock)?;
@@ -195,6 +195,7 @@ impl Broker {
         let services =
             base.services(levels, node.events.clone(), authorization, authenticator, server.connections());
         let health = base.health(services.diagnostics.clone());
+        tasks.spawn(pooled(sizing::run(services.clone(), server.resizer())));
         let background = base.start_background(&services, inbox, tasks);
         let lifecycle =
             Lifecycle::new(identity, base.config, base.metadata, base.registration, base.replicas, base.dirs);
@@ -205,6 +206,7 @@ impl Broker {
         }
         bootstrap_users::create(&services.config.sasl.bootstrap_users, &services.metadata).await;
         crate::authorization::warn_of_idle_acls(services.metadata.image().acls());
+        services.config.memory.ledger.note_load();
         gate.open(services.clone(), health);
         services.dir_mover.resume();
         Ok(Self { services, lifecycle, peers: base.peers, fetchers, background, node, server, http })
@@ -276,6 +278,13 @@ impl Broker {
     }
 }
 
+fn watch_disks(config: &BrokerConfig, host: Host) -> (Host, DirActivities) {
+    let activities = DirActivities::new(&config.log_dirs);
+    activities.open_files.set_available(sizing::file_descriptors(config, 0));
+    let disk = Arc::new(WatchedDisk { inner: host.disk, dirs: activities.clone() });
+    (Host { disk, ..host }, activities)
+}
+
 fn refuse_wrong_dirs(config: &BrokerConfig, host: &Host) -> Result<(), StartError> {
     ottla_storage::refuse_kafka_dirs(&*host.disk, &config.data_dirs())?;
     ottla_storage::refuse_unmounted_dirs(&*host.disk, &config.data_dirs())?;
@@ -329,6 +338,5 @@ fn open_dirs(
     let dirs =
         LogDirs::open_with_metadata_dir(host.disk.clone(), &options, config.metadata_log_dir.as_deref())?;
     dirs.record_mounts();
-    dirs.enable_caches(config.memory.recent_batch_bytes(), config.max_idle_files);
     Ok(dirs)
 }

@@ -18,6 +18,7 @@ use crate::process::clock::Clock;
 use crate::replicas::Partition;
 use crate::replicas::Replicas;
 use ottla_core::fail_point;
+use ottla_core::memory::{Claimant, Use};
 use ottla_core::metadata::Image;
 use ottla_storage::compaction::{CleanError, CleanOptions, CleanReport, LogToClean, clean};
 use ottla_storage::{LogDirs, LogHandle};
@@ -177,11 +178,17 @@ impl Job {
         );
         probe!(Compacting { id: partition.id, end_offset });
         let started = Instant::now();
+        let ledger = &self.cleaner.config.memory.ledger;
+        let free_bytes = ledger.limit_of(Use::Cleaner, Claimant::New) / settings.threads;
+        let (key_bytes, mark_bytes) =
+            settings.pass_bytes(end_offset.abs_diff(first_dirty_offset), free_bytes);
+        let _charge = ledger.charge(Use::Cleaner, key_bytes + mark_bytes);
         let options = CleanOptions {
             high_watermark: self.candidate.high_watermark,
             replicated_offset: self.candidate.replicated_offset,
             now: self.cleaner.clock.wall_ms(),
-            key_bytes: settings.key_bytes,
+            key_bytes,
+            mark_bytes,
             load_factor: settings.load_factor,
             buffer_bytes: settings.buffer_bytes,
             hash_key: self.cleaner.hash_key,
@@ -206,7 +213,7 @@ impl Job {
             end_offset = report.end_offset,
             read_bytes = report.key_bytes_read + report.read_bytes,
             bytes_before = report.read_bytes,
-            bytes_after = report.written_bytes,
+            bytes_after = report.written_bytes + report.unchanged_bytes,
             records_before = report.records_seen,
             records_after = report.records_kept,
             segments_before = report.segments_before,

@@ -10,13 +10,13 @@ use ottla_types::security::SecurityProtocol;
 use ottla_types::{BrokerId, broker_key};
 
 use super::authorization::{self, AuditConfig};
+use super::budget::MemoryBudget;
 use super::error::{ConfigError, ConfigErrors};
 use super::listener::{self, Endpoint};
 use super::loader::Loader;
 use super::memory::memory_limit_bytes;
 use super::sasl::SaslConfig;
 use super::settings::{RawSettings, Sources};
-use super::shares::MemoryBudget;
 use super::threads::default_threads;
 use super::tls::TlsConfig;
 use super::topology::{ControllerListener, Topology};
@@ -86,8 +86,8 @@ pub struct BrokerConfig {
     pub log_level: String,
     /// The size of the runtime's thread pool.
     pub worker_threads: usize,
-    /// The segment files that may stay open between appends, once the descriptor limit is known.
-    pub max_idle_files: usize,
+    /// The limit on open files, once the broker runs as a process of its own.
+    pub descriptor_limit: Option<u64>,
     /// The maximum time that shutdown waits for in-flight requests.
     pub shutdown_timeout: Duration,
     /// Brokers that are all stopping do not wait for restart permits (`ottla.shutdown.together`).
@@ -145,7 +145,7 @@ impl BrokerConfig {
         let sasl = SaslConfig::parse(&settings, &topology, node_id, errors);
         let memory = memory(&settings);
         let worker_threads = match settings.get(broker_key!("ottla.worker.threads")) {
-            0 => default_threads(memory.limit_bytes),
+            0 => default_threads(memory.limit_bytes() as u64),
             threads => threads,
         };
         let mut config = Self {
@@ -155,7 +155,7 @@ impl BrokerConfig {
             net: NetConfig {
                 max_connections_per_ip_overrides: overrides,
                 peer_listeners: topology.peer_listeners(),
-                ..net(&settings, memory, &sasl)
+                ..net(&settings, &memory, &sasl)
             },
             sasl,
             usage_hint: None,
@@ -173,7 +173,7 @@ impl BrokerConfig {
             audit: AuditConfig::parse(&settings),
             log_format: LogFormat::parse(settings.text("ottla.log.format")),
             log_level: settings.text("ottla.log.level").to_owned(),
-            max_idle_files: 0,
+            descriptor_limit: None,
             worker_threads,
             shutdown_timeout: settings.get(broker_key!("ottla.shutdown.timeout.ms")),
             // Kubernetes replaces pods that are deleted together, so the permits turn that into a rolling restart.
@@ -311,25 +311,23 @@ fn memory(settings: &RawSettings) -> MemoryBudget {
         0 => memory_limit_bytes(),
         bytes => bytes,
     };
-    let mut memory = MemoryBudget::of_limit(limit);
-    if let bytes @ 1.. = settings.get::<u64>(broker_key!("queued.max.request.bytes")) {
-        memory.request_bytes = bytes;
+    let request_bytes: usize = settings.get(broker_key!("queued.max.request.bytes"));
+    MemoryBudget {
+        configured_request_bytes: (request_bytes > 0).then_some(request_bytes),
+        configured_frame_bytes: settings.get_explicit(broker_key!("socket.request.max.bytes")),
+        ..MemoryBudget::of_limit(usize::try_from(limit).unwrap_or(usize::MAX))
     }
-    memory
 }
 
-fn net(settings: &RawSettings, memory: MemoryBudget, sasl: &SaslConfig) -> NetConfig {
+fn net(settings: &RawSettings, memory: &MemoryBudget, sasl: &SaslConfig) -> NetConfig {
     let size = |key| settings.get::<usize>(key);
     // Unset means that the kernel tunes the buffer, which beats Kafka's fixed default.
     let buffer = |key| settings.get_explicit::<usize>(key).filter(|bytes| *bytes > 0);
-    let request_limit = broker_key!("socket.request.max.bytes");
     let idle_ms: i64 = settings.get(broker_key!("connections.max.idle.ms"));
     NetConfig {
-        max_request_bytes: settings
-            .get_explicit(request_limit)
-            .unwrap_or_else(|| size(request_limit).min(memory.frame_bytes())),
-        backlog_bytes: memory.backlog_bytes(),
-        request_memory_bytes: memory.request_bytes as usize,
+        max_request_bytes: memory.frame_bytes(),
+        memory: memory.ledger.clone(),
+        request_memory_bytes: memory.request_bytes(),
         max_in_flight: size(broker_key!("ottla.network.in.flight.max")),
         idle_timeout: u64::try_from(idle_ms).ok().map(Duration::from_millis),
         slow_sender_timeout: settings.get(broker_key!("ottla.network.slow.sender.ms")),

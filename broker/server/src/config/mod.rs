@@ -10,6 +10,7 @@
 
 mod authorization;
 mod broker;
+mod budget;
 mod cgroup;
 mod console;
 mod console_logins;
@@ -37,7 +38,6 @@ mod sasl;
 mod sasl_tests;
 pub(crate) mod seeds;
 mod settings;
-mod shares;
 #[cfg(test)]
 mod tests;
 mod text_file;
@@ -48,6 +48,8 @@ mod warnings;
 
 pub use authorization::AuditConfig;
 pub use broker::{BrokerConfig, LogFormat, log_dirs};
+pub(crate) use budget::ELEMENT_BYTES;
+pub use budget::MemoryBudget;
 pub use console::ConsoleConfig;
 pub use console_logins::{CONSOLE_MECHANISMS, ConsoleLogins};
 pub use error::{ConfigError, ConfigErrors, ConfigProblem, Origin};
@@ -62,8 +64,7 @@ pub use properties::parse_properties;
 pub use providers::Providers;
 pub use sasl::{SaslConfig, SaslListenerConfig};
 pub use settings::{RawSettings, Sources};
-pub(crate) use shares::ELEMENT_BYTES;
-pub use shares::MemoryBudget;
 pub use text_file::read_text;
+pub(crate) use threads::default_threads;
 pub use tls::{InterBrokerTlsMode, ListenerTlsConfig, TlsConfig};
 pub use topology::{ControllerListener, NodeRole};

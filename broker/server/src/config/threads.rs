@@ -8,7 +8,7 @@ use std::path::Path;
 const MEMORY_BYTES_PER_THREAD: u64 = 64 << 20;
 
 /// One thread for each CPU that the process may use, as far as the memory allows.
-pub(super) fn default_threads(memory_limit_bytes: u64) -> usize {
+pub(crate) fn default_threads(memory_limit_bytes: u64) -> usize {
     let whole_cpus = std::thread::available_parallelism().map_or(1, NonZero::get);
     choose(whole_cpus, cpu_quota(Path::new("/")), memory_limit_bytes)
 }

@@ -14,10 +14,12 @@ use crate::metadata::Metadata;
 use crate::network::delegation::{CONSOLE, LocalConnector};
 use crate::network::{ConnectionInfo, TlsListener};
 use crate::process::clock::Clock;
+use crate::process::response_memory::response_memory;
 use crate::replicas::Replicas;
 use crate::rpc::Peers;
 use futures::future::BoxFuture;
 use ottla_client::{Client, ClientError, ClientOptions, Connection, Dialer};
+use ottla_core::memory::Use;
 use ottla_types::security::Principal;
 use peer::{Call, Reply};
 use std::net::SocketAddr;
@@ -71,8 +73,8 @@ impl Gateway {
         self.lease.check(&self.metadata.image()).is_err()
     }
 
-    pub fn memory(&self) -> MemoryBudget {
-        self.broker.memory
+    pub fn memory(&self) -> &MemoryBudget {
+        &self.broker.memory
     }
 
     /// The current certificate and trust store; `None` without TLS.
@@ -112,8 +114,9 @@ impl Gateway {
         self: &Arc<Self>,
         principal: Principal,
         peer: SocketAddr,
-        options: ClientOptions,
+        mut options: ClientOptions,
     ) -> Result<Client, ClientError> {
+        options.response_memory = Some(response_memory(&self.memory().ledger, Use::Console));
         let own_address = self
             .broker
             .endpoint(&self.broker.inter_broker_listener)

@@ -76,6 +76,15 @@ impl StateTopic {
         (0..).zip(partitions).filter(move |(_, partition)| partition.leader == broker).map(|(index, _)| index)
     }
 
+    /// By how many percent the state on `broker` must be able to grow in a failover.
+    pub fn takeover_percent(self, broker: BrokerId, image: &Image) -> usize {
+        let partitions = image.topic_by_name(self.name).into_iter().flat_map(|topic| &topic.partitions);
+        let hosted: Vec<_> = partitions.filter(|partition| partition.replicas.contains(&broker)).collect();
+        let factors = hosted.iter().map(|partition| partition.replicas.len() - partition.adding.len());
+        let led = self.assigned_to(broker, image).count();
+        ottla_core::memory::takeover_percent(led, hosted.len(), factors.max().unwrap_or(1))
+    }
+
     /// The replicas that `broker` leads, each with the first epoch of its uninterrupted leadership.
     fn led_by(
         self,

@@ -1,6 +1,7 @@
 //! The calls that are in progress in each log directory, from which it counts as slow or hung.
 
 use super::device_waits::{Backlog, DeviceWaits, Wait};
+use super::open_files::OpenFiles;
 use crate::metrics::Exposition;
 use ottla_core::fail_point;
 use ottla_storage::{CacheTest, Capabilities, Disk, names};
@@ -173,7 +174,9 @@ impl DirActivity {
         let mut calls = self.calls.lock();
         let (started, is_slow) = (Instant::now(), calls.is_slow());
         calls.started.push(started);
-        calls.backlog.add(written_bytes, started);
+        if written_bytes > 0 {
+            calls.backlog.add(written_bytes, started);
+        }
         drop(calls);
         fail_point!("write-on-serving-thread", let is_slow = false);
         if is_slow {
@@ -200,13 +203,14 @@ pub struct DirActivities {
     dirs: Vec<Arc<DirActivity>>,
     /// Stands for every path outside of them.
     pub elsewhere: Arc<DirActivity>,
+    pub open_files: Arc<OpenFiles>,
 }
 
 impl DirActivities {
     pub fn new(paths: &[PathBuf]) -> Self {
         let dirs =
             paths.iter().map(|path| Arc::new(DirActivity { path: path.clone(), ..DirActivity::default() }));
-        Self { dirs: dirs.collect(), elsewhere: Arc::default() }
+        Self { dirs: dirs.collect(), ..Self::default() }
     }
 
     /// Finds out what each formatted directory can do, and logs what it lacks. Until then, and if that fails, each
@@ -244,6 +248,18 @@ impl DirActivities {
     }
 
     pub fn write_metrics(&self, out: &mut Exposition) {
+        let files = [
+            ("ottla_open_log_files", "Open files in all log directories.", self.open_files.count()),
+            (
+                "ottla_open_log_files_kept_max",
+                "Files that can stay open between uses.",
+                self.open_files.max_kept(),
+            ),
+        ];
+        for (name, help, value) in files {
+            out.family(name, "gauge", help);
+            out.sample(name, &[], value);
+        }
         let name = "ottla_log_dir_wait_seconds_total";
         out.family(name, "counter", "Time that threads have spent in completed calls to a log directory.");
         for dir in &self.dirs {

@@ -2,6 +2,7 @@
 
 mod activity;
 mod device_waits;
+mod open_files;
 mod watched;
 
 pub use activity::{DirActivities, DirActivity};

@@ -3,9 +3,12 @@
 //! Reads and opens try the kernel's caches first. Within [`cache_only::attempt`] they go no further.
 
 use super::activity::Operation::{Metadata, Read, Sync, Write};
+use super::open_files::Counted;
 use super::{DirActivities, DirActivity};
 use ottla_core::fail_point;
-use ottla_storage::{CacheTest, Capabilities, DirEntry, Disk, DiskFile, DiskLock, cache_only, read_full_at};
+use ottla_storage::{
+    CacheTest, Capabilities, Descriptors, DirEntry, Disk, DiskFile, DiskLock, cache_only, read_full_at,
+};
 use std::io::ErrorKind::{Unsupported, WouldBlock};
 use std::io::{self, IoSlice};
 use std::ops::Range;
@@ -23,6 +26,7 @@ pub struct WatchedDisk {
 struct WatchedFile {
     inner: Arc<dyn DiskFile>,
     dir: Arc<DirActivity>,
+    _counted: Counted,
 }
 
 impl Disk for WatchedDisk {
@@ -38,16 +42,24 @@ impl Disk for WatchedDisk {
             Err(error) if error.kind() == WouldBlock => dir.waiting(Read, || self.inner.open(path)),
             opened => opened,
         }?;
-        Ok(Arc::new(WatchedFile { inner, dir }))
+        Ok(Arc::new(WatchedFile { inner, dir, _counted: self.dirs.open_files.add() }))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let dir = self.dirs.of(path).clone();
-        Ok(Arc::new(WatchedFile { inner: dir.brief(Metadata, || self.inner.create(path))?, dir }))
+        Ok(Arc::new(WatchedFile {
+            inner: dir.brief(Metadata, || self.inner.create(path))?,
+            dir,
+            _counted: self.dirs.open_files.add(),
+        }))
     }
 
     fn probe(&self, sample: &Path) -> io::Result<Capabilities> {
         self.dirs.of(sample).waiting(Read, || self.inner.probe(sample))
+    }
+
+    fn descriptors(&self) -> Descriptors {
+        self.dirs.open_files.descriptors()
     }
 
     fn is_hung(&self, path: &Path) -> bool {

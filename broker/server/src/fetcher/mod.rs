@@ -16,12 +16,14 @@ use crate::process::clock::Clock;
 use crate::replicas::Replicas;
 use crate::replicas::following::Fetchers;
 use crate::rpc::Peers;
+use ottla_core::memory::{Claimant, Ledger, Use};
 use ottla_core::replication::{FetcherConfig, InitialFetchState};
 use ottla_types::{BrokerId, TopicIdPartition, broker_key};
 use parking_lot::Mutex;
 use replica_fetcher::ReplicaFetcher;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 /// Dependencies and `replica.*` settings shared by all fetchers.
@@ -36,6 +38,18 @@ pub struct FetcherContext {
     pub min_bytes: i32,
     pub response_max_bytes: i32,
     pub socket_timeout: Duration,
+    pub memory: Arc<Ledger>,
+    /// The number of leaders from which this broker has fetched.
+    leaders: AtomicUsize,
+}
+
+impl FetcherContext {
+    /// The size of a fetch: `replica.fetch.response.max.bytes`, unless the fetches from all leaders would not fit.
+    fn fetch_bytes(&self) -> i32 {
+        let share_bytes =
+            self.memory.limit_of(Use::Replication, Claimant::Running) / self.leaders.load(Relaxed).max(1);
+        self.response_max_bytes.min(i32::try_from(share_bytes).unwrap_or(i32::MAX))
+    }
 }
 
 /// Assigns each followed partition to the fetcher for its leader, starting fetchers on demand.
@@ -67,6 +81,8 @@ impl ReplicaFetcherManager {
         let int = |key| config.settings.get::<i32>(key);
         let context = FetcherContext {
             me: config.node_id,
+            memory: config.memory.ledger.clone(),
+            leaders: AtomicUsize::new(0),
             clock,
             replicas,
             registration,
@@ -109,6 +125,7 @@ impl Fetchers for ReplicaFetcherManager {
         }
         let start = || ReplicaFetcher::start(leader, self.config, self.context.clone(), &self.runtime);
         let fetcher = assignments.by_leader.entry(leader).or_insert_with(start).clone();
+        self.context.leaders.store(assignments.by_leader.len(), Relaxed);
         let is_throttled = assignments.throttled.contains(&partition);
         drop(assignments);
         fetcher.throttle(partition, is_throttled);

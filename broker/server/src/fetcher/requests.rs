@@ -2,6 +2,7 @@
 
 use super::effects::EffectTarget;
 use super::{FetcherContext, wire};
+use crate::process::response_memory::response_memory;
 use crate::replicas::Role;
 use crate::rpc::connector::SILENCE_TIMEOUT;
 use crate::rpc::outage::Outage;
@@ -14,6 +15,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::Decodable;
 use ottla_client::{ClientError, ClientOptions, Connection};
 use ottla_core::fetch_session::SessionRequest;
+use ottla_core::memory::Use;
 use ottla_core::replication::LeaderOffsets;
 use ottla_protocol::{RequestBody, StrBytes};
 use ottla_types::{BrokerId, ErrorCode, Offset, TopicIdPartition};
@@ -37,6 +39,7 @@ pub async fn connect(
         request_timeout: context.socket_timeout,
         silence_timeout: Some(SILENCE_TIMEOUT),
         max_response_bytes: usize::try_from(context.response_max_bytes).unwrap_or(0).max(1 << 26) * 2,
+        response_memory: Some(response_memory(&context.memory, Use::Replication)),
         ..ClientOptions::default()
     };
     let attempt = context.peers.open(leader, &options).await;
@@ -86,7 +89,7 @@ fn fetch_request(
         .with_replica_state(replica)
         .with_max_wait_ms(wait_ms)
         .with_min_bytes(context.min_bytes)
-        .with_max_bytes(context.response_max_bytes)
+        .with_max_bytes(context.fetch_bytes())
 }
 
 /// Looks up the leader's log start and log end offsets in one round trip. The results are in the order of `targets`.

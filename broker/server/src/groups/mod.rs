@@ -22,13 +22,13 @@ use crate::coordinator::load::load;
 use crate::coordinator::shards::Shards;
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
-use crate::network::LogLimit;
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
 use arc_swap::ArcSwap;
 use ottla_core::diagnostics::Message;
-use ottla_core::group::coordinator::{MemoryQuota, PROGRESS_INTERVAL_MS};
+use ottla_core::group::coordinator::PROGRESS_INTERVAL_MS;
 use ottla_core::group::{Counters, GroupSettings};
+use ottla_core::memory::Use;
 use ottla_core::metadata::Image;
 use ottla_storage::TransactionMarker;
 use ottla_types::{ErrorCode, Offset, TopicId, broker_key};
@@ -52,7 +52,6 @@ pub struct GroupCoordinator {
     shards: Shards<Shard>,
     /// The counters of unloaded shards, kept so that the metrics never decrease.
     retired: Mutex<Counters>,
-    quota: Arc<MemoryQuota>,
 }
 
 impl GroupCoordinator {
@@ -69,10 +68,6 @@ impl GroupCoordinator {
             .get::<Vec<String>>(broker_key!("group.coordinator.rebalance.protocols"))
             .iter()
             .any(|protocol| protocol == "consumer");
-        let quota = Arc::new(MemoryQuota::new(
-            config.memory.group_member_bytes(),
-            config.memory.group_offset_bytes(),
-        ));
         let (events, timer_moved) = (Mutex::default(), Notify::new());
         Arc::new(Self {
             shards: Shards::new(StateTopic::GROUPS, registration.lease.clone(), replicas),
@@ -80,7 +75,6 @@ impl GroupCoordinator {
             settings,
             serves_consumer,
             retired: Mutex::default(),
-            quota,
         })
     }
 
@@ -186,9 +180,14 @@ impl GroupCoordinator {
     }
 
     fn load_shards(&self, image: &Image) {
+        let ledger = &self.context.config.memory.ledger;
+        let percent = StateTopic::GROUPS.takeover_percent(self.context.config.node_id, image);
+        for of in [Use::Members, Use::Offsets] {
+            ledger.set_takeover_percent(of, percent);
+        }
         let create = |replica, epoch| {
             let machine =
-                ottla_core::group::Shard::new(self.settings.load_full()).with_quota(self.quota.clone());
+                ottla_core::group::Shard::new(self.settings.load_full()).with_memory(ledger.clone());
             Shard::new(replica, epoch, machine, self.context.clone())
         };
         for shard in self.shards.add_led(image, create) {
@@ -206,15 +205,6 @@ impl GroupCoordinator {
                 if let Some(at) = shard.fire_timers().await {
                     next = next.min(at).min(now + PROGRESS_INTERVAL_MS);
                 }
-            }
-            static LIMIT: LogLimit = LogLimit::new();
-            if LIMIT.pass().is_some()
-                && let refused @ 1.. = self.quota.take_refusals()
-            {
-                tracing::warn!(
-                    refused,
-                    "group requests exceed the memory limit; delete unused groups or give the broker more memory"
-                );
             }
             let sleep = Duration::from_millis(next.saturating_sub(self.context.clock.now_ms()));
             let _ = tokio::time::timeout(sleep, moved).await;

@@ -30,7 +30,7 @@ pub fn positions(image: &Image, group: &GroupSummary<'_>) -> Vec<Position> {
     }
     for (name, partitions) in group.offsets.into_iter().flatten() {
         let Some(topic_id) = image.topic_id(name) else { continue };
-        for (&partition, stored) in partitions.iter() {
+        for &(partition, ref stored) in partitions {
             let is_current = stored.value.topic_id.is_zero() || stored.value.topic_id == topic_id;
             if is_current && let Some(offset) = committed_position(stored.value.offset) {
                 offsets.insert((name, TopicIdPartition { topic_id, partition }), Some(offset));

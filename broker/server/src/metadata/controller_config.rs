@@ -45,9 +45,8 @@ pub fn of(config: &BrokerConfig) -> ControllerConfig {
         } else {
             config.quorum.founders(config.quorum.servers.len(), 0)
         },
-        max_replicas: config.memory.replicas(),
-        max_setting_bytes: config.memory.setting_bytes(),
-        max_acl_bytes: config.memory.acl_bytes(),
+        node: config.node_id,
+        memory: config.memory.ledger.clone(),
         ..ControllerConfig::new(rand::random())
     }
 }

@@ -17,6 +17,7 @@ use crate::config::BrokerConfig;
 use crate::rpc::{PeerFailure, Peers};
 use arc_swap::ArcSwap;
 use node::Event;
+use ottla_core::memory::Ledger;
 use ottla_core::metadata::{Image, NodeId};
 use ottla_core::quota::Limits;
 use ottla_core::recovery::Generation;
@@ -47,6 +48,7 @@ pub struct Metadata {
     published: watch::Sender<u64>,
     events: UnboundedSender<Event>,
     me: BrokerId,
+    memory: Arc<Ledger>,
     pub topic_defaults: TopicDefaults,
     peers: Option<Arc<Peers>>,
     /// The start of the step that the publisher is applying to the replicas.
@@ -72,6 +74,7 @@ impl Metadata {
             published,
             events,
             me: config.node_id,
+            memory: config.memory.ledger.clone(),
             topic_defaults: TopicDefaults::of(config),
             peers,
             loaded_logs: Mutex::default(),
@@ -92,6 +95,9 @@ impl Metadata {
 
     fn publish(&self, image: Image) {
         let offset = image.offset();
+        for (of, bytes) in image.memory_on(self.me) {
+            self.memory.set(of, bytes);
+        }
         self.image.store(Arc::new(image));
         self.published.send_replace(offset);
     }

@@ -3,11 +3,13 @@
 use super::Dependencies;
 use super::offsets::{CopiedPositions, LastRound};
 use super::supervisor::Findings;
+use crate::process::response_memory::response_memory;
 use crate::replicas::mirror::LocalCopy;
 use crate::rpc::connector::SILENCE_TIMEOUT;
 use ottla_client::ClientError;
 use ottla_client::mirror::{MirrorConfig, Patterns, Properties, Source, SourceMetadata};
 use ottla_core::controller::{ApiError, MirrorCommand};
+use ottla_core::memory::Use;
 use ottla_core::metadata::Image;
 use ottla_core::metadata::record::Mirror;
 use ottla_core::mirror::{Gate, Progress, other_cluster};
@@ -18,10 +20,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use tokio::sync::Notify;
-
-/// A response may take this fraction of the memory limit, which bounds the size of a batch.
-const RESPONSE_SHARE: u64 = 8;
-const MAX_RESPONSE_BYTES: usize = 128 << 20;
 
 #[derive(Debug)]
 pub(super) struct Link {
@@ -80,8 +78,8 @@ impl Link {
         let mut config = config.map_err(|reason| ApiError::new(ErrorCode::InvalidConfig, reason))?;
         let client = &mut config.client;
         (client.retry_timeout, client.silence_timeout) = (Duration::ZERO, Some(SILENCE_TIMEOUT * 2));
-        client.max_response_bytes =
-            MAX_RESPONSE_BYTES.min((broker.config.memory.limit_bytes / RESPONSE_SHARE) as usize);
+        client.max_response_bytes = broker.config.memory.mirror_response_bytes();
+        client.response_memory = Some(response_memory(&broker.config.memory.ledger, Use::Mirrors));
         client.write_timeout = Some(client.request_timeout);
         let (name, cluster_id) = (mirror.name.clone(), mirror.source_cluster_id.clone());
         Ok(Self {

@@ -2,8 +2,10 @@
 
 use super::{Dependencies, Mirrors};
 use crate::network::delegation::LocalConnector;
+use crate::process::response_memory::response_memory;
 use futures::future::BoxFuture;
 use ottla_client::{Admin, Client, ClientError, ClientOptions, Connection, Dialer};
+use ottla_core::memory::Use;
 use ottla_types::security::Principal;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -53,7 +55,11 @@ impl Dependencies {
             .endpoint(&self.config.inter_broker_listener)
             .map(|at| at.address())
             .unwrap_or_default();
-        let options = ClientOptions { client_id: "ottla-mirror".to_owned(), ..ClientOptions::default() };
+        let options = ClientOptions {
+            client_id: "ottla-mirror".to_owned(),
+            response_memory: Some(response_memory(&self.config.memory.ledger, Use::Mirrors)),
+            ..ClientOptions::default()
+        };
         let is_alone = self.metadata.image().data_brokers().count() == 1;
         let dialer = self.in_process.get().filter(|_| is_alone).cloned();
         let options = if dialer.is_some() { options } else { self.peers.data.connector.secure(&options) };

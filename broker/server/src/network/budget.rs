@@ -12,20 +12,20 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::request::BoxFuture;
+use crate::process::permits::Permits;
 
 /// The bytes that all connections of one kind, clients or brokers, may hold.
 #[derive(Debug, Clone)]
 pub(crate) struct Budget {
-    bytes: Arc<Semaphore>,
+    bytes: Permits,
     overdraft: Arc<Semaphore>,
-    share_bytes: usize,
 }
 
 /// The part of a budget that the connections from one address may hold together: half of it.
 #[derive(Debug, Clone)]
 pub(crate) struct Share {
     budget: Budget,
-    bytes: Arc<Semaphore>,
+    bytes: Permits,
 }
 
 /// A charge, which returns to the budget when it is dropped.
@@ -43,21 +43,28 @@ pub(crate) enum Charge {
 
 impl Budget {
     pub(crate) fn new(total_bytes: usize) -> Self {
-        let total = total_bytes.min(u32::MAX as usize);
         Self {
-            bytes: Arc::new(Semaphore::new(total)),
+            bytes: Permits::new(total_bytes.min(u32::MAX as usize)),
             overdraft: Arc::new(Semaphore::new(1)),
-            share_bytes: total / 2,
         }
     }
 
+    /// The shares must be resized afterwards.
+    pub(crate) fn resize(&self, total_bytes: usize) {
+        self.bytes.resize(total_bytes.min(u32::MAX as usize));
+    }
+
+    pub(crate) fn total_bytes(&self) -> usize {
+        self.bytes.size()
+    }
+
     pub(crate) fn new_share(&self) -> Share {
-        Share { budget: self.clone(), bytes: Arc::new(Semaphore::new(self.share_bytes)) }
+        Share { budget: self.clone(), bytes: Permits::new(self.total_bytes() / 2) }
     }
 
     /// Bytes not charged to any frame.
     pub(crate) fn available_bytes(&self) -> usize {
-        self.bytes.available_permits()
+        self.bytes.semaphore.available_permits()
     }
 
     /// True if further frames may have to wait.
@@ -67,26 +74,32 @@ impl Budget {
 }
 
 impl Share {
+    pub(crate) fn resize(&self) {
+        self.bytes.resize(self.budget.total_bytes() / 2);
+    }
+
     pub(crate) fn try_charge(&self, bytes: usize) -> Option<Charge> {
-        let take =
-            |from: &Arc<Semaphore>| Arc::clone(from).try_acquire_many_owned(u32::try_from(bytes).ok()?).ok();
+        let take = |from: &Permits| {
+            Arc::clone(&from.semaphore).try_acquire_many_owned(u32::try_from(bytes).ok()?).ok()
+        };
         Some(Charge::Bytes { _of_share: take(&self.bytes)?, _of_budget: take(&self.budget.bytes)? })
     }
 
     /// Waits in line for `bytes` or for the overdraft, whichever is available first.
     pub(crate) fn charge(&self, bytes: usize) -> BoxFuture<Option<Charge>> {
         let Self { budget, bytes: share } = self.clone();
+        let share_bytes = share.size();
         Box::pin(async move {
             let regular = async {
-                let _of_share = share.acquire_many_owned(bytes as u32).await.ok()?;
+                let _of_share = share.semaphore.acquire_many_owned(bytes as u32).await.ok()?;
                 Some(Charge::Bytes {
                     _of_share,
-                    _of_budget: budget.bytes.acquire_many_owned(bytes as u32).await.ok()?,
+                    _of_budget: budget.bytes.semaphore.acquire_many_owned(bytes as u32).await.ok()?,
                 })
             };
             tokio::select! {
                 biased;
-                permit = regular, if bytes <= budget.share_bytes => permit,
+                permit = regular, if bytes <= share_bytes => permit,
                 turn = budget.overdraft.acquire_owned() => Some(Charge::Overdraft { _turn: turn.ok()? }),
             }
         })

@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
@@ -31,13 +32,15 @@ use super::throttle::UnmuteTimer;
 use super::tls::HandshakeError;
 use super::transport::Transport;
 use super::writer::ResponseWriter;
+use crate::process::permits::Permits;
+use ottla_core::memory::Use;
 
 /// The task yields after reading this many bytes in one poll.
 const YIELD_AFTER_BYTES: u64 = 1024 * 1024;
 /// The task yields after spending this long in handlers in one poll.
 const YIELD_AFTER_TIME: Duration = Duration::from_millis(2);
-/// A connection is not read while it retains more than [`NetConfig::backlog_bytes`] divided by this.
-const BACKLOG_SHARES: usize = 16;
+/// A connection is not read while it retains more than the guaranteed backlog divided by this.
+const BACKLOG_SHARES: usize = 12;
 /// A connection is not read while it has more bytes of unsent responses in memory than this.
 const UNSENT_BYTES: usize = 256 * 1024;
 
@@ -51,7 +54,8 @@ pub(crate) struct Shared {
     pub(crate) handler: Arc<dyn Handler>,
     pub(crate) observer: Arc<dyn Observer>,
     /// Bounds the pipelined Produce requests of all connections.
-    pub(crate) pipeline: Arc<Semaphore>,
+    pub(crate) pipeline: Permits,
+    pub(crate) max_request_bytes: Arc<AtomicUsize>,
     /// Bounds the connections that wait to be closed for exceeding a quota.
     pub(crate) throttled: Arc<Semaphore>,
     pub(crate) pressure: Arc<Totals>,
@@ -61,7 +65,7 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub(crate) fn is_over_connection_limit(&self) -> bool {
-        self.registry.open_connections() > self.config.max_connections
+        self.registry.open_connections() > self.registry.max_connections()
     }
 }
 
@@ -113,7 +117,7 @@ impl Connection {
         if let Some(limits) = shared.config.sasl.get(&*info.listener) {
             info.require_sasl(*limits, shared.registry.coarse_ms());
         }
-        let reader = FrameReader::new(shared.config.max_request_bytes, Arc::clone(&shared.pool));
+        let reader = FrameReader::new(Arc::clone(&shared.max_request_bytes), Arc::clone(&shared.pool));
         Self {
             pressure: Pressure::new(Arc::clone(&shared.pressure)),
             shared,
@@ -261,9 +265,10 @@ impl Connection {
         let slots = self.slots.len() - self.pipelined + self.pipelined.div_ceil(PIPELINED_PER_SLOT);
         slots + self.writer.len() < self.shared.config.max_in_flight
             && self.ready_bytes + self.writer.memory_bytes() <= UNSENT_BYTES
-            && self.info.retained_bytes() <= self.shared.config.backlog_bytes / BACKLOG_SHARES
+            && self.info.retained_bytes()
+                <= self.shared.config.memory.minimum_bytes(Use::Responses) / BACKLOG_SHARES
             && (self.reader.holds_buffer()
-                || self.pressure.allows_request(self.shared.config.request_memory_bytes / 2))
+                || self.pressure.allows_request(self.shared.registry.budget.total_bytes() / 2))
             && !self.info.is_paused()
             && self.info.session_allows_request(self.slots.is_empty())
     }
@@ -354,7 +359,7 @@ impl Connection {
             self.pressure.hold(charges, request_bytes as usize);
         }
         if !self.slots.is_empty() {
-            self.pipelined += usize::from(slot.try_pipeline(&self.shared.pipeline));
+            self.pipelined += usize::from(slot.try_pipeline(&self.shared.pipeline.semaphore));
         }
         let handled = slot.handled();
         self.slots.push_back(slot);

@@ -4,7 +4,7 @@
 //! emptied by [`FramePool::trim`] when traffic has ceased.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 
 use parking_lot::Mutex;
 
@@ -19,7 +19,7 @@ const MAX_POOLED_BYTES: usize = 16 * 1024 * 1024;
 pub(crate) struct FramePool {
     free: Mutex<Free>,
     used: AtomicBool,
-    max_bytes: usize,
+    max_bytes: AtomicUsize,
 }
 
 #[derive(Debug, Default)]
@@ -41,8 +41,12 @@ impl FramePool {
         Self {
             free: Mutex::default(),
             used: AtomicBool::new(false),
-            max_bytes: max_bytes.min(MAX_POOLED_BYTES),
+            max_bytes: max_bytes.min(MAX_POOLED_BYTES).into(),
         }
+    }
+
+    pub(crate) fn resize(&self, max_bytes: usize) {
+        self.max_bytes.store(max_bytes.min(MAX_POOLED_BYTES), Relaxed);
     }
 
     /// An empty buffer of at least `bytes` capacity; from the pool up to [`LARGEST_CLASS_BYTES`].
@@ -77,7 +81,7 @@ impl FramePool {
         }
         buffer.clear();
         let mut free = self.free.lock();
-        if free.bytes + class_bytes(class) <= self.max_bytes {
+        if free.bytes + class_bytes(class) <= self.max_bytes.load(Relaxed) {
             free.bytes += class_bytes(class);
             free.classes[class].push(buffer);
         }

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use ottla_runtime::{TcpListener, TcpStream, tcp_options};
@@ -20,6 +21,7 @@ use super::request::{ConnectionInfo, Handler};
 use super::reserve::Reserve;
 use super::slot::PIPELINED_BYTES;
 use super::throttle::Acceptance;
+use crate::process::permits::Permits;
 
 /// The number of sweeps between attempts to trim the frame pool.
 const TRIM_EVERY: u32 = 20;
@@ -140,9 +142,10 @@ impl Server {
     ) -> io::Result<Self> {
         let registry = Arc::new(Registry::new(&config));
         let pool = Arc::new(FramePool::new(config.request_memory_bytes / 2));
-        let pipeline = Arc::new(Semaphore::new(config.request_memory_bytes / 2 / PIPELINED_BYTES));
+        let pipeline = Permits::new(config.request_memory_bytes / 2 / PIPELINED_BYTES);
         let throttled = Arc::new(Semaphore::new(THROTTLED_CONNECTIONS));
         let shared = Arc::new(Shared {
+            max_request_bytes: Arc::new(config.max_request_bytes.into()),
             config,
             handler,
             observer,
@@ -181,6 +184,18 @@ impl Server {
     pub fn budget_gauge(&self) -> impl Fn() -> f64 + use<> {
         let shared = Arc::clone(&self.shared);
         move || shared.registry.budget.available_bytes() as f64
+    }
+
+    /// Returns a function that sets the largest frame and the request budget, in bytes. A budget shrinks only as far
+    /// as it is free, so the call must be repeated.
+    pub fn resizer(&self) -> impl Fn(usize, usize) + use<> {
+        let shared = Arc::clone(&self.shared);
+        move |frame_bytes, budget_bytes| {
+            shared.max_request_bytes.store(frame_bytes, Relaxed);
+            shared.pool.resize(budget_bytes / 2);
+            shared.pipeline.resize(budget_bytes / 2 / PIPELINED_BYTES);
+            shared.registry.resize(budget_bytes);
+        }
     }
 
     /// Stops accepting and drains in-flight requests. Connections still open after `deadline` are closed.
@@ -264,14 +279,15 @@ fn close_after(shared: &Shared, stream: TcpStream, delay: Duration) {
     }
 }
 
-/// Waits until fewer than `max.connections` plus `reserved` are open.
+/// Waits until fewer connections are open than their limit plus `reserved`.
 async fn wait_for_connection_slot(shared: &Shared, reserved: usize) {
     loop {
         let ended = shared.registry.ended.notified();
-        if shared.registry.open_connections() < shared.config.max_connections + reserved {
+        if shared.registry.open_connections() < shared.registry.max_connections() + reserved {
             return;
         }
-        ended.await;
+        // The limit also rises when other uses return memory.
+        _ = tokio::time::timeout(ACCEPT_BACKOFF, ended).await;
     }
 }
 

@@ -6,7 +6,7 @@
 //! Invariants:
 //! - A plaintext frame is copied once, from the socket into the buffer that the handler sees.
 //! - An idle connection holds no buffer.
-//! - Partial frames, parked requests and unsent responses stay within [`NetConfig::backlog_bytes`].
+//! - Partial frames, parked requests and unsent responses stay within the limit for responses in [`NetConfig::memory`].
 //! - Large frames being received stay within one budget plus one maximum-size frame (see [`budget`]).
 //! - A connection with [`NetConfig::max_in_flight`] outstanding requests is not read.
 //! - Responses are sent in request order, and are cut short only if the connection closes.
@@ -50,12 +50,13 @@ pub(crate) use stuck::STUCK_WRITE;
 pub use throttle::{Acceptance, Throttle};
 pub use tls::{ClientCertificate, HandshakeLimits, TlsListener};
 
+use ottla_core::memory::Ledger;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Limits and socket options of the network layer.
+/// Limits and socket options of the network layer. [`Server::resizer`] can change the first two.
 #[derive(Debug, Clone)]
 pub struct NetConfig {
     /// Largest request frame without its length prefix (`socket.request.max.bytes`).
@@ -63,9 +64,9 @@ pub struct NetConfig {
     /// Budget for request frames in flight over all connections (`queued.max.request.bytes`, else a
     /// share of the memory limit).
     pub request_memory_bytes: usize,
-    /// Memory for partial small frames, waiting requests and unsent responses of all connections. Beyond it,
-    /// the connections that have held the most for the longest are closed.
-    pub backlog_bytes: usize,
+    /// Limits the connections, and their backlog of partial small frames, waiting requests and unsent responses.
+    /// Beyond the limit of the backlog, the connections that have held the most for the longest are closed.
+    pub memory: Arc<Ledger>,
     /// Limit on outstanding requests per connection.
     pub max_in_flight: usize,
     /// Closes connections without traffic (`connections.max.idle.ms`); `None` disables the timeout.
@@ -97,7 +98,7 @@ impl Default for NetConfig {
         Self {
             max_request_bytes: 100 * 1024 * 1024,
             request_memory_bytes: 128 * 1024 * 1024,
-            backlog_bytes: 256 * 1024 * 1024,
+            memory: Arc::default(),
             max_in_flight: 32,
             idle_timeout: Some(Duration::from_secs(600)),
             slow_sender_timeout: Duration::from_secs(30),

@@ -14,6 +14,7 @@ use std::cell::Cell;
 use std::io;
 use std::mem::MaybeUninit;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use bytes::{Buf, Bytes, BytesMut};
 
@@ -43,7 +44,7 @@ thread_local! {
 }
 
 pub(crate) struct FrameReader {
-    max_request_bytes: usize,
+    max_request_bytes: Arc<AtomicUsize>,
     /// The lower limit of a client that has not authenticated yet.
     sasl_limit_bytes: Option<usize>,
     pool: Arc<FramePool>,
@@ -125,7 +126,7 @@ impl BadLength {
 }
 
 impl FrameReader {
-    pub(crate) fn new(max_request_bytes: usize, pool: Arc<FramePool>) -> Self {
+    pub(crate) fn new(max_request_bytes: Arc<AtomicUsize>, pool: Arc<FramePool>) -> Self {
         Self {
             max_request_bytes,
             sasl_limit_bytes: None,
@@ -278,7 +279,7 @@ impl FrameReader {
     fn head_length(&self) -> Result<Option<usize>, BadLength> {
         let Some(prefix) = self.chunk.first_chunk::<4>() else { return Ok(None) };
         let length = i32::from_be_bytes(*prefix);
-        let max = self.max_request_bytes.min(self.sasl_limit_bytes.unwrap_or(usize::MAX));
+        let max = self.max_request_bytes.load(Relaxed).min(self.sasl_limit_bytes.unwrap_or(usize::MAX));
         match usize::try_from(length) {
             Ok(bytes) if bytes <= max => Ok(Some(bytes)),
             _ => Err(BadLength { length, max }),

@@ -11,6 +11,7 @@ use std::sync::{Arc, Weak};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
+use ottla_core::memory::{Charge, Claimant, Ledger, Use};
 use ottla_runtime::TcpStream;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -24,11 +25,15 @@ const DRAIN: u8 = 1;
 const CLOSE: u8 = 2;
 /// While the request budget is overdrawn, a sender that holds a part of it has this long to make progress.
 const STALL_MS: u64 = 2_000;
+/// The estimated memory of an idle connection. It counts twice on a broker that has a TLS listener.
+const CONNECTION_BYTES: usize = 4 << 10;
+/// The ledger learns of the backlog in steps of this size, so that most requests do not touch it.
+const BACKLOG_STEP_BYTES: usize = 64 << 10;
 
 /// The memory held by a parked connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct MemoryUsage {
-    /// Bytes counted against [`NetConfig::backlog_bytes`].
+    /// Bytes counted against the backlog.
     pub(crate) backlog_bytes: usize,
     /// Whether the connection holds request budget while waiting for its peer to send more.
     pub(crate) awaits_sender: bool,
@@ -71,7 +76,10 @@ pub(crate) struct Registry {
     pub(crate) budget: Budget,
     broker_budget: Budget,
     backlog_bytes: AtomicUsize,
-    max_backlog_bytes: usize,
+    backlog_charge: Mutex<Charge>,
+    memory: Arc<Ledger>,
+    connection_bytes: usize,
+    max_connections: usize,
     max_per_ip: usize,
     max_per_ip_overrides: HashMap<IpAddr, usize>,
 }
@@ -88,6 +96,10 @@ struct Entries {
 pub struct Connections(pub(super) Weak<Registry>);
 
 impl Connections {
+    pub fn count(&self) -> usize {
+        self.0.upgrade().map_or(0, |registry| registry.open_connections())
+    }
+
     pub fn select(&self, is_selected: impl Fn(&ConnectionInfo) -> bool) -> Vec<Arc<ConnectionInfo>> {
         let Some(registry) = self.0.upgrade() else { return Vec::new() };
         let entries: Vec<_> = registry.entries.lock().by_id.values().cloned().collect();
@@ -161,7 +173,10 @@ impl Registry {
             budget: Budget::new(config.request_memory_bytes),
             broker_budget: Budget::new(config.request_memory_bytes / 2),
             backlog_bytes: AtomicUsize::new(0),
-            max_backlog_bytes: config.backlog_bytes,
+            backlog_charge: Mutex::new(config.memory.charge(Use::Responses, 0)),
+            memory: config.memory.clone(),
+            connection_bytes: if config.tls.is_empty() { CONNECTION_BYTES } else { 2 * CONNECTION_BYTES },
+            max_connections: config.max_connections,
             max_per_ip: config.max_connections_per_ip,
             max_per_ip_overrides: config
                 .max_connections_per_ip_overrides
@@ -193,6 +208,7 @@ impl Registry {
         entries.by_id.insert(id, Arc::clone(&entry));
         drop(entries);
         self.open.fetch_add(1, Relaxed);
+        self.memory.replace(Use::Connections, 0, self.connection_bytes);
         if self.draining.load(SeqCst) != NO_SIGNAL {
             entry.send(Signal::Drain);
         }
@@ -201,6 +217,21 @@ impl Registry {
 
     pub(crate) fn open_connections(&self) -> usize {
         self.open.load(Relaxed)
+    }
+
+    /// The connections that `max.connections` and the memory allow.
+    pub(crate) fn max_connections(&self) -> usize {
+        let affordable = self.memory.limit_of(Use::Connections, Claimant::Connection) / self.connection_bytes;
+        self.max_connections.min(affordable)
+    }
+
+    pub(crate) fn resize(&self, budget_bytes: usize) {
+        self.budget.resize(budget_bytes);
+        self.broker_budget.resize(budget_bytes / 2);
+        for address in self.entries.lock().by_ip.values() {
+            address.shares.as_client.resize();
+            address.shares.as_broker.resize();
+        }
     }
 
     /// Milliseconds since the start, as of the last sweep.
@@ -237,6 +268,10 @@ impl Registry {
         if self.budget.is_overdrawn() || self.broker_budget.is_overdrawn() {
             self.wake_stalled();
         }
+        // The limit falls when the broker's state grows.
+        if self.exceeds_limit(self.backlog_bytes.load(Relaxed)) {
+            self.shed_backlog();
+        }
     }
 
     /// A connection that has reported no progress may itself be waiting for a disk or a CPU, so it tries to read
@@ -260,9 +295,23 @@ impl Registry {
         let mut usage = entry.usage.lock();
         let before = std::mem::replace(&mut *usage, new).backlog_bytes;
         let change = new.backlog_bytes.wrapping_sub(before);
-        change != 0
-            && self.backlog_bytes.fetch_add(change, Relaxed).wrapping_add(change) > self.max_backlog_bytes
-            && new.backlog_bytes > before
+        if change == 0 {
+            return false;
+        }
+        let old_total = self.backlog_bytes.fetch_add(change, Relaxed);
+        let total = old_total.wrapping_add(change);
+        let rounded = |bytes| bytes / BACKLOG_STEP_BYTES * BACKLOG_STEP_BYTES;
+        if rounded(old_total) != rounded(total) {
+            // The lock orders the reports, so that the last one has the latest total.
+            let mut charge = self.backlog_charge.lock();
+            charge.set(rounded(self.backlog_bytes.load(Relaxed)));
+        }
+        new.backlog_bytes > before && self.exceeds_limit(total)
+    }
+
+    fn exceeds_limit(&self, backlog_bytes: usize) -> bool {
+        backlog_bytes > self.memory.minimum_bytes(Use::Responses)
+            && backlog_bytes > self.memory.limit_of(Use::Responses, Claimant::New)
     }
 
     /// Evicts connections until an eighth of the backlog is free, ordered by size times age, brokers last.
@@ -278,11 +327,13 @@ impl Registry {
             let age_s = 1 + now_ms.saturating_sub(usage.since_ms).min(10_000) / 1_000;
             (usage.is_broker, Reverse(usage.backlog_bytes as u64 * age_s))
         });
+        let limit_bytes = self.memory.limit_of(Use::Responses, Claimant::New);
         for (_, entry) in holders {
-            if self.backlog_bytes.load(Relaxed) <= self.max_backlog_bytes / 8 * 7 {
+            if self.backlog_bytes.load(Relaxed) <= limit_bytes / 8 * 7 {
                 break;
             }
             self.record(entry, MemoryUsage::default());
+            self.memory.count_refusal(Use::Responses);
             entry.send(Signal::Close(CloseReason::Memory));
         }
     }
@@ -357,6 +408,7 @@ impl Drop for Registration {
         }
         drop(entries);
         self.registry.open.fetch_sub(1, Relaxed);
+        self.registry.memory.replace(Use::Connections, self.registry.connection_bytes, 0);
         self.registry.ended.notify_waiters();
     }
 }

@@ -185,7 +185,7 @@ impl ConnectionInfo {
     }
 }
 
-/// Counts a parked request's memory against [`super::NetConfig::backlog_bytes`] until dropped.
+/// Counts a parked request's memory against the backlog until dropped.
 #[derive(Debug)]
 pub struct Retained {
     connection: Arc<ConnectionInfo>,

@@ -3,4 +3,5 @@
 pub(crate) mod diagnostics;
 pub(crate) mod health;
 pub mod http;
+pub(crate) mod limits;
 pub mod logging;

@@ -28,6 +28,13 @@ pub(crate) fn release_freed() {
     }
 }
 
+/// The resident memory of the process that is not backed by files; `None` if `/proc` cannot be read.
+pub(crate) fn anonymous_bytes() -> Option<usize> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
+    Some(line.trim().strip_suffix(" kB")?.parse::<usize>().ok()? * 1024)
+}
+
 /// Unmaps the executable's code pages; those still in use fault back in. Does nothing without `/proc`.
 ///
 /// Startup touches most of the binary once. Its code is a read-only file mapping, so dropping a page costs at

@@ -2,9 +2,12 @@
 
 pub(crate) mod blocking;
 pub(crate) mod clock;
+pub(crate) mod container;
 mod host;
 pub(crate) mod machine;
 pub(crate) mod memory;
+pub(crate) mod permits;
+pub(crate) mod response_memory;
 pub mod signals;
 
 pub use clock::Clock;

@@ -1,5 +1,6 @@
 //! Reads a share-partition's log from the page cache, and keeps the last reads for the next consumers.
 
+use crate::config::MemoryBudget;
 use crate::replicas::Partition;
 use crate::replicas::read::{ReadRequest, ReadResult, Reader};
 use crate::replicas::residency::ReadBudget;
@@ -33,7 +34,7 @@ pub(super) struct BatchCache {
     replica: Arc<Partition>,
     /// Notified after a read, when the log or the leadership changes.
     changed: Arc<ChangedPartitions>,
-    max_decompressed_bytes: usize,
+    memory: MemoryBudget,
     /// The most recently used one is first.
     chunks: VecDeque<Chunk>,
     charge: Charge,
@@ -48,13 +49,13 @@ impl BatchCache {
     pub fn new(
         replica: Arc<Partition>,
         changed: Arc<ChangedPartitions>,
-        max_decompressed_bytes: usize,
+        memory: MemoryBudget,
         charge: Charge,
     ) -> Self {
         Self {
             replica,
             changed,
-            max_decompressed_bytes,
+            memory,
             chunks: VecDeque::new(),
             charge,
             selector: Arc::default(),
@@ -139,7 +140,7 @@ impl BatchCache {
             }
             let is_aborted = header.is_transactional() && aborted.contains(&header.producer_id);
             fail_point!("share-aborted-records", let is_aborted = false);
-            LogBatch::new(batch, is_aborted, self.selector.clone(), self.max_decompressed_bytes)
+            LogBatch::new(batch, is_aborted, self.selector.clone(), self.memory.decompressed_bytes())
         });
         Some(batches.collect())
     }

@@ -192,7 +192,7 @@ impl Queues {
         let partition = source.checked_rem(topic.partitions.len() as i32).ok_or(Unusable::Missing)?;
         Ok((
             TopicIdPartition { topic_id: topic.id, partition },
-            max_bytes.min(self.broker.config.net.max_request_bytes / 2),
+            max_bytes.min(self.broker.config.memory.frame_bytes() / 2),
         ))
     }
 

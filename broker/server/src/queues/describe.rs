@@ -131,7 +131,7 @@ impl Queues {
             &state,
             valid_end,
             config,
-            &MemoryQuota::new(usize::MAX).account(&key.group),
+            &MemoryQuota::new(Default::default()).account(&key.group),
         );
         if machine.has_pending() {
             self.open(key, replica)?;

@@ -42,7 +42,7 @@ impl Queues {
             ("ottla_share_sessions", "Open share sessions.", sessions),
             ("ottla_share_partitions", "Share-partitions that this leader has in memory.", partitions),
             ("ottla_share_memory_bytes", "Estimated memory of share groups.", self.quota.used_bytes()),
-            ("ottla_share_memory_limit_bytes", "Memory limit of share groups.", self.quota.limit_bytes),
+            ("ottla_share_memory_limit_bytes", "Memory limit of share groups.", self.quota.limit_bytes()),
         ];
         for (name, help, value) in gauges {
             out.family(name, "gauge", help);

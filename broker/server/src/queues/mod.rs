@@ -98,7 +98,7 @@ pub struct Queues {
 impl Queues {
     pub fn new(broker: Dependencies) -> Arc<Self> {
         let (settings, quota) =
-            (&broker.config.settings, MemoryQuota::new(broker.config.memory.queue_bytes()));
+            (&broker.config.settings, MemoryQuota::new(broker.config.memory.ledger.clone()));
         let write_timeout =
             Duration::from_millis(settings.get(broker_key!("share.coordinator.write.timeout.ms")));
         Arc::new(Self {

@@ -142,7 +142,7 @@ impl LedPartition {
             log: BatchCache::new(
                 replica.clone(),
                 changed.clone(),
-                broker.config.memory.decompressed_bytes(),
+                broker.config.memory.clone(),
                 caches.charge(0),
             ),
             members: BTreeMap::new(),

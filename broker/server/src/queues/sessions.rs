@@ -75,6 +75,10 @@ impl Sessions {
         self.by_key.len()
     }
 
+    pub fn count_and_limit(&self) -> (usize, usize) {
+        (self.count(), self.max_sessions)
+    }
+
     /// Opens, continues or closes a session. An error changes nothing.
     pub fn advance(
         &mut self,

@@ -7,6 +7,7 @@ use crate::replicas::Replicas;
 use crate::replicas::tasks::Suspect;
 use crate::replicas::{IsrProposal, Outbox, Partition, ReplicaLocation, flush};
 use ottla_core::fail_point;
+use ottla_core::memory::{Claimant, Use};
 use ottla_runtime::pooled;
 use ottla_storage::{LogDirs, verify_range};
 use ottla_types::settings::BrokerKey;
@@ -30,6 +31,8 @@ const SUSPECTS_PER_TICK: usize = 8;
 /// The longest interval between checks for idle producers (Kafka's
 /// `producer.id.expiration.check.interval.ms`).
 const PRODUCER_EXPIRATION_CHECK: Duration = Duration::from_secs(600);
+/// The estimated memory of a producer in a partition, with an open transaction and a pending batch.
+const PRODUCER_BYTES: usize = 512;
 
 /// The receiving end of the partitions' [`Outbox`].
 #[derive(Debug)]
@@ -128,12 +131,18 @@ impl Maintenance {
                 self.suspects.lock().insert(replica.id, suspect);
             }
         }
-        if !is_full && new_producers < self.config.memory.producers() / 32 {
-            self.rounds.new_producers.store(new_producers, Relaxed);
-        } else if let forgotten @ 1.. = self.dirs.limit_producers(self.config.memory.producers()) {
+        let ledger = &self.config.memory.ledger;
+        let max_producers = ledger.limit_of(Use::Producers, Claimant::New) / PRODUCER_BYTES;
+        if !is_full && new_producers < max_producers / 32 {
+            return self.rounds.new_producers.store(new_producers, Relaxed);
+        }
+        let totals = self.dirs.limit_producers(max_producers);
+        ledger.set(Use::Producers, totals.kept * PRODUCER_BYTES);
+        if totals.evicted > 0 {
+            ledger.count_refusal(Use::Producers);
             tracing::warn!(
-                forgotten,
-                "producer state exceeds its share of the memory limit; the least recent producer ids were expired early"
+                forgotten = totals.evicted,
+                "producer state exceeds its memory limit; the least recent producer ids were expired early"
             );
         }
     }

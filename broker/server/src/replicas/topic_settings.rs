@@ -23,7 +23,7 @@ pub struct TopicSettings {
     pub throttled_leaders: ThrottledReplicas,
     pub throttled_followers: ThrottledReplicas,
     pub delivery: DeliveryRules,
-    /// A template whose `now` is set for each request.
+    /// A template whose `now` and `max_decompressed_bytes` are set for each request.
     rules: ProduceRules,
 }
 
@@ -85,7 +85,7 @@ impl TopicSettings {
             after_max_ms: settings.get(topic_key!("message.timestamp.after.max.ms")),
             compression: target_compression(&settings),
             compacted: log.compact,
-            max_decompressed_bytes: config.memory.decompressed_bytes(),
+            max_decompressed_bytes: 0,
             now: 0,
         };
         let replication = replication::LeaderConfig {
@@ -107,8 +107,8 @@ impl TopicSettings {
     }
 
     /// The validation rules for a batch that is produced at `now`.
-    pub fn produce_rules(&self, now: TimestampMs) -> ProduceRules {
-        ProduceRules { now, ..self.rules }
+    pub fn produce_rules(&self, now: TimestampMs, max_decompressed_bytes: usize) -> ProduceRules {
+        ProduceRules { now, max_decompressed_bytes, ..self.rules }
     }
 }
 

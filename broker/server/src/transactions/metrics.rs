@@ -2,7 +2,7 @@
 
 use super::TransactionCoordinator;
 use crate::metrics::Exposition;
-use crate::network::LogLimit;
+use ottla_core::memory::{Claimant, Use};
 use ottla_core::transaction::{Counters, Stats};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -11,24 +11,15 @@ pub(super) struct TransactionMetrics {
     commits: AtomicU64,
     aborts: AtomicU64,
     timeouts: AtomicU64,
-    memory_refusals: AtomicU64,
 }
 
 impl TransactionMetrics {
     pub fn add(&self, counters: Counters) {
-        static LIMIT: LogLimit = LogLimit::new();
         if counters == Counters::default() {
             return;
         }
         self.commits.fetch_add(counters.commits, Relaxed);
         self.aborts.fetch_add(counters.aborts, Relaxed);
-        self.memory_refusals.fetch_add(counters.memory_refusals, Relaxed);
-        if counters.memory_refusals > 0 && LIMIT.pass().is_some() {
-            tracing::warn!(
-                "transactional ids exceed the memory limit; lower transactional.id.expiration.ms or give the \
-                 broker more memory"
-            );
-        }
     }
 
     pub fn count_timeout(&self) {
@@ -43,6 +34,7 @@ impl TransactionCoordinator {
         let stats: Vec<_> =
             shards.iter().flat_map(|shard| shard.inspect(|machine| machine.stats(now_ms))).collect();
         let sum = |read: fn(&Stats) -> usize| stats.iter().map(read).sum::<usize>();
+        let ledger = &self.config.memory.ledger;
         let gauges = [
             ("ottla_transactional_ids", "Transactional ids that this broker coordinates.", sum(|it| it.ids)),
             (
@@ -64,12 +56,12 @@ impl TransactionCoordinator {
             (
                 "ottla_transaction_memory_bytes",
                 "Estimated memory of the transactional ids.",
-                self.quota.used_bytes(),
+                ledger.used_bytes(Use::Transactions),
             ),
             (
                 "ottla_transaction_memory_limit_bytes",
                 "Memory limit of the transactional ids.",
-                self.quota.limit_bytes(),
+                ledger.limit_of(Use::Transactions, Claimant::New),
             ),
         ];
         for (name, help, value) in gauges {
@@ -78,22 +70,22 @@ impl TransactionCoordinator {
         }
         let metrics = &self.context.metrics;
         let counters = [
-            ("ottla_transactions_committed_total", "Completed commits.", &metrics.commits),
-            ("ottla_transactions_aborted_total", "Completed aborts.", &metrics.aborts),
+            ("ottla_transactions_committed_total", "Completed commits.", metrics.commits.load(Relaxed)),
+            ("ottla_transactions_aborted_total", "Completed aborts.", metrics.aborts.load(Relaxed)),
             (
                 "ottla_transactions_timed_out_total",
                 "Aborts begun by transaction.timeout.ms.",
-                &metrics.timeouts,
+                metrics.timeouts.load(Relaxed),
             ),
             (
                 "ottla_transaction_memory_refusals_total",
                 "Requests beyond the memory limit.",
-                &metrics.memory_refusals,
+                ledger.refusals(Use::Transactions),
             ),
         ];
         for (name, help, value) in counters {
             out.family(name, "counter", help);
-            out.sample(name, &[], value.load(Relaxed));
+            out.sample(name, &[], value);
         }
     }
 }

@@ -31,8 +31,9 @@ use crate::replicas::topic_settings::is_cleanup_paused;
 use crate::rpc::Peers;
 use marker_sender::MarkerSender;
 use metrics::TransactionMetrics;
+use ottla_core::memory::Use;
 use ottla_core::metadata::{Image, feature};
-use ottla_core::transaction::{self as machine, Config, MemoryQuota};
+use ottla_core::transaction::{self as machine, Config};
 use ottla_types::{ErrorCode, TransactionVersion, broker_key};
 use peer_client::PeerClient;
 use shard::{ShardContext, Transactions};
@@ -59,7 +60,6 @@ pub struct TransactionCoordinator {
     metadata: Arc<Metadata>,
     context: Arc<ShardContext>,
     shards: Shards<Shard>,
-    quota: Arc<MemoryQuota>,
     remote: Arc<Batcher<RemoteCoordinator>>,
 }
 
@@ -75,7 +75,6 @@ impl TransactionCoordinator {
             metrics: TransactionMetrics::default(),
         };
         Arc::new(Self {
-            quota: Arc::new(MemoryQuota::new(config.memory.transaction_bytes())),
             config,
             metadata,
             context: Arc::new(context),
@@ -128,9 +127,10 @@ impl TransactionCoordinator {
 
     fn apply(&self, image: &Image, tasks: &mut JoinSet<()>) {
         let level = TransactionVersion::from_level(image.feature(feature::TRANSACTION_VERSION));
+        let ledger = &self.config.memory.ledger;
         self.shards.follow(image, self.context.clock, tasks, |replica, epoch| {
             let unclean_epoch = image.partition(replica.id).map_or(epoch, |it| it.unclean_epoch);
-            let mut machine = machine::Shard::new(machine_config(&self.config), epoch, self.quota.clone())
+            let mut machine = machine::Shard::new(machine_config(&self.config), epoch, ledger.clone())
                 .with_unclean_epoch(unclean_epoch);
             machine.set_level(level);
             Transactions {
@@ -140,6 +140,8 @@ impl TransactionCoordinator {
                 awaited: Arc::default(),
             }
         });
+        let percent = StateTopic::TRANSACTIONS.takeover_percent(self.config.node_id, image);
+        ledger.set_takeover_percent(Use::Transactions, percent);
         let is_paused = is_cleanup_paused(image, &self.config);
         for shard in self.shards.all() {
             shard.update(|transactions, _| {

@@ -1,9 +1,9 @@
 //! One cleaning pass over one log.
 
 use super::CleanError;
-use super::filter::{Filter, RecordCounts, decoded, read_marker, unreadable};
+use super::filter::{Filter, RecordCounts, unreadable};
 use super::groups::{SegmentSizes, group};
-use super::key_map::{HashKey, KeyMap, MapLimits};
+use super::key_map::HashKey;
 use super::output::{Output, discard};
 use super::reader::BatchReader;
 use super::retain::RetainPolicy;
@@ -11,8 +11,7 @@ use super::transactions::Transactions;
 use crate::error::{DiskError, IoContext};
 use crate::log::{CleanPlan, Log, SourceSegment, sync_through, verify_range};
 use crate::segment::{Segment, SegmentDir};
-use ottla_records::{BatchError, BatchHeader, RecordRefs};
-use ottla_types::{Offset, TimestampMs, fail_point};
+use ottla_types::{Offset, TimestampMs};
 use parking_lot::Mutex;
 
 /// The bounds and resources of a cleaning pass.
@@ -24,6 +23,8 @@ pub struct CleanOptions {
     pub now: TimestampMs,
     /// The memory limit of the key map.
     pub key_bytes: usize,
+    /// The memory limit of the marks, of one bit per record, with which a pass continues beyond a full key map.
+    pub mark_bytes: usize,
     /// The maximum load factor of the key map, capped at 0.95.
     pub load_factor: f64,
     /// The size of the read buffer and of the write buffer. Each grows to fit a larger batch.
@@ -42,13 +43,15 @@ pub struct CleanReport {
     /// Bytes read to rewrite segments.
     pub read_bytes: u64,
     pub written_bytes: u64,
+    /// The size of the segments that needed no rewrite.
+    pub unchanged_bytes: u64,
     pub records_seen: u64,
     pub records_kept: u64,
     pub segments_before: usize,
     pub segments_after: usize,
     /// The fraction of the key map's memory limit that was used.
     pub buffer_utilization: f64,
-    /// False if the key map filled up and another pass is needed.
+    /// False if the memory ran out and another pass is needed.
     pub complete: bool,
 }
 
@@ -56,7 +59,7 @@ pub struct CleanReport {
 /// pass.
 pub type Throttle<'a> = &'a dyn Fn(u64) -> bool;
 
-/// Compacts as much of the log as the key map allows; `None` if nothing is dirty. The log is locked only to
+/// Compacts as much of the log as the memory allows; `None` if nothing is dirty. The log is locked only to
 /// plan the pass, to read transaction indexes and to swap segments.
 pub fn clean(
     log: &Mutex<Log>,
@@ -80,10 +83,10 @@ pub fn clean(
     })
 }
 
-struct Pass<'a> {
-    log: &'a Mutex<Log>,
-    plan: &'a CleanPlan,
-    options: &'a CleanOptions,
+pub(super) struct Pass<'a> {
+    pub(super) log: &'a Mutex<Log>,
+    pub(super) plan: &'a CleanPlan,
+    pub(super) options: &'a CleanOptions,
     throttle: Throttle<'a>,
 }
 
@@ -92,12 +95,12 @@ impl Pass<'_> {
         let cleanable = &self.plan.cleanable;
         let mut report =
             CleanReport { first_dirty_offset: cleanable.first_dirty_offset, ..CleanReport::default() };
-        let map = self.collect_keys(&mut report)?;
+        let (superseded, map) = self.find_superseded(&mut report)?;
         report.end_offset = map.next_offset();
-        report.buffer_utilization = map.utilization();
         report.complete = map.next_offset() >= cleanable.end_offset;
         self.log.lock().raise_purged_offset(self.options.replicated_offset.min(cleanable.end_offset))?;
         let mut filter = Filter {
+            superseded: &superseded,
             policy: RetainPolicy {
                 latest: &map,
                 producers: &self.plan.producers,
@@ -117,55 +120,63 @@ impl Pass<'_> {
         let config = &self.plan.config;
         for range in group(&sizes, config.segment_bytes, u64::from(config.segment_index_bytes)) {
             let group = &sources[range];
+            report.segments_before += group.len();
+            report.segments_after += 1;
+            if let [source] = group
+                && self.skip_if_unchanged(source, &mut filter, &mut report)?
+            {
+                continue;
+            }
             let cleaned = self.rewrite(group, &mut filter, &mut report)?;
             let removed_marker = filter.last_removed_marker.take();
             self.log.lock().replace_segments(self.plan, group, cleaned, removed_marker, self.options.now)?;
             self.plan.sync_dir()?;
-            report.segments_before += group.len();
-            report.segments_after += 1;
         }
         (report.records_seen, report.records_kept) = (filter.counts.seen, filter.counts.kept);
         self.log.lock().cleaned_to(self.plan, map.next_offset())?;
         Ok(report)
     }
 
-    fn pace(&self, bytes: u64) -> Result<(), CleanError> {
+    pub(super) fn pace(&self, bytes: u64) -> Result<(), CleanError> {
         if (self.throttle)(bytes) { Ok(()) } else { Err(CleanError::Stopped) }
     }
 
-    fn reader(&self, source: &SourceSegment) -> Result<BatchReader, CleanError> {
+    pub(super) fn reader(&self, source: &SourceSegment) -> Result<BatchReader, CleanError> {
         let file = self.plan.disk.open(&source.path).during("open", &source.path)?;
         let (path, window) = (source.path.clone(), self.options.buffer_bytes);
         Ok(BatchReader::new(file, path, source.size_bytes, source.base_offset, window))
     }
 
-    /// Phase one: maps each key in the dirty range to its latest offset.
-    fn collect_keys(&self, report: &mut CleanReport) -> Result<KeyMap, CleanError> {
-        let from = self.plan.cleanable.first_dirty_offset;
-        let limits = MapLimits { bytes: self.options.key_bytes, load_factor: self.options.load_factor };
-        let mut map = KeyMap::new(from, limits, self.options.hash_key);
-        let mut transactions = Transactions::default();
-        for source in self.plan.sources.iter().filter(|source| source.end_offset > from) {
-            let aborted = self.log.lock().aborted_in(source)?;
-            fail_point!("compact-by-aborted-records", let aborted = Vec::new());
-            transactions.begin_segment(aborted);
-            let mut reader = self.reader(source)?;
-            let mut read = |bytes| {
-                report.key_bytes_read += bytes;
-                self.pace(bytes)
-            };
-            let mut position = reader.at();
-            while let Some((header, bytes)) = reader.next(&mut read)? {
-                let fits = map_keys(&mut map, &mut transactions, &header, bytes, from)
-                    .map_err(|error| unreadable(&error, &source.path, position))?;
-                if !fits {
-                    return Ok(map);
-                }
-                position = reader.at();
+    /// True if the filter would copy `source` byte for byte. Only then does `filter` advance past it.
+    fn skip_if_unchanged(
+        &self,
+        source: &SourceSegment,
+        filter: &mut Filter<'_>,
+        report: &mut CleanReport,
+    ) -> Result<bool, CleanError> {
+        let mut trial = filter.clone();
+        let aborted = self.log.lock().aborted_in(source)?;
+        trial.transactions.begin_segment(aborted);
+        let mut reader = self.reader(source)?;
+        let mut filtered = Vec::new();
+        let mut position = reader.at();
+        while let Some((header, bytes)) = reader.next(&mut |bytes| self.pace(bytes))? {
+            let is_last = position + bytes.len() as u64 == source.size_bytes;
+            filtered.clear();
+            trial
+                .apply(&header, bytes, is_last, &mut filtered)
+                .map_err(|error| unreadable(&error, &source.path, position))?;
+            if filtered != bytes {
+                return Ok(false);
             }
-            map.advance_to(source.end_offset);
+            position = reader.at();
         }
-        Ok(map)
+        // The segment keeps its own transaction index.
+        trial.aborted.clear();
+        *filter = trial;
+        report.read_bytes += source.size_bytes;
+        report.unchanged_bytes += source.size_bytes;
+        Ok(true)
     }
 
     /// Phase two: copies the retained records of `group` into one new segment.
@@ -238,37 +249,6 @@ impl Pass<'_> {
 }
 
 const MAX_MARGIN_BYTES: u64 = 16 << 20;
-
-/// Adds a batch's keys to the map. Returns false if the map is full.
-fn map_keys(
-    map: &mut KeyMap,
-    transactions: &mut Transactions,
-    header: &BatchHeader,
-    bytes: &[u8],
-    from: Offset,
-) -> Result<bool, BatchError> {
-    if header.is_control() {
-        if let Some(marker) = read_marker(bytes) {
-            transactions.observe_marker(header, marker);
-        }
-    } else if !transactions.observe_batch(header) {
-        let records = decoded(header, bytes)?;
-        let mut records = RecordRefs::new(&records, header.record_count);
-        let mut chunk = Vec::new();
-        while map.prefetch_chunk(&mut records, &mut chunk)? {
-            for (record, key) in chunk.drain(..) {
-                let offset = header.base_offset + i64::from(record.offset_delta);
-                if let Some(key) = key.filter(|_| offset >= from)
-                    && !map.put(key, offset)
-                {
-                    return Ok(false);
-                }
-            }
-        }
-    }
-    map.advance_to(header.next_offset());
-    Ok(true)
-}
 
 impl SourceSegment {
     fn sizes(&self) -> SegmentSizes {

@@ -1,6 +1,7 @@
 //! Filters one batch, which is copied, rewritten with fewer records, emptied or dropped.
 
 use super::retain::RetainPolicy;
+use super::superseded::{Superseded, record_count};
 use super::transactions::{TransactionEnd, Transactions};
 use super::{CleanError, MAX_DECOMPRESSED_BYTES};
 use crate::log::marker_of;
@@ -20,7 +21,9 @@ pub(super) struct RecordCounts {
 }
 
 /// The filtering state that spans all segments of a pass.
+#[derive(Clone)]
 pub(super) struct Filter<'a> {
+    pub(super) superseded: &'a Superseded,
     pub(super) policy: RetainPolicy<'a>,
     pub(super) transactions: Transactions,
     /// The delete horizon for tombstones that this pass cleans for the first time.
@@ -52,7 +55,8 @@ impl Filter<'_> {
         } else {
             self.transactions.observe_batch(header)
         };
-        self.counts.seen += u64::from(header.record_count.max(0).unsigned_abs());
+        let mut number = self.counts.seen;
+        self.counts.seen += record_count(header);
         let records = decoded(header, bytes)?;
         let mut kept: Vec<RecordRef<'_>> = Vec::new();
         let mut has_tombstone = false;
@@ -63,8 +67,11 @@ impl Filter<'_> {
                 let retain = if header.is_control() {
                     !(is_obsolete && can_drop_tombstones)
                 } else {
-                    !is_obsolete && self.policy.should_retain(header, &record, key, can_drop_tombstones)
+                    !is_obsolete
+                        && !self.superseded.contains(number)
+                        && self.policy.should_retain(header, &record, key, can_drop_tombstones)
                 };
+                number += 1;
                 if retain {
                     has_tombstone |= record.value.is_none() || (header.is_control() && is_obsolete);
                     kept.push(record);

@@ -3,6 +3,9 @@
 use ottla_types::Offset;
 use std::ops::Range;
 
+/// A larger segment is not merged with others, so that it is rewritten only if it changes itself.
+const MAX_MERGED_BYTES: u64 = 16 << 20;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SegmentSizes {
     pub(crate) base_offset: Offset,
@@ -26,7 +29,8 @@ pub(crate) fn group(segments: &[SegmentSizes], segment_bytes: u64, index_bytes: 
             log += next.log_bytes;
             index += next.index_bytes;
             let span = next.end_offset - 1 - first.base_offset;
-            if log > segment_bytes || index > index_bytes || span > i64::from(i32::MAX) {
+            let is_large = first.log_bytes.max(next.log_bytes) > MAX_MERGED_BYTES;
+            if is_large || log > segment_bytes || index > index_bytes || span > i64::from(i32::MAX) {
                 break;
             }
             end += 1;
@@ -65,6 +69,12 @@ mod tests {
     #[test]
     fn an_oversized_segment_forms_its_own_group() {
         assert_eq!(group(&segments(&[(10, 5_000), (10, 10)]), 1_000, 1_000), [0..1, 1..2]);
+    }
+
+    #[test]
+    fn a_large_segment_is_not_merged_although_it_would_fit() {
+        let all = segments(&[(10, 1), (10, MAX_MERGED_BYTES + 1), (10, MAX_MERGED_BYTES), (10, 1)]);
+        assert_eq!(group(&all, u64::MAX, u64::MAX), [0..1, 1..2, 2..4]);
     }
 
     #[test]

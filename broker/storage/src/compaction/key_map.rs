@@ -3,8 +3,6 @@
 //! An entry takes 16 bytes: a relative offset and 96 bits of SipHash-1-3. The collision probability is about
 //! n^2 / 2^97, below 10^-13 for a hundred million keys. The hash key is secret, so producers cannot craft
 //! collisions.
-//!
-//! A full map ends the pass and the next pass continues from there, so memory never limits the size of a log.
 
 use ottla_records::{BatchError, RecordRef, RecordRefs};
 use ottla_types::Offset;

@@ -1,7 +1,7 @@
 //! Log compaction, which retains only the latest record of each key (Kafka's `Cleaner`).
 //!
-//! A pass first maps the keys of the dirty range to their latest offsets, until the map is full. It then
-//! copies the retained records, from the log start up to that point, into new segments, merging small ones.
+//! A pass first finds the superseded records (see `keys`). It then copies the retained records, from the log start
+//! on, into new segments. It merges small segments, and leaves one alone if nothing in it would change.
 //! Each new segment is swapped in before the next is started. The cleaner checkpoint is written last, so an
 //! interrupted pass is repeated.
 //!
@@ -24,9 +24,11 @@ mod clean;
 mod filter;
 mod groups;
 mod key_map;
+mod keys;
 mod output;
 mod reader;
 mod retain;
+mod superseded;
 #[cfg(test)]
 mod tests;
 mod transactions;

@@ -5,9 +5,9 @@ use ottla_records::{BatchHeader, RecordRef};
 use ottla_types::{Offset, ProducerId, TimestampMs};
 use std::collections::BTreeMap;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct RetainPolicy<'a> {
-    /// The latest offset of each key in the dirty range.
+    /// The latest offset of each key in the last part of the dirty range.
     pub(crate) latest: &'a KeyMap,
     pub(crate) producers: &'a BTreeMap<ProducerId, [Offset; 2]>,
     /// All replicas have the records below this offset. Tombstones and markers at or above it are retained.

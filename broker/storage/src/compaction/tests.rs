@@ -28,6 +28,7 @@ fn copy_of_compacted_log(replicated_offset: Offset) -> Log {
         replicated_offset,
         now: 0,
         key_bytes: 1_024,
+        mark_bytes: 0,
         load_factor: 0.9,
         buffer_bytes: 1_024,
         hash_key: (1, 2),

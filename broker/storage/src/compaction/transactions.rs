@@ -10,7 +10,7 @@ use ottla_types::{Offset, ProducerId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Must observe all batches in offset order.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Transactions {
     /// Aborted transactions of the current segment not reached yet, in descending order of first offset.
     ahead: Vec<AbortedEntry>,

@@ -2,6 +2,7 @@
 
 use super::{Dir, FutureLogDescription, HostedLog, LogDirs};
 use crate::checkpoint::{Durability, format_offsets, replace_file};
+use crate::disk::Descriptors;
 use crate::error::DiskError;
 use crate::log::Log;
 use crate::log_dir::LogDir;
@@ -40,15 +41,28 @@ pub struct LogDirDescription {
     pub future: Vec<FutureLogDescription>,
 }
 
+/// The entries of producers in all logs, after [`LogDirs::limit_producers`].
+#[derive(Debug, Clone, Copy)]
+pub struct ProducerTotals {
+    pub kept: usize,
+    pub evicted: usize,
+}
+
 impl LogDirs {
     /// Divides among the directories the memory for copies of recent appends, and the descriptors that stay open
-    /// between appends. Call this once; both start at zero.
-    pub fn enable_caches(&self, recent_bytes: usize, open_files: usize) {
+    /// between appends. Both start at zero.
+    pub fn size_caches(&self, recent_bytes: usize, open_files: usize) {
         let dirs: Vec<_> = self.dirs.iter().filter(|dir| dir.takes_partitions).collect();
         for dir in &dirs {
-            dir.log_dir.recent_budget.store(recent_bytes / dirs.len(), Relaxed);
+            dir.log_dir.recent_budget.limit_bytes.store(recent_bytes / dirs.len(), Relaxed);
             dir.log_dir.max_kept_open.store(open_files / dirs.len(), Relaxed);
         }
+    }
+
+    /// The number of segments in all logs, as of the last [`Self::maintain`].
+    #[must_use]
+    pub fn segment_count(&self) -> usize {
+        self.dirs.iter().map(|dir| dir.log_dir.segment_count.load(Relaxed)).sum()
     }
 
     /// Writes the recovery point and log start offset checkpoints if they have changed.
@@ -111,6 +125,7 @@ impl LogDirs {
             let mut may_keep_open = dir.log_dir.max_kept_open.load(Relaxed);
             let lacks_descriptors = dir.log_dir.descriptor_shortage.end_pass();
             let mut unflushed_bytes = 0;
+            let mut segment_count = 0;
             for hosted in logs.iter().filter(|hosted| hosted.dir == index) {
                 let mut log = hosted.log.lock();
                 if may_keep_open > 0 && log.is_written_since(now - KEEP_OPEN_MS) {
@@ -119,7 +134,9 @@ impl LogDirs {
                 } else {
                     let _ = log.release_idle();
                 }
-                if lacks_descriptors {
+                segment_count += log.segment_count();
+                // New connections may have taken the descriptors with which these files were opened.
+                if lacks_descriptors || self.disk.descriptors() == Descriptors::Exhausted {
                     log.release_files();
                 }
                 if log.unflushed_since().is_some() && log.config().flush_messages != 1 {
@@ -130,6 +147,7 @@ impl LogDirs {
                 deleted.remove(&**dir.log_dir.disk());
             }
             dir.log_dir.set_unflushed_bytes(unflushed_bytes);
+            dir.log_dir.segment_count.store(segment_count, Relaxed);
             if lacks_descriptors || dir.log_dir.is_full() || dir.log_dir.is_journal_old(now) {
                 // A failure takes the directory offline and is logged there.
                 let _ = dir.log_dir.drain_journal();
@@ -146,10 +164,10 @@ impl LogDirs {
     }
 
     /// Bounds the total number of producers by evicting the least recent ones from the logs that have the
-    /// most. Returns the number evicted. Retries from an evicted producer are no longer deduplicated.
+    /// most. Retries from an evicted producer are no longer deduplicated.
     ///
     /// The same limit applies separately to open transactions and to producers with a pending batch.
-    pub fn limit_producers(&self, max: usize) -> usize {
+    pub fn limit_producers(&self, max: usize) -> ProducerTotals {
         const KEPT_PER_LOG: usize = 256;
         let logs = self.handles();
         let counts: Vec<_> = logs.iter().map(|log| log.lock().producer_counts()).collect();
@@ -157,8 +175,10 @@ impl LogDirs {
         if let Some(each) = fair_share(counts.iter().map(|it| it.pending), max, 1) {
             logs.iter().for_each(|log| log.lock().keep_recent_pending(each));
         }
-        let Some(each) = fair_share(counts.iter().map(|it| it.known), max, KEPT_PER_LOG) else { return 0 };
-        logs.iter().map(|log| log.lock().keep_recent_producers(each)).sum()
+        let known = counts.iter().map(|count| count.known);
+        let evicted = fair_share(known.clone(), max, KEPT_PER_LOG)
+            .map_or(0, |each| logs.iter().map(|log| log.lock().keep_recent_producers(each)).sum());
+        ProducerTotals { kept: known.sum::<usize>().saturating_sub(evicted), evicted }
     }
 
     fn limit_transactions(&self, open: usize, max: usize) {
@@ -170,7 +190,7 @@ impl LogDirs {
             tracing::warn!(
                 open,
                 max,
-                "open transactions exceed their share of the memory limit; partitions refuse new ones until some end"
+                "open transactions exceed the memory limit; partitions refuse new ones until some end or the broker has more memory"
             );
         }
     }

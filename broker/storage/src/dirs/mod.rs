@@ -23,7 +23,7 @@ mod shutdown;
 mod unmounted;
 
 pub use future::{CopyProgress, FutureLogDescription, MoveError};
-pub use housekeeping::LogDirDescription;
+pub use housekeeping::{LogDirDescription, ProducerTotals};
 pub use lifecycle::CreateError;
 pub(crate) use lifecycle::unique_dir_name;
 pub use load::{FailedLog, LoadReport};

@@ -43,6 +43,17 @@ pub struct DirEntry {
     pub modified_ms: i64,
 }
 
+/// How many more files the process should open.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Descriptors {
+    #[default]
+    Ample,
+    /// A file that is opened now is closed after each use.
+    Scarce,
+    /// In addition, a fetch leaves out the partitions that would need another file, unless it has no records yet.
+    Exhausted,
+}
+
 /// An exclusive file lock, released on drop.
 pub trait DiskLock: Send + Sync + Debug {}
 
@@ -106,6 +117,10 @@ pub trait Disk: Send + Sync + Debug {
     /// True while a call below `path` has been overdue for seconds. Periodic work then skips that directory.
     fn is_hung(&self, _path: &Path) -> bool {
         false
+    }
+
+    fn descriptors(&self) -> Descriptors {
+        Descriptors::Ample
     }
 
     /// Gives a file a second name on the same file system, if that supports it.

@@ -3,7 +3,8 @@
 
 use super::Log;
 use super::parts::{SegmentPosition, SyncKind, SyncTicket};
-use crate::error::{DiskError, IoContext, LogError};
+use crate::disk::{Descriptors, Disk, DiskFile};
+use crate::error::{DiskError, IoContext, LogError, REOPEN};
 use crate::log_dir::{LogDir, Tail};
 use crate::names;
 use crate::segment::NamedFile;
@@ -17,10 +18,32 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct FlushPlan {
     pub(super) log_dir: Arc<LogDir>,
-    files: Vec<NamedFile>,
+    files: Vec<PlannedFile>,
     dirs: Vec<PathBuf>,
     ticket: SyncTicket,
     journal_generation: u64,
+}
+
+/// A round of syncs can cover more files than the process may open, so not every file stays open until its turn.
+#[derive(Debug)]
+struct PlannedFile {
+    path: PathBuf,
+    held: Option<Arc<dyn DiskFile>>,
+}
+
+impl PlannedFile {
+    fn new(disk: &dyn Disk, (path, file): NamedFile) -> Self {
+        let is_open_anyway = Arc::strong_count(&file) > 1;
+        let may_hold = is_open_anyway || disk.descriptors() == Descriptors::Ample;
+        Self { path, held: may_hold.then_some(file) }
+    }
+
+    fn open(&self, disk: &dyn Disk) -> Result<Arc<dyn DiskFile>, DiskError> {
+        match &self.held {
+            Some(file) => Ok(Arc::clone(file)),
+            None => disk.open(&self.path).during(REOPEN, &self.path),
+        }
+    }
 }
 
 impl FlushPlan {
@@ -32,7 +55,8 @@ impl FlushPlan {
 
     /// The bytes to copy to the flush journal, if that makes everything in this plan durable.
     pub(super) fn tail(&self) -> Option<Tail<'_>> {
-        let ([(path, file)], [], SyncKind::Records) = (&self.files[..], &self.dirs[..], self.ticket.kind)
+        let ([PlannedFile { path, held: Some(file) }], [], SyncKind::Records) =
+            (&self.files[..], &self.dirs[..], self.ticket.kind)
         else {
             return None;
         };
@@ -41,16 +65,18 @@ impl FlushPlan {
     }
 
     pub(super) fn check_writeback(&self) -> Result<(), DiskError> {
-        self.files.iter().try_for_each(|(path, file)| file.check_writeback().during("sync", path))
+        let disk = &**self.log_dir.disk();
+        self.files.iter().try_for_each(|file| file.open(disk)?.check_writeback().during("sync", &file.path))
     }
 
     /// Syncs the files, then the directories. Call this without the log's lock, and report the result to
     /// [`Log::flushed`] or [`Log::flush_failed`].
     pub fn sync(&self) -> Result<(), DiskError> {
-        for (path, file) in &self.files {
+        for file in &self.files {
             // The directory fails at once, so that the flush journal is not drained before the result is reported.
-            file.sync_data()
-                .during("sync", path)
+            file.open(&**self.log_dir.disk())?
+                .sync_data()
+                .during("sync", &file.path)
                 .inspect_err(|error| self.log_dir.fail(&error.to_string()))?;
         }
         for dir in &self.dirs {
@@ -161,9 +187,10 @@ impl Log {
         for index in self.segments.indexes_from(from) {
             let (dir, segment) = self.segment(index);
             let base_offset = segment.base_offset;
-            files.push((dir.file(base_offset, names::LOG), segment.file(dir)?));
+            files.push(PlannedFile::new(dir.disk, (dir.file(base_offset, names::LOG), segment.file(dir)?)));
             if is_checkpoint {
-                files.extend(segment.dirty_indexes(dir)?);
+                let indexes = segment.dirty_indexes(dir)?;
+                files.extend(indexes.into_iter().map(|file| PlannedFile::new(dir.disk, file)));
             }
         }
         let mut dirs = Vec::new();
@@ -182,10 +209,10 @@ impl Log {
         Ok(FlushPlan { log_dir: Arc::clone(&self.log_dir), files, dirs, ticket, journal_generation })
     }
 
-    fn open_if_exists(&self, name: &str) -> Result<Option<NamedFile>, DiskError> {
+    fn open_if_exists(&self, name: &str) -> Result<Option<PlannedFile>, DiskError> {
         let path = self.dir.join(name);
         match self.log_dir.disk().open(&path) {
-            Ok(file) => Ok(Some((path, file))),
+            Ok(file) => Ok(Some(PlannedFile::new(&**self.log_dir.disk(), (path, file)))),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(DiskError::new("open", path, error)),
         }
@@ -209,6 +236,10 @@ impl Log {
     /// prove nothing and the log directory is taken offline.
     pub fn flush_failed(&mut self, plan: &FlushPlan, error: &DiskError) {
         self.sync.abort(&plan.ticket);
+        if error.is_outdated_plan() {
+            // If the file has really disappeared, the next plan finds that out under the lock.
+            return;
+        }
         // A directory that could not be opened, or was renamed by a deletion, was not synced at all.
         let was_attempted = !error.is_out_of_descriptors() && error.source.kind() != io::ErrorKind::NotFound;
         if was_attempted {

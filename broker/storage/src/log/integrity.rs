@@ -116,7 +116,7 @@ impl Log {
             return Ok(());
         }
         let had_records =
-            segment.last_indexed_offset(dir).is_some_and(|offset| (start..end).contains(&offset))
+            segment.last_indexed_offset(dir)?.is_some_and(|offset| (start..end).contains(&offset))
                 || left.orphans.range(start..end).next().is_some();
         let is_explained = match self.bounds.recorded {
             Some(bounds) => end <= bounds.last_gap,

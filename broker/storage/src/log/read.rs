@@ -1,7 +1,7 @@
 //! The read path, which resolves offsets to a file region for `sendfile`.
 
 use super::{Log, Suspicion};
-use crate::disk::{DiskFile, MemoryFile, read_full_at};
+use crate::disk::{Descriptors, DiskFile, MemoryFile, read_full_at};
 use crate::error::{IoContext, LogError, ReadError};
 use crate::names;
 use crate::segment::BatchPosition;
@@ -158,6 +158,11 @@ impl Log {
         min_one_batch: bool,
         end_offset: Offset,
     ) -> Result<Option<LogSlice>, ReadError> {
+        // The slice holds its file until the response is sent, and one fetch can name thousands of partitions.
+        let needs_optional_file = !min_one_batch && !self.segments[index].is_open();
+        if needs_optional_file && self.log_dir.disk().descriptors() == Descriptors::Exhausted {
+            return Ok(Some(LogSlice::empty(offset)));
+        }
         let Some((position, start)) = self.start_of(index, offset)? else { return Ok(None) };
         let (end, mut next_offset) = self.end_of(index, end_offset)?;
         if end <= position {

@@ -33,6 +33,13 @@ pub(crate) enum SpaceClaim {
     Reserve,
 }
 
+/// The memory of a directory's logs for copies of recent appends.
+#[derive(Debug, Default)]
+pub(crate) struct RecentBudget {
+    pub(crate) limit_bytes: AtomicUsize,
+    pub(crate) used_bytes: AtomicUsize,
+}
+
 /// One of the directories in `log.dirs`.
 #[derive(Debug)]
 pub struct LogDir {
@@ -52,8 +59,8 @@ pub struct LogDir {
     log_starts: OffsetCheckpoint,
     cleaned: OffsetCheckpoint,
     pub(crate) journal: FlushJournal,
-    /// The bytes that its logs may still use for copies of recent appends.
-    pub(crate) recent_budget: Arc<AtomicUsize>,
+    pub(crate) recent_budget: Arc<RecentBudget>,
+    pub(crate) segment_count: AtomicUsize,
     /// The number of logs that keep their active segment open between infrequent appends.
     pub(crate) max_kept_open: AtomicUsize,
 }
@@ -93,6 +100,7 @@ impl LogDir {
             cleaned: OffsetCheckpoint::new(file(names::CLEANER_CHECKPOINT), cleaned),
             journal: FlushJournal::default(),
             recent_budget: Arc::default(),
+            segment_count: AtomicUsize::new(0),
             max_kept_open: AtomicUsize::new(0),
             offline: OnceLock::new(),
             full: AtomicBool::new(false),

@@ -4,6 +4,7 @@
 //! reads single entries and finally one block, so an idle index costs a few bytes of memory whatever its
 //! size.
 
+use super::handle::Handle;
 use crate::disk::{Disk, DiskFile, read_full_at, write_all_at};
 use std::io;
 use std::ops::Range;
@@ -29,7 +30,7 @@ pub(crate) struct IndexPath<'a> {
 
 #[derive(Debug)]
 pub(crate) struct IndexFile<E> {
-    file: Option<Arc<dyn DiskFile>>,
+    file: Handle,
     /// The number of entries in the file, excluding those buffered in `tail`.
     persisted: u32,
     exists: bool,
@@ -47,7 +48,7 @@ impl<E: IndexEntry> IndexFile<E> {
     /// An empty index whose file is created on first use.
     pub(crate) fn new() -> Self {
         Self {
-            file: None,
+            file: Handle::Closed,
             persisted: 0,
             exists: false,
             dirty: false,
@@ -78,9 +79,6 @@ impl<E: IndexEntry> IndexFile<E> {
 
     /// Buffers an entry. Returns true if the buffer is full and [`Self::flush`] is due.
     pub(crate) fn push(&mut self, entry: E) -> bool {
-        if self.tail.capacity() == 0 {
-            self.tail.reserve_exact(BLOCK_ENTRIES);
-        }
         self.tail.push(entry);
         self.last = Some(entry);
         self.tail.len() >= BLOCK_ENTRIES
@@ -171,7 +169,7 @@ impl<E: IndexEntry> IndexFile<E> {
     pub(crate) fn truncate(&mut self, at: IndexPath<'_>, len: usize) -> io::Result<()> {
         self.last = None;
         // A file that was removed while the log is open is created again.
-        self.exists = self.exists && (len > 0 || self.file.is_some() || at.disk.try_exists(at.path)?);
+        self.exists = self.exists && (len > 0 || self.file.is_kept() || at.disk.try_exists(at.path)?);
         if let Some(in_tail) = len.checked_sub(self.persisted as usize) {
             self.tail.truncate(in_tail);
         } else {
@@ -211,7 +209,7 @@ impl<E: IndexEntry> IndexFile<E> {
     /// Releases the handle and the empty buffer if the file was not used since the previous call.
     pub(crate) fn release_idle(&mut self) {
         if !std::mem::take(&mut self.used) && self.tail.is_empty() {
-            self.file = None;
+            self.file = Handle::Closed;
             self.tail = Vec::new();
         }
     }
@@ -219,7 +217,7 @@ impl<E: IndexEntry> IndexFile<E> {
     /// Releases the handle immediately, and the buffer if it is empty.
     pub(crate) fn release(&mut self) {
         self.used = false;
-        self.file = None;
+        self.file = Handle::Closed;
         if self.tail.is_empty() && self.exists {
             self.tail = Vec::new();
         }
@@ -227,13 +225,13 @@ impl<E: IndexEntry> IndexFile<E> {
 
     fn file(&mut self, at: IndexPath<'_>) -> io::Result<Arc<dyn DiskFile>> {
         self.used = true;
-        if let Some(file) = &self.file {
-            return Ok(Arc::clone(file));
+        if let Some(file) = self.file.get() {
+            return Ok(file);
         }
         let file = if self.exists { at.disk.open(at.path)? } else { at.disk.create(at.path)? };
         self.created |= !self.exists;
         self.exists = true;
-        self.file = Some(Arc::clone(&file));
+        self.file = Handle::of(at.disk, &file);
         Ok(file)
     }
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use ottla_records::{BatchHeader, BatchSummary, RecordBatch};
 use ottla_types::{Offset, TimestampMs};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The result of scanning a segment from its last index entry.
 #[derive(Debug)]
@@ -57,10 +57,12 @@ impl Segment {
     }
 
     /// The highest offset that the offset index or the time index refers to.
-    pub(crate) fn last_indexed_offset(&mut self, dir: SegmentDir<'_>) -> Option<Offset> {
-        let by_offset = self.with_offsets(dir, IndexFile::last).ok().flatten().map(|it| it.relative_offset);
-        let by_time = self.with_times(dir, IndexFile::last).ok().flatten().map(|it| it.relative_offset);
-        by_offset.max(by_time).map(|relative| self.base_offset.saturating_add(i64::from(relative)))
+    pub(crate) fn last_indexed_offset(&mut self, dir: SegmentDir<'_>) -> Result<Option<Offset>, DiskError> {
+        let by_offset = unless_unreadable(self.with_offsets(dir, IndexFile::last))?;
+        let by_time = unless_unreadable(self.with_times(dir, IndexFile::last))?;
+        let relative =
+            by_offset.map(|entry| entry.relative_offset).max(by_time.map(|entry| entry.relative_offset));
+        Ok(relative.map(|relative| self.base_offset.saturating_add(i64::from(relative))))
     }
 
     /// The position at which the batches below `offset` end. Later data, which may be torn, is not parsed.
@@ -355,7 +357,9 @@ impl Segment {
 
     /// The last offset index entry, if it matches the batch that it points to.
     fn last_valid_entry(&mut self, dir: SegmentDir<'_>) -> Result<Option<OffsetEntry>, DiskError> {
-        let Ok(Some(entry)) = self.with_offsets(dir, IndexFile::last) else { return Ok(None) };
+        let Some(entry) = unless_unreadable(self.with_offsets(dir, IndexFile::last))? else {
+            return Ok(None);
+        };
         Ok((entry.position > 0 && self.is_valid(dir, entry)?).then_some(entry))
     }
 
@@ -406,4 +410,14 @@ pub(crate) fn next_batch(scan: &mut BatchScan<'_>, path: &Path) -> Result<Option
 /// True if the index file is missing or too short, which a rebuild repairs.
 fn is_index_damage(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
+}
+
+/// Takes an index that cannot be read for an empty one. A lack of descriptors says nothing about the index.
+fn unless_unreadable<E>(entry: Result<Option<E>, (PathBuf, io::Error)>) -> Result<Option<E>, DiskError> {
+    match entry {
+        Err((path, error)) if crate::is_out_of_descriptors(&error) => {
+            Err(DiskError::new("open", path, error))
+        }
+        entry => Ok(entry.unwrap_or(None)),
+    }
 }

@@ -4,6 +4,7 @@
 //! closed when idle. An offset index entry is verified against its batch before use, so a damaged index
 //! causes a rebuild and never a wrong read.
 
+mod handle;
 pub(crate) mod index;
 pub(crate) mod index_file;
 pub(crate) mod lookup;
@@ -13,6 +14,7 @@ mod txn_index;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{DiskError, IoContext};
 use crate::names;
+use handle::Handle;
 use index::{AbortedEntry, ChecksumEntry, OffsetEntry, TimeEntry};
 use index_file::{IndexFile, IndexPath};
 use ottla_records::{BatchHeader, BatchSummary};
@@ -89,7 +91,7 @@ pub(crate) struct Segment {
     /// The timestamp of the last entry in `times`.
     pub(crate) last_time_entry: Option<TimestampMs>,
     pub(crate) bytes_since_entry: u32,
-    file: Option<Arc<dyn DiskFile>>,
+    file: Handle,
     used: bool,
     /// True if the segment has batches but its offset index was missing at startup.
     pub(crate) unindexed: bool,
@@ -113,7 +115,7 @@ impl Segment {
             checksums: IndexFile::new(),
             last_time_entry: None,
             bytes_since_entry: 0,
-            file: None,
+            file: Handle::Closed,
             used: false,
             unindexed: false,
             placeholders: 0..size_bytes,
@@ -127,28 +129,28 @@ impl Segment {
     ) -> Result<Self, DiskError> {
         let path = dir.file(base_offset, names::LOG);
         let file = dir.disk.create(&path).during("create", &path)?;
-        Ok(Self { file: Some(file), used: true, ..Self::new(base_offset, 0, now) })
+        Ok(Self { file: Handle::of(dir.disk, &file), used: true, ..Self::new(base_offset, 0, now) })
     }
 
     /// The `.log` file, opened on demand.
     pub(crate) fn file(&mut self, dir: SegmentDir<'_>) -> Result<Arc<dyn DiskFile>, DiskError> {
         self.used = true;
-        if let Some(file) = &self.file {
-            return Ok(Arc::clone(file));
+        if let Some(file) = self.file.get() {
+            return Ok(file);
         }
         let path = dir.file(self.base_offset, names::LOG);
         let file = dir.disk.open(&path).during("open", &path)?;
-        self.file = Some(Arc::clone(&file));
+        self.file = Handle::of(dir.disk, &file);
         Ok(file)
     }
 
-    /// True if the segment was read or written in the last few seconds.
+    /// True if the segment has kept its file open since a read or write in the last few seconds.
     pub(crate) fn is_open(&self) -> bool {
-        self.file.is_some()
+        self.file.is_kept()
     }
 
     pub(crate) fn is_file(&self, file: &Arc<dyn DiskFile>) -> bool {
-        self.file.as_ref().is_some_and(|own| Arc::ptr_eq(own, file))
+        self.file.is(file)
     }
 
     pub(crate) fn mark_used(&mut self) {
@@ -277,7 +279,7 @@ impl Segment {
     /// Releases file handles and buffers that were not used since the previous call.
     pub(crate) fn release_idle(&mut self) {
         if !std::mem::take(&mut self.used) {
-            self.file = None;
+            self.file = Handle::Closed;
         }
         self.offsets.release_idle();
         self.times.release_idle();
@@ -288,7 +290,7 @@ impl Segment {
     /// Closes all file handles immediately.
     pub(crate) fn release(&mut self) {
         self.used = false;
-        self.file = None;
+        self.file = Handle::Closed;
         self.release_indexes();
     }
 

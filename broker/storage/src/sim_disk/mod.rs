@@ -11,7 +11,7 @@
 mod file;
 mod state;
 
-use crate::disk::{DirEntry, Disk, DiskFile, DiskLock};
+use crate::disk::{Descriptors, DirEntry, Disk, DiskFile, DiskLock};
 use file::SimFile;
 use parking_lot::Mutex;
 use state::{Change, Node, State, subtree};
@@ -95,6 +95,10 @@ impl SimDisk {
         std::mem::replace(&mut self.state.lock().is_out_of_descriptors, exhausted)
     }
 
+    pub fn set_descriptors(&self, descriptors: Descriptors) {
+        self.state.lock().descriptors = descriptors;
+    }
+
     /// Makes syncs fail or work again. As on Linux, the pages of a failed sync stay readable but are marked
     /// clean, so a later sync succeeds without writing them.
     pub fn fail_syncs(&self, fail: bool) {
@@ -152,6 +156,10 @@ impl SimDisk {
 }
 
 impl Disk for SimDisk {
+    fn descriptors(&self) -> Descriptors {
+        self.state.lock().descriptors
+    }
+
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let state = self.state.lock();
         state.check_readable(path)?;

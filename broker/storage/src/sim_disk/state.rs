@@ -1,5 +1,6 @@
 //! The simulated disk's state: cached and durable file content, and the directory journals.
 
+use crate::disk::Descriptors;
 use ottla_types::random::SplitMix64;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
@@ -172,6 +173,7 @@ pub(super) struct State {
     pub(super) stopped: bool,
     pub(super) fail_syncs: bool,
     pub(super) is_out_of_descriptors: bool,
+    pub(super) descriptors: Descriptors,
     pub(super) failing: Option<PathBuf>,
     /// The number of accesses before one fails, and its error number.
     pub(super) read_failure: std::cell::Cell<Option<(u64, i32)>>,
@@ -196,6 +198,8 @@ impl State {
             stopped: false,
             fail_syncs: false,
             is_out_of_descriptors: false,
+            // Random tests also cover files that are closed after each use.
+            descriptors: if seed % 5 == 4 { Descriptors::Scarce } else { Descriptors::Ample },
             failing: None,
             read_failure: std::cell::Cell::new(None),
             capacity_bytes: 1 << 40,

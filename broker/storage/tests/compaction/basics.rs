@@ -134,6 +134,47 @@ fn a_small_key_map_needs_several_passes() {
 }
 
 #[test]
+fn marks_let_one_pass_cover_many_key_maps_with_the_result_of_a_large_map() {
+    let cleaned = |key_bytes, mark_bytes| {
+        let log = new_log();
+        let options = ottla_storage::compaction::CleanOptions { key_bytes, mark_bytes, ..options(NOW) };
+        let mut written_bytes = 0;
+        // The second round begins with gaps between the offsets.
+        for keys in [211, 97] {
+            for step in 0..300 {
+                let names = [step * 7, step * step, step].map(|number| format!("key-{}", number % keys));
+                append(&log, &[(&names[0], Some("a")), (&names[1], None), (&names[2], Some("c"))]);
+            }
+            roll(&log);
+            while let Some(report) = clean_now(&log, &options).unwrap() {
+                written_bytes += report.written_bytes;
+            }
+        }
+        (content(&log), written_bytes)
+    };
+    let (expected, least_bytes) = cleaned(1 << 20, 0);
+    assert_eq!(cleaned(30 * 16, 1_000), (expected.clone(), least_bytes));
+    let (with_few_marks, written_bytes) = cleaned(30 * 16, 20);
+    assert_eq!(with_few_marks, expected);
+    assert!(written_bytes > 5 * least_bytes, "{written_bytes} against {least_bytes}");
+}
+
+#[test]
+fn only_the_segments_that_change_are_rewritten() {
+    let log = new_log();
+    let value = "v".repeat(500);
+    for keys in [["a", "b"], ["c", "d"], ["e", "c"]] {
+        append(&log, &keys.map(|key| (key, Some(value.as_str()))));
+        roll(&log);
+    }
+    let segment_bytes = log.lock().size_bytes() / 3;
+    let report = clean_now(&log, &options(NOW)).unwrap().unwrap();
+    assert_eq!(offsets(&log), [0, 1, 3, 4, 5]);
+    assert_eq!(report.unchanged_bytes, 2 * segment_bytes);
+    assert_eq!(report.unchanged_bytes + report.written_bytes, log.lock().size_bytes());
+}
+
+#[test]
 fn small_segments_are_merged_up_to_the_segment_size() {
     let log = new_log();
     for round in 0..40 {

@@ -99,6 +99,7 @@ impl Run {
             // This retains all tombstones, so every key keeps its latest record.
             replicated_offset: 0,
             key_bytes: 20 * 16,
+            mark_bytes: 6,
             ..options(NOW)
         };
         for _ in 0..3 {

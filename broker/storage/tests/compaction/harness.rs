@@ -45,6 +45,7 @@ pub fn options(now: TimestampMs) -> CleanOptions {
         replicated_offset: Offset::MAX,
         now,
         key_bytes: 1 << 20,
+        mark_bytes: 0,
         load_factor: 0.9,
         buffer_bytes: 1_000,
         hash_key: (1, 2),

@@ -158,6 +158,7 @@ impl ModelTest {
             high_watermark: self.committed as Offset,
             replicated_offset: replicated as Offset,
             key_bytes: usize::from(key_slots) * 16,
+            mark_bytes: [0, 8, 1_000][usize::from(key_slots) % 3],
             ..options(self.now)
         };
         let before = self.log.lock().log_to_clean(options.high_watermark, self.now).unwrap();

@@ -12,7 +12,7 @@ fn eviction_keeps_open_transactions_and_counts_a_marker_as_activity() {
         log.write(other(id), 0);
         log.end(ProducerIdAndEpoch::new(100 + id, 1), Commit, V2).unwrap();
     }
-    assert_eq!(log.dirs.limit_producers(300), 344);
+    assert_eq!(log.dirs.limit_producers(300).evicted, 344);
     let kept: Vec<_> = log.with(|log| log.producers().map(|producer| producer.producer_id.0).collect());
     assert_eq!(kept, [7].into_iter().chain(444..700).collect::<Vec<_>>());
 }

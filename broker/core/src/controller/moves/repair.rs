@@ -64,7 +64,7 @@ impl Controller {
                 continue;
             };
             if !is_worth_reaching(&image, key, &partition.replicas, intended) {
-                without_target.push((key, partition.replicas.clone()));
+                without_target.push((key, partition.replicas.to_vec()));
             } else if !partition.leader.is_none() && intended.iter().all(|broker| image.is_active(*broker)) {
                 targets.insert(key, intended.clone());
             }

@@ -1,6 +1,7 @@
 //! Handles the requests that submit, alter and describe move plans. A refused request changes nothing.
 
 use super::{complete_if_empty, end_move, forget_intention, release, update_plan};
+use crate::controller::capacity::ReplicaGrowth;
 use crate::controller::topics::{self, Assignment, racks};
 use crate::controller::{ApiError, Controller, ControllerResult, Draft, Reply};
 use crate::metadata::record::{MoveStage, RemoveMovePlan};
@@ -21,7 +22,8 @@ impl Controller {
     }
 
     pub(in crate::controller) fn submit_move_plan(&mut self, new: NewMovePlan) -> ControllerResult {
-        let targets = match self.check_plan(&new).and_then(|()| resolve(&self.image, &new)) {
+        let resolved = self.check_plan(&new).and_then(|()| resolve(&self.image, &new));
+        let targets = match resolved.and_then(|targets| self.check_room(&targets).map(|()| targets)) {
             Ok(targets) => targets,
             Err(error) => return ControllerResult::reply(Reply::MovePlan(Err(error))),
         };
@@ -31,6 +33,17 @@ impl Controller {
         let mut draft = self.draft();
         let id = self.store_plan(&mut draft, plan, targets);
         self.reply_with_plan(draft, id)
+    }
+
+    /// Only the outcome must fit into the brokers' memory, because few partitions move at a time.
+    fn check_room(&self, targets: &Targets) -> Result<(), ApiError> {
+        let mut growth = ReplicaGrowth::default();
+        for (key, target) in targets {
+            if let Some(partition) = self.image.partition(*key) {
+                growth.replace(&partition.replicas, target);
+            }
+        }
+        self.check_moved_replicas(&self.image, &growth)
     }
 
     /// Records `plan` with the moves to `targets`, in place of any plan of its name, and returns its new id.

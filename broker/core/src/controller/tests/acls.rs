@@ -46,7 +46,9 @@ fn acls_need_the_metadata_version_that_every_broker_can_read() {
 #[test]
 fn acls_are_bounded_by_their_memory_and_deleting_makes_room() {
     let mut controller = latest(1);
-    controller.config.max_acl_bytes = 2 * Acls::memory_bytes_of(&read("a", "1"));
+    // New ACLs can fill three quarters of their minimum, which is a 512th of the limit.
+    let limit_bytes = 512 * 3 * Acls::memory_bytes_of(&read("a", "1"));
+    controller.config.memory = crate::memory::Ledger::new(limit_bytes, 0).into();
     let acls = ["1", "2", "3"].map(|topic| read("a", topic));
     assert_eq!(create_acls(&mut controller, &acls), [Ok(true), Ok(true), Err(ErrorCode::PolicyViolation)]);
     delete_acls(&mut controller, &[acls[0].clone().into()]);

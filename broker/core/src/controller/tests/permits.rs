@@ -112,7 +112,7 @@ fn single_replicas_are_reassigned_before_the_permit_is_granted() {
     let refused = controller.handle(0, Request::AskPermit(move_away()));
     assert!(matches!(answer(refused), PermitReply::Refused(_)));
     let moving = partition(&controller, keys[0]);
-    assert_eq!((moving.adding.len(), &moving.removing), (1, &ids(&[1])));
+    assert_eq!((moving.adding.len(), moving.removing.to_vec()), (1, ids(&[1])));
     assert!(
         !partition(&controller, keys[1]).is_reassigning()
             && !partition(&controller, keys[2]).is_reassigning()

@@ -139,7 +139,7 @@ impl Zoned {
     }
 
     fn sets(&self) -> Vec<Vec<BrokerId>> {
-        self.keys().into_iter().map(|key| partition(&self.controller, key).replicas.clone()).collect()
+        self.keys().into_iter().map(|key| partition(&self.controller, key).replicas.to_vec()).collect()
     }
 
     fn racks(&self, brokers: impl IntoIterator<Item = BrokerId>) -> BTreeSet<String> {

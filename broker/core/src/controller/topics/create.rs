@@ -6,7 +6,9 @@ use super::super::{Controller, ControllerResult, Reply};
 use super::batch::{check_limit, for_each_topic};
 use super::place::{self, NewSet};
 use super::{ApiError, CreateTopic, CreatedTopic, names, racks};
+use crate::memory::{Claimant, Use};
 use crate::metadata::record::{Config, Topic, topic_id_bytes};
+use crate::metadata::{ConfigResource, footprint};
 use crate::metadata::{ConfigResourceKind, Image, MIN_INSYNC_REPLICAS};
 use crate::placement::Demand;
 use ottla_types::settings::PLACEMENT_RACKS;
@@ -58,8 +60,12 @@ impl Controller {
             self.check_placement_setting(&topic.name, key, value)?;
         }
         let sets = self.replica_sets(&draft.image, topic, *remaining)?;
+        let configs: BTreeMap<String, String> =
+            topic.configs.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect();
         if !ottla_types::is_internal_topic(&topic.name) {
-            place::check_capacity(&draft.image, &sets, self.config.max_replicas)?;
+            self.check_capacity(&draft.image, &sets, footprint::topic_bytes(&topic.name))?;
+            let setting_bytes = footprint::setting_bytes(&ConfigResource::topic(&topic.name), &configs);
+            self.check_memory(&draft.image, Use::Settings, Claimant::Existing, setting_bytes)?;
         }
         let partitions = self.new_partitions(&draft.image, 0, &sets)?;
         self.mutation_quota.charge(sets.len())?;
@@ -67,14 +73,12 @@ impl Controller {
 
         let topic_id = self.new_topic_id(&draft.image);
         draft.push(Topic { name: topic.name.clone(), topic_id: topic_id_bytes(topic_id) });
-        let configs: BTreeMap<&String, &String> =
-            topic.configs.iter().filter_map(|(key, value)| Some((key, value.as_ref()?))).collect();
         for (key, value) in configs {
             draft.push(Config {
                 resource_type: ConfigResourceKind::Topic.id(),
                 resource_name: topic.name.clone(),
-                key: key.clone(),
-                value: Some(value.clone()),
+                key,
+                value: Some(value),
             });
         }
         place::record(draft, topic_id, partitions, &sets);

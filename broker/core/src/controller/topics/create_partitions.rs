@@ -72,7 +72,7 @@ impl Controller {
                 self.place(&draft.image, Some(&topic), &allowed, demand)?
             }
         };
-        place::check_capacity(&draft.image, &sets, self.config.max_replicas)?;
+        self.check_capacity(&draft.image, &sets, 0)?;
         let partitions = self.new_partitions(&draft.image, topic.partitions.len() as i32, &sets)?;
         self.mutation_quota.charge(additional)?;
         place::record(draft, topic.id, partitions, &sets);

@@ -154,6 +154,9 @@ impl Controller {
     }
 
     fn add_replicas(&self, draft: &mut Draft, topic: &TopicImage, configured: usize) {
+        if topic.partitions.iter().all(|partition| partition.replicas.len() >= configured) {
+            return;
+        }
         let allowed = draft.image.allowed_racks(&topic.name);
         let mut brokers = place::brokers(&draft.image, None);
         brokers.retain(|broker| placement::is_allowed(&allowed, broker.rack.as_deref()));
@@ -166,7 +169,7 @@ impl Controller {
                     && !partition.is_reassigning()
                     && !partition.leader.is_none()
             })
-            .map(|(index, partition)| (index, partition.replicas.clone()))
+            .map(|(index, partition)| (index, partition.replicas.to_vec()))
             .unzip();
         let moves = placement::change_replication_factor(
             &brokers,

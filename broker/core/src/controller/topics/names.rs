@@ -43,28 +43,23 @@ pub fn check(name: &str) -> Result<(), ApiError> {
 /// Rejects a name that differs from an existing one only in '.' and '_', because their metric names would
 /// collide.
 pub fn check_collision(image: &Image, name: &str) -> Result<(), ApiError> {
-    if !name.contains(['.', '_']) {
-        return Ok(());
-    }
-    let same = |other: &str| {
-        other.len() == name.len()
-            && other.bytes().zip(name.bytes()).all(|(a, b)| fold(a) == fold(b))
-            && other != name
+    let begins_a_topic = |prefix: &String| {
+        let first = image.topic_ids().range(std::sync::Arc::<str>::from(prefix.as_str())..).next();
+        first.is_some_and(|(other, _)| other.starts_with(prefix))
     };
-    // Colliding names share the prefix before the first '.' or '_', so a range scan finds them.
-    let prefix = name.split(['.', '_']).next().unwrap_or_default();
-    let from: std::sync::Arc<str> = prefix.into();
-    let mut near = image.topic_ids().range(from..).map(|(other, _)| other);
-    let near = near.by_ref().take_while(|other| other.starts_with(prefix));
-    match near.into_iter().find(|other| same(other)) {
+    // Each separator doubles the spellings, but only those survive with which an existing name begins.
+    let mut words = name.split(['.', '_']);
+    let mut spellings: Vec<String> = words.next().map(str::to_owned).into_iter().collect();
+    for word in words {
+        let longer =
+            spellings.iter().flat_map(|prefix| [format!("{prefix}.{word}"), format!("{prefix}_{word}")]);
+        spellings = longer.filter(begins_a_topic).collect();
+    }
+    match spellings.iter().find(|other| *other != name && image.topic_id(other).is_some()) {
         Some(other) => Err(ApiError::new(
             ErrorCode::InvalidTopicException,
             format!("Topic '{name}' collides with existing topic: {other}"),
         )),
         None => Ok(()),
     }
-}
-
-fn fold(byte: u8) -> u8 {
-    if byte == b'.' { b'_' } else { byte }
 }

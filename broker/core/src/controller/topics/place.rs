@@ -1,7 +1,9 @@
 //! Places and validates the replicas of new partitions.
 
 use super::{ApiError, Assignment, racks};
+use crate::controller::capacity::ReplicaGrowth;
 use crate::controller::{Controller, Draft};
+use crate::metadata::footprint::partition_bytes;
 use crate::metadata::record::{
     IntendedReplicas, Partition, Partitions, broker_list, directory_bytes, topic_id_bytes,
 };
@@ -64,6 +66,21 @@ fn settled_sets(image: &Image, topic: &TopicImage) -> impl Iterator<Item = Vec<B
 }
 
 impl Controller {
+    /// Refuses new partitions that do not fit into a broker's memory, together with the `topic_bytes` of a new topic.
+    pub(super) fn check_capacity(
+        &self,
+        image: &Image,
+        sets: &[NewSet],
+        topic_bytes: usize,
+    ) -> Result<(), ApiError> {
+        let mut growth = ReplicaGrowth::default();
+        for set in sets {
+            growth.replace(&[], &set.replicas);
+        }
+        let replicas = sets.iter().map(|set| set.replicas.len()).sum();
+        self.check_new_replicas(image, &growth, topic_bytes + partition_bytes(sets.len(), replicas))
+    }
+
     /// Replica sets for new partitions of a topic whose replicas are restricted to the racks `allowed`.
     pub(super) fn place(
         &mut self,
@@ -128,23 +145,6 @@ fn refusal(image: &Image, allowed: &[String], replication_factor: usize, error: 
     };
     let message = format!("Unable to replicate the partition {replication_factor} time(s): {why}");
     ApiError::new(error.code(), message)
-}
-
-/// Refuses new replica `sets` that would exhaust a broker's memory, now and at every later start.
-pub fn check_capacity(image: &Image, sets: &[NewSet], max_replicas: usize) -> Result<(), ApiError> {
-    let mut counts: BTreeMap<BrokerId, usize> = BTreeMap::new();
-    for &broker in sets.iter().flat_map(|set| &set.replicas) {
-        let count =
-            counts.entry(broker).or_insert_with(|| image.replica_count(broker) + image.topics().len());
-        *count += 1;
-        if *count > max_replicas {
-            let message = format!(
-                "Broker {broker} would exceed {max_replicas} replicas and topics, the most that its memory limit allows."
-            );
-            return Err(ApiError::new(ErrorCode::PolicyViolation, message));
-        }
-    }
-    Ok(())
 }
 
 /// Validates a manual assignment. `replication_factor` is that of the topic's other partitions.

@@ -77,6 +77,17 @@ impl Cache {
         }
     }
 
+    /// Changes the limit on partitions, and evicts sessions until it holds, those of followers last.
+    pub fn set_max_partitions(&mut self, partitions: usize) {
+        while self.partitions > partitions {
+            let lowest_ranked = self.evictable_by_privileged.first().map(|(_, _, id)| *id);
+            let least_recent = self.last_used.first().map(|(_, id)| *id);
+            self.remove(lowest_ranked.or(least_recent).expect("partitions belong to a session"));
+            self.evictions += 1;
+        }
+        self.limits.partitions = partitions;
+    }
+
     /// Validates the session of a Fetch request, adds or updates `partitions` and removes `forgotten`.
     pub fn open(
         &mut self,

@@ -4,11 +4,8 @@
 //! the reservations shortly afterwards. New groups are refused first. A request that adds nothing is never
 //! refused, and neither is a load, so that working groups keep working.
 //!
-//! A load can overfill a pool, after a failover or with a lower memory limit. Rebalances and restarted consumers
-//! need room then too, so the limit of existing groups follows what was loaded.
-//!
-//! Pending offsets have a pool of their own, whose size is always exact. Every transactional commit adds to it
-//! for a short time, so it must have room even if the pool of committed offsets is full.
+//! Members, committed offsets and pending offsets are separate uses, so that offsets, which are retained for days,
+//! cannot take the minimum of the other two. The size of the pending offsets is always exact.
 
 use super::{Group, Shard};
 use crate::group::classic::{JoinRequest, SyncRequest};
@@ -19,160 +16,76 @@ use crate::group::footprint::{
 };
 use crate::group::offsets::{CommitRequest, CommitTopic};
 use crate::group::records::Record;
+use crate::memory::{Charge, Claimant, Ledger, Use, text_bytes};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-/// The pools have separate limits, because offsets are retained for days and must not crowd out members.
-#[derive(Debug, Clone, Copy)]
-enum Pool {
-    Members,
-    Offsets,
-    PendingOffsets,
-}
-
-const POOLS: usize = 3;
-/// The limit of pending offsets is this fraction of the limit of committed ones.
-const PENDING_DIVISOR: usize = 4;
-/// Loads raise a limit by this factor at most, because each one may include the growth since the previous one.
-const MAX_LOADED_FACTOR: usize = 4;
-
-/// The percentage of a limit that each kind of growth may fill.
-#[derive(Debug, Clone, Copy)]
-enum Claimant {
-    NewGroup = 70,
-    KnownGroup = 90,
-    KnownMember = 100,
-}
-
-/// The limits that all shards of a broker share.
+/// One shard's part of the broker's memory, which is returned when the shard is dropped.
 #[derive(Debug)]
-pub struct MemoryQuota {
-    limits: [usize; POOLS],
-    used: [AtomicUsize; POOLS],
-    /// The sum of the sizes that the present shards had when they were loaded.
-    loaded: [AtomicUsize; POOLS],
-    refusals: AtomicUsize,
-}
-
-impl MemoryQuota {
-    /// Limits in bytes, for members with their subscriptions and assignments, and for committed offsets.
-    #[must_use]
-    pub fn new(member_bytes: usize, offset_bytes: usize) -> Self {
-        let limits = [member_bytes, offset_bytes, offset_bytes / PENDING_DIVISOR];
-        Self { limits, used: Default::default(), loaded: Default::default(), refusals: AtomicUsize::new(0) }
-    }
-
-    /// The size up to which `claimant` may fill `pool`.
-    fn limit(&self, pool: Pool, claimant: Claimant) -> usize {
-        let (mut limit, loaded) = (self.limits[pool as usize], self.loaded[pool as usize].load(Relaxed));
-        let is_overfilled = loaded > limit / 100 * Claimant::KnownGroup as usize;
-        if is_overfilled && !matches!(claimant, Claimant::NewGroup) {
-            limit = (loaded + loaded / 4).min(limit.saturating_mul(MAX_LOADED_FACTOR));
-        }
-        limit / 100 * claimant as usize
-    }
-
-    /// The number of requests that were refused since the last call.
-    pub fn take_refusals(&self) -> usize {
-        self.refusals.swap(0, Relaxed)
-    }
-}
-
-impl Default for MemoryQuota {
-    fn default() -> Self {
-        Self::new(usize::MAX, usize::MAX)
-    }
-}
-
-/// One shard's part of the quota, which is returned when the shard is dropped.
-#[derive(Debug, Default)]
 pub(super) struct Account {
-    quota: Arc<MemoryQuota>,
-    charged: [usize; POOLS],
-    loaded: [usize; POOLS],
+    pub(super) ledger: Arc<Ledger>,
+    members: Charge,
+    offsets: Charge,
+    pending_offsets: Charge,
     /// The shard has changed since it was last measured.
     pub(super) is_estimate: bool,
 }
 
+impl Default for Account {
+    fn default() -> Self {
+        Self::new(Arc::default())
+    }
+}
+
 impl Account {
-    fn set(&mut self, pool: Pool, bytes: usize) {
-        let before = std::mem::replace(&mut self.charged[pool as usize], bytes);
-        self.quota.used[pool as usize].fetch_add(bytes.wrapping_sub(before), Relaxed);
+    fn new(ledger: Arc<Ledger>) -> Self {
+        Self {
+            members: ledger.charge(Use::Members, 0),
+            offsets: ledger.charge(Use::Offsets, 0),
+            pending_offsets: ledger.charge(Use::PendingOffsets, 0),
+            ledger,
+            is_estimate: true,
+        }
     }
 
-    fn add(&mut self, pool: Pool, bytes: usize) {
-        self.set(pool, self.charged[pool as usize] + bytes);
+    fn add(&mut self, of: Use, bytes: usize) {
+        let charge = if of == Use::Members { &mut self.members } else { &mut self.offsets };
+        charge.set(charge.bytes() + bytes);
         self.is_estimate = true;
     }
 
-    fn fits(&self, pool: Pool, claimant: Claimant, bytes: usize) -> bool {
-        self.quota.used[pool as usize].load(Relaxed) + bytes <= self.quota.limit(pool, claimant)
-    }
-
-    /// Records the present size of the shard as the one with which it was loaded.
-    pub(super) fn mark_loaded(&mut self) {
-        let before = std::mem::replace(&mut self.loaded, self.charged);
-        for (pool, total) in self.quota.loaded.iter().enumerate() {
-            total.fetch_add(self.loaded[pool].wrapping_sub(before[pool]), Relaxed);
-        }
-    }
-
     pub(super) fn set_pending(&mut self, bytes: usize) {
-        if self.charged[Pool::PendingOffsets as usize] != bytes {
-            self.set(Pool::PendingOffsets, bytes);
-        }
-    }
-
-    fn refuse(&self, pool: Pool) -> ErrorCode {
-        self.quota.refusals.fetch_add(1, Relaxed);
-        match pool {
-            Pool::Members => ErrorCode::GroupMaxSizeReached,
-            Pool::Offsets => ErrorCode::InvalidCommitOffsetSize,
-            // Producers retry this error, and the pool empties as other transactions end.
-            Pool::PendingOffsets => ErrorCode::CoordinatorNotAvailable,
-        }
+        self.pending_offsets.set(bytes);
     }
 
     /// Accounts for what the coordinator itself derives from a subscription, which no request has reserved.
     pub(super) fn replayed(&mut self, record: &Record) {
         match record {
             Record::Offset(_, Some(_)) => {}
-            Record::TargetMember(_, Some(topics)) => self.add(
-                Pool::Members,
-                topics.iter().map(|topic| topic.partitions.len() * PARTITION_BYTES).sum(),
-            ),
+            Record::TargetMember(_, Some(topics)) => self
+                .add(Use::Members, topics.iter().map(|topic| topic.partitions.len() * PARTITION_BYTES).sum()),
             Record::Regex { value: Some(matched), .. } => {
-                self.add(Pool::Members, matched.topics.len() * NAME_BYTES)
+                self.add(Use::Members, matched.topics.len() * NAME_BYTES)
             }
             _ => self.is_estimate = true,
         }
     }
 }
 
-impl Drop for Account {
-    fn drop(&mut self) {
-        self.set(Pool::Members, 0);
-        self.set(Pool::Offsets, 0);
-        self.set(Pool::PendingOffsets, 0);
-        self.mark_loaded();
-    }
-}
-
 /// The most that a transactional commit adds to the pending offsets.
 fn pending_bytes(request: &CommitRequest<'_>) -> usize {
     let topic_bytes = |topic: &CommitTopic<'_>| {
-        let offsets = topic.partitions.iter().map(|partition| OFFSET_BYTES + partition.metadata.len());
+        let offsets = topic.partitions.iter().map(|partition| OFFSET_BYTES + text_bytes(partition.metadata));
         OFFSET_TOPIC_BYTES + topic.name.len() + offsets.sum::<usize>()
     };
     TRANSACTION_BYTES + request.group_id.len() + request.topics.iter().map(topic_bytes).sum::<usize>()
 }
 
 impl Shard {
-    /// Attaches an empty shard to the quota of its broker.
+    /// Attaches an empty shard to the memory of its broker.
     #[must_use]
-    pub fn with_quota(mut self, quota: Arc<MemoryQuota>) -> Self {
-        self.memory = Account { quota, charged: [0; POOLS], loaded: [0; POOLS], is_estimate: true };
+    pub fn with_memory(mut self, ledger: Arc<Ledger>) -> Self {
+        self.memory = Account::new(ledger);
         self
     }
 
@@ -184,43 +97,51 @@ impl Shard {
         let (mut members, mut offsets) = (0, 0);
         for (id, group) in &self.groups {
             match self.offsets.memory_bytes(id) {
-                0 => members += GROUP_BYTES + id.len(),
-                bytes => offsets += GROUP_BYTES + id.len() + bytes,
+                0 => members += GROUP_BYTES + text_bytes(id),
+                bytes => offsets += GROUP_BYTES + text_bytes(id) + bytes,
             }
             members += group.memory_bytes();
         }
-        self.memory.set(Pool::Members, members);
-        self.memory.set(Pool::Offsets, offsets);
+        self.memory.members.set(members);
+        self.memory.offsets.set(offsets);
     }
 
     /// Measures the shard before it denies the room, because reservations can exceed the real size.
-    fn has_room(&mut self, pool: Pool, claimant: Claimant, bytes: usize) -> bool {
-        if !self.memory.fits(pool, claimant, bytes) {
+    fn has_room(&mut self, of: Use, claimant: Claimant, bytes: usize) -> bool {
+        if !self.memory.ledger.fits(of, claimant, bytes) {
             self.measure_memory();
         }
-        self.memory.fits(pool, claimant, bytes)
+        self.memory.ledger.fits(of, claimant, bytes)
     }
 
     /// Reserves the growth from `before` to `after` bytes. `before` is `None` unless the member already
     /// exists.
     fn reserve(
         &mut self,
-        pool: Pool,
+        of: Use,
         group_id: &str,
         before: Option<usize>,
         after: usize,
     ) -> Result<(), ErrorCode> {
         let (claimant, bytes) = match before {
             _ if after <= before.unwrap_or(0) => return Ok(()),
-            Some(before) => (Claimant::KnownMember, after - before),
-            None if self.groups.contains_key(group_id) => (Claimant::KnownGroup, after),
-            None => (Claimant::NewGroup, GROUP_BYTES + group_id.len() + after),
+            Some(before) => (Claimant::Running, after - before),
+            None if !self.groups.contains_key(group_id) => {
+                (Claimant::New, GROUP_BYTES + text_bytes(group_id) + after)
+            }
+            None if of == Use::Members => (Claimant::Member, after),
+            None => (Claimant::Existing, after),
         };
-        if self.has_room(pool, claimant, bytes) {
-            self.memory.add(pool, bytes);
+        if self.has_room(of, claimant, bytes) {
+            self.memory.add(of, bytes);
             return Ok(());
         }
-        Err(self.memory.refuse(pool))
+        self.memory.ledger.count_refusal(of);
+        Err(if of == Use::Members {
+            ErrorCode::GroupMaxSizeReached
+        } else {
+            ErrorCode::InvalidCommitOffsetSize
+        })
     }
 
     pub(super) fn reserve_commit(&mut self, request: &CommitRequest<'_>) -> Result<(), ErrorCode> {
@@ -228,37 +149,39 @@ impl Shard {
         let mut growth = 0;
         for topic in &request.topics {
             let known = group.and_then(|topics| topics.get(topic.name));
-            growth += if known.is_none() { OFFSET_TOPIC_BYTES } else { 0 };
+            growth += if known.is_none() { OFFSET_TOPIC_BYTES + topic.name.len() } else { 0 };
             for partition in &topic.partitions {
                 let before = known
                     .and_then(|known| known.get(&partition.partition))
                     .map_or(0, |known| known.memory_bytes());
-                growth += (OFFSET_BYTES + partition.metadata.len()).saturating_sub(before);
+                growth += (OFFSET_BYTES + text_bytes(partition.metadata)).saturating_sub(before);
             }
         }
         if request.from.transactional {
-            let claimant = if growth == 0 { Claimant::KnownMember } else { Claimant::NewGroup };
-            if !self.memory.fits(Pool::PendingOffsets, claimant, pending_bytes(request)) {
-                return Err(self.memory.refuse(Pool::PendingOffsets));
+            let claimant = if growth == 0 { Claimant::Running } else { Claimant::New };
+            if !self.memory.ledger.fits(Use::PendingOffsets, claimant, pending_bytes(request)) {
+                self.memory.ledger.count_refusal(Use::PendingOffsets);
+                // Producers retry this error, and memory returns as other transactions end.
+                return Err(ErrorCode::CoordinatorNotAvailable);
             }
         }
         if growth > 0 && !self.groups.contains_key(request.group_id) {
             return self.reserve_first_commit(request.group_id, growth);
         }
-        self.reserve(Pool::Offsets, request.group_id, None, growth)
+        self.reserve(Use::Offsets, request.group_id, None, growth)
     }
 
-    /// A group outlives offsets that are aborted or deleted, and then counts towards the pool of members. A
-    /// commit that creates a group therefore needs room in both pools.
+    /// A group outlives offsets that are aborted or deleted, and then counts towards the members. A
+    /// commit that creates a group therefore needs room in both uses.
     fn reserve_first_commit(&mut self, group_id: &str, offset_bytes: usize) -> Result<(), ErrorCode> {
-        let group_bytes = GROUP_BYTES + group_id.len();
-        if !self.has_room(Pool::Members, Claimant::NewGroup, group_bytes) {
-            self.memory.quota.refusals.fetch_add(1, Relaxed);
+        let group_bytes = GROUP_BYTES + text_bytes(group_id);
+        if !self.has_room(Use::Members, Claimant::New, group_bytes) {
+            self.memory.ledger.count_refusal(Use::Members);
             // Clients retry this error, and the next check of the retention deletes the empty groups.
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
-        self.reserve(Pool::Offsets, group_id, None, offset_bytes)?;
-        self.memory.add(Pool::Members, group_bytes);
+        self.reserve(Use::Offsets, group_id, None, offset_bytes)?;
+        self.memory.add(Use::Members, group_bytes);
         Ok(())
     }
 
@@ -287,7 +210,7 @@ impl Shard {
         member_id: &str,
         bytes: usize,
     ) -> Result<(), ErrorCode> {
-        self.reserve(Pool::Members, group_id, self.member_bytes(group_id, member_id), bytes)
+        self.reserve(Use::Members, group_id, self.member_bytes(group_id, member_id), bytes)
     }
 
     pub(super) fn reserve_join(&mut self, request: &JoinRequest<'_>) -> Result<(), ErrorCode> {
@@ -302,7 +225,7 @@ impl Shard {
 
     pub(super) fn reserve_sync(&mut self, request: &SyncRequest<'_>) -> Result<(), ErrorCode> {
         self.reserve(
-            Pool::Members,
+            Use::Members,
             request.group_id,
             Some(0),
             request.assignments.iter().map(|(_, assignment)| assignment.len()).sum(),
@@ -327,24 +250,5 @@ impl Shard {
         ];
         let after = MEMBER_BYTES + topics + names.into_iter().flatten().map(str::len).sum::<usize>();
         self.reserve_member(request.group_id, request.member_id, after)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_overfilling_load_raises_the_limit_of_existing_groups_while_its_shard_lives() {
-        let quota = Arc::new(MemoryQuota::new(1_000, 1_000));
-        let claimants = [Claimant::NewGroup, Claimant::KnownGroup, Claimant::KnownMember];
-        for (loaded, limits) in
-            [(9_000, [700, 3_600, 4_000]), (2_000, [700, 2_250, 2_500]), (900, [700, 900, 1_000])]
-        {
-            let mut shard = Shard::default().with_quota(quota.clone());
-            shard.memory.set(Pool::Members, loaded);
-            shard.memory.mark_loaded();
-            assert_eq!(claimants.map(|claimant| quota.limit(Pool::Members, claimant)), limits);
-        }
     }
 }

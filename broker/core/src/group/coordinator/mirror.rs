@@ -68,7 +68,7 @@ impl Shard {
     ) -> impl Iterator<Item = (Mirrored, &OffsetValue)> {
         let stored = self.offsets.group(group).into_iter().flatten();
         let stored = stored
-            .flat_map(|(topic, partitions)| partitions.iter().map(move |it| (topic, *it.0, &it.1.value)));
+            .flat_map(|(topic, partitions)| partitions.iter().map(move |it| (topic, it.0, &it.1.value)));
         stored.filter_map(move |(topic, partition, value)| {
             let topic_id =
                 image.topic_id(topic).filter(|id| value.topic_id.is_zero() || value.topic_id == *id)?;

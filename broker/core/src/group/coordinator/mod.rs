@@ -45,7 +45,6 @@ mod timeouts;
 
 pub use admin::{DescribeError, GroupListing, GroupType, ListFilter};
 pub(in crate::group) use group::Group;
-pub use memory::MemoryQuota;
 pub use mirror::{CopiedOffsets, MirroredGroup};
 pub use observe::{GroupSummary, Stats};
 pub use stall::{PROGRESS_INTERVAL_MS, Progress};
@@ -164,7 +163,7 @@ impl Shard {
         self.active = true;
         self.memory.is_estimate = true;
         self.measure_memory();
-        self.memory.mark_loaded();
+        self.memory.ledger.note_load();
         // Topics may have been deleted while no coordinator was active. Remove their offsets right away.
         let interval_ms = if self.offsets.has_missing_partitions(request_ctx.topics) {
             0

@@ -13,6 +13,7 @@ mod missing_tests;
 mod pending;
 mod plan;
 mod request;
+mod sorted_map;
 mod store;
 #[cfg(test)]
 mod tests;

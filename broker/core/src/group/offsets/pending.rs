@@ -2,6 +2,7 @@
 //!
 //! No map is left empty, so a group or a producer is listed only while it has a pending offset.
 
+use super::sorted_map::SortedMap;
 use super::store::{Committed, Topics};
 use crate::group::MAX_CHECKED_ENTRIES;
 use crate::group::footprint::{OFFSET_TOPIC_BYTES, TRANSACTION_BYTES};
@@ -47,11 +48,11 @@ impl Pending {
         let topics = open.entry(producer).or_insert_with(|| {
             self.groups_by_producer.entry(producer).or_default().insert(Arc::clone(&key.group));
             self.memory_bytes += TRANSACTION_BYTES + key.group.len();
-            Topics::new()
+            Topics::default()
         });
-        let partitions = topics.entry(Arc::clone(&key.topic)).or_insert_with(|| {
+        let partitions = topics.get_or_insert_with(Arc::clone(&key.topic), || {
             self.memory_bytes += OFFSET_TOPIC_BYTES + key.topic.len();
-            BTreeMap::new()
+            SortedMap::default()
         });
         self.memory_bytes += offset.memory_bytes();
         self.memory_bytes -= partitions.insert(key.partition, offset).map_or(0, |old| old.memory_bytes());

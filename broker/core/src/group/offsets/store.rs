@@ -5,10 +5,12 @@
 
 use super::expiry::presence;
 use super::pending::Pending;
+use super::sorted_map::SortedMap;
 use crate::coordinator::Presence;
 use crate::group::MAX_CHECKED_ENTRIES;
 use crate::group::footprint::{OFFSET_BYTES, OFFSET_TOPIC_BYTES};
 use crate::group::records::{OffsetKey, OffsetValue};
+use crate::memory::text_bytes;
 use ottla_types::{Offset, ProducerId, TopicId, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -22,12 +24,12 @@ pub struct Committed {
 
 impl Committed {
     pub(in crate::group) fn memory_bytes(&self) -> usize {
-        OFFSET_BYTES + self.value.metadata.as_deref().map_or(0, str::len)
+        OFFSET_BYTES + text_bytes(self.value.metadata())
     }
 }
 
 /// Offsets by topic and partition.
-pub type Topics = BTreeMap<Arc<str>, BTreeMap<i32, Committed>>;
+pub type Topics = SortedMap<Arc<str>, SortedMap<i32, Committed>>;
 
 /// All offsets of a shard.
 #[derive(Debug, Default)]
@@ -58,10 +60,12 @@ impl Store {
     }
 
     pub(in crate::group) fn memory_bytes(&self, group: &str) -> usize {
-        let topics = self.group(group).into_iter().flat_map(BTreeMap::values);
+        let topics = self.group(group).into_iter().flatten();
         topics
-            .map(|partitions| {
-                OFFSET_TOPIC_BYTES + partitions.values().map(Committed::memory_bytes).sum::<usize>()
+            .map(|(name, partitions)| {
+                OFFSET_TOPIC_BYTES
+                    + name.len()
+                    + partitions.values().map(Committed::memory_bytes).sum::<usize>()
             })
             .sum()
     }
@@ -123,8 +127,8 @@ impl Store {
     pub(in crate::group) fn has_missing_partitions(&self, cluster: &dyn crate::group::Topics) -> bool {
         let mut topics = self.groups.values().flatten();
         topics.any(|(name, partitions)| {
-            partitions.iter().any(|(&partition, known)| {
-                let id = TopicIdPartition { topic_id: known.value.topic_id, partition };
+            partitions.iter().any(|(partition, known)| {
+                let id = TopicIdPartition { topic_id: known.value.topic_id, partition: *partition };
                 presence(cluster, name, id) != Presence::Exists
             })
         })
@@ -158,13 +162,13 @@ impl Store {
             return;
         }
         if let Some(topics) = self.groups.get(group) {
-            let has_empty_topic = topics.values().take(MAX_CHECKED_ENTRIES).any(BTreeMap::is_empty);
+            let has_empty_topic = topics.values().take(MAX_CHECKED_ENTRIES).any(SortedMap::is_empty);
             assert!(!topics.is_empty() && !has_empty_topic, "{group}: an empty map of offsets was leaked");
         }
         self.pending.check();
         assert!(self.groups.len() <= self.count, "the offset count is below the number of groups");
         if self.count <= MAX_CHECKED_ENTRIES {
-            let stored: usize = self.groups.values().flat_map(BTreeMap::values).map(BTreeMap::len).sum();
+            let stored: usize = self.groups.values().flat_map(SortedMap::values).map(SortedMap::len).sum();
             assert_eq!(self.count, stored, "the offset count does not match the stored offsets");
         }
     }
@@ -177,7 +181,9 @@ impl Store {
             return;
         }
         let topics = self.groups.entry(Arc::clone(&key.group)).or_default();
-        topics.entry(Arc::clone(&key.topic)).or_default().insert(key.partition, committed);
+        topics
+            .get_or_insert_with(Arc::clone(&key.topic), SortedMap::default)
+            .insert(key.partition, committed);
         self.count += 1;
     }
 

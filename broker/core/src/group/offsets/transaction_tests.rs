@@ -2,7 +2,6 @@
 
 use super::tests::{DAY_MS, anonymous, fetch, groups};
 use super::{Committer, DeleteRequest, FetchTopic};
-use crate::group::coordinator::MemoryQuota;
 use crate::group::harness::{Harness, beats, joiner, joins, topic_id};
 use ottla_types::{ErrorCode, ProducerId, TopicId, Uuid};
 use proptest::prelude::*;
@@ -183,7 +182,7 @@ fn a_recreated_topic_keeps_its_pending_offsets() {
 #[test]
 fn pending_offsets_are_bounded_and_free_their_memory_when_transactions_end() {
     let mut harness = harness();
-    harness.shard = std::mem::take(&mut harness.shard).with_quota(MemoryQuota::new(50_000, 50_000).into());
+    harness.limit_memory();
     harness.commit("g", "", -1, 1);
     let refused =
         (0..100).map(|id| send(&mut harness, "g", ProducerId(id), 2)).find(|code| *code != ErrorCode::None);
@@ -197,7 +196,7 @@ fn pending_offsets_are_bounded_and_free_their_memory_when_transactions_end() {
 #[test]
 fn transactions_cannot_exceed_the_limit_of_committed_offsets_or_be_stopped_by_it() {
     let mut harness = harness();
-    harness.shard = std::mem::take(&mut harness.shard).with_quota(MemoryQuota::new(50_000, 50_000).into());
+    harness.limit_memory();
     let mut commit = |group: &str| {
         let code = send(&mut harness, group, A, 1);
         harness.end_transaction(A, true);
@@ -231,8 +230,7 @@ fn groups_that_have_lost_their_offsets_are_bounded() {
     };
     for leave_empty_group in [aborted, offset_deleted, topic_deleted] {
         let mut harness = harness();
-        let quota = MemoryQuota::new(50_000, 500_000);
-        harness.shard = std::mem::take(&mut harness.shard).with_quota(quota.into());
+        harness.limit_memory();
         let mut codes = (0..50).map(|number| leave_empty_group(&mut harness, &format!("g{number}")));
         assert_eq!(codes.find(|code| *code != ErrorCode::None), Some(ErrorCode::CoordinatorNotAvailable));
         assert_eq!(leave_empty_group(&mut harness, "g0"), ErrorCode::None);

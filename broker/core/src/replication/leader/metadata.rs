@@ -82,8 +82,8 @@ impl Leader {
             follower.set_status(status);
             self.followers.push(follower);
         }
-        self.replicas.clone_from(&state.replicas);
-        self.isr.clone_from(&state.isr);
+        self.replicas = state.replicas.to_vec();
+        self.isr = state.isr.to_vec();
         self.former_members = FormerMembers::of(state);
     }
 

@@ -119,7 +119,7 @@ impl Coordinator {
     fn load(log: &[EncodedRecord], cleaned: usize) -> Self {
         let is_replaced = |at: usize| log[..cleaned].iter().skip(at + 1).any(|later| later.0 == log[at].0);
         let log: Vec<_> = (0..log.len()).filter(|at| !is_replaced(*at)).map(|at| log[at].clone()).collect();
-        let mut shard = Shard::new(MemoryQuota::new(usize::MAX), 5);
+        let mut shard = Shard::new(MemoryQuota::new(Default::default()), 5);
         log.iter().for_each(|(key, value)| shard.replay(Record::decode(key, value.as_deref()).unwrap()));
         shard.loaded();
         shard.committed(Sequence::LOADED);
@@ -151,7 +151,7 @@ struct World {
 impl World {
     fn new(config: Config) -> Self {
         let mut coordinator = Coordinator::load(&[], 0);
-        let account = MemoryQuota::new(usize::MAX).account(&key().group);
+        let account = MemoryQuota::new(Default::default()).account(&key().group);
         coordinator.call(Operation::Reset { created_ms: None, start_offset: Some(0) }).unwrap();
         let Snapshot { version, state } = coordinator.call(Operation::Load(LeaderEpoch(0))).unwrap().unwrap();
         let leader = SharePartition::restore(&state, 0, config, &account);

@@ -7,6 +7,7 @@ mod transitions;
 
 use super::*;
 use crate::group::Timestamps;
+use crate::memory::{Ledger, Use};
 use ottla_types::TransactionVersion::{self, V0, V2};
 use ottla_types::{ErrorCode, LeaderEpoch, ProducerId, ProducerIdAndEpoch, TopicPartition};
 use std::collections::BTreeMap;
@@ -40,7 +41,7 @@ const fn producer(id: i64, epoch: i16) -> ProducerIdAndEpoch {
 /// A shard with its log. Appends, replication and markers happen only when a test asks for them.
 struct Driver {
     shard: Shard<u64>,
-    quota: Arc<MemoryQuota>,
+    quota: Arc<Ledger>,
     epoch: LeaderEpoch,
     at: Timestamps,
     log: Vec<EncodedRecord>,
@@ -59,7 +60,7 @@ impl Driver {
     }
 
     fn with_memory(bytes: usize) -> Self {
-        let quota = Arc::new(MemoryQuota::new(bytes));
+        let quota = Arc::new(only_minimum(bytes));
         let mut driver = Self {
             shard: Shard::new(Config::default(), LeaderEpoch(0), quota.clone()),
             quota,
@@ -191,4 +192,9 @@ impl Driver {
     fn state(&self) -> &Transaction {
         self.shard.describe(ID).unwrap()
     }
+}
+
+/// A broker without a reserve, which guarantees `bytes` to transactional ids.
+fn only_minimum(bytes: usize) -> Ledger {
+    Ledger::new(bytes.saturating_mul(128), 0)
 }

@@ -299,7 +299,7 @@ impl Model {
         assert!(self.clients.iter().all(|client| client.in_flight.is_none_or(is_answered)));
         let snapshot = |driver: &Driver| {
             let all = driver.shard.list().unwrap().map(|(id, transaction)| (id.clone(), transaction.clone()));
-            (all.collect::<Vec<_>>(), driver.quota.used_bytes())
+            (all.collect::<Vec<_>>(), driver.quota.used_bytes(Use::Transactions))
         };
         let in_memory = snapshot(&self.driver);
         assert!(in_memory.0.iter().all(|(_, transaction)| !transaction.state.is_open()));

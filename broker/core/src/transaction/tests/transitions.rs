@@ -189,7 +189,7 @@ fn an_unused_id_expires_and_can_be_initialized_again() {
     assert_eq!(driver.state().producer, old);
     driver.advance(3_600_000);
     assert_eq!(driver.call(old, add(&[0], V2)), Err(InvalidProducerIdMapping));
-    assert_eq!((&driver.log.last().unwrap().1, driver.quota.used_bytes()), (&None, 0));
+    assert_eq!((&driver.log.last().unwrap().1, driver.quota.used_bytes(Use::Transactions)), (&None, 0));
     assert_ne!(driver.call(old, INIT).unwrap().id, old.id);
 }
 
@@ -199,14 +199,14 @@ fn ids_that_were_loaded_beyond_the_memory_limit_have_bounded_room_for_transactio
     let producer = driver.call(NEW, INIT).unwrap();
     (0..50).for_each(|index| _ = driver.send_as(&format!("other-{index}"), NEW, INIT));
     driver.settle();
-    driver.quota = crate::transaction::MemoryQuota::new(4_096).into();
+    driver.quota = only_minimum(4_096).into();
     for _ in 0..2 {
         driver.fail_over(driver.log.len());
         driver.replicate();
     }
     driver.call(producer, add(&[0, 1], V2)).unwrap();
     assert_eq!(
-        driver.call(producer, add(&Vec::from_iter(0..100), V2)),
+        driver.call(producer, add(&Vec::from_iter(0..1_000), V2)),
         Err(ErrorCode::CoordinatorNotAvailable)
     );
     assert_eq!(driver.call(producer, commit(V2)), Ok(next(producer)));
@@ -220,16 +220,16 @@ fn new_ids_are_refused_at_the_memory_limit_while_existing_ones_work() {
     driver.settle();
     let refused =
         driver.responses.values().filter(|it| **it == Err(ErrorCode::CoordinatorNotAvailable)).count();
-    assert!(refused > 0 && driver.shard.take_counters().memory_refusals == refused as u64);
+    assert!(refused > 0 && driver.quota.refusals(Use::Transactions) == refused as u64);
     driver.call(producer, add(&[0, 1], V2)).unwrap();
     assert_eq!(
-        driver.call(producer, add(&Vec::from_iter(0..100), V2)),
+        driver.call(producer, add(&Vec::from_iter(0..1_000), V2)),
         Err(ErrorCode::CoordinatorNotAvailable)
     );
     assert_eq!(driver.call(producer, commit(V2)), Ok(next(producer)));
     let quota = driver.quota.clone();
     drop(driver);
-    assert_eq!(quota.used_bytes(), 0);
+    assert_eq!(quota.used_bytes(Use::Transactions), 0);
 }
 
 #[test]

@@ -1,10 +1,12 @@
 //! ConsumerGroupDescribe (key 69, KIP-848): members with their current and target assignments.
 
-use crate::api::Context;
+use crate::api::{Context, listing};
 use kafka_protocol::messages::consumer_group_describe_response::{
     Assignment, DescribedGroup, Member, TopicPartitions,
 };
-use kafka_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, TopicName};
+use kafka_protocol::messages::{
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId, TopicName,
+};
 use ottla_core::group::consumer::{DescribedMember, GroupDescription, Partitions};
 use ottla_core::metadata::Image;
 use ottla_protocol::StrBytes;
@@ -20,28 +22,31 @@ pub async fn handle(
     context: &Context,
     request: &ConsumerGroupDescribeRequest,
 ) -> ConsumerGroupDescribeResponse {
-    let mut response = ConsumerGroupDescribeResponse::default();
-    for group in &request.group_ids {
-        let entry = DescribedGroup::default().with_group_id(group.clone());
-        response.groups.push(match describe(context, group).await {
-            Ok(described) if has_hidden_topics(context, &described) => entry
-                .with_error_code(ErrorCode::TopicAuthorizationFailed.code())
-                .with_error_message(Some(text("The group has topics that the client may not describe."))),
-            Ok(described) => {
-                let operations = context
-                    .authorized_operations(request.include_authorized_operations, Resource::group(group));
-                fill(context, entry.with_authorized_operations(operations), described)
-            }
-            Err(ErrorCode::GroupIdNotFound) => {
-                let message = format!("Group {} is not a consumer group.", group.as_str());
-                entry
-                    .with_error_code(ErrorCode::GroupIdNotFound.code())
-                    .with_error_message(Some(StrBytes::from_string(message)))
-            }
-            Err(error) => entry.with_error_code(error.code()),
-        });
+    let describe = |group| entry_of(context, group, request.include_authorized_operations);
+    let refuse =
+        |group: &GroupId, code| DescribedGroup::default().with_group_id(group.clone()).with_error_code(code);
+    let groups = listing::each_group(context, &request.group_ids, describe, refuse).await;
+    ConsumerGroupDescribeResponse::default().with_groups(groups)
+}
+
+async fn entry_of(context: &Context, group: &GroupId, with_operations: bool) -> DescribedGroup {
+    let entry = DescribedGroup::default().with_group_id(group.clone());
+    match describe(context, group).await {
+        Ok(described) if has_hidden_topics(context, &described) => entry
+            .with_error_code(ErrorCode::TopicAuthorizationFailed.code())
+            .with_error_message(Some(text("The group has topics that the client may not describe."))),
+        Ok(described) => {
+            let operations = context.authorized_operations(with_operations, Resource::group(group));
+            fill(context, entry.with_authorized_operations(operations), described)
+        }
+        Err(ErrorCode::GroupIdNotFound) => {
+            let message = format!("Group {} is not a consumer group.", group.as_str());
+            entry
+                .with_error_code(ErrorCode::GroupIdNotFound.code())
+                .with_error_message(Some(StrBytes::from_string(message)))
+        }
+        Err(error) => entry.with_error_code(error.code()),
     }
-    response
 }
 
 async fn describe(context: &Context, group: &str) -> Result<GroupDescription, ErrorCode> {

@@ -1,6 +1,6 @@
 //! OffsetFetch (key 9): returns committed offsets, for several groups from version 8 on.
 
-use crate::api::Context;
+use crate::api::{Context, listing};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
@@ -24,11 +24,12 @@ pub async fn handle(context: &Context, request: OffsetFetchRequest) -> OffsetFet
     if context.version < GROUPS_FROM {
         return single(context, &request).await;
     }
-    let mut response = OffsetFetchResponse::default();
-    for group in &request.groups {
-        response.groups.push(fetch_group(context, group, request.require_stable).await);
-    }
-    response
+    let describe = |group| fetch_group(context, group, request.require_stable);
+    let refuse = |group: &OffsetFetchRequestGroup, code| {
+        OffsetFetchResponseGroup::default().with_group_id(group.group_id.clone()).with_error_code(code)
+    };
+    let groups = listing::each_group(context, &request.groups, describe, refuse).await;
+    OffsetFetchResponse::default().with_groups(groups)
 }
 
 /// Omits the topics that the client may not describe, or fails them if the request names them.

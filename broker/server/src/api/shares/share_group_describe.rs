@@ -1,11 +1,11 @@
 //! ShareGroupDescribe (key 77): the members of share groups with their assignments.
 
-use crate::api::Context;
 use crate::api::errors::or_error;
+use crate::api::{Context, listing};
 use kafka_protocol::messages::share_group_describe_response::{
     Assignment, DescribedGroup, Member, TopicPartitions,
 };
-use kafka_protocol::messages::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};
+use kafka_protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 use ottla_core::controller::ApiError;
 use ottla_core::group::share;
 use ottla_core::metadata::Image;
@@ -14,12 +14,15 @@ use ottla_types::acl::{Operation, Resource};
 use std::collections::BTreeSet;
 
 pub async fn handle(context: &Context, request: &ShareGroupDescribeRequest) -> ShareGroupDescribeResponse {
-    let mut response = ShareGroupDescribeResponse::default();
-    for id in &request.group_ids {
-        let described = describe(context, id, request.include_authorized_operations).await;
-        response.groups.push(or_error(described).with_group_id(id.clone()));
-    }
-    response
+    let describe = |id| entry_of(context, id, request.include_authorized_operations);
+    let refuse =
+        |id: &GroupId, code| DescribedGroup::default().with_group_id(id.clone()).with_error_code(code);
+    let groups = listing::each_group(context, &request.group_ids, describe, refuse).await;
+    ShareGroupDescribeResponse::default().with_groups(groups)
+}
+
+async fn entry_of(context: &Context, id: &GroupId, with_operations: bool) -> DescribedGroup {
+    or_error(describe(context, id, with_operations).await).with_group_id(id.clone())
 }
 
 async fn describe(context: &Context, id: &str, with_operations: bool) -> Result<DescribedGroup, ApiError> {

@@ -1,7 +1,7 @@
 //! Metadata (key 3): brokers, topics and partition leaders, with optional topic auto-creation.
 
-use crate::api::Context;
 use crate::api::topics::auto_create;
+use crate::api::{Context, listing};
 use crate::network::Response;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::{
@@ -36,24 +36,50 @@ pub async fn handle_unless_outdated(context: &Context, request: MetadataRequest)
         let reason = "this broker is cut off from the controller; ask another broker";
         return context.refuse_by_closing(ErrorCode::BrokerNotAvailable, reason);
     }
-    context.reply(&handle(context, request).await)
+    handle(context, request).await
 }
 
-async fn handle(context: &Context, mut request: MetadataRequest) -> MetadataResponse {
+async fn handle(context: &Context, mut request: MetadataRequest) -> Response {
     // The id takes precedence: Kafka's Java client sends an empty name beside it.
     for topic in request.topics.iter_mut().flatten().filter(|topic| !topic.topic_id.is_nil()) {
         topic.name = None;
     }
     context.broker.metadata.await_elections().await;
-    let mut image = context.image();
-    let mut topics = match wanted_topics(&request, context.version) {
-        None => describe_all(context, &image),
-        Some(topics) => {
-            // Versions 0 to 3 lack the flag, and Kafka treats it as set.
-            let may_create = context.version < 4 || request.allow_auto_topic_creation;
-            describe_each(context, &mut image, topics, may_create).await
-        }
+    let Some(topics) = wanted_topics(&request, context.version) else {
+        let entries = context.image().topics().len() + context.image().partition_count();
+        let build = async { respond(context, &request, |image| describe_all(context, image)) };
+        return listing::sized(context, entries * listing::ENTRY_BYTES, build).await;
     };
+    let image = context.image();
+    let authorized: Vec<_> = topics.iter().map(|topic| authorize(context, &image, topic)).collect();
+    let partitions: usize =
+        topics.iter().filter_map(|topic| find(&image, topic)).map(|topic| topic.partitions.len()).sum();
+    let mut failed = BTreeMap::new();
+    // Versions 0 to 3 lack the flag, and Kafka treats it as set.
+    let may_create = context.version < 4 || request.allow_auto_topic_creation;
+    if may_create && context.broker.config.auto_create_topics {
+        let visible = topics.iter().zip(&authorized).filter(|(_, authorized)| authorized.is_ok());
+        let names = visible.filter_map(|(topic, _)| topic.name.as_ref());
+        let missing: Vec<String> =
+            names.filter(|name| image.topic_id(name).is_none()).map(|name| name.to_string()).collect();
+        if !missing.is_empty() {
+            failed = auto_create::topics(context, missing).await;
+        }
+    }
+    drop(image);
+    let build =
+        async { respond(context, &request, |image| describe_each(image, topics, authorized, &failed)) };
+    listing::sized(context, partitions * listing::ENTRY_BYTES, build).await
+}
+
+/// The whole response reflects one image.
+fn respond(
+    context: &Context,
+    request: &MetadataRequest,
+    describe: impl FnOnce(&Image) -> Vec<MetadataResponseTopic>,
+) -> MetadataResponse {
+    let image = context.image();
+    let mut topics = describe(&image);
     let denied = ErrorCode::TopicAuthorizationFailed.code();
     for topic in topics.iter_mut().filter(|topic| topic.error_code != denied) {
         if let Some(name) = &topic.name {
@@ -84,27 +110,14 @@ fn describe_all(context: &Context, image: &Image) -> Vec<MetadataResponseTopic> 
     visible.filter_map(|(_, &id)| image.topic(id)).map(|topic| describe(image, topic)).collect()
 }
 
-/// Replaces `image` if it creates topics, so that the whole response reflects one state.
-async fn describe_each(
-    context: &Context,
-    image: &mut Arc<Image>,
+fn describe_each(
+    image: &Image,
     topics: &[MetadataRequestTopic],
-    may_create: bool,
+    authorized: Vec<Result<(), ErrorCode>>,
+    failed: &BTreeMap<String, ErrorCode>,
 ) -> Vec<MetadataResponseTopic> {
-    let authorized: Vec<_> = topics.iter().map(|topic| authorize(context, image, topic)).collect();
-    let mut failed = BTreeMap::new();
-    if may_create && context.broker.config.auto_create_topics {
-        let visible = topics.iter().zip(&authorized).filter(|(_, authorized)| authorized.is_ok());
-        let names = visible.filter_map(|(topic, _)| topic.name.as_ref());
-        let missing: Vec<String> =
-            names.filter(|name| image.topic_id(name).is_none()).map(|name| name.to_string()).collect();
-        if !missing.is_empty() {
-            failed = auto_create::topics(context, missing).await;
-            *image = context.image();
-        }
-    }
     let described = topics.iter().zip(authorized).map(|(topic, authorized)| match authorized {
-        Ok(()) => describe_requested(image, topic, &failed),
+        Ok(()) => describe_requested(image, topic, failed),
         // Names are not nullable in the versions that cannot request a topic by id.
         Err(ErrorCode::InvalidRequest) => {
             refused(topic, ErrorCode::InvalidRequest).with_name(Some(TopicName::default()))
@@ -149,17 +162,19 @@ fn brokers(image: &Image, listener: &str) -> Vec<MetadataResponseBroker> {
         .collect()
 }
 
+fn find<'a>(image: &'a Image, wanted: &MetadataRequestTopic) -> Option<&'a Arc<TopicImage>> {
+    match &wanted.name {
+        Some(name) => image.topic_by_name(name),
+        None => image.topic(TopicId(wanted.topic_id)),
+    }
+}
+
 fn describe_requested(
     image: &Image,
     wanted: &MetadataRequestTopic,
     failed: &BTreeMap<String, ErrorCode>,
 ) -> MetadataResponseTopic {
-    let id = TopicId(wanted.topic_id);
-    let found = match &wanted.name {
-        Some(name) => image.topic_by_name(name),
-        None => image.topic(id),
-    };
-    if let Some(topic) = found {
+    if let Some(topic) = find(image, wanted) {
         return describe(image, topic);
     }
     let error = match &wanted.name {

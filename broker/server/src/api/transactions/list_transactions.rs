@@ -11,7 +11,7 @@ use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, ProducerId};
 use std::sync::Arc;
 
-/// Builds one listing at a time, because each may copy most of the ids.
+/// Runs off the network threads, because matching the pattern can take long.
 pub async fn handle(context: &Context, request: &ListTransactionsRequest) -> Response {
     let failed = |error: ErrorCode| ListTransactionsResponse::default().with_error_code(error.code());
     context.broker.admission.run_heavy(|| context.reply(&list(context, request).unwrap_or_else(failed))).await

@@ -54,7 +54,7 @@ impl Shard {
         outcome: &CoordinatorResult<R>,
     ) -> Result<(), ErrorCode> {
         let now = self.context.clock.now();
-        let max_bytes = self.context.config.memory.group_member_bytes();
+        let max_bytes = self.context.config.memory.group_write_bytes();
         let producer = transaction.map(|write| write.producer);
         let options = transaction.map_or(AppendOptions::COORDINATOR, |write| AppendOptions {
             verification: write.verification,

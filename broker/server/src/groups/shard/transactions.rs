@@ -145,6 +145,6 @@ mod tests {
         replay_pending(&mut machine, 2);
         queue.replay_before(Offset::MAX, &mut machine);
         let offsets = machine.observe().find_map(|group| group.offsets).unwrap();
-        assert_eq!(offsets["t"].keys().collect::<Vec<_>>(), [&2]);
+        assert_eq!(offsets.get("t").unwrap().keys().collect::<Vec<_>>(), [&2]);
     }
 }

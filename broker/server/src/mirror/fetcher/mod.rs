@@ -181,7 +181,10 @@ impl SourceFetcher {
     }
 
     async fn serve(&mut self, address: &str) -> Result<std::convert::Infallible, ClientError> {
-        let mut wire = Wire::new(Connection::open(address, &self.link.config.client).await?);
+        let mut options = self.link.config.client.clone();
+        // The broker may have been resized for a batch that was too large.
+        options.max_response_bytes = self.link.broker.config.memory.mirror_response_bytes();
+        let mut wire = Wire::new(Connection::open(address, &options).await?);
         loop {
             if self.assignment.has_changed().unwrap_or(false) {
                 self.apply_assignment();

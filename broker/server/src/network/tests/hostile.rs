@@ -104,7 +104,7 @@ async fn a_stalled_sender_is_closed_when_the_budget_is_exhausted() {
 async fn partial_frames_and_unread_responses_are_bounded() {
     for bytes in [frame(1, &pattern(16_000))[..15_000].to_vec(), frame(1, b"z")] {
         let fixture = Fixture::start(NetConfig {
-            backlog_bytes: 50_000,
+            memory: ottla_core::memory::Ledger::new(640_000, 0).into(),
             send_buffer_bytes: Some(4_096),
             ..NetConfig::default()
         });

@@ -125,7 +125,10 @@ async fn a_stalled_record_or_handshake_times_out_and_a_forged_record_closes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_frame_that_only_seems_complete_counts_against_the_backlog() {
-    let (config, tls) = secure(NetConfig { backlog_bytes: 50_000, ..NetConfig::default() }, LIMITS);
+    let (config, tls) = secure(
+        NetConfig { memory: ottla_core::memory::Ledger::new(640_000, 0).into(), ..NetConfig::default() },
+        LIMITS,
+    );
     let fixture = Fixture::start(config);
     let mut client = connect(&fixture, &tls);
     // The second record lacks its last byte, but the ciphertext is already longer than the frame.

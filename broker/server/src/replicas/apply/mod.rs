@@ -173,9 +173,16 @@ impl ReplicaApplier {
             self.apply_settings(&topic, topic.partitions());
         }
         if !delta.brokers.is_empty() {
-            self.apply_brokers(image, self.replicas.partitions());
-            self.retry_offline_replicas(image);
+            let concerned = self.replicas_shared_with(image, &delta.brokers);
+            self.apply_brokers(image, concerned.clone());
+            self.retry_offline_replicas(image, &concerned);
         }
+    }
+
+    /// The local replicas of the partitions that have a replica on one of `brokers`.
+    fn replicas_shared_with(&self, image: &Image, brokers: &BTreeSet<BrokerId>) -> Vec<Arc<Partition>> {
+        let is_shared = |id: &TopicIdPartition| brokers.iter().any(|broker| image.has_replica(*broker, *id));
+        image.partitions_of(self.me).filter(is_shared).filter_map(|id| self.replicas.get(id)).collect()
     }
 
     fn delete_topic(&mut self, topic: &TopicImage) {
@@ -389,8 +396,11 @@ impl ReplicaApplier {
                 ConfigResourceKind::ClientMetrics | ConfigResourceKind::Group => {}
             }
         }
-        let mut changed = self.replicas.topics();
-        changed.retain(|topic| all || topics.contains(&*topic.name));
+        let changed = if all {
+            self.replicas.topics()
+        } else {
+            topics.into_iter().filter_map(|name| self.replicas.topic(name)).collect()
+        };
         for topic in &changed {
             topic.settings.store(Arc::new(TopicSettings::resolve(image, &topic.name, self.me, &self.config)));
         }

@@ -116,8 +116,8 @@ impl ReplicaApplier {
     }
 
     /// Re-evaluates offline replicas after a broker registration changed.
-    pub(super) fn retry_offline_replicas(&mut self, image: &Image) {
-        for replica in self.replicas.partitions() {
+    pub(super) fn retry_offline_replicas(&mut self, image: &Image, replicas: &[Arc<Partition>]) {
+        for replica in replicas {
             if replica.is_offline() {
                 self.apply_partition(image, replica.id);
             }

@@ -1,9 +1,10 @@
 //! A copy of the last small appends to a log, from which followers and consumers are served without a system call.
 
+use crate::log_dir::RecentBudget;
 use ottla_types::Offset;
 use std::io::IoSlice;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 
 /// A larger append costs more to copy twice than to send from its file.
 const MAX_APPEND_BYTES: usize = 16 << 10;
@@ -15,8 +16,8 @@ pub(crate) struct RecentBytes {
     segment: Offset,
     position: u64,
     bytes: Vec<u8>,
-    /// The free bytes of all logs, from which the capacity of `bytes` was taken.
-    budget: Option<Arc<AtomicUsize>>,
+    /// The budget from which the capacity of `bytes` was taken.
+    budget: Option<Arc<RecentBudget>>,
     is_used: bool,
 }
 
@@ -24,7 +25,7 @@ impl RecentBytes {
     /// Remembers `slices`, which were written at `position`, if they are small and the budget allows.
     pub fn push(
         &mut self,
-        budget: &Arc<AtomicUsize>,
+        budget: &Arc<RecentBudget>,
         segment: Offset,
         position: u64,
         slices: &[IoSlice<'_>],
@@ -48,9 +49,10 @@ impl RecentBytes {
         self.is_used = true;
     }
 
-    fn grow(&mut self, budget: &Arc<AtomicUsize>, capacity: usize) {
+    fn grow(&mut self, budget: &Arc<RecentBudget>, capacity: usize) {
         let more = capacity - self.bytes.capacity();
-        if more > 0 && budget.fetch_update(Relaxed, Relaxed, |free| free.checked_sub(more)).is_ok() {
+        let add = |used: usize| Some(used + more).filter(|sum| *sum <= budget.limit_bytes.load(Relaxed));
+        if more > 0 && budget.used_bytes.fetch_update(Relaxed, Relaxed, add).is_ok() {
             self.budget.get_or_insert_with(|| budget.clone());
             self.bytes.reserve_exact(capacity - self.bytes.len());
         }
@@ -61,9 +63,13 @@ impl RecentBytes {
         self.bytes.get(start as usize..(start + bytes) as usize)
     }
 
-    /// Frees the copy if nothing was added since the previous call.
+    /// Frees the copy if nothing was added since the previous call, or if the budget has shrunk below its use.
     pub fn release_idle(&mut self) {
-        if !std::mem::take(&mut self.is_used) {
+        let is_overdrawn = self
+            .budget
+            .as_ref()
+            .is_some_and(|budget| budget.used_bytes.load(Relaxed) > budget.limit_bytes.load(Relaxed));
+        if !std::mem::take(&mut self.is_used) || is_overdrawn {
             *self = Self::default();
         }
     }
@@ -72,7 +78,7 @@ impl RecentBytes {
 impl Drop for RecentBytes {
     fn drop(&mut self) {
         if let Some(budget) = &self.budget {
-            budget.fetch_add(self.bytes.capacity(), Relaxed);
+            budget.used_bytes.fetch_sub(self.bytes.capacity(), Relaxed);
         }
     }
 }
@@ -88,7 +94,7 @@ mod tests {
             total in 0..50_000_usize,
             sizes in prop::collection::vec(prop_oneof![9 => 1..3_000_usize, 1 => 1..20_000_usize], 1..40),
         ) {
-            let budget = Arc::new(AtomicUsize::new(total));
+            let budget = Arc::new(RecentBudget { limit_bytes: total.into(), ..RecentBudget::default() });
             let (mut recent, mut file) = (RecentBytes::default(), Vec::new());
             for (index, size) in sizes.into_iter().enumerate() {
                 let (batch, position) = (vec![index as u8; size], file.len() as u64);
@@ -99,11 +105,12 @@ mod tests {
                 }
                 prop_assert_eq!(recent.get(8, position, size as u64), None);
                 prop_assert!(file[recent.position as usize..].starts_with(&recent.bytes));
-                prop_assert_eq!(budget.load(Relaxed) + recent.bytes.capacity(), total);
+                prop_assert_eq!(budget.used_bytes.load(Relaxed), recent.bytes.capacity());
+                prop_assert!(recent.bytes.capacity() <= total);
             }
             recent.release_idle();
             recent.release_idle();
-            prop_assert_eq!(budget.load(Relaxed), total);
+            prop_assert_eq!(budget.used_bytes.load(Relaxed), 0);
         }
     }
 }

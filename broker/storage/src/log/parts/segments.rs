@@ -11,6 +11,7 @@ pub(crate) struct Segments(Vec<Segment>);
 impl Segments {
     pub fn new(mut segments: Vec<Segment>) -> Self {
         segments.sort_unstable_by_key(|segment| segment.base_offset);
+        segments.shrink_to_fit();
         Self(segments)
     }
 
@@ -34,13 +35,17 @@ impl Segments {
 
     /// Makes `segment` the active one.
     pub fn push(&mut self, segment: Segment) {
+        // Most logs have very few segments, for which a vector's own growth would waste more than it holds.
+        if self.0.len() == self.0.capacity() {
+            self.0.reserve_exact(1 + self.0.len() / 8);
+        }
         self.0.push(segment);
     }
 
     /// Like [`Self::push`], but removes and returns the previous active segment if it is empty.
     pub fn roll(&mut self, segment: Segment) -> Option<Segment> {
         let empty = self.0.pop_if(|active| active.size_bytes == 0);
-        self.0.push(segment);
+        self.push(segment);
         empty
     }
 

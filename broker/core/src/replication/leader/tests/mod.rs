@@ -30,15 +30,15 @@ fn state(isr: &[i32]) -> PartitionImage {
         leader: BrokerId(1),
         leader_epoch: LeaderEpoch(5),
         partition_epoch: PartitionEpoch(10),
-        replicas: ids(&[1, 2, 3]),
-        adding: Vec::new(),
-        removing: Vec::new(),
-        elr: Vec::new(),
-        last_known_elr: Vec::new(),
+        replicas: ids(&[1, 2, 3]).into(),
+        adding: Default::default(),
+        removing: Default::default(),
+        elr: Default::default(),
+        last_known_elr: Default::default(),
         unclean_epoch: LeaderEpoch(0),
         directories: Vec::new(),
         recovering: false,
-        isr: ids(isr),
+        isr: ids(isr).into(),
     }
 }
 
@@ -88,7 +88,7 @@ fn altered(partition_epoch: i32, isr: &[i32]) -> LeaderAndIsr {
 #[test]
 fn a_single_replica_commits_what_it_appends() {
     let mut state = state(&[1]);
-    state.replicas = ids(&[1]);
+    state.replicas = ids(&[1]).into();
     let mut leader = leader_of(&state, config());
     effects(&mut leader);
     leader.handle_append(1, 7);
@@ -100,7 +100,7 @@ fn a_single_replica_commits_what_it_appends() {
 #[test]
 fn a_single_replica_that_must_flush_commits_what_is_on_disk() {
     let mut state = state(&[1]);
-    state.replicas = ids(&[1]);
+    state.replicas = ids(&[1]).into();
     let mut leader = leader_of(&state, LeaderConfig { count_flushed_only: true, ..config() });
     effects(&mut leader);
     leader.handle_append(1, 7);

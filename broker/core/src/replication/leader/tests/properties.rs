@@ -160,7 +160,7 @@ impl World {
                 self.committed.isr = requested.new_isr.iter().map(|member| member.broker).collect();
                 Ok(altered(self.committed.partition_epoch.0, &[])).map(|mut altered: LeaderAndIsr| {
                     altered.leader_epoch = self.committed.leader_epoch;
-                    altered.isr.clone_from(&self.committed.isr);
+                    altered.isr = self.committed.isr.to_vec();
                     altered
                 })
             }
@@ -173,7 +173,7 @@ impl World {
         if new_epoch {
             self.committed.leader_epoch = self.committed.leader_epoch.next();
         }
-        self.committed.isr.retain(|&member| Some(member.0) != drop);
+        self.committed.isr.edit(|isr| isr.retain(|&member| Some(member.0) != drop));
         let status = self.status();
         self.leader.handle_partition_change(self.now, &self.committed, &status);
     }

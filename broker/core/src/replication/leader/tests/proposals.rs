@@ -106,7 +106,7 @@ fn metadata_that_repeats_the_response_changes_nothing_but_completes_a_reassignme
     leader.handle_alter_partition_response(2, proposal, Ok(altered(11, &[1, 3])));
     let same = PartitionImage { partition_epoch: PartitionEpoch(11), ..state(&[1, 3]) };
     assert_eq!(leader.handle_partition_change(3, &same, &alive), UpdateResult::Stale);
-    let moved = PartitionImage { replicas: ids(&[1, 3]), ..same };
+    let moved = PartitionImage { replicas: ids(&[1, 3]).into(), ..same };
     assert_eq!(leader.handle_partition_change(3, &moved, &alive), UpdateResult::Applied);
     assert_eq!(leader.followers().len(), 1);
 }
@@ -147,7 +147,7 @@ fn a_new_epoch_of_the_same_leader_keeps_acks_and_restarts_the_lag_clock() {
 
 #[test]
 fn nothing_is_committed_without_an_eligible_replica_until_the_isr_is_confirmed() {
-    let mut leader = leader_of(&PartitionImage { elr: ids(&[3]), ..state(&[1, 2]) }, config());
+    let mut leader = leader_of(&PartitionImage { elr: ids(&[3]).into(), ..state(&[1, 2]) }, config());
     let proposal = proposed(&effects(&mut leader)).clone();
     assert_eq!(proposal.new_isr.iter().map(|member| member.broker).collect::<Vec<_>>(), ids(&[1, 2]));
     leader.handle_append(1, 10);
@@ -163,11 +163,11 @@ fn nothing_is_committed_without_an_eligible_replica_until_the_isr_is_confirmed()
 
 #[test]
 fn below_the_minimum_only_an_unclean_former_member_needs_a_confirmation() {
-    let eligible = PartitionImage { elr: ids(&[2]), ..state(&[1]) };
+    let eligible = PartitionImage { elr: ids(&[2]).into(), ..state(&[1]) };
     assert!(!leader_of(&eligible, config()).has_open_proposal());
-    let killed = PartitionImage { last_known_elr: ids(&[2]), ..eligible.clone() };
+    let killed = PartitionImage { last_known_elr: ids(&[2]).into(), ..eligible.clone() };
     assert!(!leader_of(&killed, config()).has_open_proposal());
-    let unclean = PartitionImage { last_known_elr: ids(&[3]), ..eligible };
+    let unclean = PartitionImage { last_known_elr: ids(&[3]).into(), ..eligible };
     assert!(leader_of(&unclean, config()).has_open_proposal());
 }
 

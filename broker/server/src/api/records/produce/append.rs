@@ -241,7 +241,7 @@ fn validate(
     let validated = validation::check(
         context,
         &batch,
-        &settings.produce_rules(now.wall_ms),
+        &settings.produce_rules(now.wall_ms, context.broker.config.memory.decompressed_bytes()),
         settings.delivery,
         started,
         now.now_ms,

@@ -1,0 +1,221 @@
+//! Counts what a broker holds, and decides what may grow (see `docs/decisions/0065-memory-reserve.md`).
+//!
+//! Each [`Use`] has a guaranteed minimum, and borrows beyond it from one common reserve. Counting never fails, so
+//! stored state loads whatever its size. Callers ask before they grow. Two that ask at the same moment may both be
+//! admitted, which exceeds a limit by one request for each thread at most.
+
+mod room;
+#[cfg(test)]
+mod tests;
+mod uses;
+
+pub use room::{Claimant, Room};
+pub use uses::Use;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use uses::Borrowing;
+
+/// The memory of one broker.
+#[derive(Debug)]
+pub struct Ledger {
+    limit_bytes: AtomicUsize,
+    shared_bytes: AtomicUsize,
+    overdraft_bytes: AtomicUsize,
+    accounts: [Account; Use::ALL.len()],
+}
+
+/// An account has a cache line of its own, because some change with every request.
+#[derive(Debug, Default)]
+#[repr(align(64))]
+struct Account {
+    used_bytes: AtomicUsize,
+    /// The percentage of `used_bytes` that is kept free in addition, for state that a failover may bring.
+    takeover_percent: AtomicUsize,
+    refusals: AtomicU64,
+}
+
+/// A ledger that refuses nothing.
+impl Default for Ledger {
+    fn default() -> Self {
+        Self::new(usize::MAX, usize::MAX)
+    }
+}
+
+impl Ledger {
+    /// The uses share `shared_bytes` of the process's `limit_bytes`.
+    #[must_use]
+    pub fn new(limit_bytes: usize, shared_bytes: usize) -> Self {
+        Self {
+            limit_bytes: limit_bytes.into(),
+            shared_bytes: shared_bytes.into(),
+            overdraft_bytes: AtomicUsize::new(0),
+            accounts: Default::default(),
+        }
+    }
+
+    pub fn resize(&self, limit_bytes: usize, shared_bytes: usize) {
+        self.limit_bytes.store(limit_bytes, Relaxed);
+        self.shared_bytes.store(shared_bytes, Relaxed);
+        self.overdraft_bytes.store(0, Relaxed);
+        self.note_load();
+    }
+
+    pub fn limit_bytes(&self) -> usize {
+        self.limit_bytes.load(Relaxed)
+    }
+
+    fn account(&self, of: Use) -> &Account {
+        &self.accounts[of as usize]
+    }
+
+    pub fn used_bytes(&self, of: Use) -> usize {
+        self.account(of).used_bytes.load(Relaxed)
+    }
+
+    /// Counts a use that one task measures as a whole.
+    pub fn set(&self, of: Use, bytes: usize) {
+        self.account(of).used_bytes.store(bytes, Relaxed);
+    }
+
+    /// Counts the change of one part of a use.
+    pub fn replace(&self, of: Use, old_bytes: usize, new_bytes: usize) {
+        if old_bytes != new_bytes {
+            // A decrease wraps around, and so subtracts.
+            self.account(of).used_bytes.fetch_add(new_bytes.wrapping_sub(old_bytes), Relaxed);
+        }
+    }
+
+    pub fn charge(self: &Arc<Self>, of: Use, bytes: usize) -> Charge {
+        self.replace(of, 0, bytes);
+        Charge { ledger: self.clone(), of, bytes }
+    }
+
+    /// Takes the result of [`takeover_percent`].
+    pub fn set_takeover_percent(&self, of: Use, percent: usize) {
+        self.account(of).takeover_percent.store(percent, Relaxed);
+    }
+
+    fn with_takeover(&self, of: Use, bytes: usize) -> usize {
+        bytes.saturating_add(bytes / 100 * self.account(of).takeover_percent.load(Relaxed))
+    }
+
+    pub fn minimum_bytes(&self, of: Use) -> usize {
+        of.minimum_bytes(self.limit_bytes())
+    }
+
+    /// The memory that all other uses leave to `wanted`.
+    pub fn room_for(&self, wanted: &[Use]) -> Room {
+        let mut room = Room {
+            limit_bytes: self.limit_bytes(),
+            shared_bytes: self.shared_bytes.load(Relaxed),
+            overdraft_bytes: self.overdraft_bytes.load(Relaxed),
+            claimed_bytes: 0,
+        };
+        let counts_brief_loans = wanted.iter().any(|of| of.borrowing() == Borrowing::Brief);
+        for other in Use::ALL.into_iter().filter(|other| !wanted.contains(other)) {
+            let mut bytes = self.with_takeover(other, self.used_bytes(other));
+            if other.borrowing() == Borrowing::Brief && !counts_brief_loans {
+                bytes = bytes.min(other.minimum_bytes(room.limit_bytes));
+            }
+            room.claim(other, bytes);
+        }
+        room
+    }
+
+    /// The size up to which `claimant` may fill a use at present.
+    pub fn limit_of(&self, of: Use, claimant: Claimant) -> usize {
+        let bytes = self.room_for(&[of]).limit_of(of, claimant);
+        match self.account(of).takeover_percent.load(Relaxed) {
+            0 => bytes,
+            percent => bytes / (100 + percent) * 100,
+        }
+    }
+
+    pub fn free_bytes(&self, of: Use, claimant: Claimant) -> usize {
+        self.limit_of(of, claimant).saturating_sub(self.used_bytes(of))
+    }
+
+    /// True if a use may grow by `bytes`. Within its minimum, this reads no other account.
+    pub fn fits(&self, of: Use, claimant: Claimant, bytes: usize) -> bool {
+        let after = self.used_bytes(of).saturating_add(bytes);
+        self.with_takeover(of, after) <= claimant.part_of(self.minimum_bytes(of))
+            || after <= self.limit_of(of, claimant)
+    }
+
+    pub fn count_refusal(&self, of: Use) {
+        self.account(of).refusals.fetch_add(1, Relaxed);
+    }
+
+    pub fn refusals(&self, of: Use) -> u64 {
+        self.account(of).refusals.load(Relaxed)
+    }
+
+    /// Restores the headroom if state that nobody could refuse has taken most of it. Rebalances and restarted
+    /// consumers need room after a failover, too.
+    pub fn note_load(&self) {
+        let room = self.room_for(&[]);
+        let missing_bytes = missing_headroom(&room);
+        if missing_bytes > room.overdraft_bytes + room.headroom_bytes() / 2 {
+            // The overdraft takes the place of buffers that are rarely all full, but the process needs the last eighth.
+            let max_bytes = (room.limit_bytes / 8 * 7).saturating_sub(room.shared_bytes);
+            self.overdraft_bytes.store(missing_bytes.min(max_bytes), Relaxed);
+        }
+    }
+
+    /// Lowers the overdraft as the state shrinks. Call this every few seconds.
+    pub fn repay(&self) {
+        let room = self.room_for(&[]);
+        let needed_bytes = missing_headroom(&room).min(room.overdraft_bytes);
+        // A load that has ended meanwhile knows better.
+        _ = self.overdraft_bytes.compare_exchange(room.overdraft_bytes, needed_bytes, Relaxed, Relaxed);
+    }
+}
+
+fn missing_headroom(room: &Room) -> usize {
+    room.claimed_bytes.saturating_add(room.headroom_bytes()).saturating_sub(room.shared_bytes)
+}
+
+/// By how many percent a coordinator's state must be able to grow when other brokers fail. The broker leads `led`
+/// of the `hosted` partitions of the coordinator's topic, and keeps room for two thirds of all that it hosts.
+///
+/// With three replicas it normally leads a third, so the result is 100: all partitions of one other broker. Once it
+/// leads half, the result is 33, and the cluster admits as much as before the failure.
+#[must_use]
+pub fn takeover_percent(led: usize, hosted: usize, replication_factor: usize) -> usize {
+    // A broker that leads unusually few partitions cannot tell the size of the others from them.
+    let hosted_per_hundred_led = (100 * hosted / led.max(1)).min(100 * replication_factor);
+    (hosted_per_hundred_led * 2 / 3).saturating_sub(100)
+}
+
+/// The memory for a text of a coordinator, which a response that lists it copies twice.
+#[must_use]
+pub const fn text_bytes(text: &str) -> usize {
+    3 * text.len()
+}
+
+/// A part of a use, which is returned when this is dropped.
+#[derive(Debug)]
+pub struct Charge {
+    ledger: Arc<Ledger>,
+    of: Use,
+    bytes: usize,
+}
+
+impl Charge {
+    pub fn set(&mut self, bytes: usize) {
+        self.ledger.replace(self.of, self.bytes, bytes);
+        self.bytes = bytes;
+    }
+
+    #[must_use]
+    pub const fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}

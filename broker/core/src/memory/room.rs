@@ -1,0 +1,84 @@
+//! The arithmetic of minimums, the reserve and its headroom.
+
+use super::uses::{Borrowing, Use};
+
+/// The headroom is the last part of the reserve, and has this fraction of the memory limit.
+const HEADROOM_DIVISOR: usize = 16;
+
+/// On whose behalf a use grows. As memory fills up, claimants are refused in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Claimant {
+    /// A new topic, group or transactional id, or a cache. It leaves all of the headroom.
+    New,
+    /// Lasting state of something that exists, such as a group's offset for another partition.
+    Existing,
+    Connection,
+    /// A member that joins an existing group.
+    Member,
+    /// Work that is under way, such as a rebalance or a transaction.
+    Running,
+}
+
+impl Claimant {
+    const fn headroom_eighths_left(self) -> usize {
+        match self {
+            Self::New => 8,
+            Self::Existing => 5,
+            Self::Connection => 2,
+            Self::Member => 1,
+            Self::Running => 0,
+        }
+    }
+
+    /// The same order holds within a minimum, for when other uses have taken the whole reserve.
+    pub(super) const fn part_of(self, minimum_bytes: usize) -> usize {
+        match self {
+            Self::New => minimum_bytes / 4 * 3,
+            Self::Existing | Self::Member => minimum_bytes / 8 * 7,
+            Self::Connection | Self::Running => minimum_bytes,
+        }
+    }
+}
+
+/// The memory of a broker, less the claims of some uses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Room {
+    /// The memory limit of the process.
+    pub limit_bytes: usize,
+    /// The part of the limit that all uses share: their minimums and the reserve.
+    pub shared_bytes: usize,
+    /// The extension of the reserve for all but new claimants, after a load has overfilled it.
+    pub overdraft_bytes: usize,
+    pub claimed_bytes: usize,
+}
+
+impl Room {
+    pub(super) const fn headroom_bytes(&self) -> usize {
+        self.limit_bytes / HEADROOM_DIVISOR
+    }
+
+    /// Sets aside what a use holds, or its minimum if that is more.
+    pub fn claim(&mut self, of: Use, used_bytes: usize) {
+        if used_bytes > 0 || !of.is_optional() {
+            self.claimed_bytes =
+                self.claimed_bytes.saturating_add(used_bytes.max(of.minimum_bytes(self.limit_bytes)));
+        }
+    }
+
+    /// The size up to which `claimant` may fill a use, once all other uses have made their claims.
+    #[must_use]
+    pub fn limit_of(&self, of: Use, claimant: Claimant) -> usize {
+        let overdraft_bytes = if claimant == Claimant::New { 0 } else { self.overdraft_bytes };
+        let left_bytes = self.headroom_bytes() / 8 * claimant.headroom_eighths_left();
+        let total_bytes = self.shared_bytes.saturating_add(overdraft_bytes);
+        let open_bytes = total_bytes.saturating_sub(self.claimed_bytes).saturating_sub(left_bytes);
+        let minimum_bytes = of.minimum_bytes(self.limit_bytes);
+        let with_half = minimum_bytes + open_bytes.saturating_sub(minimum_bytes) / 2;
+        let guaranteed_bytes = claimant.part_of(minimum_bytes);
+        match of.borrowing() {
+            Borrowing::All => open_bytes.max(guaranteed_bytes),
+            Borrowing::Half => open_bytes.clamp(guaranteed_bytes, with_half),
+            Borrowing::Brief => with_half,
+        }
+    }
+}

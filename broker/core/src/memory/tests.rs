@@ -1,0 +1,89 @@
+use super::*;
+use proptest::prelude::*;
+
+const LIMIT: usize = 512 << 20;
+const SHARED: usize = 336 << 20;
+const MIB: usize = 1 << 20;
+
+fn fill(ledger: &Ledger, of: Use, claimant: Claimant) -> usize {
+    let bytes = ledger.free_bytes(of, claimant);
+    ledger.replace(of, 0, bytes);
+    bytes
+}
+
+proptest! {
+    #[test]
+    fn in_any_order_each_use_gets_its_minimum_and_all_stay_within_the_shared_memory(
+        order in Just(Use::ALL.to_vec()).prop_shuffle(),
+    ) {
+        let ledger = Ledger::new(LIMIT, SHARED);
+        for claimant in [Claimant::New, Claimant::Running] {
+            for &of in &order {
+                fill(&ledger, of, claimant);
+            }
+        }
+        for &of in order.iter().filter(|of| of.borrowing() == Borrowing::Brief) {
+            ledger.set(of, ledger.used_bytes(of).min(ledger.limit_of(of, Claimant::Running)));
+        }
+        prop_assert!(order.iter().all(|of| ledger.used_bytes(*of) >= ledger.minimum_bytes(*of)));
+        prop_assert!(order.iter().map(|of| ledger.used_bytes(*of)).sum::<usize>() <= SHARED);
+    }
+}
+
+#[test]
+fn a_feature_takes_its_minimum_from_the_others_only_while_it_is_used() {
+    let ledger = Arc::new(Ledger::new(LIMIT, SHARED));
+    let alone = ledger.limit_of(Use::Offsets, Claimant::New);
+    let queue = ledger.charge(Use::Queues, 1);
+    assert_eq!(ledger.limit_of(Use::Offsets, Claimant::New), alone - 12 * MIB);
+    drop(queue);
+    assert_eq!(ledger.limit_of(Use::Offsets, Claimant::New), alone);
+}
+
+#[test]
+fn a_brief_loan_refuses_no_state_and_shrinks_as_the_state_grows() {
+    let ledger = Ledger::new(LIMIT, SHARED);
+    let alone = ledger.limit_of(Use::Offsets, Claimant::New);
+    assert!(fill(&ledger, Use::Responses, Claimant::New) > 128 * MIB);
+    assert_eq!(fill(&ledger, Use::Offsets, Claimant::New), alone);
+    assert_eq!(ledger.limit_of(Use::Responses, Claimant::New), 40 * MIB);
+}
+
+#[test]
+fn each_claimant_leaves_room_for_the_next() {
+    let ledger = Ledger::new(LIMIT, SHARED);
+    fill(&ledger, Use::Members, Claimant::New);
+    let later = [Claimant::Existing, Claimant::Connection, Claimant::Member, Claimant::Running];
+    assert_eq!(later.map(|claimant| fill(&ledger, Use::Members, claimant) / MIB), [12, 12, 4, 4]);
+}
+
+#[test]
+fn an_overfilling_load_keeps_the_headroom_until_the_state_shrinks() {
+    let ledger = Ledger::new(LIMIT, SHARED);
+    let usual = ledger.limit_of(Use::Members, Claimant::Running);
+    for (loaded, free) in [(300 * MIB, 32 * MIB), (LIMIT, 0)] {
+        ledger.set(Use::Members, loaded);
+        ledger.note_load();
+        ledger.repay();
+        assert_eq!(ledger.free_bytes(Use::Members, Claimant::Running), free);
+        assert!(!ledger.fits(Use::Members, Claimant::New, 1));
+    }
+    ledger.set(Use::Members, 0);
+    ledger.repay();
+    assert_eq!(ledger.limit_of(Use::Members, Claimant::Running), usual);
+}
+
+#[test]
+fn three_brokers_admit_as_much_state_while_one_of_them_is_down() {
+    let ledger = Ledger::new(LIMIT, SHARED);
+    let cluster_bytes = [16, 24, 32].map(|led| {
+        ledger.set_takeover_percent(Use::Offsets, takeover_percent(led, 48, 3));
+        ledger.limit_of(Use::Offsets, Claimant::New) / led * 48
+    });
+    assert!(cluster_bytes.iter().all(|bytes| bytes.abs_diff(cluster_bytes[0]) < MIB), "{cluster_bytes:?}");
+    assert!(cluster_bytes[0] < LIMIT / 4 * 3, "one broker may have to lead everything");
+    assert_eq!(
+        [takeover_percent(50, 50, 1), takeover_percent(1, 50, 3), takeover_percent(0, 0, 0)],
+        [0, 100, 0]
+    );
+}
