@@ -105,7 +105,7 @@ def test_abandoned_transactional_ids_leave_room_for_working_producers_and_can_be
 
 
 def test_more_partitions_than_fit_are_refused(pod):
-    rows = [{"Name": name, "NumPartitions": 1, "ReplicationFactor": 1} for name in names(6_000)]
+    rows = [{"Name": name, "NumPartitions": 1, "ReplicationFactor": 1} for name in names(9_000)]
     with pod.wire(timeout=120) as wire:
         answers = wire.call("CreateTopics", {"Topics": rows, "validateOnly": True}, 4)["Topics"]
     assert code(answers[0]) == "NONE" and "memory limit" in answers[-1]["ErrorMessage"]

@@ -42,8 +42,13 @@ MOVE_BY_RESOURCE=test_mirror_applications.py
 
 step_clients-long() {
   run_clients --all -m long --ignore-glob='*_flink.py' --ignore-glob='*_upstream.py' --deselect "$REGISTRY_TEST" \
-    --ignore "$MOVE_BY_GUIDE"
+    --ignore "$MOVE_BY_GUIDE" --ignore test_cluster_capacity.py --ignore test_cluster_soak.py
 }
+
+# These two print their measurements, and would be too slow without optimization.
+step_capacity() { OTTLA_PROFILE=${OTTLA_PROFILE:-release} run_pytest clients --all -s test_cluster_capacity.py; }
+
+step_soak() { OTTLA_PROFILE=${OTTLA_PROFILE:-release} run_pytest clients --all -s test_cluster_soak.py; }
 
 # The tests with Karapace, which is not on PyPI. Unless OTTLA_TEST_KARAPACE_PYTHON names a Python that has it, the other
 # applications move without it, and the tests are reported as skipped.

@@ -8,7 +8,7 @@ WAITING_STEPS=(compatibility clients cluster console chaos kubernetes)
 OTHER_STEPS=(fmt prose lint deny clippy segments charts optimize "${WAITING_STEPS[@]}" seeds)
 LONG_STEPS=(
   upgrade chaos-all chaos-tls alerts sasl-ssl clients-long registry flink upstream kubernetes-long fuzz simulation
-  image release platforms
+  capacity soak image release platforms
 )
 
 is_among() { # word, list...

@@ -409,6 +409,21 @@ groups:
           runbook: docs/alerts.md#ottlarequestmemoryexhausted
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has no memory left for requests'
           description: Clients are throttled, but no data is lost. Raise the broker's memory limit.
+      - alert: OttlaLimitNear
+        # Share groups have an earlier alert of their own.
+        expr: ottla_limit_used_ratio{limit!="queues"} >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/alerts.md#ottlalimitnear
+          summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its limit for {{ $labels.limit }}'
+      - alert: OttlaMemoryRefusals
+        expr: increase(ottla_memory_refusals_total[10m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/alerts.md#ottlamemoryrefusals
+          summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has run out of memory for {{ $labels.use }}'
       - alert: OttlaFileDescriptorsLow
         expr: process_open_fds{cluster!="", broker!=""} / process_max_fds{cluster!="", broker!=""} > 0.8
         for: 5m

@@ -4,6 +4,7 @@ import contextlib
 import os
 import struct
 import time
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -67,3 +68,28 @@ def flood(cluster, topic, producers, each):
 
     with ThreadPoolExecutor(producers) as pool:
         return [result for results in pool.map(produce, range(producers)) for result in results]
+
+
+def gauges(broker):
+    """The value of each series of a broker, by its name with its labels."""
+    with urllib.request.urlopen(f"{broker.http}/metrics", timeout=60) as answer:
+        lines = [line for line in answer.read().decode().splitlines() if line and not line.startswith("#")]
+    return {series: float(value) for series, value in (line.rsplit(" ", 1) for line in lines)}
+
+
+def used_ratio(broker, limit):
+    return gauges(broker)[f'ottla_limit_used_ratio{{limit="{limit}"}}']
+
+
+def used_bytes(broker, use):
+    return gauges(broker)[f'ottla_memory_used_bytes{{use="{use}"}}']
+
+
+def anonymous_bytes(broker):
+    """The resident heap and stacks of the process."""
+    status = dict(line.split(":") for line in Path(f"/proc/{broker.pid}/status").read_text().splitlines())
+    return int(status["RssAnon"].split()[0]) * 1024
+
+
+def descriptors(broker):
+    return len(os.listdir(f"/proc/{broker.pid}/fd"))

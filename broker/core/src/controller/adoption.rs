@@ -205,15 +205,15 @@ impl Adopter {
 
     fn add_replica(&mut self, key: TopicIdPartition, old: &PartitionImage, log: &ReportedLog) {
         let mut new = old.clone();
-        let is_placeholder = old.partition_epoch.0 == 0 && old.directories == [LOST_DIRECTORY];
+        let is_placeholder = old.partition_epoch.0 == 0 && *old.directories == [LOST_DIRECTORY];
         if is_placeholder {
             new.replicas = vec![self.broker].into();
         }
         match new.replicas.iter().position(|id| *id == self.broker) {
-            Some(at) => new.directories[at] = log.directory,
+            Some(at) => std::sync::Arc::make_mut(&mut new.directories)[at] = log.directory,
             None => {
                 new.replicas.edit(|replicas| replicas.push(self.broker));
-                new.directories.push(log.directory);
+                new.directories = [&old.directories[..], &[log.directory]].concat().into();
             }
         }
         let is_partial_copy = old.adding.contains(&self.broker) && !log.is_repaired;

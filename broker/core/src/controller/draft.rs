@@ -30,12 +30,13 @@ impl Draft {
     pub fn change_partition(&mut self, partition: TopicIdPartition, change: PartitionChange) {
         debug_assert_eq!(partition.partition, change.partition);
         let topic_id = topic_id_bytes(partition.topic_id);
-        let single: MetadataRecord =
-            PartitionChanges { topic_id: topic_id.clone(), changes: vec![change.clone()] }.into();
-        self.replay(&single);
+        let mut single = PartitionChanges { topic_id, changes: vec![change] };
+        self.image.change_partitions(&single).expect("the controller generates valid changes");
         match self.records.last_mut().and_then(|last| last.kind.as_mut()) {
-            Some(Kind::PartitionChanges(last)) if last.topic_id == topic_id => last.changes.push(change),
-            _ => self.records.push(single),
+            Some(Kind::PartitionChanges(last)) if last.topic_id == single.topic_id => {
+                last.changes.append(&mut single.changes)
+            }
+            _ => self.records.push(single.into()),
         }
     }
 

@@ -239,9 +239,8 @@ impl Controller {
 
     /// Fences every broker whose session has expired.
     pub(super) fn fence_expired(&self, now_ms: u64, draft: &mut Draft) {
-        for id in self.mark_fenced(draft, |_, session| now_ms >= session.deadline_ms(&self.config)) {
-            sweep::remove_from_isrs(draft, &self.config, id, RemovalCause::Unavailable);
-        }
+        let fenced = self.mark_fenced(draft, |_, session| now_ms >= session.deadline_ms(&self.config));
+        sweep::remove_fenced(draft, &self.config, &fenced);
     }
 
     /// Fences the brokers whose session matches and returns them; the caller takes them out of their

@@ -6,7 +6,7 @@
 //! Invariant: a fenced broker is unfenced only after it has applied the record that fenced it.
 
 use super::config::ControllerConfig;
-use super::sweep::{self, RemovalCause};
+use super::sweep;
 use super::{Controller, ControllerResult, Reply};
 use crate::quorum::{Member, QuorumStatus};
 use ottla_types::BrokerId;
@@ -83,9 +83,8 @@ impl Controller {
 
     fn fence_stalled(&mut self, now_ms: u64, stalled: &[BrokerId]) -> ControllerResult {
         let mut draft = self.draft();
-        for id in self.mark_fenced(&mut draft, |id, _| stalled.contains(&id)) {
-            sweep::remove_from_isrs(&mut draft, &self.config, id, RemovalCause::Unavailable);
-        }
+        let fenced = self.mark_fenced(&mut draft, |id, _| stalled.contains(&id));
+        sweep::remove_fenced(&mut draft, &self.config, &fenced);
         let outcome = self.finish(draft, Reply::Done);
         self.move_pace.observe(now_ms, &self.image, !outcome.records.is_empty());
         outcome

@@ -293,7 +293,7 @@ impl<'a> PartitionUpdate<'a> {
             removing: changed(&self.removing, &old.removing),
             elr: changed(&self.elr, &old.elr),
             last_known_elr: changed(&self.last_known_elr, &old.last_known_elr),
-            directories: (directories != old.directories).then(|| directory_bytes(&directories)),
+            directories: (directories != *old.directories).then(|| directory_bytes(&directories)),
             recovering: (self.recovering != old.recovering).then_some(self.recovering),
         }
     }

@@ -97,6 +97,24 @@ pub(super) fn remove_from_isrs(
     }
 }
 
+/// Like [`remove_from_isrs`] for brokers that were fenced together. It visits their partitions in order, so that the
+/// loss of a zone takes one record for each topic.
+pub(super) fn remove_fenced(draft: &mut Draft, config: &ControllerConfig, brokers: &[BrokerId]) {
+    let mut partitions: Vec<_> =
+        brokers.iter().flat_map(|broker| draft.image.partitions_of(*broker)).collect();
+    partitions.sort();
+    partitions.dedup();
+    let mut policies = TopicPolicyCache::default();
+    for key in partitions {
+        let Some(partition) = draft.image.partition(key) else { continue };
+        if partition.isr.iter().chain([&partition.leader]).any(|member| brokers.contains(member)) {
+            let policy = policies.get(config, &draft.image, key.topic_id);
+            let change = update(draft, partition, key, policy).build();
+            apply(draft, key, change);
+        }
+    }
+}
+
 /// Holds elections for the leaderless partitions that have a replica on `broker`.
 pub(super) fn elect_leaderless(draft: &mut Draft, config: &ControllerConfig, broker: BrokerId) {
     let mut policies = TopicPolicyCache::default();

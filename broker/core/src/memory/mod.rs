@@ -114,10 +114,8 @@ impl Ledger {
         };
         let counts_brief_loans = wanted.iter().any(|of| of.borrowing() == Borrowing::Brief);
         for other in Use::ALL.into_iter().filter(|other| !wanted.contains(other)) {
-            let mut bytes = self.with_takeover(other, self.used_bytes(other));
-            if other.borrowing() == Borrowing::Brief && !counts_brief_loans {
-                bytes = bytes.min(other.minimum_bytes(room.limit_bytes));
-            }
+            let is_ignored = other.borrowing() == Borrowing::Brief && !counts_brief_loans;
+            let bytes = if is_ignored { 0 } else { self.with_takeover(other, self.used_bytes(other)) };
             room.claim(other, bytes);
         }
         room

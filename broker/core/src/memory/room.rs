@@ -23,7 +23,7 @@ impl Claimant {
     const fn headroom_eighths_left(self) -> usize {
         match self {
             Self::New => 8,
-            Self::Existing => 5,
+            Self::Existing => 3,
             Self::Connection => 2,
             Self::Member => 1,
             Self::Running => 0,
@@ -57,12 +57,10 @@ impl Room {
         self.limit_bytes / HEADROOM_DIVISOR
     }
 
-    /// Sets aside what a use holds, or its minimum if that is more.
+    /// Sets aside what a use holds, and the rest of its minimum unless the use is optional.
     pub fn claim(&mut self, of: Use, used_bytes: usize) {
-        if used_bytes > 0 || !of.is_optional() {
-            self.claimed_bytes =
-                self.claimed_bytes.saturating_add(used_bytes.max(of.minimum_bytes(self.limit_bytes)));
-        }
+        let least_bytes = if of.is_optional() { 0 } else { of.minimum_bytes(self.limit_bytes) };
+        self.claimed_bytes = self.claimed_bytes.saturating_add(used_bytes.max(least_bytes));
     }
 
     /// The size up to which `claimant` may fill a use, once all other uses have made their claims.

@@ -13,29 +13,33 @@ fn fill(ledger: &Ledger, of: Use, claimant: Claimant) -> usize {
 
 proptest! {
     #[test]
-    fn in_any_order_each_use_gets_its_minimum_and_all_stay_within_the_shared_memory(
+    fn in_any_order_each_use_gets_its_minimum_and_the_sum_is_bounded(
         order in Just(Use::ALL.to_vec()).prop_shuffle(),
     ) {
         let ledger = Ledger::new(LIMIT, SHARED);
-        for claimant in [Claimant::New, Claimant::Running] {
+        let total = || order.iter().map(|of| ledger.used_bytes(*of)).sum::<usize>();
+        let fill_all = |claimant| {
             for &of in &order {
                 fill(&ledger, of, claimant);
             }
-        }
-        for &of in order.iter().filter(|of| of.borrowing() == Borrowing::Brief) {
-            ledger.set(of, ledger.used_bytes(of).min(ledger.limit_of(of, Claimant::Running)));
-        }
+            for &of in order.iter().filter(|of| of.borrowing() == Borrowing::Brief) {
+                ledger.set(of, ledger.used_bytes(of).min(ledger.limit_of(of, claimant)));
+            }
+        };
+        fill_all(Claimant::New);
+        prop_assert!(total() <= SHARED);
+        fill_all(Claimant::Running);
         prop_assert!(order.iter().all(|of| ledger.used_bytes(*of) >= ledger.minimum_bytes(*of)));
-        prop_assert!(order.iter().map(|of| ledger.used_bytes(*of)).sum::<usize>() <= SHARED);
+        prop_assert!(total() <= SHARED + LIMIT / 16, "existing applications and features share the headroom");
     }
 }
 
 #[test]
-fn a_feature_takes_its_minimum_from_the_others_only_while_it_is_used() {
+fn a_feature_takes_from_the_others_only_what_it_holds() {
     let ledger = Arc::new(Ledger::new(LIMIT, SHARED));
     let alone = ledger.limit_of(Use::Offsets, Claimant::New);
-    let queue = ledger.charge(Use::Queues, 1);
-    assert_eq!(ledger.limit_of(Use::Offsets, Claimant::New), alone - 12 * MIB);
+    let queue = ledger.charge(Use::Queues, MIB);
+    assert_eq!(ledger.limit_of(Use::Offsets, Claimant::New), alone - MIB);
     drop(queue);
     assert_eq!(ledger.limit_of(Use::Offsets, Claimant::New), alone);
 }
@@ -54,7 +58,7 @@ fn each_claimant_leaves_room_for_the_next() {
     let ledger = Ledger::new(LIMIT, SHARED);
     fill(&ledger, Use::Members, Claimant::New);
     let later = [Claimant::Existing, Claimant::Connection, Claimant::Member, Claimant::Running];
-    assert_eq!(later.map(|claimant| fill(&ledger, Use::Members, claimant) / MIB), [12, 12, 4, 4]);
+    assert_eq!(later.map(|claimant| fill(&ledger, Use::Members, claimant) / MIB), [20, 4, 4, 4]);
 }
 
 #[test]

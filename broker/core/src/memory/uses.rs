@@ -154,7 +154,7 @@ impl Use {
         limit_bytes / 1024 * per_kibibyte
     }
 
-    /// True if nothing is set aside for this use while it holds nothing. The headroom covers all such minimums.
+    /// True if the minimum of this use is not set aside. All such minimums together have the size of the headroom.
     pub(super) const fn is_optional(self) -> bool {
         matches!(
             self,

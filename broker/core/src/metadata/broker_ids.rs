@@ -38,18 +38,23 @@ impl Default for BrokerIds {
 
 impl From<Vec<BrokerId>> for BrokerIds {
     fn from(list: Vec<BrokerId>) -> Self {
-        if list.len() > INLINE {
-            return Self(Storage::Heap(Box::new(list)));
-        }
-        let mut ids = [BrokerId::NONE; INLINE];
-        ids[..list.len()].copy_from_slice(&list);
-        Self(Storage::Inline { len: list.len() as u8, ids })
+        list.into_iter().collect()
     }
 }
 
 impl FromIterator<BrokerId> for BrokerIds {
-    fn from_iter<I: IntoIterator<Item = BrokerId>>(ids: I) -> Self {
-        Vec::from_iter(ids).into()
+    fn from_iter<I: IntoIterator<Item = BrokerId>>(list: I) -> Self {
+        let mut list = list.into_iter();
+        let mut ids = [BrokerId::NONE; INLINE];
+        let mut len = 0;
+        while let Some(id) = list.next() {
+            let Some(slot) = ids.get_mut(usize::from(len)) else {
+                return Self(Storage::Heap(Box::new(ids.into_iter().chain([id]).chain(list).collect())));
+            };
+            *slot = id;
+            len += 1;
+        }
+        Self(Storage::Inline { len, ids })
     }
 }
 

@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 /// A text is in the image, in the Raft log and its snapshot, and twice in the next snapshot while that is written.
 pub(super) const TEXT_COPIES: usize = 5;
 const TOPIC_BYTES: usize = 512;
-const PARTITION_BYTES: usize = 256;
+/// A failover can change every partition at once. Its records and a second copy of the partition then exist too.
+const PARTITION_BYTES: usize = 640;
 /// The metadata of a replica on any broker.
 const ASSIGNMENT_BYTES: usize = 96;
 /// The log and the replication state of a replica, on its own broker.

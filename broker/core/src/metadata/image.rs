@@ -165,7 +165,7 @@ pub struct PartitionImage {
     /// also in the ELR was only killed, and stays here until it leads, has caught up or leaves the ELR.
     pub last_known_elr: BrokerIds,
     /// The data directory of each replica, in the order of `replicas`; zero if not known.
-    pub directories: Vec<DirectoryId>,
+    pub directories: Arc<[DirectoryId]>,
     /// The leader, or [`BrokerId::NONE`].
     pub leader: BrokerId,
     /// Increases with every leader change, and whenever followers must be fenced.

@@ -48,7 +48,7 @@ impl Loads {
         for broker in settled {
             adjust(&mut self.replicas, *broker, change);
         }
-        for (broker, directory) in partition.replicas.iter().zip(&partition.directories) {
+        for (broker, directory) in partition.replicas.iter().zip(partition.directories.iter()) {
             let counts = if settled.contains(broker) { &mut self.staying } else { &mut self.leaving };
             adjust(counts, (*broker, *directory), change);
         }

@@ -222,7 +222,7 @@ impl Image {
         Ok(())
     }
 
-    fn change_partitions(&mut self, record: &PartitionChanges) -> Result<(), ReplayError> {
+    pub(crate) fn change_partitions(&mut self, record: &PartitionChanges) -> Result<(), ReplayError> {
         let id = parse_topic_id(&record.topic_id)?;
         let topic = Arc::make_mut(self.topics.get_mut(&id).ok_or(ReplayError::UnknownTopic(id))?);
         for change in &record.changes {
@@ -313,7 +313,7 @@ fn partition_image(record: &Partition) -> Result<PartitionImage, ReplayError> {
         removing: broker_ids(&record.removing),
         elr: broker_ids(&record.elr),
         last_known_elr: broker_ids(&record.last_known_elr),
-        directories: directories(&record.directories)?,
+        directories: directories(&record.directories)?.into(),
         leader: BrokerId(record.leader),
         leader_epoch: LeaderEpoch(record.leader_epoch),
         partition_epoch: PartitionEpoch(record.partition_epoch),
@@ -350,7 +350,7 @@ pub(crate) fn change_partition(
         }
     }
     if let Some(new) = &change.directories {
-        partition.directories = directories(new)?;
+        partition.directories = directories(new)?.into();
     }
     if let Some(leader) = change.leader {
         partition.leader = BrokerId(leader);

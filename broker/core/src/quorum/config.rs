@@ -25,7 +25,7 @@ pub struct QuorumConfig {
     pub election_ticks: usize,
     /// The shorter election timeout that applies while no leader is known, randomized up to twice this value.
     pub campaign_ticks: usize,
-    /// A snapshot is due when the entries since the last one exceed both this size and a quarter of that
+    /// A snapshot is due when the entries since the last one exceed both this size and half of that
     /// snapshot's. An eighth of this size is retained for lagging followers.
     pub snapshot_after_bytes: usize,
 }

@@ -142,7 +142,7 @@ impl Log {
 
     pub fn is_snapshot_due(&self) -> bool {
         self.new_member_needs_snapshot.get()
-            || self.bytes_since_snapshot > self.snapshot_after_bytes.max(self.snapshot_data.len() / 4)
+            || self.bytes_since_snapshot > self.snapshot_after_bytes.max(self.snapshot_data.len() / 2)
     }
 
     pub fn snapshot_index(&self) -> u64 {

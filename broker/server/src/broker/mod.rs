@@ -58,7 +58,7 @@ use tokio::task::JoinSet;
 
 /// Runs a broker as this process, blocking until a stop signal or a fatal error.
 pub fn run(mut config: BrokerConfig, start_console: Option<Start>) -> Result<(), StartError> {
-    memory::tune_allocator();
+    memory::tune_allocator(config.worker_threads);
     let levels = logging::init_with_audit(config.log_format, &config.log_level, &config.audit)?;
     match crate::network::raise_descriptor_limit() {
         Ok(limit) => {

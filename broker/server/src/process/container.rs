@@ -19,11 +19,11 @@ pub(crate) async fn follow(config: Arc<BrokerConfig>) {
     let mut released_at_bytes = 0;
     for round in 1_u64.. {
         tokio::time::sleep(INTERVAL).await;
-        ottla_runtime::hand_off();
         resize(&config, &mut threads);
         let threshold_bytes = released_at_bytes + config.memory.limit_bytes() / RELEASE_DIVISOR;
         let has_grown = memory::anonymous_bytes().is_some_and(|bytes| bytes > threshold_bytes);
         if has_grown || round.is_multiple_of(INTERVALS_PER_RELEASE) {
+            ottla_runtime::hand_off();
             memory::release_freed();
             released_at_bytes = memory::anonymous_bytes().unwrap_or(released_at_bytes);
         }

@@ -8,13 +8,22 @@ use std::ops::Range;
 const MMAP_THRESHOLD_BYTES: libc::c_int = 128 << 10;
 
 /// Pins glibc's mmap threshold. By default it rises with each large buffer freed, until large buffers live on
-/// the heap and their memory is never returned. Steady traffic is unaffected, as its buffers are pooled. Call
-/// this before starting any thread.
-pub(crate) fn tune_allocator() {
+/// the heap and their memory is never returned. Steady traffic is unaffected, as its buffers are pooled.
+///
+/// Also limits the arenas to two more than `serving_threads`, instead of eight for each core of the node. Threads that
+/// wait for disks come and go, and each arena that they have used stays near its largest size.
+///
+/// Call this before starting any thread.
+#[cfg_attr(not(target_env = "gnu"), expect(unused_variables, reason = "only glibc is tuned"))]
+pub(crate) fn tune_allocator(serving_threads: usize) {
     #[cfg(target_env = "gnu")]
-    // SAFETY: the call only sets an allocator parameter, and no other thread is running yet.
+    // SAFETY: the calls only set parameters of the allocator, and no other thread is running yet.
     unsafe {
         libc::mallopt(libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
+        libc::mallopt(
+            libc::M_ARENA_MAX,
+            libc::c_int::try_from(serving_threads + 2).unwrap_or(libc::c_int::MAX),
+        );
     }
 }
 
@@ -85,7 +94,7 @@ mod tests {
 
     #[test]
     fn the_process_keeps_running_after_its_pages_are_dropped() {
-        tune_allocator();
+        tune_allocator(2);
         drop_startup_pages();
         assert_eq!("12".parse(), Ok(12));
     }

@@ -58,7 +58,7 @@ impl TestLeader {
             elr: Default::default(),
             last_known_elr: Default::default(),
             unclean_epoch: LeaderEpoch(0),
-            directories: Vec::new(),
+            directories: [].into(),
             recovering: false,
         };
         let config = LeaderConfig {

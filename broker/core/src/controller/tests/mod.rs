@@ -7,6 +7,7 @@ use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartitio
 
 mod acls;
 mod brokers;
+mod capacity;
 mod configs;
 mod confirmation;
 mod durability;

@@ -175,12 +175,14 @@ impl Shard {
     /// commit that creates a group therefore needs room in both uses.
     fn reserve_first_commit(&mut self, group_id: &str, offset_bytes: usize) -> Result<(), ErrorCode> {
         let group_bytes = GROUP_BYTES + text_bytes(group_id);
-        if !self.has_room(Use::Members, Claimant::New, group_bytes) {
+        let has_room_for_group = self.has_room(Use::Members, Claimant::Existing, group_bytes);
+        // If both lack room, the client gets the error that it does not retry for ever.
+        self.reserve(Use::Offsets, group_id, None, offset_bytes)?;
+        if !has_room_for_group {
             self.memory.ledger.count_refusal(Use::Members);
             // Clients retry this error, and the next check of the retention deletes the empty groups.
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
-        self.reserve(Use::Offsets, group_id, None, offset_bytes)?;
         self.memory.add(Use::Members, group_bytes);
         Ok(())
     }

@@ -36,7 +36,7 @@ fn state(isr: &[i32]) -> PartitionImage {
         elr: Default::default(),
         last_known_elr: Default::default(),
         unclean_epoch: LeaderEpoch(0),
-        directories: Vec::new(),
+        directories: [].into(),
         recovering: false,
         isr: ids(isr).into(),
     }
