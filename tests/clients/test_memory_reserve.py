@@ -9,7 +9,6 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
-from support.visitor import Visitor
 from test_groups_wire import commit, committed, heartbeat, is_ready, leave, stable, sync
 
 from harness import acls, batches, queues
@@ -20,6 +19,7 @@ from harness.mirror import Mirror
 from harness.transactions import COMMIT, Client
 from harness.waiting import eventually
 from harness.wire import Wire, alter_config, create_topic, describe_config, error_name, fetch, produce
+from support.visitor import Visitor
 
 pytestmark = pytest.mark.ottla_only("limits that follow the memory limit")
 

@@ -108,6 +108,8 @@ impl Fixture {
     fn new(seed: u64) -> Self {
         let config = Arc::new(LogConfig { compact: true, delete: false, ..LogConfig::default() });
         let machine = Machine::new(seed, 30 << 20, config, NOW, true).with_disks(&["/a", "/b"]);
+        // The journal takes only files that stay open.
+        machine.disk.set_descriptors(ottla_storage::Descriptors::Ample);
         let dirs = machine.start();
         let mut fixture = Self {
             machine,

@@ -27,6 +27,8 @@ const CLOSE: u8 = 2;
 const STALL_MS: u64 = 2_000;
 /// The estimated memory of an idle connection. It counts twice on a broker that has a TLS listener.
 const CONNECTION_BYTES: usize = 4 << 10;
+/// No memory limit is so low that it shuts out an administrator.
+const MIN_CONNECTIONS: usize = 256;
 /// The ledger learns of the backlog in steps of this size, so that most requests do not touch it.
 const BACKLOG_STEP_BYTES: usize = 64 << 10;
 
@@ -222,7 +224,7 @@ impl Registry {
     /// The connections that `max.connections` and the memory allow.
     pub(crate) fn max_connections(&self) -> usize {
         let affordable = self.memory.limit_of(Use::Connections, Claimant::Connection) / self.connection_bytes;
-        self.max_connections.min(affordable)
+        self.max_connections.min(affordable.max(MIN_CONNECTIONS))
     }
 
     pub(crate) fn resize(&self, budget_bytes: usize) {
