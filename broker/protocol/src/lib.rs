@@ -10,6 +10,7 @@ pub mod api;
 pub mod api_versions;
 pub mod cluster_admin;
 mod codec;
+pub mod configs_response;
 pub mod fetch_response;
 pub mod frame;
 mod generated;

@@ -75,7 +75,7 @@ pub fn encode_raw_response(key: ApiKey, correlation_id: i32, body: &[u8]) -> Res
 }
 
 /// Starts a frame for a body of exactly `body_bytes`.
-fn frame_with_header(
+pub(crate) fn frame_with_header(
     key: ApiKey,
     version: i16,
     correlation_id: i32,

@@ -130,7 +130,11 @@ impl Context {
             body.to_mut().set_throttle_time_ms(throttle_time_ms);
         }
         body.each_code(&mut |code| self.count_error(code));
-        match encode_response(self.key, self.version, self.correlation_id, &*body) {
+        self.reply_with_frame(encode_response(self.key, self.version, self.correlation_id, &*body))
+    }
+
+    pub fn reply_with_frame(&self, frame: Result<bytes::Bytes, ottla_protocol::EncodeError>) -> Response {
+        match frame {
             Ok(frame) => Response::bytes(frame),
             Err(error) => {
                 // Responses are ordered, so the connection cannot continue with one missing.

@@ -46,6 +46,14 @@ async fn take_turn(context: &Context, bytes: usize) -> Option<Turn<'_>> {
     Some(Turn { _permit: permit, _charge: ledger.charge(Use::Responses, bytes) })
 }
 
+/// The size of a response that can wait to be read without displacing all others.
+pub(super) fn max_encoded_bytes(context: &Context) -> usize {
+    const MAX_BYTES: usize = 1 << 30;
+    let ledger = &context.broker.config.memory.ledger;
+    let limit_bytes = ledger.limit_of(Use::Responses, Claimant::New);
+    (limit_bytes / 4 * 3).min(ledger.minimum_bytes(Use::Responses)).min(MAX_BYTES)
+}
+
 /// Builds and encodes a response that takes up to `bytes` meanwhile.
 pub(super) async fn sized(
     context: &Context,

@@ -68,7 +68,7 @@ apis! { |context, request|
         => delete_acls::handle(context, request).await;
     DescribeConfigs: Brief, PerResource,
         first duplicates::describe_configs(&mut request)
-        => describe_configs::handle(context, &request);
+        => describe_configs::handle(context, &request).await;
     AlterConfigs: Brief, PerResource => alter_configs::handle(context, request).await;
     AlterReplicaLogDirs: Brief, Cluster(Alter),
         else alter_replica_log_dirs::respond(&request, |_, _| denied::ERROR)

@@ -1,15 +1,16 @@
 //! DescribeConfigs (key 32): settings with their sources, synonyms and documentation (KIP-226).
 
 use super::resources::{self, BROKER_LOGGER};
-use crate::api::Context;
+use crate::api::{Context, listing};
+use crate::network::Response;
+use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::create_topics_response::CreatableTopicConfigs;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
-use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use ottla_core::metadata::{ConfigResource, ConfigResourceKind, ConfigSource, ConfigSynonym};
-use ottla_protocol::StrBytes;
+use ottla_protocol::{StrBytes, configs_response};
 use ottla_types::acl::Operation;
 use ottla_types::settings::{self, Setting, UpdateMode};
 use ottla_types::{BrokerId, ErrorCode};
@@ -17,39 +18,51 @@ use ottla_types::{BrokerId, ErrorCode};
 /// The wire value of Kafka's `ConfigSource.DYNAMIC_BROKER_LOGGER_CONFIG`.
 const LOGGER_SOURCE: i8 = 6;
 const DOCUMENTATION_FROM: i16 = 3;
+/// The usual size of a topic's encoded settings.
+const RESOURCE_BYTES: usize = 2 << 10;
+const DOCUMENTED_RESOURCE_BYTES: usize = 8 << 10;
 const TOO_LARGE: &str =
     "The response exceeds the broker's memory limit; describe fewer resources per request.";
 
 type Described = Result<Vec<DescribeConfigsResourceResult>, (ErrorCode, String)>;
 
-pub fn handle(context: &Context, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
-    let mut remaining = max_described(context);
-    let results = request.resources.iter().map(|resource| {
-        let result = DescribeConfigsResult::default()
-            .with_resource_type(resource.resource_type)
-            .with_resource_name(resource.resource_name.clone());
-        let described = match remaining {
-            0 => Err((ErrorCode::PolicyViolation, TOO_LARGE.to_owned())),
-            _ => describe(context, request, resource).map(|configs| selected(configs, resource)),
-        };
-        match described {
-            Ok(mut configs) => {
-                configs.shrink_to_fit();
-                remaining =
-                    remaining.saturating_sub(configs.iter().map(|config| 1 + config.synonyms.len()).sum());
-                result.with_configs(configs)
-            }
-            Err((code, text)) => {
-                result.with_error_code(code.code()).with_error_message(Some(StrBytes::from_string(text)))
-            }
-        }
-    });
-    DescribeConfigsResponse::default().with_results(results.collect())
+pub async fn handle(context: &Context, request: &DescribeConfigsRequest) -> Response {
+    let max_bytes = listing::max_encoded_bytes(context);
+    let resource_bytes =
+        if request.include_documentation { DOCUMENTED_RESOURCE_BYTES } else { RESOURCE_BYTES };
+    let expected_bytes = (request.resources.len() * resource_bytes).min(max_bytes);
+    listing::sized(context, expected_bytes, async { respond(context, request, max_bytes) }).await
 }
 
-/// The maximum number of settings and synonyms in one response.
-pub fn max_described(context: &Context) -> usize {
-    2 * context.broker.config.memory.elements()
+fn respond(context: &Context, request: &DescribeConfigsRequest, max_bytes: usize) -> Response {
+    let result_of = |resource: &DescribeConfigsResource, encoded_bytes: usize| {
+        let described = if encoded_bytes < max_bytes {
+            describe(context, request, resource)
+        } else {
+            Err((ErrorCode::PolicyViolation, TOO_LARGE.to_owned()))
+        };
+        let mut result = DescribeConfigsResult::default()
+            .with_resource_type(resource.resource_type)
+            .with_resource_name(resource.resource_name.clone());
+        match described {
+            Ok(configs) => result.configs = selected(configs, resource),
+            Err((code, text)) => {
+                result.error_code = code.code();
+                result.error_message = Some(StrBytes::from_string(text));
+            }
+        }
+        context.count_error(result.error_code);
+        result
+    };
+    let throttle_time_ms = || context.throttle_time_ms();
+    let frame = configs_response::encode(
+        context.version,
+        context.correlation_id,
+        &request.resources,
+        result_of,
+        throttle_time_ms,
+    );
+    context.reply_with_frame(frame)
 }
 
 fn selected(

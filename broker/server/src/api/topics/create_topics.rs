@@ -40,7 +40,8 @@ pub async fn handle(context: &Context, mut request: CreateTopicsRequest) -> Crea
         Ok(_) => failed(names, ErrorCode::UnknownServerError),
         Err(error) => failed(names, error),
     };
-    let mut remaining = crate::api::configs::describe_configs::max_described(context);
+    // This bounds the number of settings in the response.
+    let mut remaining = 2 * context.broker.config.memory.elements();
     let results = results.into_iter().chain(denied).map(|(name, result)| {
         let mut topic = entry(context, &name, result);
         remaining = remaining.saturating_sub(topic.configs.as_ref().map_or(0, Vec::len));
