@@ -28,9 +28,8 @@ const DIRECTORY_CHECK: Duration = Duration::from_secs(2);
 const CHECKPOINT_CHECK: Duration = Duration::from_secs(5);
 /// The number of suspect ranges, each the size of one fetch, that are verified per tick.
 const SUSPECTS_PER_TICK: usize = 8;
-/// The longest interval between checks for idle producers (Kafka's
-/// `producer.id.expiration.check.interval.ms`).
-const PRODUCER_EXPIRATION_CHECK: Duration = Duration::from_secs(600);
+/// The longest interval between checks for idle producers.
+const PRODUCER_EXPIRATION_CHECK: Duration = Duration::from_secs(60);
 /// The estimated memory of a producer in a partition, with an open transaction and a pending batch.
 const PRODUCER_BYTES: usize = 512;
 
@@ -136,7 +135,8 @@ impl Maintenance {
         if !is_full && new_producers < max_producers / 32 {
             return self.rounds.new_producers.store(new_producers, Relaxed);
         }
-        let totals = self.dirs.limit_producers(max_producers);
+        let ceiling = max_producers.max(ledger.limit_bytes() / 4 / PRODUCER_BYTES);
+        let totals = self.dirs.limit_producers(max_producers, ceiling);
         ledger.set(Use::Producers, totals.kept * PRODUCER_BYTES);
         if totals.evicted > 0 {
             ledger.count_refusal(Use::Producers);

@@ -166,8 +166,9 @@ impl LogDirs {
     /// Bounds the total number of producers by evicting the least recent ones from the logs that have the
     /// most. Retries from an evicted producer are no longer deduplicated.
     ///
-    /// The same limit applies separately to open transactions and to producers with a pending batch.
-    pub fn limit_producers(&self, max: usize) -> ProducerTotals {
+    /// A log keeps a few hundred producers even beyond `max`, as long as the total stays within `ceiling`.
+    /// `max` also applies separately to open transactions and to producers with a pending batch.
+    pub fn limit_producers(&self, max: usize, ceiling: usize) -> ProducerTotals {
         const KEPT_PER_LOG: usize = 256;
         let logs = self.handles();
         let counts: Vec<_> = logs.iter().map(|log| log.lock().producer_counts()).collect();
@@ -176,7 +177,8 @@ impl LogDirs {
             logs.iter().for_each(|log| log.lock().keep_recent_pending(each));
         }
         let known = counts.iter().map(|count| count.known);
-        let evicted = fair_share(known.clone(), max, KEPT_PER_LOG)
+        let least = fair_share(known.clone(), ceiling, 1).map_or(KEPT_PER_LOG, |each| each.min(KEPT_PER_LOG));
+        let evicted = fair_share(known.clone(), max, least)
             .map_or(0, |each| logs.iter().map(|log| log.lock().keep_recent_producers(each)).sum());
         ProducerTotals { kept: known.sum::<usize>().saturating_sub(evicted), evicted }
     }
@@ -298,8 +300,8 @@ fn fair_share(counts: impl Iterator<Item = usize> + Clone, max: usize, min: usiz
         return None;
     }
     let mut each = (max / 2).max(min);
-    while each / 2 >= min && total_with(each) > max {
-        each /= 2;
+    while each > min && total_with(each) > max {
+        each = (each / 2).max(min);
     }
     Some(each)
 }

@@ -12,9 +12,10 @@ fn eviction_keeps_open_transactions_and_counts_a_marker_as_activity() {
         log.write(other(id), 0);
         log.end(ProducerIdAndEpoch::new(100 + id, 1), Commit, V2).unwrap();
     }
-    assert_eq!(log.dirs.limit_producers(300).evicted, 344);
+    assert_eq!(log.dirs.limit_producers(300, usize::MAX).evicted, 344);
     let kept: Vec<_> = log.with(|log| log.producers().map(|producer| producer.producer_id.0).collect());
     assert_eq!(kept, [7].into_iter().chain(444..700).collect::<Vec<_>>());
+    assert_eq!(log.dirs.limit_producers(10, 100).kept, 51, "the ceiling overrides the minimum of a log");
 }
 
 #[test]
@@ -23,10 +24,10 @@ fn beyond_the_limit_open_transactions_continue_and_new_ones_wait_in_order() {
     let write =
         |id, sequence| log.append(batch(other(id), sequence), AppendOrigin::Client, Verification::Skipped);
     (0..4).for_each(|id| _ = write(id, 0).unwrap());
-    log.dirs.limit_producers(3);
+    log.dirs.limit_producers(3, usize::MAX);
     assert_eq!([write(0, 1), write(4, 0)], [Ok(4), Err(NotEnoughReplicas)]);
     log.end(other(0), Commit, V1).unwrap();
-    log.dirs.limit_producers(3);
+    log.dirs.limit_producers(3, usize::MAX);
     assert_eq!([write(4, 1), write(4, 0), write(4, 1)], [Err(NotEnoughReplicas), Ok(6), Ok(7)]);
 }
 
@@ -38,7 +39,7 @@ fn guards_and_rejections_of_forged_producers_count_against_the_limit() {
     for id in 1_000..1_900 {
         log.with(|log| log.record_rejected(&batch(other(id), 0).header, NotEnoughReplicas, NOW + id));
     }
-    log.dirs.limit_producers(100);
+    log.dirs.limit_producers(100, usize::MAX);
     let verified = |id: usize| {
         log.append(batch(other(id as i64), 0), AppendOrigin::Client, Verification::Required(guards[id]))
     };
