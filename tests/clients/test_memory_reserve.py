@@ -347,3 +347,17 @@ def test_the_limits_follow_a_resized_container():
             produce(other, "out", large)
         resize(256)
         assert [add_offsets(wire, 1_000), code(produce(wire, "out", large))] == ["NONE"] * 2
+
+
+def test_one_request_describes_the_settings_of_all_topics(start_broker):
+    """`kafka-topics.sh --describe` sends this request, and fails if any topic has an error."""
+    broker = start_broker({**SETTINGS, "ottla.memory.bytes": 32 * MB})
+    names = [f"topic{number}" for number in range(600)]
+    with broker.wire(timeout=120) as wire:
+        topics = [{"Name": name, "NumPartitions": 1, "ReplicationFactor": 1} for name in names]
+        assert {code(topic) for topic in wire.call("CreateTopics", Topics=topics, timeoutMs=100_000)["Topics"]} == {"NONE"}
+        resources = [{"ResourceType": 2, "ResourceName": name} for name in names]
+        assert {code(result) for result in wire.call("DescribeConfigs", Resources=resources)["Results"]} == {"NONE"}
+        groups = [{"ResourceType": GROUP_RESOURCE, "ResourceName": f"group{number}"} for number in range(3_000)]
+        results = wire.call("DescribeConfigs", Resources=groups, IncludeDocumentation=True)["Results"]
+        assert (code(results[0]), code(results[-1])) == ("NONE", "POLICY_VIOLATION")

@@ -80,6 +80,7 @@ const FORMER_TARGETS: &[(&str, &[&str])] = &[
     ("ottla_server::start::metadata", &["ottla_server::bootstrap::quorum"]),
     ("ottla_server::tls::client_only", &["ottla_server::tls::logging"]),
     ("ottla_server::tls::reload", &["ottla_server::tls::logging"]),
+    ("ottla_server::transactions::metrics", &["ottla_server::observability::limits"]),
     ("ottla_storage::dirs::housekeeping", &["ottla_storage::dirs::shutdown"]),
     ("ottla_storage::dirs::log_dir", &["ottla_storage::log_dir"]),
     ("ottla_storage::log::clean", &["ottla_storage::log::swap"]),

@@ -65,7 +65,7 @@ impl Cluster {
             full_directories: Vec::new(),
             hung_directories: Vec::new(),
             has_tls_problems: false,
-            metadata_room: None,
+            memory: None,
             cordoned: None,
             software_version: String::new(),
             static_min_insync_replicas: Some(2),

@@ -4,8 +4,6 @@ use super::draft::Draft;
 use super::error::ApiError;
 use super::topics::internal::{CLEANUP_POLICY, check_cleanup_policy};
 use super::{Controller, ControllerResult, Reply, group_configs, topics, validate_configs};
-use crate::memory::{Claimant, Use};
-use crate::metadata::footprint::setting_bytes;
 use crate::metadata::record::Config;
 use crate::metadata::{ConfigResource, ConfigResourceKind, Image};
 use ottla_types::{BrokerId, ErrorCode};
@@ -131,12 +129,7 @@ impl Controller {
         {
             check_cleanup_policy(&resource.name, after.get(CLEANUP_POLICY).map(String::as_str))?;
         }
-        // Any name can have group settings, so the first ones count as something new.
-        let is_new = before.is_empty()
-            && !matches!(resource.kind, ConfigResourceKind::Topic | ConfigResourceKind::Broker);
-        let claimant = if is_new { Claimant::New } else { Claimant::Existing };
-        let growth = setting_bytes(resource, after).saturating_sub(setting_bytes(resource, &before));
-        self.check_memory(&draft.image, Use::Settings, claimant, growth)?;
+        self.check_setting_memory(&draft.image, resource, &before, after)?;
         let previous = draft.image.clone();
         let record = |key: &String, value: Option<&String>| Config {
             resource_type: resource.kind.id(),

@@ -2,31 +2,53 @@
 
 use super::{ApiError, Controller};
 use crate::memory::{Claimant, Room, Use};
-use crate::metadata::Image;
-use crate::metadata::footprint::REPLICA_BYTES;
-use ottla_types::{BrokerId, ErrorCode};
+use crate::metadata::footprint::{REPLICA_BYTES, setting_bytes};
+use crate::metadata::{ConfigResource, ConfigResourceKind, Image, PartitionImage, TopicImage};
+use ottla_types::{BrokerId, ErrorCode, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use std::collections::BTreeMap;
 
-/// The number of replicas that each broker gains, or loses if it is negative.
-#[derive(Debug, Default)]
+/// A topic or broker can always have about five settings, because settings such as a retention end a shortage.
+const GUARANTEED_SETTING_BYTES: usize = 3 << 10;
+
+/// The bytes that each broker gains with its replicas, or loses if the number is negative.
+#[derive(Debug, Clone, Default)]
 pub(super) struct ReplicaGrowth(BTreeMap<BrokerId, isize>);
 
 impl ReplicaGrowth {
     pub(super) fn replace(&mut self, old: &[BrokerId], new: &[BrokerId]) {
+        self.transfer(old, new, REPLICA_BYTES);
+    }
+
+    /// Counts `bytes` for each replica.
+    pub(super) fn transfer(&mut self, old: &[BrokerId], new: &[BrokerId], bytes: usize) {
         for broker in old {
-            *self.0.entry(*broker).or_default() -= 1;
+            *self.0.entry(*broker).or_default() -= bytes.cast_signed();
         }
         for broker in new {
-            *self.0.entry(*broker).or_default() += 1;
+            *self.0.entry(*broker).or_default() += bytes.cast_signed();
         }
     }
 
     fn bytes_on(&self, broker: BrokerId) -> usize {
-        self.0.get(&broker).map_or(0, |replicas| usize::try_from(*replicas).unwrap_or(0) * REPLICA_BYTES)
+        self.0.get(&broker).map_or(0, |bytes| usize::try_from(*bytes).unwrap_or(0))
     }
 }
 
 impl Controller {
+    /// The memory that a replica of `partition` keeps for the groups or transactional ids that the partition stores.
+    pub(super) fn coordinator_bytes(&self, topic: &TopicImage, partition: &PartitionImage) -> usize {
+        let report = self.sessions.get(partition.leader).and_then(|session| session.memory);
+        let leader_bytes = match (&*topic.name, report) {
+            (OFFSETS_TOPIC, Some(report)) => report.group_bytes,
+            (TRANSACTIONS_TOPIC, Some(report)) => report.transaction_bytes,
+            _ => return 0,
+        };
+        let led = topic.partitions.iter().filter(|other| other.leader == partition.leader).count();
+        let bytes = leader_bytes / led.max(1);
+        // See `takeover_percent`.
+        if partition.replicas.len() > 1 { bytes / 3 * 2 } else { bytes }
+    }
+
     /// Checks metadata of which every broker holds `bytes`.
     pub(super) fn check_memory(
         &self,
@@ -36,6 +58,28 @@ impl Controller {
         bytes: usize,
     ) -> Result<(), ApiError> {
         self.check_each_broker(image, of, |_| (claimant, bytes))
+    }
+
+    pub(super) fn check_setting_memory(
+        &self,
+        image: &Image,
+        resource: &ConfigResource,
+        before: &BTreeMap<String, String>,
+        after: &BTreeMap<String, String>,
+    ) -> Result<(), ApiError> {
+        let bytes = setting_bytes(resource, after);
+        let must_exist = matches!(resource.kind, ConfigResourceKind::Topic | ConfigResourceKind::Broker);
+        if must_exist && bytes <= GUARANTEED_SETTING_BYTES {
+            return Ok(());
+        }
+        // Any name can have group settings, so the first ones count as something new.
+        let claimant = if before.is_empty() && !must_exist { Claimant::New } else { Claimant::Existing };
+        self.check_memory(
+            image,
+            Use::Settings,
+            claimant,
+            bytes.saturating_sub(setting_bytes(resource, before)),
+        )
     }
 
     /// Checks new partitions, whose metadata takes `common_bytes` on every broker.
@@ -62,14 +106,17 @@ impl Controller {
         of: Use,
         growth_on: impl Fn(BrokerId) -> (Claimant, usize),
     ) -> Result<(), ApiError> {
-        let own = self.config.memory.room_for(&Use::METADATA);
+        let own = self.config.memory.report().metadata_room;
         // A broker that is down or runs an older version is assumed to be like the largest one, because this node may
         // be a small dedicated controller.
-        let reported = self.sessions.iter().filter_map(|(_, session)| session.metadata_room);
+        let reported = self.sessions.iter().filter_map(|(_, session)| Some(session.memory?.metadata_room));
         let assumed = reported.fold(own, |a, b| std::cmp::max_by_key(a, b, |room| room.limit_bytes));
         for (broker, session) in self.sessions.iter() {
-            let room =
-                if broker == self.config.node { own } else { session.metadata_room.unwrap_or(assumed) };
+            let room = if broker == self.config.node {
+                own
+            } else {
+                session.memory.map_or(assumed, |report| report.metadata_room)
+            };
             let (claimant, bytes) = growth_on(broker);
             let free_bytes = free_bytes(image, broker, room, of, claimant);
             if bytes > free_bytes {

@@ -5,7 +5,7 @@ use super::sessions::{Session, Shutdown};
 use super::sweep::{self, RemovalCause};
 use super::{Controller, ControllerResult, Draft, ReplicaLogInfo, Reply, membership};
 use crate::fail_point;
-use crate::memory::Room;
+use crate::memory::Report;
 use crate::metadata::record::{BrokerChange, directory_bytes};
 use crate::metadata::{BrokerImage, NodeId};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition};
@@ -30,9 +30,9 @@ pub struct BrokerHeartbeat {
     /// The node has refused a renewal, or uses a store that is not valid.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_tls_problems: bool,
-    /// The memory that its other uses leave for metadata and replicas; `None` from 0.4.0 and earlier.
+    /// `None` from 0.4.0 and earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub metadata_room: Option<Room>,
+    pub memory: Option<Report>,
     /// `None` leaves the cordon unchanged.
     pub cordoned: Option<bool>,
     /// An empty string keeps the last reported version.
@@ -82,7 +82,7 @@ impl Controller {
             session.full_directories.clone_from(&request.full_directories);
             session.hung_directories.clone_from(&request.hung_directories);
             session.has_tls_problems = request.has_tls_problems;
-            session.metadata_room = request.metadata_room;
+            session.memory = request.memory;
             session.static_min_insync_replicas = request.static_min_insync_replicas;
             session.leaderless_logs = request.leaderless_logs.iter().cloned().collect();
         }

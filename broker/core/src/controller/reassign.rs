@@ -24,14 +24,24 @@ impl Controller {
     ) -> ControllerResult {
         let mut draft = self.draft();
         let mut results = Vec::with_capacity(moves.len());
+        // The draft shows the replicas of earlier moves, but not the coordinators' state that follows them.
+        let mut moved_state = ReplicaGrowth::default();
         for (partition, target) in moves {
+            let mut with_move = moved_state.clone();
             let mut growth = ReplicaGrowth::default();
-            if let Some((current, target)) = draft.image.partition_by_name(&partition).zip(target.as_ref()) {
+            if let Some(topic) = draft.image.topic_by_name(&partition.topic)
+                && let Some((current, target)) = topic.partition(partition.partition).zip(target.as_ref())
+            {
+                with_move.transfer(&current.replicas, target, self.coordinator_bytes(topic, current));
+                growth.clone_from(&with_move);
                 growth.replace(&current.replicas, target);
             }
             let result = self.check_moved_replicas(&draft.image, &growth).and_then(|()| {
                 self.reassign_one(&mut draft, &partition, target, allow_replication_factor_change)
             });
+            if result.is_ok() {
+                moved_state = with_move;
+            }
             results.push((partition, result));
         }
         self.finish(draft, Reply::Reassign(results))

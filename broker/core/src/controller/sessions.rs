@@ -4,7 +4,7 @@ use super::ReplicaLogInfo;
 use super::config::ControllerConfig;
 use super::metadata_progress::MetadataProgress;
 use super::suspicion::Suspicion;
-use crate::memory::Room;
+use crate::memory::Report;
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicIdPartition};
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ pub(super) struct Session {
     pub full_directories: Vec<DirectoryId>,
     pub hung_directories: Vec<DirectoryId>,
     pub has_tls_problems: bool,
-    pub metadata_room: Option<Room>,
+    pub memory: Option<Report>,
     /// False until this controller has had a heartbeat: the process may have died before the controller
     /// began.
     pub has_heartbeat: bool,
@@ -70,7 +70,7 @@ impl Sessions {
             full_directories: Vec::new(),
             hung_directories: Vec::new(),
             has_tls_problems: false,
-            metadata_room: None,
+            memory: None,
             has_heartbeat: false,
             static_min_insync_replicas: None,
             leaderless_logs: BTreeMap::new(),

@@ -9,7 +9,7 @@ mod room;
 mod tests;
 mod uses;
 
-pub use room::{Claimant, Room};
+pub use room::{Claimant, Report, Room};
 pub use uses::Use;
 
 use std::sync::Arc;
@@ -21,7 +21,6 @@ use uses::Borrowing;
 pub struct Ledger {
     limit_bytes: AtomicUsize,
     shared_bytes: AtomicUsize,
-    overdraft_bytes: AtomicUsize,
     accounts: [Account; Use::ALL.len()],
 }
 
@@ -30,6 +29,8 @@ pub struct Ledger {
 #[repr(align(64))]
 struct Account {
     used_bytes: AtomicUsize,
+    /// The size when the use last had room for something new, or last loaded state. Its allowance begins here.
+    base_bytes: AtomicUsize,
     /// The percentage of `used_bytes` that is kept free in addition, for state that a failover may bring.
     takeover_percent: AtomicUsize,
     refusals: AtomicU64,
@@ -49,7 +50,6 @@ impl Ledger {
         Self {
             limit_bytes: limit_bytes.into(),
             shared_bytes: shared_bytes.into(),
-            overdraft_bytes: AtomicUsize::new(0),
             accounts: Default::default(),
         }
     }
@@ -57,8 +57,6 @@ impl Ledger {
     pub fn resize(&self, limit_bytes: usize, shared_bytes: usize) {
         self.limit_bytes.store(limit_bytes, Relaxed);
         self.shared_bytes.store(shared_bytes, Relaxed);
-        self.overdraft_bytes.store(0, Relaxed);
-        self.note_load();
     }
 
     pub fn limit_bytes(&self) -> usize {
@@ -104,12 +102,19 @@ impl Ledger {
         of.minimum_bytes(self.limit_bytes())
     }
 
+    pub fn report(&self) -> Report {
+        Report {
+            metadata_room: self.room_for(&Use::METADATA),
+            group_bytes: self.used_bytes(Use::Members) + self.used_bytes(Use::Offsets),
+            transaction_bytes: self.used_bytes(Use::Transactions),
+        }
+    }
+
     /// The memory that all other uses leave to `wanted`.
-    pub fn room_for(&self, wanted: &[Use]) -> Room {
+    fn room_for(&self, wanted: &[Use]) -> Room {
         let mut room = Room {
             limit_bytes: self.limit_bytes(),
             shared_bytes: self.shared_bytes.load(Relaxed),
-            overdraft_bytes: self.overdraft_bytes.load(Relaxed),
             claimed_bytes: 0,
         };
         let counts_brief_loans = wanted.iter().any(|of| of.borrowing() == Borrowing::Brief);
@@ -124,10 +129,26 @@ impl Ledger {
     /// The size up to which `claimant` may fill a use at present.
     pub fn limit_of(&self, of: Use, claimant: Claimant) -> usize {
         let bytes = self.room_for(&[of]).limit_of(of, claimant);
-        match self.account(of).takeover_percent.load(Relaxed) {
+        let within_reserve = match self.account(of).takeover_percent.load(Relaxed) {
             0 => bytes,
             percent => bytes / (100 + percent) * 100,
-        }
+        };
+        within_reserve.max(self.end_of_allowance(of, claimant))
+    }
+
+    /// State that nobody could refuse may overfill the reserve, and existing applications must work even then.
+    fn end_of_allowance(&self, of: Use, claimant: Claimant) -> usize {
+        let limit_bytes = self.limit_bytes();
+        let Some(allowance_bytes) = of.allowance_bytes(limit_bytes).filter(|_| claimant != Claimant::New)
+        else {
+            return 0;
+        };
+        let end_bytes = self.account(of).base_bytes.load(Relaxed) + claimant.part_of(allowance_bytes);
+        let others =
+            Use::ALL.into_iter().filter(|other| *other != of && other.borrowing() != Borrowing::Brief);
+        let other_bytes: usize = others.map(|other| self.used_bytes(other)).sum();
+        // An allowance takes the place of buffers that are rarely all full, but the process needs the last eighth.
+        end_bytes.min((limit_bytes / 8 * 7).saturating_sub(other_bytes))
     }
 
     pub fn free_bytes(&self, of: Use, claimant: Claimant) -> usize {
@@ -141,6 +162,15 @@ impl Ledger {
             || after <= self.limit_of(of, claimant)
     }
 
+    /// Like [`Self::fits`], for a caller that will then grow. Something new does not use up the allowance.
+    pub fn admit(&self, of: Use, claimant: Claimant, bytes: usize) -> bool {
+        let fits = self.fits(of, claimant, bytes);
+        if fits && claimant == Claimant::New {
+            self.account(of).base_bytes.store(self.used_bytes(of) + bytes, Relaxed);
+        }
+        fits
+    }
+
     pub fn count_refusal(&self, of: Use) {
         self.account(of).refusals.fetch_add(1, Relaxed);
     }
@@ -149,29 +179,19 @@ impl Ledger {
         self.account(of).refusals.load(Relaxed)
     }
 
-    /// Restores the headroom if state that nobody could refuse has taken most of it. Rebalances and restarted
-    /// consumers need room after a failover, too.
-    pub fn note_load(&self) {
-        let room = self.room_for(&[]);
-        let missing_bytes = missing_headroom(&room);
-        if missing_bytes > room.overdraft_bytes + room.headroom_bytes() / 2 {
-            // The overdraft takes the place of buffers that are rarely all full, but the process needs the last eighth.
-            let max_bytes = (room.limit_bytes / 8 * 7).saturating_sub(room.shared_bytes);
-            self.overdraft_bytes.store(missing_bytes.min(max_bytes), Relaxed);
+    /// Renews the allowance of a use that has loaded stored state.
+    pub fn note_load(&self, of: Use) {
+        self.account(of).base_bytes.store(self.used_bytes(of), Relaxed);
+    }
+
+    /// Lets the allowances follow the uses that shrink, or that grow while there is room. Call this every few seconds.
+    pub fn update_allowances(&self) {
+        for of in Use::ALL {
+            if !self.admit(of, Claimant::New, 0) {
+                self.account(of).base_bytes.fetch_min(self.used_bytes(of), Relaxed);
+            }
         }
     }
-
-    /// Lowers the overdraft as the state shrinks. Call this every few seconds.
-    pub fn repay(&self) {
-        let room = self.room_for(&[]);
-        let needed_bytes = missing_headroom(&room).min(room.overdraft_bytes);
-        // A load that has ended meanwhile knows better.
-        _ = self.overdraft_bytes.compare_exchange(room.overdraft_bytes, needed_bytes, Relaxed, Relaxed);
-    }
-}
-
-fn missing_headroom(room: &Room) -> usize {
-    room.claimed_bytes.saturating_add(room.headroom_bytes()).saturating_sub(room.shared_bytes)
 }
 
 /// By how many percent a coordinator's state must be able to grow when other brokers fail. The broker leads `led`

@@ -30,7 +30,7 @@ impl Claimant {
         }
     }
 
-    /// The same order holds within a minimum, for when other uses have taken the whole reserve.
+    /// The same order holds within a minimum or an allowance, for when other uses have taken the whole reserve.
     pub(super) const fn part_of(self, minimum_bytes: usize) -> usize {
         match self {
             Self::New => minimum_bytes / 4 * 3,
@@ -47,13 +47,21 @@ pub struct Room {
     pub limit_bytes: usize,
     /// The part of the limit that all uses share: their minimums and the reserve.
     pub shared_bytes: usize,
-    /// The extension of the reserve for all but new claimants, after a load has overfilled it.
-    pub overdraft_bytes: usize,
     pub claimed_bytes: usize,
 }
 
+/// What a broker tells the controller about its memory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Report {
+    /// The memory that its other uses leave for metadata and replicas.
+    pub metadata_room: Room,
+    /// The members and offsets that it coordinates.
+    pub group_bytes: usize,
+    pub transaction_bytes: usize,
+}
+
 impl Room {
-    pub(super) const fn headroom_bytes(&self) -> usize {
+    const fn headroom_bytes(&self) -> usize {
         self.limit_bytes / HEADROOM_DIVISOR
     }
 
@@ -66,10 +74,8 @@ impl Room {
     /// The size up to which `claimant` may fill a use, once all other uses have made their claims.
     #[must_use]
     pub fn limit_of(&self, of: Use, claimant: Claimant) -> usize {
-        let overdraft_bytes = if claimant == Claimant::New { 0 } else { self.overdraft_bytes };
         let left_bytes = self.headroom_bytes() / 8 * claimant.headroom_eighths_left();
-        let total_bytes = self.shared_bytes.saturating_add(overdraft_bytes);
-        let open_bytes = total_bytes.saturating_sub(self.claimed_bytes).saturating_sub(left_bytes);
+        let open_bytes = self.shared_bytes.saturating_sub(self.claimed_bytes).saturating_sub(left_bytes);
         let minimum_bytes = of.minimum_bytes(self.limit_bytes);
         let with_half = minimum_bytes + open_bytes.saturating_sub(minimum_bytes) / 2;
         let guaranteed_bytes = claimant.part_of(minimum_bytes);

@@ -28,9 +28,10 @@ proptest! {
         };
         fill_all(Claimant::New);
         prop_assert!(total() <= SHARED);
+        ledger.update_allowances();
         fill_all(Claimant::Running);
         prop_assert!(order.iter().all(|of| ledger.used_bytes(*of) >= ledger.minimum_bytes(*of)));
-        prop_assert!(total() <= SHARED + LIMIT / 16, "existing applications and features share the headroom");
+        prop_assert!(total() <= LIMIT / 8 * 7, "allowances and the minimums of features come on top");
     }
 }
 
@@ -62,19 +63,34 @@ fn each_claimant_leaves_room_for_the_next() {
 }
 
 #[test]
-fn an_overfilling_load_keeps_the_headroom_until_the_state_shrinks() {
+fn an_overfilling_load_keeps_its_allowance_until_the_state_shrinks() {
     let ledger = Ledger::new(LIMIT, SHARED);
     let usual = ledger.limit_of(Use::Members, Claimant::Running);
-    for (loaded, free) in [(300 * MIB, 32 * MIB), (LIMIT, 0)] {
+    for (loaded, free) in [(300 * MIB, 16 * MIB), (LIMIT, 0)] {
         ledger.set(Use::Members, loaded);
-        ledger.note_load();
-        ledger.repay();
+        ledger.note_load(Use::Members);
         assert_eq!(ledger.free_bytes(Use::Members, Claimant::Running), free);
         assert!(!ledger.fits(Use::Members, Claimant::New, 1));
     }
     ledger.set(Use::Members, 0);
-    ledger.repay();
+    ledger.update_allowances();
     assert_eq!(ledger.limit_of(Use::Members, Claimant::Running), usual);
+}
+
+#[test]
+fn existing_applications_get_their_allowance_once_when_another_use_overfills_the_reserve() {
+    for (of, allowance) in
+        [(Use::Members, 16), (Use::Offsets, 8), (Use::Transactions, 8), (Use::Connections, 24)]
+    {
+        let ledger = Ledger::new(LIMIT, SHARED);
+        assert!(ledger.admit(of, Claimant::New, 50 * MIB));
+        ledger.set(of, 50 * MIB);
+        ledger.set(Use::Segments, 300 * MIB);
+        assert!(!ledger.admit(of, Claimant::New, 1));
+        assert_eq!(fill(&ledger, of, Claimant::Running), allowance * MIB);
+        ledger.update_allowances();
+        assert_eq!(fill(&ledger, of, Claimant::Running), 0);
+    }
 }
 
 #[test]

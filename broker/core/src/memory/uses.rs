@@ -94,7 +94,13 @@ impl Use {
     /// What an administrator can do about a shortage.
     #[must_use]
     pub fn remedy(self) -> String {
-        let reduction = match self {
+        format!("raise the brokers' memory limit, or {}", self.reduction())
+    }
+
+    /// How an administrator makes this use smaller.
+    #[must_use]
+    pub const fn reduction(self) -> &'static str {
+        match self {
             Self::Topics => "delete unused topics, or add brokers and rebalance",
             Self::Settings => "delete the settings of unused topics and groups",
             Self::Acls => "delete ACLs and use prefixed patterns",
@@ -114,8 +120,7 @@ impl Use {
             Self::Cleaner => "lower log.cleaner.dedupe.buffer.size",
             Self::Mirrors => "pause some mirrors",
             Self::Console => "run fewer searches",
-        };
-        format!("raise the brokers' memory limit, or {reduction}")
+        }
     }
 
     /// True if clients fail at the limit. The other uses then slow down, or make room by themselves.
@@ -152,6 +157,17 @@ impl Use {
             Self::Responses => 80,
         };
         limit_bytes / 1024 * per_kibibyte
+    }
+
+    /// How far existing applications can grow this use after new ones are refused, even if others hold the headroom.
+    pub(super) const fn allowance_bytes(self, limit_bytes: usize) -> Option<usize> {
+        let per_kibibyte = match self {
+            Self::Offsets | Self::Transactions => 16,
+            Self::Members => 32,
+            Self::Connections => 48,
+            _ => return None,
+        };
+        Some(limit_bytes / 1024 * per_kibibyte)
     }
 
     /// True if the minimum of this use is not set aside. All such minimums together have the size of the headroom.

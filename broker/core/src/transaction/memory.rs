@@ -15,7 +15,7 @@ const ALLOCATION_BYTES: usize = 16;
 pub(super) fn admits(ledger: &Ledger, id: &str, current: Option<&Transaction>, next: &Transaction) -> bool {
     let growth = footprint(id, Some(next)).saturating_sub(footprint(id, current));
     let claimant = if current.is_some() { Claimant::Running } else { Claimant::New };
-    growth == 0 || ledger.fits(Use::Transactions, claimant, growth)
+    growth == 0 || ledger.admit(Use::Transactions, claimant, growth)
 }
 
 pub(super) fn footprint(id: &str, transaction: Option<&Transaction>) -> usize {

@@ -132,7 +132,7 @@ impl<T> Shard<T> {
     /// Opens the shard for requests.
     pub fn loaded(&mut self, at: Timestamps) {
         self.is_loaded = true;
-        self.store.ledger.note_load();
+        self.store.ledger.note_load(Use::Transactions);
         self.expire_at_ms = at.now_ms.saturating_add(self.config.expiration_interval_ms);
         fail_point!("skip-markers-at-transaction-load", return);
         self.uncommitted.extend(self.store.prepared().iter().map(|id| (Sequence::LOADED, id.clone())));

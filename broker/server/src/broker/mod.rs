@@ -206,7 +206,6 @@ impl Broker {
         }
         bootstrap_users::create(&services.config.sasl.bootstrap_users, &services.metadata).await;
         crate::authorization::warn_of_idle_acls(services.metadata.image().acls());
-        services.config.memory.ledger.note_load();
         gate.open(services.clone(), health);
         services.dir_mover.resume();
         Ok(Self { services, lifecycle, peers: base.peers, fetchers, background, node, server, http })

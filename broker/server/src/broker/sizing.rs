@@ -13,11 +13,19 @@ const SESSION_PARTITION_BYTES: usize = 256;
 const SEGMENT_BYTES: usize = 512;
 /// The kernel charges the container about 1 KiB for an open file. This keeps those below a tenth of the limit.
 const LIMIT_BYTES_PER_DESCRIPTOR: usize = 8 << 10;
+/// The descriptors of listeners, the runtime, the metadata log, and files that are open for a moment.
+const OWN_DESCRIPTORS: usize = 64;
+const MIN_FILE_DESCRIPTORS: usize = 16;
+/// The connections that a broker opens to each other broker.
+const CONNECTIONS_PER_PEER: usize = 6;
 
-/// The descriptors that `connections` leave for files.
+/// The descriptors that `connections` leave for log files.
 pub(super) fn file_descriptors(config: &BrokerConfig, connections: usize) -> usize {
     let limit = config.descriptor_limit.map_or(usize::MAX, |limit| limit as usize);
-    limit.saturating_sub(connections).min(config.memory.limit_bytes() / LIMIT_BYTES_PER_DESCRIPTOR)
+    limit
+        .saturating_sub(OWN_DESCRIPTORS + connections)
+        .max(MIN_FILE_DESCRIPTORS)
+        .min(config.memory.limit_bytes() / LIMIT_BYTES_PER_DESCRIPTOR)
 }
 
 /// Runs until the task is aborted. `resize_network` comes from [`crate::network::Server::resizer`].
@@ -26,13 +34,14 @@ pub(super) async fn run(broker: Arc<Services>, resize_network: impl Fn(usize, us
     let memory = &config.memory;
     loop {
         memory.ledger.set(Use::Segments, broker.dirs.segment_count() * SEGMENT_BYTES);
-        memory.ledger.repay();
+        memory.ledger.update_allowances();
         resize_network(memory.frame_bytes(), memory.request_bytes());
         broker.admission.resize();
         size_fetch_sessions(&broker);
 
         let open_files = &broker.replicas.dirs.open_files;
-        open_files.set_available(file_descriptors(config, broker.connections.count()));
+        let outgoing = CONNECTIONS_PER_PEER * broker.metadata.image().brokers().len().saturating_sub(1);
+        open_files.set_available(file_descriptors(config, broker.connections.count() + outgoing));
         let idle_files = config.descriptor_limit.map_or(0, idle_files_within).min(open_files.max_kept() / 2);
         broker.dirs.size_caches(memory.recent_batch_bytes(), idle_files);
 

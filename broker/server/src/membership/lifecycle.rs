@@ -17,7 +17,6 @@ use crate::replicas::Replicas;
 use ottla_core::controller::{
     ApiError, BrokerHeartbeat, HeartbeatReply, RegisterBroker, ReplicaLogInfo, Reply, Request,
 };
-use ottla_core::memory::Use;
 use ottla_core::metadata::record::Endpoint;
 use ottla_core::metadata::{Image, feature};
 use ottla_storage::LogDirs;
@@ -366,7 +365,7 @@ impl Lifecycle {
             full_directories: [self.dirs.full_dirs(), hung.clone(), self.starved_directories()].concat(),
             hung_directories: hung,
             has_tls_problems: self.registration.tls.has_problems.load(Ordering::Relaxed),
-            metadata_room: Some(self.config.memory.ledger.room_for(&Use::METADATA)),
+            memory: Some(self.config.memory.ledger.report()),
             cordoned: None,
             static_min_insync_replicas: self.config.static_min_insync_replicas,
             leaderless_logs: ReplicaLogInfo::wanted_from(&image, self.config.node_id)

@@ -34,7 +34,9 @@ pub(super) enum Disconnect {
     Handshake(#[from] HandshakeError),
     #[error("closed by the request handler")]
     Handler,
-    #[error("max.connections is reached, and the remaining slots are reserved for brokers")]
+    #[error(
+        "max.connections or the memory limit for connections is reached, and the remaining slots are reserved for brokers"
+    )]
     TooMany,
     #[error("drained")]
     Drained,

@@ -137,10 +137,29 @@ impl Limits {
         // The refusal of one oversized request says little about the next request.
         let is_reached = used_percent >= REACHED_PERCENT || is_near && has_refused;
         let (fails_clients, remedy) = match level.kind {
-            Kind::Memory(of) => (is_reached && of.fails_clients(), of.remedy()),
+            Kind::Memory(of) => (is_reached && of.fails_clients(), self.remedy(of)),
             Kind::Count { remedy, .. } => (level.used >= level.max, remedy.to_owned()),
         };
         Some(NearLimit { name: level.name().to_owned(), used_percent, has_refused, fails_clients, remedy })
+    }
+
+    /// A small use is short of memory because of a large one.
+    fn remedy(&self, of: Use) -> String {
+        let ledger = &self.config.memory.ledger;
+        let lasting = Use::ALL.into_iter().filter(|other| other.fails_clients() || *other == Use::Producers);
+        match lasting.max_by_key(|other| ledger.used_bytes(*other)) {
+            Some(largest)
+                if ledger.used_bytes(largest) > 2 * ledger.used_bytes(of).max(ledger.minimum_bytes(of)) =>
+            {
+                format!(
+                    "{}; the largest use is {}, so you can also {}",
+                    of.remedy(),
+                    largest.name(),
+                    largest.reduction()
+                )
+            }
+            _ => of.remedy(),
+        }
     }
 
     /// Logs the limits that are reached, because most error codes of Kafka's protocol cannot name a remedy. Call
@@ -151,15 +170,11 @@ impl Limits {
             let reached = self.assess(&level).filter(|limit| limit.has_refused || limit.fails_clients);
             let Some(limit) = reached.filter(|limit| LIMIT.pass(&limit.name).is_some()) else { continue };
             let message = format!("the limit for {} is reached; {}", limit.name, limit.remedy);
-            // Filters that users have written know these two targets.
-            match level.kind {
-                Kind::Memory(Use::Members | Use::Offsets | Use::PendingOffsets) => {
-                    tracing::warn!(target: "ottla_server::groups", "{message}")
-                }
-                Kind::Memory(Use::Transactions) => {
-                    tracing::warn!(target: "ottla_server::transactions::metrics", "{message}")
-                }
-                _ => tracing::warn!("{message}"),
+            if matches!(level.kind, Kind::Memory(Use::Members | Use::Offsets | Use::PendingOffsets)) {
+                // Filters that users have written know this target.
+                tracing::warn!(target: "ottla_server::groups", "{message}");
+            } else {
+                tracing::warn!("{message}");
             }
         }
     }

@@ -39,8 +39,9 @@ impl Controller {
     fn check_room(&self, targets: &Targets) -> Result<(), ApiError> {
         let mut growth = ReplicaGrowth::default();
         for (key, target) in targets {
-            if let Some(partition) = self.image.partition(*key) {
+            if let Some((topic, partition)) = self.image.topic(key.topic_id).zip(self.image.partition(*key)) {
                 growth.replace(&partition.replicas, target);
+                growth.transfer(&partition.replicas, target, self.coordinator_bytes(topic, partition));
             }
         }
         self.check_moved_replicas(&self.image, &growth)

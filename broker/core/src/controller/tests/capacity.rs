@@ -5,9 +5,8 @@ use ottla_types::TopicPartition;
 /// Broker 3 reports memory for a few dozen replicas, and the others have no limit.
 fn with_a_small_broker() -> Controller {
     let mut controller = latest(3);
-    let metadata_room = Some(Ledger::new(1 << 20, 600 << 10).room_for(&Use::METADATA));
-    controller
-        .handle(0, Request::BrokerHeartbeat(BrokerHeartbeat { metadata_room, ..heartbeat(&controller, 3) }));
+    let memory = Some(Ledger::new(1 << 20, 600 << 10).report());
+    controller.handle(0, Request::BrokerHeartbeat(BrokerHeartbeat { memory, ..heartbeat(&controller, 3) }));
     controller
 }
 
@@ -47,6 +46,28 @@ fn a_reassignment_stops_where_its_target_is_full() {
     let Reply::Reassign(results) = reply else { panic!("{reply:?}") };
     assert_eq!(results[0].1, Ok(()));
     assert_eq!(results[199].1.as_ref().unwrap_err().code, ErrorCode::PolicyViolation);
+}
+
+#[test]
+fn the_state_of_a_coordinator_must_fit_where_its_partitions_move() {
+    for (topic, of) in
+        [(ottla_types::OFFSETS_TOPIC, Use::Offsets), (ottla_types::TRANSACTIONS_TOPIC, Use::Transactions)]
+    {
+        let mut controller = with_a_small_broker();
+        create_on(&mut controller, topic, 2, 4).unwrap();
+        let ledger = Ledger::default();
+        ledger.set(of, 4 * (150 << 10));
+        let report = BrokerHeartbeat { memory: Some(ledger.report()), ..heartbeat(&controller, 2) };
+        controller.handle(0, Request::BrokerHeartbeat(report));
+        let moves = (0..4).map(|index| (TopicPartition::new(topic, index), Some(ids(&[3])))).collect();
+        let reply =
+            controller.handle(0, Request::Reassign { moves, allow_replication_factor_change: false }).reply;
+        let Reply::Reassign(results) = reply else { panic!("{reply:?}") };
+        assert_eq!(
+            results.iter().map(|(_, result)| result.is_ok()).collect::<Vec<_>>(),
+            [true, true, false, false]
+        );
+    }
 }
 
 #[test]

@@ -109,7 +109,7 @@ fn heartbeat(controller: &Controller, id: i32) -> BrokerHeartbeat {
         full_directories: Vec::new(),
         hung_directories: Vec::new(),
         has_tls_problems: false,
-        metadata_room: None,
+        memory: None,
         cordoned: None,
         software_version: "1.2.3".into(),
         static_min_insync_replicas: None,

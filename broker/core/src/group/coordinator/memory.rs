@@ -111,7 +111,7 @@ impl Shard {
         if !self.memory.ledger.fits(of, claimant, bytes) {
             self.measure_memory();
         }
-        self.memory.ledger.fits(of, claimant, bytes)
+        self.memory.ledger.admit(of, claimant, bytes)
     }
 
     /// Reserves the growth from `before` to `after` bytes. `before` is `None` unless the member already

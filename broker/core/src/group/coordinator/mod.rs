@@ -58,6 +58,7 @@ use super::topics::Topics;
 use super::{classic as classic_group, offsets as offset_store};
 use crate::coordinator::UnknownPartitions;
 use crate::diagnostics::GroupEvent;
+use crate::memory::Use;
 use ottla_types::ErrorCode;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -163,7 +164,8 @@ impl Shard {
         self.active = true;
         self.memory.is_estimate = true;
         self.measure_memory();
-        self.memory.ledger.note_load();
+        self.memory.ledger.note_load(Use::Members);
+        self.memory.ledger.note_load(Use::Offsets);
         // Topics may have been deleted while no coordinator was active. Remove their offsets right away.
         let interval_ms = if self.offsets.has_missing_partitions(request_ctx.topics) {
             0

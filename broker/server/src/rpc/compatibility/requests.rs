@@ -61,7 +61,7 @@ fn heartbeats() -> Requests {
         full_directories: vec![OTHER_DIRECTORY],
         hung_directories: Vec::new(),
         has_tls_problems: false,
-        metadata_room: None,
+        memory: None,
         cordoned: Some(true),
         software_version: "0.1.0".into(),
         static_min_insync_replicas: None,
