@@ -144,6 +144,19 @@ def test_a_reset_and_a_deletion_need_an_empty_group_and_reach_the_leader(wire, t
     assert join().fetch() == {0: 1, 1: 1}
 
 
+def test_a_deletion_succeeds_if_the_emptied_group_expires_meanwhile(start_broker):
+    broker = start_broker({**SETTINGS, "offsets.retention.check.interval.ms": 1})
+    with broker.wire() as wire:
+        assert create_topic(wire, "jobs")["ErrorCode"] == 0
+        fill(wire, "jobs", 1)
+        for group in (f"workers{number}" for number in range(20)):
+            configure(wire, group)
+            member = Member(broker.bootstrap, group, "jobs")
+            assert eventually(member.fetch) == {0: 1}
+            member.close()
+            assert wire.call("DeleteGroups", GroupsNames=[group])["Results"][0]["ErrorCode"] == 0
+
+
 def test_a_throttled_member_receives_every_record_that_it_acquires(broker, wire, topic, join):
     quotas.set_quota(wire, {"client-id": topic}, consumer_byte_rate=1000)
     for _ in range(3):

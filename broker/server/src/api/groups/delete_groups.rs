@@ -21,11 +21,15 @@ async fn delete(context: &Context, group: &str) -> Result<(), ErrorCode> {
     context.authorize(Operation::Delete, Resource::group(group))?;
     let shard = context.broker.groups.shard_of(&context.image(), group)?;
     let audit = context.begin_audit_of("delete group", || group.to_owned());
-    if shard.inspect(|machine| machine.share_group(group).is_ok_and(|it| it.members.is_empty())).await? {
+    let is_idle_queue =
+        shard.inspect(|machine| machine.share_group(group).is_ok_and(|it| it.members.is_empty())).await?;
+    if is_idle_queue {
         context.broker.queues.delete_offsets(group, |_| true).await.map_err(|error| error.code)?;
     }
     let error_codes = shard.request(|machine, call| Ok(machine.delete_groups(call, &[group]))).await?;
-    let error = error_codes.into_iter().find(|error| *error != ErrorCode::None);
+    // A share group can expire as soon as its offsets are deleted.
+    let is_deleted = |code| code == ErrorCode::None || is_idle_queue && code == ErrorCode::GroupIdNotFound;
+    let error = error_codes.into_iter().find(|code| !is_deleted(*code));
     audit.conclude(error.is_none());
     error.map_or(Ok(()), Err)
 }
