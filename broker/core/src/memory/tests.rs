@@ -79,9 +79,14 @@ fn an_overfilling_load_keeps_its_allowance_until_the_state_shrinks() {
 
 #[test]
 fn existing_applications_get_their_allowance_once_when_another_use_overfills_the_reserve() {
-    for (of, allowance) in
-        [(Use::Members, 16), (Use::Offsets, 8), (Use::Transactions, 8), (Use::Connections, 24)]
-    {
+    for (of, allowance) in [
+        (Use::Members, 16),
+        (Use::Offsets, 8),
+        (Use::Transactions, 8),
+        (Use::Connections, 24),
+        (Use::PendingOffsets, 2),
+        (Use::Queues, 8),
+    ] {
         let ledger = Ledger::new(LIMIT, SHARED);
         assert!(ledger.admit(of, Claimant::New, 50 * MIB));
         ledger.set(of, 50 * MIB);

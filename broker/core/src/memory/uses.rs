@@ -162,7 +162,8 @@ impl Use {
     /// How far existing applications can grow this use after new ones are refused, even if others hold the headroom.
     pub(super) const fn allowance_bytes(self, limit_bytes: usize) -> Option<usize> {
         let per_kibibyte = match self {
-            Self::Offsets | Self::Transactions => 16,
+            Self::PendingOffsets => 4,
+            Self::Offsets | Self::Transactions | Self::Queues => 16,
             Self::Members => 32,
             Self::Connections => 48,
             _ => return None,

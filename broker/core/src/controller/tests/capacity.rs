@@ -54,11 +54,11 @@ fn the_state_of_a_coordinator_must_fit_where_its_partitions_move() {
         [(ottla_types::OFFSETS_TOPIC, Use::Offsets), (ottla_types::TRANSACTIONS_TOPIC, Use::Transactions)]
     {
         let mut controller = with_a_small_broker();
-        create_on(&mut controller, topic, 2, 4).unwrap();
         let ledger = Ledger::default();
         ledger.set(of, 4 * (150 << 10));
         let report = BrokerHeartbeat { memory: Some(ledger.report()), ..heartbeat(&controller, 2) };
         controller.handle(0, Request::BrokerHeartbeat(report));
+        create_on(&mut controller, topic, 2, 4).unwrap();
         let moves = (0..4).map(|index| (TopicPartition::new(topic, index), Some(ids(&[3])))).collect();
         let reply =
             controller.handle(0, Request::Reassign { moves, allow_replication_factor_change: false }).reply;

@@ -159,7 +159,7 @@ impl Shard {
         }
         if request.from.transactional {
             let claimant = if growth == 0 { Claimant::Running } else { Claimant::New };
-            if !self.memory.ledger.fits(Use::PendingOffsets, claimant, pending_bytes(request)) {
+            if !self.memory.ledger.admit(Use::PendingOffsets, claimant, pending_bytes(request)) {
                 self.memory.ledger.count_refusal(Use::PendingOffsets);
                 // Producers retry this error, and memory returns as other transactions end.
                 return Err(ErrorCode::CoordinatorNotAvailable);

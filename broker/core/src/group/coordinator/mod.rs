@@ -164,8 +164,9 @@ impl Shard {
         self.active = true;
         self.memory.is_estimate = true;
         self.measure_memory();
-        self.memory.ledger.note_load(Use::Members);
-        self.memory.ledger.note_load(Use::Offsets);
+        for of in [Use::Members, Use::Offsets, Use::PendingOffsets] {
+            self.memory.ledger.note_load(of);
+        }
         // Topics may have been deleted while no coordinator was active. Remove their offsets right away.
         let interval_ms = if self.offsets.has_missing_partitions(request_ctx.topics) {
             0

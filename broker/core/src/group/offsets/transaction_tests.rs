@@ -231,7 +231,7 @@ fn groups_that_have_lost_their_offsets_are_bounded() {
     for leave_empty_group in [aborted, offset_deleted, topic_deleted] {
         let mut harness = harness();
         harness.limit_memory();
-        let mut codes = (0..100).map(|number| leave_empty_group(&mut harness, &format!("g{number}")));
+        let mut codes = (0..200).map(|number| leave_empty_group(&mut harness, &format!("g{number}")));
         assert_eq!(codes.find(|code| *code != ErrorCode::None), Some(ErrorCode::CoordinatorNotAvailable));
         assert_eq!(leave_empty_group(&mut harness, "g0"), ErrorCode::None);
         harness.advance(DAY_MS);
