@@ -7,6 +7,7 @@ import pytest
 from harness import acls, brokers, quotas
 from harness.acls import ALTER_CONFIGS, GROUP, GROUP_DENIED, READ, TOPIC, TOPIC_DENIED, WRITE, Acl
 from harness.batches import batch
+from harness.cluster import Cluster
 from harness.queues import (
     ACCEPT,
     GROUP_CONFIG,
@@ -19,7 +20,7 @@ from harness.queues import (
     deliveries,
     only_partition,
 )
-from harness.transactions import ABORT, COMMIT
+from harness.transactions import ABORT, COMMIT, Client
 from harness.waiting import eventually
 from harness.wire import ERRORS, alter_config, create_topic, produce
 
@@ -144,17 +145,19 @@ def test_a_reset_and_a_deletion_need_an_empty_group_and_reach_the_leader(wire, t
     assert join().fetch() == {0: 1, 1: 1}
 
 
-def test_a_deletion_succeeds_if_the_emptied_group_expires_meanwhile(start_broker):
-    broker = start_broker({**SETTINGS, "offsets.retention.check.interval.ms": 1})
-    with broker.wire() as wire:
-        assert create_topic(wire, "jobs")["ErrorCode"] == 0
-        fill(wire, "jobs", 1)
-        for group in (f"workers{number}" for number in range(20)):
-            configure(wire, group)
-            member = Member(broker.bootstrap, group, "jobs")
-            assert eventually(member.fetch) == {0: 1}
-            member.close()
-            assert wire.call("DeleteGroups", GroupsNames=[group])["Results"][0]["ErrorCode"] == 0
+def test_a_deletion_succeeds_if_the_emptied_group_expires_meanwhile():
+    """The group can expire while the deletion of its offsets is being replicated."""
+    with Cluster(3, {"offsets.retention.check.interval.ms": 1, "offsets.topic.num.partitions": 1}) as cluster:
+        cluster.create("jobs", 1)
+        with Client(cluster.bootstrap) as client:
+            fill(client.leader("jobs"), "jobs", 1)
+            for group in (f"workers{number}" for number in range(20)):
+                configure(client.leader("jobs"), group)
+                member = Member(cluster.bootstrap, group, "jobs")
+                assert eventually(member.fetch, 30) == {0: 1}
+                member.close()
+                coordinator = client.coordinator(group, 0)
+                assert coordinator.call("DeleteGroups", GroupsNames=[group])["Results"][0]["ErrorCode"] == 0
 
 
 def test_a_throttled_member_receives_every_record_that_it_acquires(broker, wire, topic, join):
