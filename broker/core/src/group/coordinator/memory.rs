@@ -158,8 +158,12 @@ impl Shard {
             }
         }
         if request.from.transactional {
-            let claimant = if growth == 0 { Claimant::Running } else { Claimant::New };
-            if !self.memory.ledger.admit(Use::PendingOffsets, claimant, pending_bytes(request)) {
+            // Large commits leave room for usual ones, which would otherwise wait until those transactions end.
+            const USUAL_BYTES: usize = 16 << 10;
+            let bytes = pending_bytes(request);
+            let claimant =
+                if growth == 0 && bytes <= USUAL_BYTES { Claimant::Running } else { Claimant::New };
+            if !self.memory.ledger.admit(Use::PendingOffsets, claimant, bytes) {
                 self.memory.ledger.count_refusal(Use::PendingOffsets);
                 // Producers retry this error, and memory returns as other transactions end.
                 return Err(ErrorCode::CoordinatorNotAvailable);
