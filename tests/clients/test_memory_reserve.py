@@ -355,7 +355,8 @@ def test_one_request_describes_the_settings_of_all_topics(start_broker):
     names = [f"topic{number}" for number in range(600)]
     with broker.wire(timeout=120) as wire:
         topics = [{"Name": name, "NumPartitions": 1, "ReplicationFactor": 1} for name in names]
-        assert {code(topic) for topic in wire.call("CreateTopics", Topics=topics, timeoutMs=100_000)["Topics"]} == {"NONE"}
+        created = wire.call("CreateTopics", Topics=topics, timeoutMs=100_000)["Topics"]
+        assert {code(topic) for topic in created} == {"NONE"}
         resources = [{"ResourceType": 2, "ResourceName": name} for name in names]
         assert {code(result) for result in wire.call("DescribeConfigs", Resources=resources)["Results"]} == {"NONE"}
         groups = [{"ResourceType": GROUP_RESOURCE, "ResourceName": f"group{number}"} for number in range(3_000)]
