@@ -9,6 +9,7 @@
 mod check;
 mod components;
 mod console;
+mod container;
 mod sizing;
 
 pub use check::{Checked, check, check_dirs};
@@ -38,7 +39,7 @@ use crate::network::{BindError, BoundListener, NetConfig, Server};
 use crate::observability::http::{HttpServer, HttpState};
 use crate::observability::logging::{self, Banner, Levels};
 use crate::process::signals::StopSignals;
-use crate::process::{Host, container, memory};
+use crate::process::{Host, memory};
 use crate::replicas::Replicas;
 use crate::replicas::maintenance;
 use crate::rpc::Peers;

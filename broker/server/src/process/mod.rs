@@ -2,7 +2,6 @@
 
 pub(crate) mod blocking;
 pub(crate) mod clock;
-pub(crate) mod container;
 mod host;
 pub(crate) mod machine;
 pub(crate) mod memory;

@@ -1,7 +1,7 @@
 //! Follows the limits of the container, which change when a pod is resized in place, and returns freed memory to it.
 
-use super::memory;
 use crate::config::{BrokerConfig, default_threads, memory_limit_bytes};
+use crate::process::memory;
 use ottla_runtime::Pool;
 use ottla_types::broker_key;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ const INTERVALS_PER_RELEASE: u64 = 12;
 const RELEASE_DIVISOR: usize = 32;
 
 /// Runs until the task is aborted.
-pub(crate) async fn follow(config: Arc<BrokerConfig>) {
+pub(super) async fn follow(config: Arc<BrokerConfig>) {
     let mut threads = config.worker_threads;
     let mut released_at_bytes = 0;
     for round in 1_u64.. {
