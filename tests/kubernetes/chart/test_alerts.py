@@ -243,7 +243,7 @@ INCIDENTS = [
      "Broker 1 of cluster prod has no memory left for requests"),
     ("LimitNear", 5, {series("ottla_limit_used_ratio", broker=1, limit="offsets"): 0.85}, {"broker": "1", "limit": "offsets"},
      "Broker 1 of cluster prod uses 85% of its limit for offsets"),
-    ("MemoryRefusals", 1, {series("ottla_memory_refusals_total", broker=1, use="offsets"): counter}, {"broker": "1", "use": "offsets"},
+    ("MemoryRefusals", 2, {series("ottla_memory_refusals_total", broker=1, use="offsets"): counter}, {"broker": "1", "use": "offsets"},
      "Broker 1 of cluster prod has run out of memory for offsets"),
     ("FileDescriptorsLow", 5, {series("process_open_fds", broker=1): 900}, {"broker": "1"}, "Broker 1 of cluster prod uses 90% of its file descriptors"),
     ("CertificateExpiring", 10, certificate(80, 10), {"listener": "TLS", "store": "keystore", "subject": "CN=broker"},
