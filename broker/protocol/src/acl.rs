@@ -108,8 +108,7 @@ macro_rules! filter_messages {
 filter_messages!(DescribeAclsRequest, DeleteAclsFilter);
 
 /// Groups ACLs by their resource pattern, as a DescribeAcls response does.
-#[must_use]
-pub fn to_resources(mut acls: Vec<&Acl>) -> Vec<DescribeAclsResource> {
+pub fn to_resources<'a>(acls: &'a mut [&Acl]) -> impl Iterator<Item = DescribeAclsResource> + 'a {
     fn pattern(acl: &Acl) -> (ResourceType, PatternType, &str) {
         (acl.resource_type, acl.pattern_type, &acl.resource_name)
     }
@@ -121,15 +120,15 @@ pub fn to_resources(mut acls: Vec<&Acl>) -> Vec<DescribeAclsResource> {
             .with_permission_type(acl.permission.code())
     };
     acls.sort_by_key(|acl| pattern(acl));
-    let resources = acls.chunk_by(|a, b| pattern(a) == pattern(b)).map(|group| {
+    let sorted: &'a [&'a Acl] = acls;
+    sorted.chunk_by(|a, b| pattern(a) == pattern(b)).map(move |group| {
         let (resource_type, pattern_type, name) = pattern(group[0]);
         DescribeAclsResource::default()
             .with_resource_type(resource_type.code())
             .with_pattern_type(pattern_type.code())
             .with_resource_name(text(name))
             .with_acls(group.iter().map(entry).collect())
-    });
-    resources.collect()
+    })
 }
 
 /// The inverse of [`to_resources`].

@@ -21,7 +21,7 @@ pub fn negotiate(context: Context, request: &Request) -> Response {
     let (version, error) = negotiate_api_versions(context.version);
     let context = Context { version, ..context };
     if error != ErrorCode::None || version < FEATURES_FROM {
-        return context.reply(&api_versions_response(error));
+        return context.reply(api_versions_response(error));
     }
     if request.body.len() > BODY_BYTES {
         return Response::Close;
@@ -35,9 +35,9 @@ pub fn negotiate(context: Context, request: &Request) -> Response {
     let response = handle(&context, &body);
     match check_intended(&context, &intended) {
         Err(error) if response.error_code == ErrorCode::None.code() => {
-            context.reply(&ApiVersionsResponse::default().with_error_code(error.code()))
+            context.reply(ApiVersionsResponse::default().with_error_code(error.code()))
         }
-        _ => context.reply(&response),
+        _ => context.reply(response),
     }
 }
 

@@ -2,14 +2,14 @@
 
 use super::quotas::RequestQuotas;
 use crate::api::services::Services;
-use crate::network::{ConnectionInfo, RepeatLimit, Request, Response, Retained};
+use crate::network::{ConnectionInfo, Part, RepeatLimit, Request, Response, Retained};
 use crate::replicas::Partition;
 use ottla_core::diagnostics::quote;
 use ottla_core::fetch_session::{PartitionKey, TopicRef};
 use ottla_core::metadata::Image;
-use ottla_protocol::{ApiKey, ResponseBody, encode_response};
+use ottla_protocol::list_response::{Entries, ListResponse};
+use ottla_protocol::{ApiKey, EncodeError, ResponseBody, encode_response};
 use ottla_types::{ErrorCode, TopicId};
-use std::borrow::Cow;
 use std::sync::Arc;
 
 /// A request's header and connection, and the broker services that handle it.
@@ -124,18 +124,30 @@ impl Context {
     }
 
     /// Encodes the response frame with its throttle time, and counts its error codes.
-    pub fn reply(&self, body: &impl ResponseBody) -> Response {
-        let mut body = Cow::Borrowed(body);
-        if let throttle_time_ms @ 1.. = self.throttle_time_ms() {
-            body.to_mut().set_throttle_time_ms(throttle_time_ms);
-        }
-        body.each_code(&mut |code| self.count_error(code));
-        self.reply_with_frame(encode_response(self.key, self.version, self.correlation_id, &*body))
+    pub fn reply(&self, mut body: impl ResponseBody) -> Response {
+        self.complete(&mut body);
+        self.or_close(
+            encode_response(self.key, self.version, self.correlation_id, &body).map(Response::bytes),
+        )
     }
 
-    pub fn reply_with_frame(&self, frame: Result<bytes::Bytes, ottla_protocol::EncodeError>) -> Response {
-        match frame {
-            Ok(frame) => Response::bytes(frame),
+    /// Like [`Self::reply`], with `entries` in place of the empty list of `rest`. The caller counts their errors.
+    pub fn reply_with_list<Body: ListResponse>(&self, mut rest: Body, entries: Entries<Body>) -> Response {
+        self.complete(&mut rest);
+        let frame = entries.into_frame(self.correlation_id, &rest);
+        self.or_close(frame.map(|parts| Response::Parts(parts.map(Part::Bytes).into())))
+    }
+
+    fn complete(&self, body: &mut impl ResponseBody) {
+        if let throttle_time_ms @ 1.. = self.throttle_time_ms() {
+            body.set_throttle_time_ms(throttle_time_ms);
+        }
+        body.each_code(&mut |code| self.count_error(code));
+    }
+
+    fn or_close(&self, encoded: Result<Response, EncodeError>) -> Response {
+        match encoded {
+            Ok(response) => response,
             Err(error) => {
                 // Responses are ordered, so the connection cannot continue with one missing.
                 tracing::error!(%error, client = self.client_id, "cannot encode the response; closing the connection");

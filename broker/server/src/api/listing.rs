@@ -1,7 +1,7 @@
 //! Bounds the responses that can be far larger than their requests, while they are built.
 //!
-//! A listing of state is built whole, and takes a fraction of the memory of that state. Large listings therefore take
-//! turns. A response about many groups instead stops growing when memory is short, and the client asks again.
+//! A listing of state takes a fraction of the memory of that state, so large listings take turns.
+//! A response about many groups instead stops growing when memory is short, and the client asks again.
 
 use super::Context;
 use super::row::IntoResponse;
@@ -77,10 +77,10 @@ pub(super) async fn whole(context: &Context, build: impl Future<Output: IntoResp
     let used = |of| context.broker.config.memory.ledger.used_bytes(of);
     let bytes = match context.key {
         ApiKey::ListGroups => (used(Use::Members) + used(Use::Offsets)) / 4,
-        ApiKey::ListTransactions => used(Use::Transactions) / 2,
+        ApiKey::ListTransactions => used(Use::Transactions) / 3,
         ApiKey::DescribeProducers => used(Use::Producers) / 4,
         ApiKey::DescribeAcls => used(Use::Acls) / 3,
-        ApiKey::DescribeClientQuotas | ApiKey::DescribeUserScramCredentials => used(Use::Users) / 2,
+        ApiKey::DescribeClientQuotas | ApiKey::DescribeUserScramCredentials => used(Use::Users) / 5,
         ApiKey::ListConfigResources => used(Use::Settings) / 3 + context.image().topics().len() * ENTRY_BYTES,
         ApiKey::DescribeLogDirs => context.image().replica_count(context.broker.id()) * 2 * ENTRY_BYTES,
         ApiKey::ListPartitionReassignments => context.image().reassigning().len() * ENTRY_BYTES,
@@ -96,6 +96,9 @@ pub(super) async fn each_group<'a, Group, Entry: Encodable, Described: Future<Ou
     describe: impl Fn(&'a Group) -> Described,
     refuse: impl Fn(&Group, i16) -> Entry,
 ) -> Vec<Entry> {
+    if let [group] = groups {
+        return vec![describe(group).await];
+    }
     let ledger = &context.broker.config.memory.ledger;
     let mut charge = ledger.charge(Use::Responses, 0);
     let mut entries = Vec::with_capacity(groups.len());

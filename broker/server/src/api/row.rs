@@ -26,7 +26,7 @@ impl IntoResponse for Response {
 
 impl<T: ResponseBody> IntoResponse for T {
     fn into_response(self, context: &Context) -> Response {
-        context.reply(&self)
+        context.reply(self)
     }
 }
 

@@ -3,14 +3,15 @@
 use super::resources::{self, BROKER_LOGGER};
 use crate::api::{Context, listing};
 use crate::network::Response;
-use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::create_topics_response::CreatableTopicConfigs;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
+use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use ottla_core::metadata::{ConfigResource, ConfigResourceKind, ConfigSource, ConfigSynonym};
-use ottla_protocol::{StrBytes, configs_response};
+use ottla_protocol::StrBytes;
+use ottla_protocol::list_response::Entries;
 use ottla_types::acl::Operation;
 use ottla_types::settings::{self, Setting, UpdateMode};
 use ottla_types::{BrokerId, ErrorCode};
@@ -54,15 +55,11 @@ fn respond(context: &Context, request: &DescribeConfigsRequest, max_bytes: usize
         context.count_error(result.error_code);
         result
     };
-    let throttle_time_ms = || context.throttle_time_ms();
-    let frame = configs_response::encode(
-        context.version,
-        context.correlation_id,
-        &request.resources,
-        result_of,
-        throttle_time_ms,
-    );
-    context.reply_with_frame(frame)
+    let mut results = Entries::new(context.version);
+    for resource in &request.resources {
+        results.push(&result_of(resource, results.encoded_bytes()));
+    }
+    context.reply_with_list(DescribeConfigsResponse::default(), results)
 }
 
 fn selected(

@@ -2,22 +2,27 @@
 
 use crate::api::Context;
 use crate::api::errors::WithResult;
+use crate::network::Response;
 use kafka_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use kafka_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use ottla_core::controller::ApiError;
 use ottla_core::quota::{FilterComponent, QuotaFilter, QuotaValues};
 use ottla_protocol::StrBytes;
+use ottla_protocol::list_response::Entries;
 use ottla_types::quota::QuotaEntity;
 
-pub fn handle(context: &Context, request: &DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
+pub fn handle(context: &Context, request: &DescribeClientQuotasRequest) -> Response {
     let response = DescribeClientQuotasResponse::default();
     match describe(context, request) {
-        Ok(entries) => response.with_entries(Some(entries)),
-        Err(error) => response.with_entries(None).with_result(Err(error)),
+        Ok(entries) => context.reply_with_list(response, entries),
+        Err(error) => context.reply(response.with_entries(None).with_result(Err(error))),
     }
 }
 
-fn describe(context: &Context, request: &DescribeClientQuotasRequest) -> Result<Vec<EntryData>, ApiError> {
+fn describe(
+    context: &Context,
+    request: &DescribeClientQuotasRequest,
+) -> Result<Entries<DescribeClientQuotasResponse>, ApiError> {
     let components = request.components.iter().map(|component| FilterComponent {
         entity_type: &component.entity_type,
         match_type: component.match_type,
@@ -26,7 +31,9 @@ fn describe(context: &Context, request: &DescribeClientQuotasRequest) -> Result<
     let filter = QuotaFilter::parse(components, request.strict)?;
     let image = context.image();
     let matching = image.client_quotas().entities().iter().filter(|(entity, _)| filter.matches(entity));
-    Ok(matching.map(|(entity, values)| entry(entity, values)).collect())
+    let mut entries = Entries::new(context.version);
+    entries.extend(matching.map(|(entity, values)| entry(entity, values)));
+    Ok(entries)
 }
 
 fn entry(entity: &QuotaEntity, values: &QuotaValues) -> EntryData {

@@ -7,24 +7,26 @@ use kafka_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse
 use ottla_core::coordinator::{Alphabet, Pattern};
 use ottla_core::transaction::ListFilter;
 use ottla_protocol::StrBytes;
+use ottla_protocol::list_response::Entries;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, ProducerId};
 use std::sync::Arc;
 
 /// Runs off the network threads, because matching the pattern can take long.
 pub async fn handle(context: &Context, request: &ListTransactionsRequest) -> Response {
-    let failed = |error: ErrorCode| ListTransactionsResponse::default().with_error_code(error.code());
-    context.broker.admission.run_heavy(|| context.reply(&list(context, request).unwrap_or_else(failed))).await
+    let failed =
+        |error: ErrorCode| context.reply(ListTransactionsResponse::default().with_error_code(error.code()));
+    context.broker.admission.run_heavy(|| list(context, request).unwrap_or_else(failed)).await
 }
 
-fn list(context: &Context, request: &ListTransactionsRequest) -> Result<ListTransactionsResponse, ErrorCode> {
+fn list(context: &Context, request: &ListTransactionsRequest) -> Result<Response, ErrorCode> {
     let filter = filter(context, request);
     let pattern = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty());
     let compiled = pattern.map(|pattern| Pattern::compile(pattern, Alphabet::Unicode));
     let mut pattern = compiled.transpose().map_err(|error| error.code())?;
     let mut matches =
         |id: &str| pattern.as_mut().map_or(Ok(true), |it| it.matches(id)).map_err(|error| error.code());
-    let mut states = Vec::new();
+    let mut states = Entries::new(context.version);
     for shard in context.broker.transactions.led_shards(&context.image())? {
         // Network threads wait for the shard's lock, so the ACLs and the pattern are applied to a copy.
         let mut copied = Vec::new();
@@ -38,13 +40,13 @@ fn list(context: &Context, request: &ListTransactionsRequest) -> Result<ListTran
         for (id, producer_id, state) in copied {
             // The ACL is checked first, or a refusal of the pattern would reveal something about a hidden id.
             if context.may(Operation::Describe, Resource::transactional_id(&id)) && matches(&id)? {
-                states.push(to_wire(&id, producer_id, state));
+                states.push(&to_wire(&id, producer_id, state));
             }
         }
     }
-    Ok(ListTransactionsResponse::default()
-        .with_unknown_state_filters(filter.unknown_states().cloned().map(StrBytes::from_string).collect())
-        .with_transaction_states(states))
+    let unknown_states = filter.unknown_states().cloned().map(StrBytes::from_string).collect();
+    let response = ListTransactionsResponse::default().with_unknown_state_filters(unknown_states);
+    Ok(context.reply_with_list(response, states))
 }
 
 fn filter(context: &Context, request: &ListTransactionsRequest) -> ListFilter {

@@ -2,6 +2,7 @@
 
 use crate::api::Context;
 use crate::api::errors::WithResult;
+use crate::network::Response;
 use kafka_protocol::messages::describe_user_scram_credentials_response::{
     CredentialInfo, DescribeUserScramCredentialsResult,
 };
@@ -9,14 +10,12 @@ use kafka_protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUser
 use ottla_core::controller::ApiError;
 use ottla_core::metadata::Image;
 use ottla_protocol::StrBytes;
+use ottla_protocol::list_response::Entries;
 use ottla_types::ErrorCode;
 use std::collections::BTreeMap;
 
 /// Describes all users if the request names none.
-pub fn handle(
-    context: &Context,
-    request: &DescribeUserScramCredentialsRequest,
-) -> DescribeUserScramCredentialsResponse {
+pub fn handle(context: &Context, request: &DescribeUserScramCredentialsRequest) -> Response {
     let image = context.image();
     let mut mentions: BTreeMap<&str, usize> = BTreeMap::new();
     for user in request.users.iter().flatten() {
@@ -25,8 +24,13 @@ pub fn handle(
     if mentions.is_empty() {
         mentions.extend(image.scram_users().keys().map(|user| (&**user, 1)));
     }
-    let results = mentions.into_iter().map(|(user, mentions)| describe(&image, user, mentions));
-    DescribeUserScramCredentialsResponse::default().with_error_message(None).with_results(results.collect())
+    let mut results = Entries::new(context.version);
+    for (user, mentions) in mentions {
+        let result = describe(&image, user, mentions);
+        context.count_error(result.error_code);
+        results.push(&result);
+    }
+    context.reply_with_list(DescribeUserScramCredentialsResponse::default().with_error_message(None), results)
 }
 
 fn describe(image: &Image, user: &str, mentions: usize) -> DescribeUserScramCredentialsResult {

@@ -43,7 +43,7 @@ pub async fn handle(context: &Context, mut request: ProduceRequest) -> Response 
         return if acks == 0 {
             Response::Close
         } else {
-            context.reply(&refuse_all(&request, error, context.version))
+            context.reply(refuse_all(&request, error, context.version))
         };
     }
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
@@ -89,7 +89,7 @@ pub async fn handle(context: &Context, mut request: ProduceRequest) -> Response 
     if context.version >= LEADER_HINTS_FROM {
         add_leader_hints(context, &mut response);
     }
-    context.reply(&response)
+    context.reply(response)
 }
 
 /// Waits in line for as long as the directory completes its writes.
