@@ -61,6 +61,11 @@ impl MemoryQuota {
         account
     }
 
+    /// Lets consumers return to the queues whose stored state has just overfilled the quota.
+    pub(super) fn note_load(&self) {
+        self.ledger.note_load(Use::Queues);
+    }
+
     fn has_free(&self, bytes: usize) -> bool {
         self.ledger.fits(Use::Queues, Claimant::Existing, bytes)
     }
@@ -144,6 +149,17 @@ impl Drop for Charge {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn consumers_return_to_a_queue_whose_loaded_state_exceeds_the_quota() {
+        let quota = MemoryQuota::new(Ledger::new(3 << 20, 0).into());
+        let mut shard = crate::share::shard::Shard::<()>::new(quota.clone(), 1);
+        let stored = quota.account(&"large".into()).charge(100_000);
+        assert!(!stored.account.fits(1_000));
+        shard.loaded();
+        assert!(stored.account.fits(1_000));
+        assert!(!stored.account.may_grow(200));
+    }
 
     #[test]
     fn the_largest_group_waits_first_and_a_small_one_starts_in_any_case() {

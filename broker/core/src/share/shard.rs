@@ -145,8 +145,9 @@ impl<T> Shard<T> {
         })
     }
 
-    pub const fn loaded(&mut self) {
+    pub fn loaded(&mut self) {
         self.is_loaded = true;
+        self.quota.note_load();
     }
 
     #[must_use]
