@@ -1,7 +1,7 @@
 //! One cleaning pass over one log.
 
 use super::CleanError;
-use super::filter::{Filter, RecordCounts, unreadable};
+use super::filter::{Filter, RecordCounts};
 use super::groups::{SegmentSizes, group};
 use super::key_map::HashKey;
 use super::output::{Output, discard};
@@ -159,17 +159,14 @@ impl Pass<'_> {
         trial.transactions.begin_segment(aborted);
         let mut reader = self.reader(source)?;
         let mut filtered = Vec::new();
-        let mut position = reader.at();
-        while let Some((header, bytes)) = reader.next(&mut |bytes| self.pace(bytes))? {
-            let is_last = position + bytes.len() as u64 == source.size_bytes;
+        while let Some(batch) = reader.next(&mut |bytes| self.pace(bytes))? {
             filtered.clear();
             trial
-                .apply(&header, bytes, is_last, &mut filtered)
-                .map_err(|error| unreadable(&error, &source.path, position))?;
-            if filtered != bytes {
+                .apply(&batch.header, batch.bytes, batch.ends_segment, &mut filtered)
+                .map_err(|error| batch.unreadable(&error))?;
+            if filtered != batch.bytes {
                 return Ok(false);
             }
-            position = reader.at();
         }
         // The segment keeps its own transaction index.
         trial.aborted.clear();
@@ -200,17 +197,19 @@ impl Pass<'_> {
                 report.read_bytes += bytes;
                 self.pace(bytes)
             };
-            let mut position = reader.at();
-            while let Some((header, bytes)) = reader.next(&mut read)? {
-                let ends = position + bytes.len() as u64 == source.size_bytes;
+            while let Some(batch) = reader.next(&mut read)? {
                 let start = output.buffer.len();
                 let kept = filter
-                    .apply(&header, bytes, is_last_source && ends, &mut output.buffer)
-                    .map_err(|error| unreadable(&error, &source.path, position))?;
+                    .apply(
+                        &batch.header,
+                        batch.bytes,
+                        is_last_source && batch.ends_segment,
+                        &mut output.buffer,
+                    )
+                    .map_err(|error| batch.unreadable(&error))?;
                 if let Some(header) = kept {
                     output.index_batch(&header, start)?;
                 }
-                position = reader.at();
                 if output.buffer.len() >= self.options.buffer_bytes {
                     self.check_space(&output)?;
                     self.pace(output.flush()?)?;

@@ -1,9 +1,9 @@
 //! Filters one batch, which is copied, rewritten with fewer records, emptied or dropped.
 
+use super::MAX_DECOMPRESSED_BYTES;
 use super::retain::RetainPolicy;
 use super::superseded::{Superseded, record_count};
 use super::transactions::{TransactionEnd, Transactions};
-use super::{CleanError, MAX_DECOMPRESSED_BYTES};
 use crate::log::marker_of;
 use crate::segment::index::AbortedEntry;
 use bytes::Bytes;
@@ -131,8 +131,4 @@ pub(super) fn decoded<'a>(header: &BatchHeader, bytes: &'a [u8]) -> Result<Cow<'
         _ if header.record_count == 0 => Cow::Borrowed(&[]),
         codec => codec.decompress(body, MAX_DECOMPRESSED_BYTES)?.into(),
     })
-}
-
-pub(super) fn unreadable(error: &BatchError, path: &std::path::Path, position: u64) -> CleanError {
-    CleanError::Corrupt { path: path.to_owned(), position, reason: error.to_string() }
 }

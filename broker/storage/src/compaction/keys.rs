@@ -6,7 +6,7 @@
 
 use super::CleanError;
 use super::clean::{CleanReport, Pass};
-use super::filter::{decoded, read_marker, unreadable};
+use super::filter::{decoded, read_marker};
 use super::key_map::{KeyMap, MapLimits};
 use super::superseded::{Superseded, record_count};
 use super::transactions::Transactions;
@@ -46,17 +46,15 @@ impl Pass<'_> {
         let mut number = 0;
         for source in &self.plan.sources {
             let mut reader = self.reader(source)?;
-            let mut position = reader.at();
-            while let Some((header, bytes)) = reader.next(&mut read)? {
-                if header.base_offset >= map.next_offset() {
+            while let Some(batch) = reader.next(&mut read)? {
+                if batch.header.base_offset >= map.next_offset() {
                     return Ok(true);
                 }
-                let marked = superseded.mark(map, &header, bytes, number);
-                if !marked.map_err(|error| unreadable(&error, &source.path, position))? {
+                let marked = superseded.mark(map, &batch.header, batch.bytes, number);
+                if !marked.map_err(|error| batch.unreadable(&error))? {
                     return Ok(false);
                 }
-                number += record_count(&header);
-                position = reader.at();
+                number += record_count(&batch.header);
             }
         }
         Ok(true)
@@ -76,14 +74,12 @@ impl Pass<'_> {
                 report.key_bytes_read += bytes;
                 self.pace(bytes)
             };
-            let mut position = reader.at();
-            while let Some((header, bytes)) = reader.next(&mut read)? {
-                let fits = map_keys(&mut map, &mut transactions, &header, bytes, from)
-                    .map_err(|error| unreadable(&error, &source.path, position))?;
+            while let Some(batch) = reader.next(&mut read)? {
+                let fits = map_keys(&mut map, &mut transactions, &batch.header, batch.bytes, from)
+                    .map_err(|error| batch.unreadable(&error))?;
                 if !fits {
                     return Ok(map);
                 }
-                position = reader.at();
             }
             map.advance_to(source.end_offset);
         }

@@ -3,14 +3,29 @@
 use super::CleanError;
 use crate::disk::{DiskFile, read_full_at};
 use crate::error::IoContext;
-use ottla_records::{BatchHeader, HEADER_BYTES, crc32c};
+use ottla_records::{BatchError, BatchHeader, HEADER_BYTES, crc32c};
 use ottla_types::Offset;
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The position in a batch of the first byte that the CRC covers.
 const CRC_START: usize = 21;
+
+pub(super) struct Batch<'a> {
+    pub(super) header: BatchHeader,
+    pub(super) bytes: &'a [u8],
+    pub(super) ends_segment: bool,
+    path: &'a Path,
+    position: u64,
+}
+
+impl Batch<'_> {
+    /// The error for a batch whose checksum is right, but whose records cannot be decoded.
+    pub(super) fn unreadable(&self, error: &BatchError) -> CleanError {
+        CleanError::Corrupt { path: self.path.to_owned(), position: self.position, reason: error.to_string() }
+    }
+}
 
 pub(super) struct BatchReader {
     file: Arc<dyn DiskFile>,
@@ -49,7 +64,7 @@ impl BatchReader {
     pub(super) fn next(
         &mut self,
         read: &mut dyn FnMut(u64) -> Result<(), CleanError>,
-    ) -> Result<Option<(BatchHeader, &[u8])>, CleanError> {
+    ) -> Result<Option<Batch<'_>>, CleanError> {
         if self.at() >= self.end {
             return Ok(None);
         }
@@ -75,17 +90,19 @@ impl BatchReader {
         if computed != header.crc {
             return Err(self.corrupt(format!("CRC is {computed:#010x} instead of {:#010x}", header.crc)));
         }
+        let position = self.at();
         self.unread.start = range.end;
         self.next_offset = header.next_offset();
-        Ok(Some((header, &self.buffer[range])))
+        let ends_segment = self.at() == self.end;
+        Ok(Some(Batch { header, bytes: &self.buffer[range], ends_segment, path: &self.path, position }))
     }
 
     /// The file position of the next batch.
-    pub(super) fn at(&self) -> u64 {
+    fn at(&self) -> u64 {
         self.position + self.unread.start as u64
     }
 
-    pub(super) fn corrupt(&self, reason: String) -> CleanError {
+    fn corrupt(&self, reason: String) -> CleanError {
         CleanError::Corrupt { path: self.path.clone(), position: self.at(), reason }
     }
 
