@@ -112,16 +112,13 @@ impl DirActivity {
         let device_work = || self.capabilities.get()?.device.as_ref()?.read();
         let write =
             calls.started.first().map(Instant::elapsed).map(|age| Stall { kind: "write", age, overdue: age });
-        let read = calls.reads.oldest_start().map(|started| {
+        let stall_of = |kind, waits: &mut DeviceWaits, counters: &dyn Fn() -> Option<_>| {
+            let started = waits.oldest_start()?;
             let now = Instant::now();
-            let overdue = calls.reads.overdue(now, || Some(device_work()?.reads));
-            Stall { kind: "read", age: now - started, overdue }
-        });
-        let sync = calls.syncs.oldest_start().map(|started| {
-            let now = Instant::now();
-            let overdue = calls.syncs.overdue(now, || Some(device_work()?.writes));
-            Stall { kind: "sync", age: now - started, overdue }
-        });
+            Some(Stall { kind, age: now - started, overdue: waits.overdue(now, counters) })
+        };
+        let read = stall_of("read", &mut calls.reads, &|| Some(device_work()?.reads));
+        let sync = stall_of("sync", &mut calls.syncs, &|| Some(device_work()?.writes));
         [read, sync, write].into_iter().flatten().max_by_key(|stall| stall.overdue)
     }
 
