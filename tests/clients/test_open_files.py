@@ -1,12 +1,13 @@
 """A broker with far more files than descriptors keeps serving."""
 
+import contextlib
 import time
 
 import pytest
 
 from harness import batches
 from harness.brokers import Ottla
-from harness.memory import descriptors
+from harness.memory import descriptors, used_ratio
 from harness.wire import create_topic
 
 pytestmark = pytest.mark.ottla_only("Kafka keeps every segment open")
@@ -16,8 +17,10 @@ HOUR_MS = 3_600_000
 
 
 class WithFewDescriptors(Ottla):
+    limit = DESCRIPTORS
+
     def command(self):
-        return ["bash", "-c", f'ulimit -n {DESCRIPTORS} && exec "$@"', "bash", *super().command()]
+        return ["bash", "-c", f'ulimit -n {self.limit} && exec "$@"', "bash", *super().command()]
 
 
 def write_all(wire, topic, partitions, timestamp_ms):
@@ -58,4 +61,17 @@ def test_more_partitions_than_descriptors_are_written_and_read_at_once(configs):
             rows = wire.call("Fetch", body, 12)["Responses"][0]["Partitions"]
             assert {row["ErrorCode"] for row in rows} == {0} and any(row["Records"] for row in rows)
             unread -= {row["PartitionIndex"] for row in rows if row["Records"]}
+        assert "out of file descriptors" not in broker.output(1_000)
+
+
+def test_connections_leave_descriptors_for_logs_and_probes():
+    broker = WithFewDescriptors()
+    broker.limit = 256
+    with broker, broker.wire(timeout=60) as wire, contextlib.ExitStack() as clients:
+        with pytest.raises((ConnectionError, TimeoutError)):
+            for _ in range(broker.limit):
+                clients.enter_context(broker.wire(timeout=5)).call("Metadata", {"Topics": []}, 9)
+        create_topic(wire, "wide", 300, {"flush.messages": 1})
+        write_all(wire, "wide", 300, int(time.time() * 1_000))
+        assert used_ratio(broker, "max_connections") >= 1
         assert "out of file descriptors" not in broker.output(1_000)
