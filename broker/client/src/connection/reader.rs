@@ -3,7 +3,7 @@
 use super::in_flight::InFlight;
 use crate::{Reservation, ResponseMemory};
 use bytes::{BufMut, Bytes, BytesMut};
-use ottla_protocol::frame::{self, LENGTH_BYTES};
+use ottla_protocol::frame::{self, FrameError, LENGTH_BYTES};
 use ottla_runtime::ReadHalf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -117,7 +117,13 @@ async fn read_frame(
         Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => return Ok(None),
         Err(error) => return Err(error.to_string()),
     }
-    let length = frame::length(prefix, max_bytes).map_err(|error| error.to_string())?;
+    let length = frame::length(prefix, max_bytes).map_err(|error| match error {
+        // The error's own text names the broker's setting for requests.
+        FrameError::TooLarge { claimed_bytes, max_bytes } => {
+            format!("a response of {claimed_bytes} bytes is above the limit of {max_bytes} that the receiver has memory for")
+        }
+        FrameError::Negative(_) => error.to_string(),
+    })?;
     if length <= LARGE_RESPONSE_BYTES {
         let mut own = BytesMut::new();
         fill(half, &mut own, length).await?;

@@ -3,7 +3,7 @@
 use super::draft::Draft;
 use super::error::ApiError;
 use super::{Controller, ControllerResult, Reply};
-use crate::memory::{Claimant, Use};
+use crate::memory::Use;
 use crate::metadata::record::{AccessControlEntry, RemoveAccessControlEntry};
 use crate::metadata::{Acls, feature};
 use ottla_types::ErrorCode;
@@ -41,8 +41,10 @@ impl Controller {
             let message = format!("Cannot create more than {ACLS_CHANGED_PER_REQUEST} ACLs in one request.");
             return Err(ApiError::new(ErrorCode::PolicyViolation, message));
         }
-        let bytes = self.revocation_bytes() + Acls::memory_bytes_of(acl);
-        if let Err(mut error) = self.check_memory(&draft.image, Use::Acls, Claimant::New, bytes) {
+        let claimant = self.allowances.claimant_of_acl(&draft.image, acl);
+        if let Err(mut error) =
+            self.check_memory(&draft.image, Use::Acls, claimant, Acls::memory_bytes_of(acl))
+        {
             if self.revocation_bytes() > 0 {
                 *error.message.get_or_insert_default() += " Deleted ACLs count until each mirror has seen that its source lacks them, or is deleted.";
             }
@@ -79,6 +81,7 @@ impl Controller {
         let mut draft = self.draft();
         self.remember_revocations(&mut draft, &deleted);
         for acl in deleted {
+            self.allowances.note_deletion(&acl.principal);
             draft.push(RemoveAccessControlEntry { entry: acl.into() });
         }
         self.finish(draft, Reply::DeleteAcls(results))

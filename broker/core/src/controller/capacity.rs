@@ -1,7 +1,7 @@
 //! Refuses metadata and replicas for which a broker has no memory, now or at any later start.
 
 use super::{ApiError, Controller};
-use crate::memory::{Claimant, Room, Use};
+use crate::memory::{Claimant, Use};
 use crate::metadata::footprint::{REPLICA_BYTES, setting_bytes};
 use crate::metadata::{ConfigResource, ConfigResourceKind, Image, PartitionImage, TopicImage};
 use ottla_types::{BrokerId, ErrorCode, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
@@ -57,7 +57,16 @@ impl Controller {
         claimant: Claimant,
         bytes: usize,
     ) -> Result<(), ApiError> {
-        self.check_each_broker(image, of, |_| (claimant, bytes))
+        if bytes == 0 {
+            return Ok(());
+        }
+        let used_bytes = self.used_bytes(image, self.config.node, of);
+        if self.check_each_broker(image, of, None, |_| (claimant, bytes)).is_ok() {
+            self.allowances.note_growth(of, used_bytes + bytes);
+            return Ok(());
+        }
+        let base_bytes = self.allowances.base_bytes(of, used_bytes);
+        self.check_each_broker(image, of, Some(base_bytes), |_| (claimant, bytes))
     }
 
     pub(super) fn check_setting_memory(
@@ -89,7 +98,7 @@ impl Controller {
         growth: &ReplicaGrowth,
         common_bytes: usize,
     ) -> Result<(), ApiError> {
-        self.check_each_broker(image, Use::Topics, |broker| match growth.bytes_on(broker) {
+        self.check_each_broker(image, Use::Topics, None, |broker| match growth.bytes_on(broker) {
             // A full broker must not keep topics from being created on others.
             0 => (Claimant::Existing, common_bytes),
             local_bytes => (Claimant::New, common_bytes + local_bytes),
@@ -97,13 +106,23 @@ impl Controller {
     }
 
     pub(super) fn check_moved_replicas(&self, image: &Image, growth: &ReplicaGrowth) -> Result<(), ApiError> {
-        self.check_each_broker(image, Use::Topics, |broker| (Claimant::Existing, growth.bytes_on(broker)))
+        self.check_each_broker(image, Use::Topics, None, |broker| {
+            (Claimant::Existing, growth.bytes_on(broker))
+        })
     }
 
+    fn used_bytes(&self, image: &Image, broker: BrokerId, of: Use) -> usize {
+        let stored = image.memory_on(broker).into_iter().find(|(other, _)| *other == of);
+        let (_, stored_bytes) = stored.expect("the controller admits only metadata");
+        stored_bytes + if of == Use::Acls { self.revocation_bytes() } else { 0 }
+    }
+
+    /// With `allowance_base`, the growth may also use the allowance that begins at that size.
     fn check_each_broker(
         &self,
         image: &Image,
         of: Use,
+        allowance_base: Option<usize>,
         growth_on: impl Fn(BrokerId) -> (Claimant, usize),
     ) -> Result<(), ApiError> {
         let own = self.config.memory.report().metadata_room;
@@ -112,13 +131,18 @@ impl Controller {
         let reported = self.sessions.iter().filter_map(|(_, session)| Some(session.memory?.metadata_room));
         let assumed = reported.fold(own, |a, b| std::cmp::max_by_key(a, b, |room| room.limit_bytes));
         for (broker, session) in self.sessions.iter() {
-            let room = if broker == self.config.node {
+            let mut room = if broker == self.config.node {
                 own
             } else {
                 session.memory.map_or(assumed, |report| report.metadata_room)
             };
             let (claimant, bytes) = growth_on(broker);
-            let free_bytes = free_bytes(image, broker, room, of, claimant);
+            for (other, used_bytes) in image.memory_on(broker).into_iter().filter(|(other, _)| *other != of) {
+                room.claim(other, used_bytes);
+            }
+            let end_of_allowance = allowance_base.map_or(0, |base| room.end_of_allowance(of, claimant, base));
+            let limit_bytes = room.limit_of(of, claimant).max(end_of_allowance);
+            let free_bytes = limit_bytes.saturating_sub(self.used_bytes(image, broker, of));
             if bytes > free_bytes {
                 let message = format!(
                     "Broker {broker} has {} KiB of memory left for {}, and this needs {} KiB; {}.",
@@ -132,16 +156,4 @@ impl Controller {
         }
         Ok(())
     }
-}
-
-fn free_bytes(image: &Image, broker: BrokerId, mut room: Room, of: Use, claimant: Claimant) -> usize {
-    let mut used_bytes = 0;
-    for (other, bytes) in image.memory_on(broker) {
-        if other == of {
-            used_bytes = bytes;
-        } else {
-            room.claim(other, bytes);
-        }
-    }
-    room.limit_of(of, claimant).saturating_sub(used_bytes)
 }

@@ -3,7 +3,7 @@
 use super::draft::Draft;
 use super::error::ApiError;
 use super::{Controller, ControllerResult, Reply};
-use crate::memory::{Claimant, Use};
+use crate::memory::Use;
 use crate::metadata::feature;
 use crate::metadata::footprint::quota_bytes;
 use crate::quota::{QuotaAlteration, QuotaValue};
@@ -63,7 +63,8 @@ impl Controller {
             return Err(ApiError::new(ErrorCode::PolicyViolation, message));
         }
         if before.is_empty() {
-            self.check_memory(&draft.image, Use::Users, Claimant::New, quota_bytes(entity))?;
+            let claimant = self.allowances.claimant_of_quota(&draft.image, entity);
+            self.check_memory(&draft.image, Use::Users, claimant, quota_bytes(entity))?;
         }
         draft.push(after.to_record(entity));
         Ok(())

@@ -13,6 +13,7 @@
 
 mod acls;
 mod adoption;
+mod allowances;
 mod alter_configs;
 mod alter_partition;
 mod capacity;
@@ -102,6 +103,7 @@ pub struct Controller {
     permit_deadlines: Deadlines,
     mutation_quota: MutationQuota,
     move_pace: moves::Pace,
+    allowances: allowances::Allowances,
     /// When this controller took over, monotonic milliseconds.
     since_ms: u64,
     /// The time of the last [`observe_quorum`](Self::observe_quorum).
@@ -136,6 +138,7 @@ impl Controller {
             sessions,
             random,
             permit_deadlines,
+            allowances: allowances::Allowances::default(),
             balance_at_ms,
             since_ms: now_ms,
             repair_at_ms: now_ms,

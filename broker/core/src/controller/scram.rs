@@ -2,7 +2,7 @@
 
 use super::error::ApiError;
 use super::{Controller, ControllerResult, Reply};
-use crate::memory::{Claimant, Use};
+use crate::memory::Use;
 use crate::metadata::footprint::credential_bytes;
 use crate::metadata::record::{RemoveUserScramCredential, UserScramCredential};
 use crate::metadata::{Image, MetadataRecord, feature};
@@ -47,7 +47,7 @@ impl Controller {
     }
 
     fn credential_record(
-        &self,
+        &mut self,
         image: &Image,
         alteration: ScramAlteration,
     ) -> Result<MetadataRecord, ApiError> {
@@ -62,12 +62,13 @@ impl Controller {
                 check_credential(image, &user, &credential)?;
                 let replaced_bytes =
                     image.scram_credential(&user, mechanism).map(|old| credential_bytes(&user, old));
-                let claimant = if replaced_bytes.is_some() { Claimant::Existing } else { Claimant::New };
+                let claimant = self.allowances.claimant_of_user(image, &user);
                 let growth = credential_bytes(&user, &credential).saturating_sub(replaced_bytes.unwrap_or(0));
                 self.check_memory(image, Use::Users, claimant, growth)?;
                 Ok(UserScramCredential::new(&user, mechanism, credential).into())
             }
             None if image.scram_credential(&user, mechanism).is_some() => {
+                self.allowances.note_deletion(&format!("User:{user}"));
                 Ok(RemoveUserScramCredential { user, mechanism: mechanism.id().into() }.into())
             }
             None => Err(ApiError::new(

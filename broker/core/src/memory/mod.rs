@@ -136,19 +136,16 @@ impl Ledger {
         within_reserve.max(self.end_of_allowance(of, claimant))
     }
 
-    /// State that nobody could refuse may overfill the reserve, and existing applications must work even then.
     fn end_of_allowance(&self, of: Use, claimant: Claimant) -> usize {
-        let limit_bytes = self.limit_bytes();
-        let Some(allowance_bytes) = of.allowance_bytes(limit_bytes).filter(|_| claimant != Claimant::New)
-        else {
-            return 0;
+        let is_brief = |of: Use| of.borrowing() == Borrowing::Brief;
+        let others = Use::ALL.into_iter().filter(|other| *other != of && (is_brief(of) || !is_brief(*other)));
+        let room = Room {
+            limit_bytes: self.limit_bytes(),
+            shared_bytes: self.shared_bytes.load(Relaxed),
+            claimed_bytes: others.map(|other| self.used_bytes(other)).sum(),
         };
-        let end_bytes = self.account(of).base_bytes.load(Relaxed) + claimant.part_of(allowance_bytes);
-        let others =
-            Use::ALL.into_iter().filter(|other| *other != of && other.borrowing() != Borrowing::Brief);
-        let other_bytes: usize = others.map(|other| self.used_bytes(other)).sum();
-        // An allowance takes the place of buffers that are rarely all full, but the process needs the last eighth.
-        end_bytes.min((limit_bytes / 8 * 7).saturating_sub(other_bytes))
+        let base_bytes = if is_brief(of) { 0 } else { self.account(of).base_bytes.load(Relaxed) };
+        room.end_of_allowance(of, claimant, base_bytes)
     }
 
     pub fn free_bytes(&self, of: Use, claimant: Claimant) -> usize {

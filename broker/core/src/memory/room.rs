@@ -71,6 +71,17 @@ impl Room {
         self.claimed_bytes = self.claimed_bytes.saturating_add(used_bytes.max(least_bytes));
     }
 
+    /// The size up to which `claimant` may fill a use whose allowance begins at `base_bytes`.
+    ///
+    /// State that nobody could refuse may overfill the reserve, and existing applications must work even then.
+    #[must_use]
+    pub fn end_of_allowance(&self, of: Use, claimant: Claimant, base_bytes: usize) -> usize {
+        let allowance = of.allowance_bytes(self.limit_bytes).filter(|_| claimant != Claimant::New);
+        let end_bytes = allowance.map_or(0, |bytes| base_bytes + claimant.part_of(bytes));
+        // An allowance takes the place of buffers that are rarely all full, but the process needs the last eighth.
+        end_bytes.min((self.limit_bytes / 8 * 7).saturating_sub(self.claimed_bytes))
+    }
+
     /// The size up to which `claimant` may fill a use, once all other uses have made their claims.
     #[must_use]
     pub fn limit_of(&self, of: Use, claimant: Claimant) -> usize {

@@ -112,3 +112,13 @@ fn three_brokers_admit_as_much_state_while_one_of_them_is_down() {
         [0, 100, 0]
     );
 }
+
+#[test]
+fn a_mirror_receives_its_largest_response_beside_a_full_reserve_unless_the_buffers_are_taken() {
+    let ledger = Ledger::new(LIMIT, SHARED);
+    fill(&ledger, Use::Offsets, Claimant::Running);
+    assert_eq!(fill(&ledger, Use::Mirrors, Claimant::New), 4 * MIB);
+    assert_eq!(ledger.free_bytes(Use::Mirrors, Claimant::Running), LIMIT / 8);
+    ledger.set(Use::Responses, 200 * MIB);
+    assert_eq!(ledger.free_bytes(Use::Mirrors, Claimant::Running), 0);
+}

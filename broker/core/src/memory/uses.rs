@@ -162,11 +162,22 @@ impl Use {
     /// How far existing applications can grow this use after new ones are refused, even if others hold the headroom.
     pub(super) const fn allowance_bytes(self, limit_bytes: usize) -> Option<usize> {
         let per_kibibyte = match self {
+            Self::Settings | Self::Acls | Self::Users => 2,
             Self::PendingOffsets => 4,
             Self::Offsets | Self::Transactions | Self::Queues => 16,
             Self::Members => 32,
             Self::Connections => 48,
-            _ => return None,
+            // The largest response, beside the minimum.
+            Self::Mirrors => 136,
+            // An application that is running needs no new partition, and no search in the console.
+            Self::Topics | Self::Console => return None,
+            // These never refuse, or make room by slowing down or forgetting.
+            Self::Segments
+            | Self::Producers
+            | Self::FetchSessions
+            | Self::Responses
+            | Self::Replication
+            | Self::Cleaner => return None,
         };
         Some(limit_bytes / 1024 * per_kibibyte)
     }

@@ -123,7 +123,7 @@ impl MemoryBudget {
 
     /// The records that the fetchers of all mirrors request at a time. The other half is for oversized batches.
     pub fn mirror_fetch_bytes(&self) -> usize {
-        (self.ledger.limit_of(Use::Mirrors, Claimant::Running) / 2).min(16 * MIB)
+        (self.ledger.limit_of(Use::Mirrors, Claimant::New) / 2).min(16 * MIB)
     }
 
     /// The largest response of a mirror's source, which bounds the size of a batch.

@@ -24,7 +24,7 @@ impl ResponseMemory for Account {
     }
 
     fn is_short(&self) -> bool {
-        !self.ledger.fits(self.of, Claimant::Running, self.ledger.used_bytes(self.of))
+        !self.ledger.fits(self.of, Claimant::New, self.ledger.used_bytes(self.of))
     }
 
     fn report_wait(&self) {

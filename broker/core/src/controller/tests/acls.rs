@@ -49,10 +49,34 @@ fn acls_are_bounded_by_their_memory_and_deleting_makes_room() {
     // New ACLs can fill three quarters of their minimum, which is a 512th of the limit.
     let limit_bytes = 512 * 3 * Acls::memory_bytes_of(&read("a", "1"));
     controller.config.memory = crate::memory::Ledger::new(limit_bytes, 0).into();
-    let acls = ["1", "2", "3"].map(|topic| read("a", topic));
+    let acls = ["a", "b", "c"].map(|user| read(user, "1"));
     assert_eq!(create_acls(&mut controller, &acls), [Ok(true), Ok(true), Err(ErrorCode::PolicyViolation)]);
     delete_acls(&mut controller, &[acls[0].clone().into()]);
     assert_eq!(create_acls(&mut controller, &acls[1..]), [Ok(false), Ok(true)]);
+}
+
+#[test]
+fn an_overfull_cluster_accepts_edits_and_denials_up_to_the_allowance() {
+    const REFUSED: Result<bool, ErrorCode> = Err(ErrorCode::PolicyViolation);
+    let mut controller = latest(1);
+    let bulk: Vec<_> = (0..100).map(|topic| read("bulk", &topic.to_string())).collect();
+    create_acls(&mut controller, &bulk);
+    create_acls(&mut controller, &[read("shop", "old"), read("bank", "old")]);
+    controller.config.memory = crate::memory::Ledger::new(8 << 20, 0).into();
+    assert_eq!(create_acls(&mut controller, &[read("new", "t"), read("bulk", "t")]), [REFUSED; 2]);
+
+    delete_acls(&mut controller, &[read("shop", "old").into()]);
+    let denial = Acl { permission: ottla_types::acl::Permission::Deny, ..read("thief", "t") };
+    let edit = [read("new", "t"), read("shop", "one"), read("shop", "two"), denial];
+    assert_eq!(create_acls(&mut controller, &edit), [REFUSED, Ok(true), Ok(true), Ok(true)]);
+
+    let more: Vec<_> = (100..130).map(|topic| read("bank", &topic.to_string())).collect();
+    assert_eq!(create_acls(&mut controller, &more).iter().flatten().count(), 13);
+    delete_acls(&mut controller, &[read("shop", "one").into()]);
+    assert_eq!(
+        create_acls(&mut controller, &[read("shop", "six"), read("shop", "ten")]),
+        [Ok(true), REFUSED]
+    );
 }
 
 #[test]

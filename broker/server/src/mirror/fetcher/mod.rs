@@ -17,6 +17,7 @@ use crate::replicas::pacing::paced_fetch_bytes;
 use ottla_client::{ClientError, Connection};
 use ottla_core::controller::{MirrorCommand, PartitionEvent, PartitionReport};
 use ottla_core::fetch_session::{ClientSession, FetchPartition};
+use ottla_core::memory::Use;
 use ottla_core::mirror::Objection;
 use ottla_types::backoff::Backoff;
 use ottla_types::mirror::FailureCause;
@@ -137,6 +138,8 @@ pub(super) struct SourceFetcher {
     /// The limit of the next fetch, while this fetcher gives way to producers.
     paced_bytes: Option<i32>,
     share: Arc<()>,
+    /// The broker's count of responses that waited for memory, before the present round of requests.
+    memory_waits: u64,
 }
 
 impl SourceFetcher {
@@ -156,6 +159,7 @@ impl SourceFetcher {
             served: None,
             paced_bytes: None,
             share,
+            memory_waits: 0,
         }
     }
 
@@ -164,7 +168,10 @@ impl SourceFetcher {
         loop {
             let began = Instant::now();
             let Err(error) = self.serve(&address).await;
-            let reason = text(source_error(error));
+            let mut reason = text(source_error(error));
+            if self.count_memory_waits() > self.memory_waits {
+                reason = format!("memory for a large response; raise the brokers' memory limit ({reason})");
+            }
             tracing::debug!(mirror = self.link.name, address, reason, "a mirror's fetch failed");
             // The session keeps its id, so that the next request frees its slot at the source.
             std::mem::take(&mut self.streams).keys().for_each(|id| self.session.remove(id));
@@ -180,7 +187,12 @@ impl SourceFetcher {
         }
     }
 
+    fn count_memory_waits(&self) -> u64 {
+        self.link.broker.config.memory.ledger.refusals(Use::Mirrors)
+    }
+
     async fn serve(&mut self, address: &str) -> Result<std::convert::Infallible, ClientError> {
+        self.memory_waits = self.count_memory_waits();
         let mut options = self.link.config.client.clone();
         // The broker may have been resized for a batch that was too large.
         options.max_response_bytes = self.link.broker.config.memory.mirror_response_bytes();
@@ -189,6 +201,7 @@ impl SourceFetcher {
             if self.assignment.has_changed().unwrap_or(false) {
                 self.apply_assignment();
             }
+            self.memory_waits = self.count_memory_waits();
             let budget = self.link.broker.config.memory.mirror_fetch_bytes();
             wire.max_bytes = (budget / (Arc::strong_count(&self.share) - 1)).min(MAX_FETCH_BYTES) as i32;
             self.validate(&mut wire).await?;
