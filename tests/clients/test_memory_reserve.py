@@ -230,16 +230,20 @@ def test_a_broker_of_128_mb_survives_everything_being_exhausted_together(start_b
             assert code(create_topic(wire, "keys", 1, {"cleanup.policy": "compact", "segment.bytes": 4 * MB})) == "NONE"
             assert {code(create_topic(wire, f"idle{n}", PARTITIONS)) for n in range(5)} == {"NONE"}
         worker = start_queue(broker)
+        assert code(create_topic(to_source, "largest", 1, {"max.message.bytes": 16 * MB})) == "NONE"
         assert code(create_topic(to_source, "copied")) == "NONE"
-        mirror = Mirror(broker, source).create().start("copied")
+        mirror = Mirror(broker, source).create().start("copied", "largest")
+        mirror.wait_state("largest", "MIRRORING")
         mirror.wait_state("copied", "MIRRORING")
 
         exhaust_state(broker, first)
         assert {code(produce(to_source, "copied", batches.batch([bytes(900_000)]))) for _ in range(30)} == {"NONE"}
+        assert code(produce(to_source, "largest", batches.batch([bytes(15 * MB)]))) == "NONE"
         searches = [browsers.submit(search, broker, "copied") for _ in range(4)]
         exhaust_buffers(broker)
         assert all(found.result().get("done") for found in searches), [found.result() for found in searches]
         mirror.wait_copied("copied")
+        mirror.wait_copied("largest")
         assert len(eventually(worker.fetch, 60)) == 500
         exhaust_connections(broker)
         eventually(lambda: used_ratio(broker, "connections") < 0.5, 60)
@@ -293,6 +297,7 @@ def test_a_limit_warns_before_it_refuses_and_names_the_remedy(start_broker, tmp_
             assert add_offsets(wire, next(numbers)) == "NONE"
         warning = shell("ottla cluster health 2>&1").decode()
         assert "is near its limit for offsets" in warning and "offsets.retention.minutes" in warning
+        eventually(lambda: "the limit for offsets is near; raise the brokers' memory limit" in broker.output(), 30)
 
         assert any(add_offsets(wire, number) != "NONE" for number in numbers)
         assert b"has reached its limit for offsets" in shell("! ottla cluster health")
@@ -312,20 +317,47 @@ def test_features_that_are_not_used_hold_no_memory(start_broker):
     assert {use: used_bytes(broker, use) for use in unused} == dict.fromkeys(unused, 0)
 
 
-def test_a_mirror_waits_with_a_batch_that_the_memory_does_not_hold(start_broker):
+def test_a_full_broker_mirrors_the_largest_batch_and_an_overfull_one_says_why_it_waits(start_broker):
     source = start_broker({})
     broker = start_broker({**SETTINGS, "ottla.memory.bytes": 64 * MB})
     start_application(broker)
     with broker.wire() as wire, source.wire() as to_source:
         assert code(create_topic(to_source, "large", 1, {"max.message.bytes": 8 * MB})) == "NONE"
-        mirror = Mirror(broker, source).create().start("large")
+        mirror = Mirror(broker, source, {"request.timeout.ms": 4_000}).create().start("large")
         mirror.wait_state("large", "MIRRORING")
         exhaust(wire, {add_offsets: REFUSALS[add_offsets]})
         assert code(produce(to_source, "large", batches.batch([bytes(7 * MB)]))) == "NONE"
-        eventually(lambda: gauges(broker)['ottla_memory_refusals_total{use="mirrors"}'] > 0, 60)
-        assert mirror.partitions("large")[0]["end_offset"] == 0
-        wire.call("DeleteGroups", GroupsNames=[f"offsets{number}" for number in range(1_000)])
+        assert code(produce(to_source, "large", batches.batch([b"is read again after a restart"]))) == "NONE"
         mirror.wait_copied("large")
+    broker.stop()
+    broker.settings["ottla.memory.bytes"] = 30 * MB
+    with broker.restart().wire() as wire, source.wire() as to_source:
+        eventually(lambda: is_ready(wire, "g"), 60)
+        assert code(produce(to_source, "large", batches.batch([bytes(3_500_000)]))) == "NONE"
+        eventually(lambda: "raise the brokers' memory limit" in str(mirror.partitions("large")), 60)
+        assert gauges(broker)['ottla_memory_refusals_total{use="mirrors"}'] > 0
+        assert mirror.partitions("large")[0]["end_offset"] == 2
+        for number in range(1_000):
+            wire.call("DeleteGroups", GroupsNames=[f"offsets{number}"])
+        mirror.wait_copied("large")
+
+
+def test_workers_acknowledge_and_return_when_the_partitions_of_their_queue_fill_its_memory(start_broker):
+    broker = start_broker({**SETTINGS, "ottla.memory.bytes": 32 * MB})
+    partitions = 1_200
+    with broker.wire(timeout=120) as wire:
+        assert code(create_topic(wire, "jobs", partitions)) == "NONE"
+        queues.configure(wire, "workers", {"share.record.lock.duration.ms": 60_000})
+        assert code(produce(wire, "jobs", batches.batch([b"job"] * 2))) == "NONE"
+    worker = queues.Member(broker.bootstrap, "workers", "jobs")
+    assert eventually(lambda: worker.fetch(1), 60) == {0: 1}
+    others = [{"TopicId": worker.topic_id, "Partitions": [{"PartitionIndex": n} for n in range(1, partitions)]}]
+    wide = queues.Member(broker.bootstrap, "workers", "jobs")
+    assert code(wide.wire.receive(wide.begin_fetch(wait_ms=2_000, Topics=others))) == "NONE"
+    found = gauges(broker)
+    assert found["ottla_share_memory_bytes"] > 0.99 * found["ottla_share_memory_limit_bytes"]
+    assert worker.ack((0, 0, queues.ACCEPT)) == 0
+    assert eventually(queues.Member(broker.bootstrap, "workers", "jobs").fetch, 60) == {1: 1}
 
 
 def test_the_limits_follow_a_resized_container():

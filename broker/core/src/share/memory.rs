@@ -12,6 +12,8 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 /// The estimated memory of a range of offsets in a map.
 pub(super) const RANGE_BYTES: usize = 64;
+/// A group takes no new records once it uses this percentage of the free memory.
+pub(super) const GROWTH_PERCENT: usize = 200;
 /// A group that uses less than this fraction of the guaranteed minimum is small.
 const SMALL_GROUP_DIVISOR: usize = 64;
 /// Small groups may use this fraction of the minimum even if large ones have used the whole quota.
@@ -61,6 +63,15 @@ impl MemoryQuota {
         account
     }
 
+    /// The free memory that the largest group needs in order to take new records. `cache` is not a group's account.
+    pub fn margin_bytes(&self, cache: &str) -> usize {
+        // Dropping an account takes the lock, so none may be upgraded under it.
+        let all: Vec<_> =
+            self.accounts.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect();
+        let groups = all.iter().filter_map(Weak::upgrade).filter(|account| *account.group != *cache);
+        groups.map(|account| account.used.load(Relaxed)).max().unwrap_or(0) * 100 / GROWTH_PERCENT
+    }
+
     /// Lets consumers return to the queues whose stored state has just overfilled the quota.
     pub(super) fn note_load(&self) {
         self.ledger.note_load(Use::Queues);
@@ -89,6 +100,14 @@ impl Account {
     /// True if the group uses less than `percent` of the free memory.
     pub fn may_grow(&self, percent: usize) -> bool {
         self.quota.has_free(self.used.load(Relaxed) * 100 / percent + 1) || self.fits_reserve(0)
+    }
+
+    /// A session that does not grow always fits, because it carries acknowledgements. Sessions may also use the
+    /// memory that share-partitions must leave, so that consumers can return to those that are loaded.
+    pub fn fits_session(&self, growth_bytes: usize) -> bool {
+        growth_bytes == 0
+            || self.quota.ledger.fits(Use::Queues, Claimant::Running, growth_bytes)
+            || self.fits_reserve(growth_bytes)
     }
 
     /// For the memory without which consumers could not return to drain a queue.
@@ -169,7 +188,11 @@ mod tests {
         let medium = quota.account(&"medium".into()).charge(5_000);
         assert!(!large.account.may_grow(200));
         assert!(medium.account.may_grow(200));
+        assert_eq!([quota.margin_bytes(""), quota.margin_bytes("large")], [20_000, 2_500]);
+        large.set(60_000);
+        assert!(!large.account.fits(1) && large.account.fits_session(1_000));
         large.set(100_000);
+        assert!(large.account.fits_session(0) && !large.account.fits_session(1));
         assert!(!medium.account.fits(1));
         assert!(quota.account(&"new".into()).fits(900));
         drop((large, medium));

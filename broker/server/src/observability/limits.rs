@@ -88,7 +88,7 @@ impl Limits {
     fn levels(&self) -> impl Iterator<Item = Level> {
         let ledger = &self.config.memory.ledger;
         let of_memory = Use::ALL.into_iter().filter(|of| !UNWATCHED.contains(of)).map(|of| Level {
-            used: ledger.used_bytes(of),
+            used: ledger.used_bytes(of) + if of == Use::Queues { self.queues.margin_bytes() } else { 0 },
             max: ledger.limit_of(of, of.first_claimant()),
             kind: Kind::Memory(of),
         });
@@ -162,14 +162,17 @@ impl Limits {
         }
     }
 
-    /// Logs the limits that are reached, because most error codes of Kafka's protocol cannot name a remedy. Call
-    /// this every few seconds.
+    /// Logs the limits that are near or reached, because most error codes of Kafka's protocol cannot name a remedy.
+    /// Call this every few seconds.
     pub fn observe(&self) {
         static LIMIT: RepeatLimit = RepeatLimit::new();
         for level in self.levels() {
-            let reached = self.assess(&level).filter(|limit| limit.has_refused || limit.fails_clients);
-            let Some(limit) = reached.filter(|limit| LIMIT.pass(&limit.name).is_some()) else { continue };
-            let message = format!("the limit for {} is reached; {}", limit.name, limit.remedy);
+            let Some(limit) = self.assess(&level) else { continue };
+            let state = if limit.has_refused || limit.fails_clients { "reached" } else { "near" };
+            if LIMIT.pass((&limit.name, state)).is_none() {
+                continue;
+            }
+            let message = format!("the limit for {} is {state}; {}", limit.name, limit.remedy);
             if matches!(level.kind, Kind::Memory(Use::Members | Use::Offsets | Use::PendingOffsets)) {
                 // Filters that users have written know this target.
                 tracing::warn!(target: "ottla_server::groups", "{message}");
@@ -199,7 +202,11 @@ impl Limits {
             out.sample(name, &[("use", of.name())], ledger.refusals(of));
         }
         let name = "ottla_limit_used_ratio";
-        out.family(name, "gauge", "The used fraction of each limit. The broker refuses growth from 1 on.");
+        out.family(
+            name,
+            "gauge",
+            "The used fraction of each limit. From 1 on, only existing applications may grow.",
+        );
         for level in self.levels() {
             out.sample(name, &[("limit", level.name())], level.ratio());
         }

@@ -182,6 +182,11 @@ impl Queues {
         self.partitions.lock().get(key).cloned()
     }
 
+    /// The largest group waits once less than this is free.
+    pub fn margin_bytes(&self) -> usize {
+        self.quota.margin_bytes(batch_cache::CACHE_ACCOUNT)
+    }
+
     fn has_memory_for(&self, key: &ShareKey) -> bool {
         self.quota.account(&key.group).fits(partition::BASE_BYTES)
     }

@@ -112,7 +112,7 @@ impl Sessions {
         let bytes = SESSION_BYTES + key.group.len() + key.member.len() + partitions.len() * PARTITION_BYTES;
         let growth = bytes.saturating_sub(known.map_or(0, |it| it.charge.bytes()));
         let group = known.map_or_else(serve_group, |session| session.group.clone());
-        if !group.account.fits(growth) {
+        if !group.account.fits_session(growth) {
             return Err(ErrorCode::ShareSessionLimitReached);
         }
         if epoch == OPEN_EPOCH {

@@ -5,6 +5,7 @@ use super::census::Span;
 use super::ranges::{ALL, len};
 use super::{Attempts, SharePartition, Wait};
 use crate::share::log::RecordInfo;
+use crate::share::memory::GROWTH_PERCENT;
 use crate::share::{Cause, Log, LogBatch, Lookup};
 use ottla_types::{Offset, TimestampMs};
 use std::ops::Range;
@@ -12,8 +13,7 @@ use std::sync::Arc;
 
 /// No new records are taken from the log or the schedule at this many unfinished ranges.
 pub(super) const MAX_RANGES: usize = 16_384;
-/// The same holds once the group uses this percentage of the free memory, unless the share-partition uses almost none.
-const GROWTH_PERCENT: usize = 200;
+/// A share-partition may have this many ranges even if its group lacks memory.
 const GUARANTEED_RANGES: usize = 32;
 
 impl SharePartition {
