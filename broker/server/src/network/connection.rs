@@ -5,7 +5,7 @@
 //! bounds their number.
 
 use ottla_core::fail_point;
-use ottla_protocol::ApiKey;
+use ottla_protocol::{ApiKey, RequestHeader};
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
@@ -27,6 +27,7 @@ use super::pressure::{Pressure, Totals};
 use super::reader::{Advance, FrameReader, Growth};
 use super::registry::{MemoryUsage, Registration, Registry, Signal};
 use super::request::{BoxFuture, ConnectionInfo, Handler, Request, Response};
+use super::reserve;
 use super::slot::{Slot, Timing};
 use super::throttle::UnmuteTimer;
 use super::tls::HandshakeError;
@@ -333,7 +334,7 @@ impl Connection {
                 ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate
             );
         if is_screened {
-            self.screen(header.api_key)?;
+            self.screen(&header)?;
         }
         let timing = Timing {
             api_key: header.api_key.code(),
@@ -367,11 +368,14 @@ impl Connection {
     }
 
     /// Decides by its first request whether a provisional connection may stay.
-    fn screen(&self, api_key: ApiKey) -> Result<(), Disconnect> {
-        let may_stay = !self.shared.is_over_connection_limit();
+    fn screen(&self, header: &RequestHeader) -> Result<(), Disconnect> {
+        if header.client_id.as_deref().is_some_and(reserve::is_tool) {
+            self.info.mark_as_tool();
+        }
+        let may_stay = self.info.is_tool() || !self.shared.is_over_connection_limit();
         self.info.set_provisional(!may_stay);
         // Only the handler can tell whether the sender is a broker. A consumer's fetch has no side effects.
-        let may_be_broker = api_key.is_inter_broker() || api_key == ApiKey::Fetch;
+        let may_be_broker = header.api_key.is_inter_broker() || header.api_key == ApiKey::Fetch;
         if may_stay || may_be_broker { Ok(()) } else { Err(Disconnect::TooMany) }
     }
 

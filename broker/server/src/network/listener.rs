@@ -249,7 +249,7 @@ async fn accept_loop(shared: Arc<Shared>, socket: TcpListener, name: Arc<str>) {
     static LIMIT: LogLimit = LogLimit::new();
     let mut reserve = Reserve::of(&name, &shared.config);
     loop {
-        wait_for_connection_slot(&shared, reserve.slots).await;
+        wait_for_connection_slot(&shared, &reserve).await;
         match socket.accept().await {
             Ok((stream, peer)) => match shared.handler.accept(&name, peer.ip().to_canonical()) {
                 Acceptance::Serve => admit(&shared, stream, peer, &name, &mut reserve),
@@ -279,11 +279,13 @@ fn close_after(shared: &Shared, stream: TcpStream, delay: Duration) {
     }
 }
 
-/// Waits until fewer connections are open than their limit plus `reserved`.
-async fn wait_for_connection_slot(shared: &Shared, reserved: usize) {
+/// Waits until a connection fits into the limit or into `reserve`.
+async fn wait_for_connection_slot(shared: &Shared, reserve: &Reserve) {
     loop {
         let ended = shared.registry.ended.notified();
-        if shared.registry.open_connections() < shared.registry.max_connections() + reserved {
+        let fits = shared.registry.open_connections() < shared.registry.max_connections() + reserve.slots;
+        // With less memory, the limit can fall far below the number of connections that are already open.
+        if fits || reserve.has_free_slot() {
             return;
         }
         // The limit also rises when other uses return memory.

@@ -75,6 +75,8 @@ pub struct ConnectionInfo {
     awaits_disk: AtomicBool,
     /// The connection exceeds `max.connections` and has not yet proved to be a broker's.
     is_provisional: AtomicBool,
+    /// The connection is one of a tool, and was accepted beyond the limit.
+    is_tool: AtomicBool,
     retained_bytes: AtomicUsize,
     pub(super) close_reason: OnceLock<CloseReason>,
     /// Replaces this state from the next request on.
@@ -101,6 +103,7 @@ impl ConnectionInfo {
             is_paused: AtomicBool::new(false),
             awaits_disk: AtomicBool::new(false),
             is_provisional: AtomicBool::new(false),
+            is_tool: AtomicBool::new(false),
             retained_bytes: AtomicUsize::new(0),
             close_reason: OnceLock::new(),
             successor: OnceLock::new(),
@@ -174,6 +177,14 @@ impl ConnectionInfo {
 
     pub(super) fn set_provisional(&self, is_provisional: bool) {
         self.is_provisional.store(is_provisional, Relaxed);
+    }
+
+    pub(super) fn is_tool(&self) -> bool {
+        self.is_tool.load(Relaxed)
+    }
+
+    pub(super) fn mark_as_tool(&self) {
+        self.is_tool.store(true, Relaxed);
     }
 
     pub(super) fn is_paused(&self) -> bool {
