@@ -64,6 +64,11 @@ pub fn between(before: &ClusterStatus, after: &ClusterStatus) -> Vec<Event> {
     if let Some(loss) = flipped("ToleranceAtRisk").filter(|loss| loss.status == "True") {
         events.push(warning("ToleranceAtRisk", &loss.message));
     }
+    if let Some(limit) = find(&after.conditions, "LimitNear").filter(|limit| limit.status == "True")
+        && find(&before.conditions, "LimitNear").is_none_or(|known| known.reason != limit.reason)
+    {
+        events.push(warning(&limit.reason, &limit.message));
+    }
     for broker in &after.brokers {
         if let Some(problem) = &broker.problem
             && !before.brokers.iter().any(|known| known.id == broker.id && known.problem.is_some())

@@ -244,6 +244,16 @@ pub struct BrokersView {
     pub move_plans: Option<Vec<MovePlanStatus>>,
     /// The effect of each loss, or the error of that request. `None` if the brokers are too old to report it.
     pub tolerance: Option<Result<Tolerance, String>>,
+    /// The limits that each broker is near. A broker that did not answer is missing.
+    pub near_limits: BTreeMap<i32, Vec<LimitView>>,
+}
+
+/// A limit that a broker is near, or has reached.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LimitView {
+    pub name: String,
+    pub fails_clients: bool,
+    pub remedy: String,
 }
 
 /// The state of a registered broker.

@@ -7,7 +7,7 @@ from confluent_kafka import KafkaException
 
 from conftest import SPEC
 from harness.cluster import Cluster, Topic
-from harness.kubectl import condition, is_ready, kubectl
+from harness.kubectl import Refused, condition, is_ready, kubectl
 from harness.security import SCRAM, put_secret, secret, send
 from harness.waiting import eventually
 
@@ -95,3 +95,29 @@ def test_a_thousand_users_become_ready_and_do_not_outlive_their_cluster(secure):
     namespace.delete("cluster", secure.name)
     eventually(lambda: not any(user["metadata"].get("finalizers") for user in namespace.get("ottlauser", selector=selector)), 240, pause=3)
     namespace.delete_all("users", selector)
+
+
+@pytest.mark.long
+def test_a_full_cluster_says_so_accepts_the_edit_of_a_user_and_recovers_with_more_memory(secure):
+    namespace = secure.namespace
+    secure.create(**{**secure.spec, "resources": {**SPEC["resources"], "limits": {"memory": "128Mi"}}})
+    namespace.apply([manifest(secure, "app", "tls")])
+    eventually(lambda: is_ready(namespace.get("ottlauser", "app")), 240)
+    hosts = [f"--host=10.0.0.{number}" for number in range(250)]
+    for length in (2_000, 1):
+        groups = [f"--group={number}{'x' * length}" for number in range(20)]
+        with pytest.raises(Refused, match="memory left for acls"):
+            secure.ottla("acl", "add", "--principal=User:bulk", "--operation=read", *hosts, *groups)
+    eventually(lambda: secure.condition("LimitNear")[:2] == ("True", "LimitReached"), 120)
+    assert "limit for acls: raise the brokers' memory limit" in secure.condition("LimitNear")[2]
+    eventually(lambda: "LimitReached" in namespace.run("events", "--for", f"clusters.ottla.dev/{secure.name}"))
+
+    wider = {**WRITE, "name": "user-", "patternType": "Prefixed", "operations": ["Read", "Write", "Describe"]}
+    edited = manifest(secure, "app", "tls", acls=[wider], quotas={"producerByteRate": 1_000_000})
+    namespace.apply([edited, manifest(secure, "newcomer", acls=[{**WRITE, "name": "n" * 200}])])
+    eventually(lambda: secure.ottla("acl", "list", "--principal=User:CN=app").lower().count("prefixed") == 3, 120)
+    eventually(lambda: "memory left for acls" in condition(namespace.get("ottlauser", "newcomer"), "Ready")[2], 120)
+
+    secure.change(resources=SPEC["resources"])
+    eventually(lambda: is_ready(namespace.get("ottlauser", "newcomer")), 240)
+    eventually(lambda: "LimitNear" not in [found["type"] for found in secure.status()["conditions"]], 120)

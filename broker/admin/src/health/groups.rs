@@ -101,8 +101,8 @@ fn blocked_queue(broker: i32, group: &str, cause: &str) -> Problem {
         format!("a limit of broker {broker} blocks share group {}", quote(group)),
         cause,
         format!(
-            "look for retries or dead letters that pile up with `ottla group describe {}`; see \
-             docs/reference/limits.md",
+            "look for retries or dead letters that pile up with `ottla group describe {}`, or raise the \
+             brokers' memory limit; see docs/reference/limits.md",
             shell_word(group, "GROUP")
         ),
     )

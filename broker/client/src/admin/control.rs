@@ -11,7 +11,7 @@ use crate::error::{ApiError, ClientError};
 use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use ottla_protocol::ApiKey;
 use ottla_protocol::cluster_admin::{
-    self, AdminRequest, AdminResponse, BrokerReport, ClusterStatus, Disconnected, MetadataState,
+    self, AdminRequest, AdminResponse, BrokerReport, ClusterStatus, Disconnected, MetadataState, NearLimit,
     PermitDecision, PermitRequest,
 };
 use ottla_types::ErrorCode;
@@ -61,6 +61,15 @@ impl Admin {
         let what = format!("the report of broker {broker}");
         match self.ask_broker(broker, &what, AdminRequest::DescribeBroker {}).await? {
             AdminResponse::Broker(report) => Ok(*report),
+            other => Err(unexpected(&what, &other)),
+        }
+    }
+
+    /// The limits that one broker is near or has reached. A broker of 0.4.0 or earlier answers `INVALID_REQUEST`.
+    pub async fn near_limits(&self, broker: i32) -> Result<Vec<NearLimit>, ClientError> {
+        let what = format!("the limits of broker {broker}");
+        match self.ask_broker(broker, &what, AdminRequest::DescribeLimits {}).await? {
+            AdminResponse::Limits { near } => Ok(near),
             other => Err(unexpected(&what, &other)),
         }
     }

@@ -42,6 +42,8 @@ pub enum AdminRequest {
     DescribeTolerance {},
     /// Returns the minimum ISR and the allowed racks of each topic.
     DescribeTopicRules {},
+    /// Returns the limits that the receiving broker is near. This costs far less than its whole report.
+    DescribeLimits {},
     /// Checks whether the receiving broker's metadata is current. Works without a controller.
     CheckMetadata {},
     /// Reports the receiving broker's disks, followers, groups and late transactions.
@@ -117,6 +119,9 @@ pub struct PermitRequest {
 pub enum AdminResponse {
     Cluster(ClusterStatus),
     Tolerance(Tolerance),
+    Limits {
+        near: Vec<NearLimit>,
+    },
     TopicRules {
         topics: BTreeMap<String, TopicRules>,
     },

@@ -4097,7 +4097,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Reconciling, Stalled, Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a scale-down, and RollbackPossible only after a change of the image.
+                description: Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Reconciling, Stalled, Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a scale-down, RollbackPossible only after a change of the image, and LimitNear until all brokers have room again.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:

@@ -19,6 +19,7 @@ use ottla_operator_core::config::Properties;
 use ottla_operator_core::groups::{RedriveOutcome, RedriveStep};
 use ottla_operator_core::mirrors::Fence;
 use ottla_operator_core::observed::BrokersView;
+use ottla_operator_core::observed::LimitView;
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
 use ottla_types::mirror::{HandoverReport, HandoverRequest};
@@ -85,6 +86,8 @@ pub trait Brokers: Send + Sync {
     fn features(&self) -> AdminFuture<'_, Vec<FeatureLevel>>;
     /// Names some of the ACLs for networks that the feature level keeps from applying; empty if there are none.
     fn dormant_acls(&self, broker: i32) -> AdminFuture<'_, String>;
+    /// Returns the limits that a broker is near. A broker of 0.4.0 or earlier warns of none.
+    fn near_limits(&self, broker: i32) -> AdminFuture<'_, Vec<LimitView>>;
     /// Describes the effect of the loss of each zone, broker and disk. `None` if the brokers are too old.
     fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>>;
     /// Returns the minimum ISR and the allowed racks of each topic. `None` if the brokers are too old.

@@ -43,6 +43,7 @@ fn container_problem(container: &ContainerStatus) -> Option<String> {
             .reason
             .as_deref()
             .filter(|reason| *reason == "OOMKilled")
+            .map(|_| "OOMKilled; raise its memory limit")
             .or(last_line)
             .unwrap_or("no message");
         let exited = format!("container {name} exited with code {}: {cause}", exit.exit_code);

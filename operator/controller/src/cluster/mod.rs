@@ -4,6 +4,7 @@ mod apply;
 mod certificates;
 mod diagnose;
 mod image_check;
+mod limits;
 mod lost_node;
 mod nodes;
 mod objects;

@@ -2,7 +2,7 @@
 
 use super::certificates::{self, Secrets};
 use super::objects::name_conflict;
-use super::{diagnose, image_check, lost_node, nodes, scheduling, services, tolerance};
+use super::{diagnose, image_check, limits, lost_node, nodes, scheduling, services, tolerance};
 use crate::brokers::{Brokers, Target, credentials};
 use crate::context::{Context, ReconcileError, key};
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -91,6 +91,7 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
     read_secrets(context, cluster, &mut observation).await?;
     query_brokers(context, cluster, &mut observation).await;
     tolerance::read(&mut observation).await;
+    limits::read(&mut observation).await;
     // These only add detail, so missing permissions for them must not stop the reconciliation.
     for result in [
         services::read_routes(context, cluster, &mut observation.services).await,

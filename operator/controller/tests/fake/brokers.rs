@@ -13,6 +13,7 @@ use ottla_operator_core::cluster::FeatureLevel;
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::groups::{RedriveOutcome, RedriveStep};
 use ottla_operator_core::mirrors::Fence;
+use ottla_operator_core::observed::LimitView;
 use ottla_operator_core::observed::PartitionView;
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
@@ -141,6 +142,10 @@ impl Brokers for FakeAdmin {
 
     fn dormant_acls(&self, _broker: i32) -> AdminFuture<'_, String> {
         async { Ok(self.metadata.view.dormant_acls.clone().unwrap_or_default()) }.boxed()
+    }
+
+    fn near_limits(&self, broker: i32) -> AdminFuture<'_, Vec<LimitView>> {
+        async move { Ok(self.metadata.view.near_limits.get(&broker).cloned().unwrap_or_default()) }.boxed()
     }
 
     fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>> {

@@ -79,7 +79,7 @@ pub struct ClusterStatus {
     pub dynamic_config_keys: Vec<String>,
     /// Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Reconciling, Stalled, Quiesced,
     /// VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a
-    /// scale-down, and RollbackPossible only after a change of the image.
+    /// scale-down, RollbackPossible only after a change of the image, and LimitNear until all brokers have room again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,

@@ -2,6 +2,7 @@
 
 mod conditions;
 mod features;
+mod limits;
 mod overdue;
 mod tolerance;
 
@@ -171,6 +172,7 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
     };
     conditions::update(&mut status, observed, plan, outcome);
     tolerance::update(&mut status, observed, plan);
+    limits::update(&mut status, observed);
     crate::conditions::stamp(&mut status.conditions, now);
     status
 }

@@ -10,13 +10,13 @@ use super::{
 use futures::FutureExt;
 use ottla_client::activity::{ManagedKind, ManagedResources};
 use ottla_client::{
-    Admin, AlterOp, ApiError, BrokerStatus, ClientError, ConfigResource, PartitionGrowth, PermitDecision,
-    PermitRequest, Reassignment, ResourceKind, TopicDescription,
+    Admin, AlterOp, ApiError, BrokerStatus, ClientError, ConfigResource, NearLimit, PartitionGrowth,
+    PermitDecision, PermitRequest, Reassignment, ResourceKind, TopicDescription,
 };
 use ottla_operator_core::cluster::FeatureLevel;
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::groups::{RedriveOutcome, RedriveStep};
-use ottla_operator_core::observed::{BrokerView, BrokersView, PartitionView, PermitScope};
+use ottla_operator_core::observed::{BrokerView, BrokersView, LimitView, PartitionView, PermitScope};
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
 use ottla_types::mirror::{HandoverReport, HandoverRequest};
@@ -113,6 +113,7 @@ impl KafkaBrokers {
             features: Vec::new(),
             dormant_acls: None,
             tolerance: None,
+            near_limits: BTreeMap::new(),
         };
         Ok(ClusterMetadata { view, ids })
     }
@@ -198,6 +199,18 @@ impl Brokers for KafkaBrokers {
 
     fn dormant_acls(&self, broker: i32) -> AdminFuture<'_, String> {
         async move { Ok(self.admin.broker_report(broker).await.map_err(text)?.dormant_acls) }.boxed()
+    }
+
+    fn near_limits(&self, broker: i32) -> AdminFuture<'_, Vec<LimitView>> {
+        let view = |NearLimit { name, fails_clients, remedy, .. }| LimitView { name, fails_clients, remedy };
+        async move {
+            match self.admin.near_limits(broker).await {
+                Ok(limits) => Ok(limits.into_iter().map(view).collect()),
+                Err(error) if error.code() == Some(ErrorCode::InvalidRequest) => Ok(Vec::new()),
+                Err(error) => Err(text(error)),
+            }
+        }
+        .boxed()
     }
 
     fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>> {

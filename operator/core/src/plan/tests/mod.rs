@@ -3,6 +3,7 @@ mod comeback;
 mod deleted_claims;
 mod features;
 mod histories;
+mod limits;
 mod listener_faults;
 mod model;
 mod model_features;

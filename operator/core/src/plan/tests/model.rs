@@ -187,6 +187,7 @@ impl Model {
             partitions: self.partitions.clone(),
             under_min_isr: 0,
             tolerance: None,
+            near_limits: BTreeMap::new(),
             dormant_acls: self.features.dormant_acls.clone(),
             move_plans: (self.features.level >= MOVE_PLANS).then(|| self.executor.view()),
             dynamic: self.dynamic.clone(),

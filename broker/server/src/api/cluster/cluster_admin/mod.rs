@@ -80,6 +80,7 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         AdminRequest::CheckMetadata {}
         | AdminRequest::Mirror(MirrorRequest::Describe { .. })
         | AdminRequest::DescribeBroker {}
+        | AdminRequest::DescribeLimits {}
         | AdminRequest::DescribeCluster {}
         | AdminRequest::DescribeTolerance {}
         | AdminRequest::DescribeTopicRules {}
@@ -116,6 +117,9 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
         }
         AdminRequest::DescribeBroker {} => {
             return AdminResponse::Broker(Box::new(report::describe_broker(context).await));
+        }
+        AdminRequest::DescribeLimits {} => {
+            return AdminResponse::Limits { near: context.broker.limits.near() };
         }
         AdminRequest::DescribeActivity(query) => return activity::describe(context, query).await,
         AdminRequest::DeclareManaged { kind, resources } => {
