@@ -19,15 +19,11 @@ const COLUMNS: [Column<TopicStatus>; 5] = [
     Column::Text("State", |topic| topic.state().name()),
     Column::Plain("Offsets copied"),
     Column::Number("Lag", lag),
-    Column::Number("Behind by", behind_ms),
+    Column::Number("Behind by", TopicStatus::lag_ms),
 ];
 
 fn lag(topic: &TopicStatus) -> Option<u64> {
     topic.partitions.iter().try_fold(0, |sum, it| Some(remaining(it)?.saturating_add(sum)))
-}
-
-fn behind_ms(topic: &TopicStatus) -> Option<u64> {
-    topic.partitions.iter().map(|it| it.lag_ms).max()?
 }
 
 /// The estimate improves as the page refreshes.
@@ -109,7 +105,7 @@ pub async fn page(visit: &Visit) -> Result<Page> {
                     }
                 }
                 (number_cell(lag(topic)))
-                td.number { (or_dash(behind_ms(topic).map(time::format_duration))) }
+                td.number { (or_dash(topic.lag_ms().map(time::format_duration))) }
             }
         }))
     };

@@ -133,6 +133,14 @@ impl TopicStatus {
         failures.any(|failure| failure.cause == FailureCause::TopicDeleted)
     }
 
+    /// How far the slowest partition that has not stopped is behind; `None` if that is unknown for any of them.
+    #[must_use]
+    pub fn lag_ms(&self) -> Option<u64> {
+        let copies = self.partitions.iter().filter(|partition| partition.state != MirrorState::Stopped);
+        let lags: Option<Vec<u64>> = copies.map(|partition| partition.lag_ms).collect();
+        lags?.into_iter().max()
+    }
+
     /// Describes the first partition that is still a copy, and has not caught up.
     #[must_use]
     pub fn delay(&self) -> Option<String> {
@@ -217,4 +225,23 @@ pub struct StopPoint {
     pub offset: Offset,
     /// The source's leader epoch of the last copied batch, or -1.
     pub source_epoch: i32,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_unknown_lag_makes_that_of_the_topic_unknown_unless_its_partition_has_stopped() {
+        for (state, lag_ms, expected) in [
+            (MirrorState::Mirroring, Some(9), Some(9)),
+            (MirrorState::Mirroring, None, None),
+            (MirrorState::Stopped, None, Some(0)),
+        ] {
+            let current =
+                PartitionStatus { state: MirrorState::Mirroring, lag_ms: Some(0), ..Default::default() };
+            let partitions = vec![current, PartitionStatus { state, lag_ms, ..Default::default() }];
+            assert_eq!(TopicStatus { partitions, ..Default::default() }.lag_ms(), expected);
+        }
+    }
 }

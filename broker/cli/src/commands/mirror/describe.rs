@@ -85,9 +85,7 @@ fn topic_table(status: &MirrorStatus) -> Table {
             topic.state().to_string(),
             topic.partitions.len().to_string(),
             or_dash(topic.partitions.iter().map(remaining).sum::<Option<u64>>()),
-            or_dash(
-                topic.partitions.iter().filter_map(|partition| partition.lag_ms).max().map(format_duration),
-            ),
+            or_dash(topic.lag_ms().map(format_duration)),
         ]);
     }
     table
