@@ -172,6 +172,17 @@ impl DiskFile for WatchedFile {
         })
     }
 
+    fn is_cached(&self, range: Range<u64>) -> io::Result<bool> {
+        match self.dir.cache_test() {
+            CacheTest::Mapping => self.dir.cached(Read, || self.inner.is_cached(range)),
+            CacheTest::Read | CacheTest::Needless | CacheTest::Missing => Err(Unsupported.into()),
+        }
+    }
+
+    fn load(&self, range: Range<u64>) {
+        self.dir.waiting(Read, || self.inner.load(range));
+    }
+
     fn write_all_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()> {
         let bytes = slices.iter().map(|slice| slice.len()).sum();
         self.dir.writing(bytes, || self.inner.write_all_at(slices, position))

@@ -23,6 +23,8 @@ const RESPONSE_COPY_BYTES: u64 = 128 << 10;
 /// A slice counts as cached if a byte at every such distance is.
 const PROBE_STEP_BYTES: usize = 1 << 20;
 const LOAD_STEP_BYTES: u64 = 256 << 10;
+/// Each step must end soon even on a slow device, or its directory would count as hung.
+const MAPPED_STEP_BYTES: u64 = 1 << 20;
 /// A larger buffer would be mapped anew by the allocator for every check.
 const CHECK_STEP_BYTES: u64 = 64 << 10;
 /// Records that are loaded far ahead of their reader could be evicted before it asks again.
@@ -175,7 +177,7 @@ impl Partition {
         let _permit = dir.loads.acquire().await;
         let load = move || {
             if let Some(slice) = cache_only::retry(|| self.lock().locate(&request)) {
-                let _ = read_through(&slice, LOAD_STEP_BYTES, |buffer, at| slice.file.read_at(buffer, at));
+                load_pages(&slice);
             }
             let mut state = self.lock();
             if let Some(load) = state.loads.running(request.fetch_offset) {
@@ -208,6 +210,16 @@ fn find_in_memory(
             return;
         }
     }
+    if !is_cached(slice, checks_all_pages) {
+        (result.slice, result.aborted, result.is_cold) = (None, Vec::new(), true);
+    }
+}
+
+fn is_cached(slice: &LogSlice, checks_all_pages: bool) -> bool {
+    // Where each test needs a mapping, one test of all pages costs less than several probes.
+    if let Ok(is_cached) = slice.file.is_cached(slice.position..slice.position + slice.bytes) {
+        return is_cached;
+    }
     let checked = if checks_all_pages {
         read_through(slice, CHECK_STEP_BYTES, |buffer, at| slice.file.read_cached_at(buffer, at))
     } else {
@@ -215,8 +227,20 @@ fn find_in_memory(
         let mut probes = (slice.position..last).step_by(PROBE_STEP_BYTES).chain([last]);
         probes.try_for_each(|at| slice.file.read_cached_at(&mut [0], at).map(drop))
     };
-    if checked.is_err_and(|error| matches!(error.kind(), WouldBlock | Unsupported)) {
-        (result.slice, result.aborted, result.is_cold) = (None, Vec::new(), true);
+    !checked.is_err_and(|error| matches!(error.kind(), WouldBlock | Unsupported))
+}
+
+/// Brings the records into the page cache. An error recurs when they are sent.
+fn load_pages(slice: &LogSlice) {
+    let range = slice.position..slice.position + slice.bytes;
+    // A load through mappings copies nothing, but can only be used where its success can be tested.
+    if matches!(slice.file.is_cached(range.clone()), Ok(false)) {
+        for start in range.clone().step_by(MAPPED_STEP_BYTES as usize) {
+            slice.file.load(start..range.end.min(start + MAPPED_STEP_BYTES));
+        }
+    }
+    if !matches!(slice.file.is_cached(range), Ok(true)) {
+        let _ = read_through(slice, LOAD_STEP_BYTES, |buffer, at| slice.file.read_at(buffer, at));
     }
 }
 
