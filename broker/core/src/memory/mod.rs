@@ -137,6 +137,10 @@ impl Ledger {
     }
 
     fn end_of_allowance(&self, of: Use, claimant: Claimant) -> usize {
+        // Every fetch of a follower asks for its limit, and should not read all accounts twice.
+        if of.allowance_bytes(self.limit_bytes()).is_none() {
+            return 0;
+        }
         let is_brief = |of: Use| of.borrowing() == Borrowing::Brief;
         let others = Use::ALL.into_iter().filter(|other| *other != of && (is_brief(of) || !is_brief(*other)));
         let room = Room {
