@@ -33,6 +33,9 @@ struct Session {
     requested_at: Instant,
     next_epoch: i32,
     partitions: Arc<BTreeSet<TopicIdPartition>>,
+    /// The session had no memory for partitions that the member has added. It delivers nothing, and ends once the
+    /// member has acknowledged its records.
+    is_draining: bool,
     /// Belongs to the latest request.
     waiter: Arc<Waiter>,
     charge: Charge,
@@ -109,11 +112,23 @@ impl Sessions {
         if !changes.forgotten.is_empty() || !changes.added.is_subset(&partitions) {
             partitions = Arc::new(&(&*partitions | &changes.added) - &changes.forgotten);
         }
-        let bytes = SESSION_BYTES + key.group.len() + key.member.len() + partitions.len() * PARTITION_BYTES;
-        let growth = bytes.saturating_sub(known.map_or(0, |it| it.charge.bytes()));
+        let mut bytes =
+            SESSION_BYTES + key.group.len() + key.member.len() + partitions.len() * PARTITION_BYTES;
+        let charged_bytes = known.map_or(0, |session| session.charge.bytes());
         let group = known.map_or_else(serve_group, |session| session.group.clone());
-        if !group.account.fits_session(growth) {
-            return Err(ErrorCode::ShareSessionLimitReached);
+        let was_draining = epoch != OPEN_EPOCH && known.is_some_and(|session| session.is_draining);
+        let is_draining = was_draining || !group.account.fits_session(bytes.saturating_sub(charged_bytes));
+        if is_draining {
+            if epoch == OPEN_EPOCH || !group.dispatcher.lock().has_records(&key.member) {
+                // Either error makes the client open a new session with all its partitions.
+                return Err(if was_draining {
+                    ErrorCode::ShareSessionNotFound
+                } else {
+                    ErrorCode::ShareSessionLimitReached
+                });
+            }
+            partitions = Arc::default();
+            bytes = charged_bytes;
         }
         if epoch == OPEN_EPOCH {
             group.dispatcher.lock().open_session(&key.member);
@@ -124,6 +139,7 @@ impl Sessions {
             connection: connection.id,
             next_epoch: epoch.checked_add(1).unwrap_or(1),
             partitions,
+            is_draining,
             waiter: turn.waiter.clone(),
             charge: group.account.charge(bytes),
             group,
