@@ -342,6 +342,27 @@ def test_a_full_broker_mirrors_the_largest_batch_and_an_overfull_one_says_why_it
         mirror.wait_copied("large")
 
 
+def test_a_last_batch_that_no_longer_fits_holds_up_only_its_own_partition(start_broker):
+    source = start_broker({})
+    broker = start_broker({**SETTINGS, "ottla.memory.bytes": 64 * MB})
+    with source.wire() as wire:
+        assert code(create_topic(wire, "large", 2, {"max.message.bytes": 8 * MB})) == "NONE"
+        assert code(produce(wire, "large", batches.batch([bytes(7 * MB)]))) == "NONE"
+        mirror = Mirror(broker, source).create().start("large")
+        mirror.wait_copied("large")
+        broker.stop()
+        for partition in (0, 1):
+            assert code(produce(wire, "large", batches.batch([b"small"]), partition=partition)) == "NONE"
+    broker.settings["ottla.memory.bytes"] = 32 * MB
+    broker.restart()
+    eventually(lambda: mirror.partitions("large")[1]["end_offset"] == 1, 60)
+    eventually(lambda: "raise the brokers' memory limit" in str(mirror.partitions("large")[0]), 60)
+    broker.stop()
+    broker.settings["ottla.memory.bytes"] = 64 * MB
+    broker.restart()
+    mirror.wait_copied("large")
+
+
 def test_workers_acknowledge_and_return_when_the_partitions_of_their_queue_fill_its_memory(start_broker):
     broker = start_broker({**SETTINGS, "ottla.memory.bytes": 32 * MB})
     partitions = 1_200
@@ -358,6 +379,24 @@ def test_workers_acknowledge_and_return_when_the_partitions_of_their_queue_fill_
     assert found["ottla_share_memory_bytes"] > 0.99 * found["ottla_share_memory_limit_bytes"]
     assert worker.ack((0, 0, queues.ACCEPT)) == 0
     assert eventually(queues.Member(broker.bootstrap, "workers", "jobs").fetch, 60) == {1: 1}
+
+
+def test_a_worker_acknowledges_although_its_new_partitions_do_not_fit_its_session(start_broker):
+    broker = start_broker({**SETTINGS, "ottla.memory.bytes": 32 * MB})
+    with broker.wire() as wire:
+        assert code(create_topic(wire, "jobs", 1)) == "NONE"
+        queues.configure(wire, "workers", {"share.record.lock.duration.ms": 60_000})
+        assert code(produce(wire, "jobs", batches.batch([b"job"] * 2))) == "NONE"
+    worker = queues.Member(broker.bootstrap, "workers", "jobs")
+    assert eventually(lambda: worker.fetch(1), 60) == {0: 1}
+    for first in range(1, 200_000, 1_000):
+        added = [{"PartitionIndex": index} for index in range(first, first + 1_000)]
+        topics = [{"TopicId": worker.topic_id, "Partitions": added}]
+        assert code(worker.wire.receive(worker.begin_fetch(0, 0, Topics=topics))) == "NONE"
+    assert worker.ack((0, 0, queues.ACCEPT)) == 0
+    assert code(worker.wire.receive(worker.begin_fetch(1, 0))) == "SHARE_SESSION_NOT_FOUND"
+    worker.epoch = 0
+    assert worker.fetch(1) == {1: 1}
 
 
 def test_the_limits_follow_a_resized_container():

@@ -192,8 +192,15 @@ impl SourceFetcher {
         streams: &mut Vec<Stream>,
     ) -> Result<(), ClientError> {
         let (mut open, mut verdicts) = (BTreeMap::new(), BTreeMap::new());
+        let max_bytes = self.link.broker.config.memory.mirror_response_bytes();
         for stream in streams.iter().filter(|it| it.source_start < it.copy.end) {
             match stream.replica.last_batch() {
+                // Its response would end the connection, and with it the copies of the other partitions.
+                Ok(Some(ours)) if ours.total_bytes() >= max_bytes => {
+                    let cause =
+                        "memory to compare its last batch with the source; raise the brokers' memory limit";
+                    verdicts.insert(stream.replica.id, Err(Objection::Wait(cause.to_owned())));
+                }
                 Ok(Some(ours)) if ours.record_count > 0 && ours.producer_id != RESET_PRODUCER_ID => {
                     _ = open.insert(stream.replica.id, (stream, ours))
                 }
