@@ -186,3 +186,20 @@ fn implies(allow: &Acl, operation: Operation) -> bool {
             (Read | Write | Delete | Alter, Describe) | (AlterConfigs, DescribeConfigs)
         )
 }
+
+/// True if both ACLs allow something, and `wide` allows everything that `narrow` does.
+#[must_use]
+pub fn includes(wide: &Acl, narrow: &Acl) -> bool {
+    let names_all = |acl: &Acl| acl.pattern_type == PatternType::Literal && acl.resource_name == WILDCARD;
+    let has_many_names = narrow.pattern_type == PatternType::Prefixed;
+    let covers_names = names_all(wide)
+        || !names_all(narrow)
+            && wide.covers_name(&narrow.resource_name)
+            && (wide.pattern_type == PatternType::Prefixed || !has_many_names);
+    [wide.permission, narrow.permission] == [Permission::Allow; 2]
+        && wide.principal == narrow.principal
+        && wide.resource_type == narrow.resource_type
+        && covers_names
+        && (wide.host == narrow.host || wide.host == WILDCARD)
+        && implies(wide, narrow.operation)
+}

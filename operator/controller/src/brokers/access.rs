@@ -24,7 +24,8 @@ pub(super) async fn describe(admin: &Admin) -> Result<AccessView, ClientError> {
     Ok(AccessView { credentials: credentials.collect(), acls, quotas: quotas.collect() })
 }
 
-/// Takes access away before it grants any, so that a user never has more than under its old or its new spec. The
+/// Takes access away before it grants any, so that a user never has more than under its old or its new spec. An ACL
+/// that a wider or narrower one replaces is deleted after that exists, so that running clients keep their access. The
 /// remaining steps are skipped for a user for which one is refused.
 pub(super) async fn alter(admin: &Admin, changes: Vec<AccessChanges>) -> Result<Refusals, ClientError> {
     let mut batch = Batch { admin, changes, refused: Refusals::new() };
@@ -36,10 +37,11 @@ pub(super) async fn alter(admin: &Admin, changes: Vec<AccessChanges>) -> Result<
         batch.alter_credentials(deletion).await?;
     }
     batch.create_acls(Permission::Deny).await?;
-    batch.delete_acls(Permission::Allow).await?;
+    batch.create_narrower_acls().await?;
+    batch.delete_acls(AccessChanges::revokes).await?;
     batch.alter_quotas().await?;
     batch.create_acls(Permission::Allow).await?;
-    batch.delete_acls(Permission::Deny).await?;
+    batch.delete_acls(|changes, acl| !changes.revokes(acl)).await?;
     let upsertion = |it: &AccessChanges| {
         it.set_credential.clone().map(|(mechanism, password)| ScramChange::set(&it.user, mechanism, password))
     };
@@ -72,14 +74,20 @@ impl Batch<'_> {
     }
 
     async fn create_acls(&mut self, permission: Permission) -> Result<(), ClientError> {
-        let (users, acls) = self.acls(permission, |changes| &changes.create_acls);
+        let (users, acls) = self.acls(|changes| &changes.create_acls, |_, acl| acl.permission == permission);
         let results = self.admin.create_acls(&acls).await?;
         self.record(users.into_iter().zip(results));
         Ok(())
     }
 
-    async fn delete_acls(&mut self, permission: Permission) -> Result<(), ClientError> {
-        let (users, acls) = self.acls(permission, |changes| &changes.delete_acls);
+    /// A refusal must not keep the wider ACL from being deleted, and is recorded when these are created again.
+    async fn create_narrower_acls(&self) -> Result<(), ClientError> {
+        let (_, acls) = self.acls(|changes| &changes.create_acls, AccessChanges::narrows);
+        self.admin.create_acls(&acls).await.map(drop)
+    }
+
+    async fn delete_acls(&mut self, is_due: fn(&AccessChanges, &Acl) -> bool) -> Result<(), ClientError> {
+        let (users, acls) = self.acls(|changes| &changes.delete_acls, is_due);
         let filters: Vec<_> = acls.into_iter().map(AclFilter::from).collect();
         let results = self.admin.delete_acls(&filters).await?;
         self.record(users.into_iter().zip(results));
@@ -103,18 +111,16 @@ impl Batch<'_> {
         Ok(())
     }
 
-    /// The selected ACLs with this permission, and the user of each.
+    /// The selected ACLs that are due, and the user of each.
     fn acls(
         &self,
-        permission: Permission,
         select: fn(&AccessChanges) -> &Vec<Acl>,
+        is_due: impl Fn(&AccessChanges, &Acl) -> bool,
     ) -> (Vec<String>, Vec<Acl>) {
-        let all = self
-            .changes
-            .iter()
-            .flat_map(|changes| select(changes).iter().map(move |acl| (&changes.user, acl)));
-        all.filter(|(_, acl)| acl.permission == permission)
-            .map(|(user, acl)| (user.clone(), acl.clone()))
+        let all =
+            self.changes.iter().flat_map(|changes| select(changes).iter().map(move |acl| (changes, acl)));
+        all.filter(|(changes, acl)| is_due(changes, acl))
+            .map(|(changes, acl)| (changes.user.clone(), acl.clone()))
             .unzip()
     }
 

@@ -2,6 +2,7 @@
 
 use crate::teams::Admission;
 use crate::user::{AclRule, Managed, User};
+use ottla_core::authorizer::includes;
 use ottla_security::sasl::Password;
 use ottla_types::acl::{Acl, Permission};
 use ottla_types::quota::QuotaKey;
@@ -32,6 +33,19 @@ pub struct AccessChanges {
 }
 
 impl AccessChanges {
+    /// True for a new ACL that allows only a part of what a deleted one does.
+    #[must_use]
+    pub fn narrows(&self, created: &Acl) -> bool {
+        self.delete_acls.iter().any(|deleted| includes(deleted, created))
+    }
+
+    /// True for a deleted ACL that allows something which no new one does.
+    #[must_use]
+    pub fn revokes(&self, deleted: &Acl) -> bool {
+        deleted.permission == Permission::Allow
+            && !self.create_acls.iter().any(|created| includes(created, deleted))
+    }
+
     /// Drops all changes but the removal of ACLs that allow something, which need no record and no Secret.
     pub fn keep_restrictions(&mut self) {
         let Self { user, mut delete_acls, .. } = std::mem::take(self);
@@ -189,4 +203,49 @@ impl Difference {
 
 pub(super) fn acls_of(rules: &[AclRule], principal: &Principal) -> BTreeSet<Acl> {
     rules.iter().flat_map(|rule| rule.acls(principal)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_types::acl::{Operation, PatternType, Resource};
+
+    fn literal(operation: Operation, name: &str) -> Acl {
+        Acl::allow("User:alice", operation, Resource::topic(name))
+    }
+
+    fn prefixed(operation: Operation, name: &str) -> Acl {
+        Acl { pattern_type: PatternType::Prefixed, ..literal(operation, name) }
+    }
+
+    fn narrows_and_revokes(old: &Acl, new: &Acl) -> (bool, bool) {
+        let changes = AccessChanges {
+            delete_acls: vec![old.clone()],
+            create_acls: vec![new.clone()],
+            ..Default::default()
+        };
+        (changes.narrows(new), changes.revokes(old))
+    }
+
+    #[test]
+    fn only_access_that_the_new_spec_lacks_is_revoked() {
+        use Operation::{All, Describe, Read, Write};
+        let orders = literal(Read, "orders");
+        let narrow_and_wide = [
+            (orders.clone(), prefixed(Read, "orders")),
+            (orders.clone(), literal(All, "orders")),
+            (literal(Describe, "orders"), orders.clone()),
+            (prefixed(Read, "orders"), prefixed(Read, "ord")),
+            (prefixed(Read, "*"), literal(Read, "*")),
+            (Acl { host: "10.0.0.1".to_owned(), ..orders.clone() }, orders.clone()),
+        ];
+        for (narrow, wide) in narrow_and_wide {
+            assert_eq!(narrows_and_revokes(&narrow, &wide), (false, false), "{narrow} to {wide}");
+            assert_eq!(narrows_and_revokes(&wide, &narrow), (true, true), "{wide} to {narrow}");
+        }
+        let denial = Acl { permission: Permission::Deny, ..orders.clone() };
+        for other in [literal(Write, "orders"), prefixed(Read, "pay"), denial] {
+            assert_eq!(narrows_and_revokes(&orders, &other), (false, true), "{other}");
+        }
+    }
 }
