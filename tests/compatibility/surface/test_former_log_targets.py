@@ -11,7 +11,8 @@ from harness.waiting import eventually
 from harness.wire import alter_config
 
 BROKER_LOGGER = 8
-JSON_LOG = {"ottla.log.format": "json"}
+# A console whose port is taken would log under a target of its own.
+JSON_LOG = {"ottla.log.format": "json", "ottla.console.listener": ""}
 
 
 def logged_targets(path):
