@@ -60,7 +60,7 @@ impl Controller {
         if bytes == 0 {
             return Ok(());
         }
-        let used_bytes = self.used_bytes(image, self.config.node, of);
+        let used_bytes = self.used_bytes(&image.memory_on(self.config.node), of);
         if self.check_each_broker(image, of, None, |_| (claimant, bytes)).is_ok() {
             self.allowances.note_growth(of, used_bytes + bytes);
             return Ok(());
@@ -111,8 +111,8 @@ impl Controller {
         })
     }
 
-    fn used_bytes(&self, image: &Image, broker: BrokerId, of: Use) -> usize {
-        let stored = image.memory_on(broker).into_iter().find(|(other, _)| *other == of);
+    fn used_bytes(&self, memory: &[(Use, usize)], of: Use) -> usize {
+        let stored = memory.iter().find(|(other, _)| *other == of);
         let (_, stored_bytes) = stored.expect("the controller admits only metadata");
         stored_bytes + if of == Use::Acls { self.revocation_bytes() } else { 0 }
     }
@@ -137,12 +137,13 @@ impl Controller {
                 session.memory.map_or(assumed, |report| report.metadata_room)
             };
             let (claimant, bytes) = growth_on(broker);
-            for (other, used_bytes) in image.memory_on(broker).into_iter().filter(|(other, _)| *other != of) {
+            let memory = image.memory_on(broker);
+            for (other, used_bytes) in memory.into_iter().filter(|(other, _)| *other != of) {
                 room.claim(other, used_bytes);
             }
             let end_of_allowance = allowance_base.map_or(0, |base| room.end_of_allowance(of, claimant, base));
             let limit_bytes = room.limit_of(of, claimant).max(end_of_allowance);
-            let free_bytes = limit_bytes.saturating_sub(self.used_bytes(image, broker, of));
+            let free_bytes = limit_bytes.saturating_sub(self.used_bytes(&memory, of));
             if bytes > free_bytes {
                 let message = format!(
                     "Broker {broker} has {} KiB of memory left for {}, and this needs {} KiB; {}.",

@@ -138,7 +138,7 @@ impl Ledger {
 
     fn end_of_allowance(&self, of: Use, claimant: Claimant) -> usize {
         // Every fetch of a follower asks for its limit, and should not read all accounts twice.
-        if of.allowance_bytes(self.limit_bytes()).is_none() {
+        if claimant == Claimant::New || of.allowance_bytes(self.limit_bytes()).is_none() {
             return 0;
         }
         let is_brief = |of: Use| of.borrowing() == Borrowing::Brief;
