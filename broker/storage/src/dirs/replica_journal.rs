@@ -16,7 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// The journal is rewritten when it exceeds four lines per replica by this many.
+/// The journal is rewritten when it exceeds four lines per replica by this many. Until then, it recognizes a backup of
+/// a deleted topic in a log directory.
 const SPARE_LINES: usize = 100_000;
 
 /// A topic id and a partition index.
@@ -172,6 +173,22 @@ mod tests {
 
     fn key(number: u128) -> ReplicaKey {
         (TopicId(Uuid::from_u128(number)), 3)
+    }
+
+    #[test]
+    fn replicas_that_come_and_go_leave_a_few_megabytes_at_most() {
+        let root = tempfile::tempdir().unwrap();
+        let path = root.path().join("journal");
+        let mut journal = ReplicaJournal::new(path.clone());
+        journal.add(&FsDisk, key(0), "lasting").unwrap();
+        for number in 1..SPARE_LINES as u128 {
+            journal.add(&FsDisk, key(number), "brief").unwrap();
+            journal.remove(&FsDisk, key(number)).unwrap();
+        }
+        assert!(std::fs::metadata(&path).unwrap().len() < 3_500_000);
+        let mut again = ReplicaJournal::new(path);
+        again.read(&FsDisk, |_| true).unwrap();
+        assert_eq!(again.iter().collect::<Vec<_>>(), [(key(0), "lasting")]);
     }
 
     #[test]
