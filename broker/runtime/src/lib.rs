@@ -4,7 +4,10 @@
 //! `std::thread`, so that the code that ships also runs in `ottla-sim`. Timers and channels are
 //! Tokio's own in both cases. A broker's tasks run on a [`Pool`], and files are accessed through `ottla_storage::Disk`.
 
+mod alarm;
+pub mod clock;
 mod listener;
+mod per_shard;
 mod pool;
 pub mod simulated;
 mod stream;
@@ -12,8 +15,13 @@ mod task;
 pub mod tcp_options;
 mod thread;
 
+pub use alarm::Alarm;
 pub use listener::TcpListener;
+pub use per_shard::{BatchedSum, PerShard};
 pub use pool::Pool;
 pub use stream::{ReadHalf, TcpStream, WriteHalf};
-pub use task::{hand_off, is_serving, pooled, spawn};
+pub use task::{
+    hand_off, is_serving, pooled, spawn, spawn_anywhere, spawn_connection, until_cancelled_tasks_end,
+    watch_closely,
+};
 pub use thread::{Thread, spawn_blocking, spawn_thread};

@@ -85,3 +85,51 @@ fn dropping_a_pooled_future_cancels_its_task() {
     });
     assert!(is_cancelled);
 }
+
+#[test]
+fn a_cancelled_task_can_be_awaited_in_the_middle_of_a_poll() {
+    let has_ended = run(1, async {
+        let has_ended = Arc::new(AtomicBool::new(false));
+        let flag = has_ended.clone();
+        let (begun, beginning) = oneshot::channel();
+        let mut tasks = tokio::task::JoinSet::new();
+        tasks.spawn(pooled(async move {
+            hand_off();
+            begun.send(()).unwrap();
+            std::thread::sleep(Duration::from_millis(200));
+            flag.store(true, Relaxed);
+            std::future::pending::<()>().await;
+        }));
+        beginning.await.unwrap();
+        tasks.shutdown().await;
+        crate::until_cancelled_tasks_end().await;
+        has_ended.load(Relaxed)
+    });
+    assert!(has_ended);
+}
+
+#[test]
+fn connections_are_spread_over_the_shards_of_the_present_size() {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    let shards = run(2, async {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut clients = Vec::new();
+        for threads in [16, 16, 16, 16, 5, 5, 4] {
+            Pool::set_threads(threads).unwrap();
+            clients.push(tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
+            let accepted = crate::TcpStream::Os(listener.accept().await.unwrap().0);
+            let serve = |mut stream: crate::TcpStream| async move {
+                stream.read_u8().await.unwrap();
+                stream.write_u8(super::current_shard() as u8).await.unwrap();
+            };
+            crate::spawn_connection(accepted, serve).unwrap();
+        }
+        let mut shards = Vec::new();
+        for mut client in clients {
+            client.write_u8(0).await.unwrap();
+            shards.push(client.read_u8().await.unwrap());
+        }
+        shards
+    });
+    assert_eq!(shards, [1, 2, 3, 0, 1, 0, 0]);
+}

@@ -3,43 +3,60 @@
 //! The kernel does not tell in advance whether a write to the page cache will be throttled, or will wait for the
 //! file system's journal.
 
-use super::{Pool, Worker};
-use parking_lot::MutexGuard;
+use super::schedule::Schedule;
+use super::worker::Threads;
+use super::{Shard, Worker};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 /// Bounds the time for which such a thread holds up other tasks. Each check costs a wake-up.
 const INTERVAL: Duration = Duration::from_millis(8);
+/// The interval while the tasks only keep an idle cluster alive.
+const IDLE_INTERVAL: Duration = Duration::from_millis(250);
 /// The thread of a task that has run for this long is examined.
 const SUSPICIOUS: Duration = Duration::from_millis(2);
 
-impl Pool {
-    /// Waits for one interval in which tasks run, then checks their threads.
-    pub(super) fn watch(&'static self) {
-        let mut state = self.state.lock();
-        if !std::mem::take(&mut state.has_run) {
-            state.is_watchdog_asleep = true;
-            self.watchdog.wait(&mut state);
-            state.has_run = false;
+pub(crate) struct Watchdog {
+    thread: std::thread::Thread,
+    is_alert: AtomicBool,
+}
+
+impl Watchdog {
+    pub(super) fn on_this_thread() -> Self {
+        Self { thread: std::thread::current(), is_alert: AtomicBool::new(true) }
+    }
+
+    /// Makes the next check follow within [`INTERVAL`]. Only the first call in an interval writes to memory.
+    pub(crate) fn alert(&self) {
+        if !self.is_alert.load(Relaxed) {
+            self.is_alert.store(true, Relaxed);
+            self.thread.unpark();
         }
-        MutexGuard::unlocked(&mut state, || std::thread::sleep(INTERVAL));
-        let running: Vec<_> =
-            state.workers.iter().filter_map(|it| Some((it.clone(), (*it.running_since.lock())?))).collect();
-        state.has_run |= !running.is_empty();
-        for (worker, since) in running {
-            if worker.is_blocked.load(Relaxed) || since.elapsed() < SUSPICIOUS {
-                continue;
-            }
-            let is_runnable = MutexGuard::unlocked(&mut state, || worker.is_runnable());
-            match *worker.running_since.lock() == Some(since) {
-                true if is_runnable => self.recruit(&mut state),
-                true => worker.block(&mut state),
-                false => {}
-            }
+    }
+
+    /// Waits for one interval, then checks the threads.
+    pub(super) fn watch(&self, shards: &[&'static Shard]) {
+        if !self.is_alert.load(Relaxed) {
+            std::thread::park_timeout(IDLE_INTERVAL);
         }
-        if state.active == 0 {
-            self.recruit(&mut state);
+        if self.is_alert.swap(false, Relaxed) {
+            std::thread::sleep(INTERVAL);
+        }
+        for shard in shards {
+            let turns: Vec<_> = shard.lock().turns().collect();
+            for (turn, worker) in turns {
+                self.is_alert.store(true, Relaxed);
+                if turn.since.elapsed() < SUSPICIOUS {
+                    continue;
+                }
+                if worker.is_runnable() {
+                    shard.summon(shard.update(Schedule::recruit));
+                } else {
+                    shard.replace(turn, || worker.is_replaced.store(true, Relaxed));
+                }
+            }
+            shard.summon(shard.update(Schedule::revive));
         }
     }
 }
@@ -48,8 +65,7 @@ impl Worker {
     /// True if the thread is computing or lacks a CPU, which more threads would not help. Without `/proc`, every
     /// long task counts as waiting.
     fn is_runnable(&self) -> bool {
-        let stat = self.stat_path.get().and_then(|path| std::fs::read_to_string(path).ok());
-        stat.is_some_and(|stat| stat.contains(") R "))
+        std::fs::read_to_string(&self.stat_path).is_ok_and(|stat| stat.contains(") R "))
     }
 }
 

@@ -49,7 +49,9 @@ fn resize(config: &BrokerConfig, threads: &mut usize) {
     if can_read && read() == (memory_bytes, count) {
         tracing::info!(memory_bytes, threads = count, "the container was resized");
         config.memory.resize(usize::try_from(memory_bytes).unwrap_or(usize::MAX));
-        Pool::set_threads(count);
+        if let Err(error) = Pool::set_threads(count) {
+            tracing::warn!(%error, "cannot start further threads; restart the broker to use them");
+        }
         *threads = count;
     }
 }
