@@ -32,6 +32,9 @@ pub struct ClientOptions {
     pub tls: Option<ClientTls>,
     /// Authenticates all connections; `None` connects without SASL.
     pub sasl: Option<Login>,
+    /// Makes each request write and read the socket itself, which saves two tasks. Such a connection carries one
+    /// request at a time, and none without a response. Only a request notices that the broker has closed it.
+    pub is_lock_step: bool,
 }
 
 impl Default for ClientOptions {
@@ -48,6 +51,7 @@ impl Default for ClientOptions {
             on_delay: DelayListener(None),
             tls: None,
             sasl: None,
+            is_lock_step: false,
         }
     }
 }

@@ -146,3 +146,37 @@ async fn one_way_and_abandoned_requests_do_not_disturb_later_responses() {
     let response = connection.exchange_raw(ApiKey::PeerHandshake, 0, b"", Duration::from_secs(30)).await;
     assert_eq!(response.unwrap(), ApiKey::PeerHandshake.name());
 }
+
+/// A connection in lock step to a broker that answers every request but `PeerForward` with the name of its API.
+async fn in_lock_step() -> Connection {
+    let address = broker(|mut stream| async move {
+        while let Some(RequestHeader { api_key, correlation_id, .. }) = request(&mut stream).await {
+            if api_key != ApiKey::PeerForward {
+                let frame =
+                    ottla_protocol::encode_raw_response(api_key, correlation_id, api_key.name().as_bytes());
+                stream.write_all(&frame.unwrap()).await.unwrap();
+            }
+        }
+    })
+    .await;
+    Connection::open_raw(&address, &ClientOptions { is_lock_step: true, ..options() }).await.unwrap()
+}
+
+#[tokio::test]
+async fn requests_in_lock_step_take_turns_and_each_has_its_own_timeout() {
+    let connection = in_lock_step().await;
+    let call = |key, ms| connection.exchange_raw(key, 0, b"", Duration::from_millis(ms));
+    let (first, second) =
+        tokio::join!(call(ApiKey::PeerHandshake, 3_600_000), call(ApiKey::PeerPoll, 3_600_000));
+    assert_eq!([first.unwrap(), second.unwrap()], [ApiKey::PeerHandshake.name(), ApiKey::PeerPoll.name()]);
+    assert!(matches!(call(ApiKey::PeerForward, 10).await, Err(ClientError::TimedOut { .. })));
+    assert!(connection.is_closed());
+}
+
+#[tokio::test]
+async fn a_cancelled_request_closes_a_connection_in_lock_step() {
+    let connection = in_lock_step().await;
+    let call = |key| connection.exchange_raw(key, 0, b"", Duration::from_secs(60));
+    tokio::time::timeout(Duration::from_millis(10), call(ApiKey::PeerForward)).await.unwrap_err();
+    assert!(matches!(call(ApiKey::PeerHandshake).await, Err(ClientError::Closed { .. })));
+}

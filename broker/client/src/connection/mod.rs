@@ -5,6 +5,7 @@
 //! is up to its owner. A request timeout also closes it, because all later responses queue behind the late one.
 
 mod in_flight;
+mod lock_step;
 mod reader;
 mod sasl;
 mod transport;
@@ -13,7 +14,7 @@ pub use in_flight::ResponseSender;
 
 use crate::error::ClientError;
 use crate::options::ClientOptions;
-use bytes::{BufMut, Bytes};
+use bytes::{BufMut, Bytes, BytesMut};
 use in_flight::InFlight;
 use kafka_protocol::protocol::{Decodable, Request};
 use ottla_protocol::frame;
@@ -23,7 +24,7 @@ use ottla_protocol::messages::{
 use ottla_protocol::write_txn_markers::WriteTxnMarkersRequest;
 use ottla_protocol::{ApiKey, ProduceRequest, RequestBody, RequestHeader, StrBytes, api, encode_request};
 use ottla_runtime::TcpStream;
-use ottla_runtime::WriteHalf;
+use ottla_runtime::{ReadHalf, WriteHalf};
 use ottla_types::ErrorCode;
 use ottla_types::limits::REQUESTS_IN_FLIGHT;
 use std::collections::BTreeMap;
@@ -36,7 +37,7 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 #[derive(Debug, Clone)]
 pub struct Connection {
     in_flight: Arc<InFlight>,
-    outgoing: mpsc::Sender<Bytes>,
+    outgoing: Outgoing,
     versions: Arc<BTreeMap<i16, (i16, i16)>>,
     is_ottla: bool,
     /// An empty client id is sent as null.
@@ -47,6 +48,13 @@ pub struct Connection {
     peer_certificate: Option<Bytes>,
     /// `None` unless the connection has to re-authenticate.
     session: Option<Arc<Mutex<sasl::Session>>>,
+}
+
+#[derive(Debug, Clone)]
+enum Outgoing {
+    /// The queue of the writer task.
+    Pipelined(mpsc::Sender<Bytes>),
+    LockStep(Arc<Mutex<lock_step::Socket>>),
 }
 
 impl Connection {
@@ -78,22 +86,12 @@ impl Connection {
         options: &ClientOptions,
     ) -> Result<Self, ClientError> {
         let transport = transport::establish(stream, advertised, options).await?;
-        let (reading, writing) = transport.halves;
         let in_flight = Arc::new(InFlight::new(address));
-        let (outgoing, queue) = mpsc::channel(REQUESTS_IN_FLIGHT);
-        let reader = tokio::spawn(ottla_runtime::pooled(reader::read(
-            reading,
-            in_flight.clone(),
-            options.max_response_bytes,
-            options.response_memory.clone(),
-        )));
-        let (requests, write_timeout) = (in_flight.clone(), options.write_timeout);
-        ottla_runtime::spawn(async move {
-            let written = write(writing, queue, &requests, write_timeout).await;
-            // Either the last handle was dropped or the connection is dead, so no response is awaited.
-            reader.abort();
-            requests.close(&requests.closed_error(written.err().map(|error| error.to_string())));
-        });
+        let outgoing = if options.is_lock_step {
+            Outgoing::LockStep(Arc::new(Mutex::new(lock_step::Socket::new(transport.halves, options))))
+        } else {
+            Outgoing::Pipelined(start_tasks(transport.halves, &in_flight, options))
+        };
         let connection = Self {
             in_flight,
             outgoing,
@@ -284,6 +282,11 @@ impl Connection {
         version: i16,
         timeout: Duration,
     ) -> Result<Bytes, ClientError> {
+        if let Outgoing::LockStep(socket) = &self.outgoing {
+            let mut encoded = BytesMut::new();
+            encode_request(body, version, &mut encoded).map_err(|error| unencodable(body.key(), error))?;
+            return self.exchange_in_step(socket, body.key(), version, &encoded, timeout).await;
+        }
         self.await_response(body.key(), timeout, |sender| self.enqueue(body, version, Some(sender))).await
     }
 
@@ -296,6 +299,9 @@ impl Connection {
         body: &[u8],
         timeout: Duration,
     ) -> Result<Bytes, ClientError> {
+        if let Outgoing::LockStep(socket) = &self.outgoing {
+            return self.exchange_in_step(socket, key, version, body, timeout).await;
+        }
         self.await_response(key, timeout, |sender| self.enqueue_raw(key, version, body, Some(sender))).await
     }
 
@@ -335,16 +341,16 @@ impl Connection {
         frame: Result<Bytes, String>,
         response: Option<ResponseSender>,
     ) -> Result<(), ClientError> {
-        let frame = frame.map_err(|reason| ClientError::Protocol {
-            what: format!("cannot encode the {} request", header.api_key),
-            reason,
-        })?;
+        let frame = frame.map_err(|reason| unencodable(header.api_key, reason))?;
+        let Outgoing::Pipelined(queue) = &self.outgoing else {
+            return Err(unencodable(header.api_key, "a connection in lock step cannot queue requests"));
+        };
         let _session = self.current_session().await?;
         // The request is registered first, because the response may arrive before this task runs again.
         if let Some(sender) = response {
             self.in_flight.register(header, sender)?;
         }
-        self.outgoing.send(frame).await.map_err(|_| self.in_flight.closed_error(None))
+        queue.send(frame).await.map_err(|_| self.in_flight.closed_error(None))
     }
 
     async fn await_response<F: Future<Output = Result<(), ClientError>>>(
@@ -360,14 +366,14 @@ impl Connection {
         };
         let cause = || format!("{} has not responded to {key}", self.address());
         tokio::time::timeout(timeout, self.on_delay.during(cause, exchange)).await.unwrap_or_else(|_| {
-            let error = ClientError::TimedOut {
-                address: self.address().to_owned(),
-                what: key.to_string(),
-                after: timeout,
-            };
+            let error = self.timed_out(key, timeout);
             self.in_flight.close(&error);
             Err(error)
         })
+    }
+
+    fn timed_out(&self, key: ApiKey, after: Duration) -> ClientError {
+        ClientError::TimedOut { address: self.address().to_owned(), what: key.to_string(), after }
     }
 
     fn header(&self, api_key: ApiKey, api_version: i16) -> RequestHeader {
@@ -389,6 +395,33 @@ fn max_client_version(key: ApiKey) -> i16 {
         ApiKey::AddRaftVoter => 0,
         _ => i16::MAX,
     }
+}
+
+fn unencodable(key: ApiKey, reason: impl ToString) -> ClientError {
+    ClientError::Protocol { what: format!("cannot encode the {key} request"), reason: reason.to_string() }
+}
+
+/// Starts the reader and the writer, and returns the writer's queue.
+fn start_tasks(
+    (reading, writing): (ReadHalf, WriteHalf),
+    in_flight: &Arc<InFlight>,
+    options: &ClientOptions,
+) -> mpsc::Sender<Bytes> {
+    let (outgoing, queue) = mpsc::channel(REQUESTS_IN_FLIGHT);
+    let reader = tokio::spawn(ottla_runtime::pooled(reader::read(
+        reading,
+        in_flight.clone(),
+        options.max_response_bytes,
+        options.response_memory.clone(),
+    )));
+    let (requests, write_timeout) = (in_flight.clone(), options.write_timeout);
+    ottla_runtime::spawn(async move {
+        let written = write(writing, queue, &requests, write_timeout).await;
+        // Either the last handle was dropped or the connection is dead, so no response is awaited.
+        reader.abort();
+        requests.close(&requests.closed_error(written.err().map(|error| error.to_string())));
+    });
+    outgoing
 }
 
 /// The writer task. Small frames that are queued together share a system call; large ones bypass the buffer.

@@ -15,10 +15,12 @@ const LARGE_RESPONSE_BYTES: usize = 64 << 10;
 const BUFFER_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The buffer grows in steps as bytes arrive, so that a bogus length cannot exhaust memory.
 const GROWTH_STEP_BYTES: usize = 1 << 20;
+/// A broker's executor has no budget that would interrupt the decryption of a large response.
+const YIELD_AFTER_BYTES: usize = 512 << 10;
 
 /// The reusable buffer of a connection.
 #[derive(Default)]
-struct Buffer {
+pub(super) struct Buffer {
     bytes: BytesMut,
     memory: Option<Arc<dyn ResponseMemory>>,
     /// Covers the allocation of `bytes`, and is shared with the responses in it.
@@ -37,6 +39,10 @@ impl AsRef<[u8]> for ReservedResponse {
 }
 
 impl Buffer {
+    pub(super) fn new(memory: Option<Arc<dyn ResponseMemory>>) -> Self {
+        Self { memory, ..Self::default() }
+    }
+
     fn is_allocated(&self) -> bool {
         self.bytes.capacity() > 0 || self.reservation.is_some()
     }
@@ -46,7 +52,7 @@ impl Buffer {
         self.reservation = None;
     }
 
-    fn free_if_short(&mut self) {
+    pub(super) fn free_if_short(&mut self) {
         if self.reservation.is_some() && self.memory.as_ref().is_some_and(|memory| memory.is_short()) {
             self.free();
         }
@@ -79,7 +85,7 @@ pub(super) async fn read(
     max_bytes: usize,
     memory: Option<Arc<dyn ResponseMemory>>,
 ) {
-    let mut buffer = Buffer { memory, ..Buffer::default() };
+    let mut buffer = Buffer::new(memory);
     let reason = loop {
         match read_frame(&mut half, &mut buffer, max_bytes).await {
             Ok(Some(response)) => {
@@ -117,6 +123,16 @@ async fn read_frame(
         Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => return Ok(None),
         Err(error) => return Err(error.to_string()),
     }
+    read_body(half, buffer, prefix, max_bytes).await.map(Some)
+}
+
+/// Reads the response whose length is in `prefix`.
+pub(super) async fn read_body(
+    half: &mut ReadHalf,
+    buffer: &mut Buffer,
+    prefix: [u8; LENGTH_BYTES],
+    max_bytes: usize,
+) -> Result<Bytes, String> {
     let length = frame::length(prefix, max_bytes).map_err(|error| match error {
         // The error's own text names the broker's setting for requests.
         FrameError::TooLarge { claimed_bytes, max_bytes } => {
@@ -125,17 +141,22 @@ async fn read_frame(
         FrameError::Negative(_) => error.to_string(),
     })?;
     if length <= LARGE_RESPONSE_BYTES {
-        let mut own = BytesMut::new();
+        let mut own = BytesMut::with_capacity(length);
         fill(half, &mut own, length).await?;
-        return Ok(Some(own.freeze()));
+        return Ok(own.freeze());
     }
     buffer.prepare(length).await;
     fill(half, &mut buffer.bytes, length).await?;
-    Ok(Some(buffer.take_response()))
+    Ok(buffer.take_response())
 }
 
 async fn fill(half: &mut ReadHalf, body: &mut BytesMut, length: usize) -> Result<(), String> {
+    let mut yield_at = YIELD_AFTER_BYTES;
     while body.len() < length {
+        if body.len() >= yield_at {
+            yield_at = body.len() + YIELD_AFTER_BYTES;
+            tokio::task::yield_now().await;
+        }
         let missing = length - body.len();
         body.reserve(missing.min(GROWTH_STEP_BYTES));
         let read =
