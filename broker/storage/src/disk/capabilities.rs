@@ -22,6 +22,8 @@ pub enum CacheTest {
 #[derive(Debug, Default)]
 pub struct Capabilities {
     pub cache_test: CacheTest,
+    /// [`super::DiskFile::is_cached`] works. It tests a large range without copying it, and without reading ahead.
+    pub tests_ranges: bool,
     /// A read that waits for the device may block the writes to its file, which [`super::DiskFile::load`] avoids.
     pub reads_block_writes: bool,
     pub device: Option<DeviceCounters>,

@@ -40,7 +40,9 @@ pub(super) fn probe(sample: &File) -> io::Result<Capabilities> {
     }
     // An overlay does not tell whether XFS is below it.
     let reads_block_writes = [XFS, OVERLAYFS].contains(&file_system);
-    Ok(Capabilities { cache_test, reads_block_writes, device, lacks })
+    let tests_ranges =
+        cache_test == CacheTest::Mapping || cache_test == CacheTest::Read && mappings_show_cache(sample)?;
+    Ok(Capabilities { cache_test, tests_ranges, reads_block_writes, device, lacks })
 }
 
 fn find_cache_test(sample: &File) -> io::Result<CacheTest> {
@@ -48,11 +50,16 @@ fn find_cache_test(sample: &File) -> io::Result<CacheTest> {
     if read_cached_at(sample, &mut [0], 0).is_ok() {
         return Ok(CacheTest::Read);
     }
+    Ok(if mappings_show_cache(sample)? { CacheTest::Mapping } else { CacheTest::Missing })
+}
+
+/// The first byte of `sample` must have been read.
+fn mappings_show_cache(sample: &File) -> io::Result<bool> {
     // ZFS reads past the page cache, and gVisor calls every page cached, so both answers are tested.
     let absent = sample.metadata()?.len() + MAX_FOLIO_BYTES;
     let finds_cached = matches!(is_cached(sample, &(0..1)), Ok(true));
     let finds_absent = matches!(is_cached(sample, &(absent..absent + 1)), Ok(false));
-    Ok(if finds_cached && finds_absent { CacheTest::Mapping } else { CacheTest::Missing })
+    Ok(finds_cached && finds_absent)
 }
 
 fn sysfs_entry(device: u64) -> String {

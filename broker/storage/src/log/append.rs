@@ -8,7 +8,11 @@ use crate::segment::Segment;
 use bytes::Bytes;
 use ottla_records::{BatchHeader, BatchSummary, RecordBatch, TimestampType, patch, split};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TRANSACTIONS_TOPIC, TimestampMs};
+use smallvec::SmallVec;
 use std::io::IoSlice;
+
+/// Most appends have one batch, and then allocate nothing.
+type PerBatch<T> = SmallVec<[T; 1]>;
 
 /// The result of an append (Kafka's `LogAppendInfo`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,8 +132,8 @@ impl Log {
         self.check_space(claim)?;
         let log_append_time = (self.config.timestamp_type == TimestampType::LogAppendTime).then_some(now);
         let base_offset = self.offsets.end();
-        let mut heads = Vec::with_capacity(batches.len());
-        let mut headers = Vec::with_capacity(batches.len());
+        let mut heads = PerBatch::with_capacity(batches.len());
+        let mut headers = PerBatch::with_capacity(batches.len());
         let mut next_offset = base_offset;
         for batch in batches {
             let head =
@@ -156,7 +160,7 @@ impl Log {
         claim: SpaceClaim,
         now: TimestampMs,
     ) -> Result<(), AppendError> {
-        let mut slices = Vec::with_capacity(batches.len() * 2);
+        let mut slices = SmallVec::<[IoSlice<'_>; 2]>::with_capacity(batches.len() * 2);
         for (head, batch) in heads.iter().zip(batches) {
             slices.push(IoSlice::new(head));
             slices.push(IoSlice::new(batch.body()));
@@ -214,7 +218,7 @@ impl Log {
     ) -> Result<Option<AppendInfo>, AppendError> {
         self.check_not_offline()?;
         self.check_space(self.claim)?;
-        let mut batches = Vec::new();
+        let mut batches = PerBatch::<RecordBatch>::new();
         let mut next_offset = self.offsets.end();
         for batch in split(bytes) {
             let batch = match batch {
@@ -274,8 +278,8 @@ impl Log {
     }
 
     fn append_group(&mut self, batches: &[RecordBatch], now: TimestampMs) -> Result<(), AppendError> {
-        let headers: Vec<BatchHeader> = batches.iter().map(|batch| batch.header).collect();
-        let slices: Vec<IoSlice<'_>> = batches.iter().map(|batch| IoSlice::new(&batch.bytes)).collect();
+        let headers: PerBatch<BatchHeader> = batches.iter().map(|batch| batch.header).collect();
+        let slices: PerBatch<IoSlice<'_>> = batches.iter().map(|batch| IoSlice::new(&batch.bytes)).collect();
         let bytes = batches.iter().map(|batch| batch.bytes.len() as u64).sum();
         self.write(Write { slices: &slices, bytes, batches: &headers, claim: self.claim }, now)?;
         self.track_appended(batches, &headers, now);
