@@ -36,6 +36,7 @@ pub struct Reader {
 macro_rules! fixed {
     ($($name:ident, $get:ident -> $type:ty;)*) => {
         $(
+            #[inline]
             pub fn $name(&mut self) -> Result<$type, WireError> {
                 self.bytes.$get().map_err(|_| WireError::Truncated)
             }
@@ -76,6 +77,7 @@ impl Reader {
         self.bytes.try_get_u128().map(Uuid::from_u128).map_err(|_| WireError::Truncated)
     }
 
+    #[inline]
     pub fn unsigned_varint(&mut self) -> Result<u32, WireError> {
         let mut value: u32 = 0;
         for shift in (0..35).step_by(7) {
@@ -178,6 +180,23 @@ impl Reader {
         (0..count).map(field).collect()
     }
 
+    /// Calls `read` with the tag of each tagged field, and skips what it leaves unread of that field.
+    #[inline]
+    pub fn each_tagged_field(
+        &mut self,
+        mut read: impl FnMut(i32, &mut Self) -> Result<(), WireError>,
+    ) -> Result<(), WireError> {
+        let count = if self.flexible { self.unsigned_varint()? } else { 0 };
+        for _ in 0..count {
+            let tag = self.unsigned_varint()?.cast_signed();
+            let length = self.unsigned_varint()? as usize;
+            let following_bytes = self.remaining().checked_sub(length).ok_or(WireError::Truncated)?;
+            read(tag, self)?;
+            self.skip(self.remaining().checked_sub(following_bytes).ok_or(WireError::Truncated)?)?;
+        }
+        Ok(())
+    }
+
     /// Skips the tagged fields at the end of a structure and returns their number.
     pub fn skip_tagged_fields(&mut self) -> Result<usize, WireError> {
         if !self.flexible {
@@ -217,7 +236,8 @@ pub fn put_unsigned_varint(out: &mut impl BufMut, mut value: u32) {
 const STRING_BYTES: usize = i16::MAX as usize;
 
 /// Decodes a string as Java does, with U+FFFD in place of invalid UTF-8, cut to the longest allowed length.
-pub(crate) fn lossy_string(bytes: &Bytes) -> StrBytes {
+#[must_use]
+pub fn lossy_string(bytes: &Bytes) -> StrBytes {
     StrBytes::from_utf8(bytes.clone()).unwrap_or_else(|_| {
         let text = String::from_utf8_lossy(bytes);
         StrBytes::from_string(text[..text.floor_char_boundary(STRING_BYTES)].to_owned())

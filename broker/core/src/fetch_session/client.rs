@@ -2,8 +2,10 @@
 
 use super::session::FetchPartition;
 use super::{FULL_EPOCH, NO_SESSION, SessionHeader, next_epoch};
+use foldhash::fast::FixedState;
 use ottla_types::ErrorCode;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::HashMap;
+use std::hash::Hash;
 
 /// The session part of a Fetch request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,92 +30,97 @@ pub enum SessionFailure {
 #[derive(Debug)]
 pub struct ClientSession<K> {
     next: SessionHeader,
-    wanted: BTreeMap<K, FetchPartition>,
-    /// Partitions that were added or updated since the last request.
-    changed: BTreeSet<K>,
-    /// Partitions that the next request must remove from the broker's session.
-    dropped: BTreeSet<K>,
-    /// Partitions in the broker's copy of the session.
-    known: BTreeSet<K>,
+    entries: HashMap<K, Entry, FixedState>,
+    /// The number of entries that have parameters.
+    wanted: usize,
+    /// The partitions that were added, updated or removed since the last request, each once.
+    changed: Vec<K>,
 }
 
-impl<K: Ord + Clone> Default for ClientSession<K> {
+#[derive(Debug, Default)]
+struct Entry {
+    /// `None` from the partition's removal until the next request.
+    params: Option<FetchPartition>,
+    is_changed: bool,
+    /// The broker's copy of the session has the partition.
+    is_known: bool,
+}
+
+impl<K: Ord + Hash + Clone> Default for ClientSession<K> {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl<K: Ord + Clone> ClientSession<K> {
+impl<K: Ord + Hash + Clone> ClientSession<K> {
     #[must_use]
     pub fn new() -> Self {
-        Self {
-            next: SessionHeader::INITIAL,
-            wanted: BTreeMap::new(),
-            changed: BTreeSet::new(),
-            dropped: BTreeSet::new(),
-            known: BTreeSet::new(),
-        }
+        Self { next: SessionHeader::INITIAL, entries: HashMap::default(), wanted: 0, changed: Vec::new() }
     }
 
     /// Adds a partition or updates its fetch parameters.
     pub fn set(&mut self, key: K, params: FetchPartition) {
-        if self.wanted.get(&key) == Some(&params) {
-            return;
+        let entry = self.entries.entry(key.clone()).or_default();
+        let before = entry.params.replace(params);
+        self.wanted += usize::from(before.is_none());
+        if before != Some(params) && !std::mem::replace(&mut entry.is_changed, true) {
+            self.changed.push(key);
         }
-        self.dropped.remove(&key);
-        self.changed.insert(key.clone());
-        self.wanted.insert(key, params);
     }
 
     pub fn remove(&mut self, key: &K) {
-        if self.wanted.remove(key).is_some() {
-            self.changed.remove(key);
-            if self.known.contains(key) {
-                self.dropped.insert(key.clone());
-            }
+        let Some(entry) = self.entries.get_mut(key).filter(|entry| entry.params.is_some()) else { return };
+        entry.params = None;
+        self.wanted -= 1;
+        if !std::mem::replace(&mut entry.is_changed, true) {
+            self.changed.push(key.clone());
         }
     }
 
     pub(crate) fn get(&self, key: &K) -> Option<&FetchPartition> {
-        self.wanted.get(key)
+        self.entries.get(key)?.params.as_ref()
     }
 
+    /// All partitions, in the order of their keys.
     pub fn wanted(&self) -> impl Iterator<Item = (&K, &FetchPartition)> {
-        self.wanted.iter()
+        let mut wanted: Vec<_> =
+            self.entries.iter().filter_map(|(key, entry)| Some((key, entry.params.as_ref()?))).collect();
+        wanted.sort_unstable_by_key(|(key, _)| *key);
+        wanted.into_iter()
     }
 
     #[must_use]
     pub fn len(&self) -> usize {
-        self.wanted.len()
+        self.wanted
     }
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.wanted.is_empty()
+        self.wanted == 0
     }
 
     /// Builds the next request. The caller must call [`Self::handle_response`] or [`Self::handle_error`]
     /// before it builds another.
     pub fn request(&mut self) -> SessionRequest<K> {
-        let header = self.next;
-        let changed = std::mem::take(&mut self.changed);
-        let dropped = std::mem::take(&mut self.dropped);
-        if header.epoch == FULL_EPOCH {
-            self.known = self.wanted.keys().cloned().collect();
-            let partitions = self.wanted.iter().map(|(key, params)| (key.clone(), *params)).collect();
-            return SessionRequest { header, partitions, forgotten: Vec::new() };
+        let is_full = self.next.epoch == FULL_EPOCH;
+        if is_full {
+            self.changed = self.entries.keys().cloned().collect();
         }
-        let mut partitions = Vec::with_capacity(changed.len());
-        for key in changed {
-            if let Some(params) = self.wanted.get(&key) {
-                self.known.insert(key.clone());
-                partitions.push((key, *params));
+        self.changed.sort_unstable();
+        let mut partitions = Vec::with_capacity(self.changed.len());
+        let mut forgotten = Vec::new();
+        for key in self.changed.drain(..) {
+            let entry = self.entries.get_mut(&key).expect("only a request removes an entry");
+            let was_known = std::mem::replace(&mut entry.is_known, true);
+            entry.is_changed = false;
+            if let Some(params) = entry.params {
+                partitions.push((key, params));
+            } else {
+                self.entries.remove(&key);
+                forgotten.extend((was_known && !is_full).then_some(key));
             }
         }
-        for key in &dropped {
-            self.known.remove(key);
-        }
-        SessionRequest { header, partitions, forgotten: dropped.into_iter().collect() }
+        SessionRequest { header: self.next, partitions, forgotten }
     }
 
     /// Advances the session with the top-level error and session id of a response.

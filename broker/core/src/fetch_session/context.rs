@@ -1,6 +1,8 @@
 //! The session state of one Fetch request while it is being served.
 
-use super::session::{FetchPartition, PartitionKey, PartitionResponse, Partitions};
+use super::session::{FetchPartition, Named, PartitionKey, PartitionResponse, Partitions};
+use super::{FINAL_EPOCH, FetchClient, SessionHeader, Standing};
+use std::sync::Arc;
 
 /// How the request relates to a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,13 +25,45 @@ pub enum Kind {
 #[must_use]
 pub struct Context {
     pub(super) kind: Kind,
-    pub(super) partitions: Partitions,
+    pub(super) partitions: Box<Partitions>,
+    /// Present exactly if the request is incremental.
+    standing: Option<Arc<Standing>>,
 }
 
 impl Context {
-    pub(super) fn new(kind: Kind, mut partitions: Partitions) -> Self {
+    pub(super) fn new(kind: Kind, mut partitions: Box<Partitions>, standing: Option<Arc<Standing>>) -> Self {
+        debug_assert_eq!(matches!(kind, Kind::Incremental { .. }), standing.is_some());
         partitions.begin_response();
-        Self { kind, partitions }
+        Self { kind, partitions, standing }
+    }
+
+    /// The context of a request that lists all its partitions. This does not close the session that `header` names.
+    pub fn full(
+        header: SessionHeader,
+        client: FetchClient,
+        partitions: Vec<(PartitionKey, FetchPartition)>,
+    ) -> Self {
+        assert!(header.is_full());
+        let kind = match header.epoch {
+            FINAL_EPOCH => Kind::Sessionless,
+            _ => Kind::Full { privileged: client.is_follower, uses_topic_ids: client.uses_topic_ids },
+        };
+        Self::new(kind, Partitions::new(partitions), None)
+    }
+
+    /// Completes a request without the cache, and returns its session if it has one.
+    ///
+    /// # Panics
+    /// If the request asks for a new session, which only the cache can create.
+    pub fn release(self) -> Option<Arc<Standing>> {
+        assert!(!matches!(self.kind, Kind::Full { .. }));
+        self.standing.inspect(|standing| standing.put_back(self.partitions))
+    }
+
+    /// True if the session has been evicted or replaced since this request began.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.standing.as_ref().is_some_and(|standing| standing.is_closed())
     }
 
     #[must_use]
@@ -52,28 +86,33 @@ impl Context {
         self.partitions.iter()
     }
 
-    /// Returns a partition's index and fetch parameters.
+    /// The partition at `index`.
+    #[inline]
     #[must_use]
-    pub fn get(&self, key: &PartitionKey) -> Option<(usize, &FetchPartition)> {
-        self.partitions.get(key)
+    pub fn at(&self, index: usize) -> (&PartitionKey, &FetchPartition) {
+        self.partitions.at(index)
     }
 
-    /// A partition's place in the read order, until [`Self::must_respond`] changes that order.
+    /// The index at which reading begins, until [`Self::must_respond`] changes it.
+    #[inline]
     #[must_use]
-    pub fn rank(&self, key: &PartitionKey) -> Option<usize> {
-        self.partitions.rank(key)
+    pub fn first(&self) -> usize {
+        self.partitions.first
     }
 
-    /// The item of [`Self::partitions`] at `rank`.
-    #[must_use]
-    pub fn at_rank(&self, rank: usize) -> (usize, &PartitionKey, &FetchPartition) {
-        self.partitions.at_rank(rank)
+    /// Takes the indexes at which incremental requests have changed something. An index can occur twice.
+    pub fn take_named(&mut self) -> impl Iterator<Item = Named> {
+        let len = self.partitions.len();
+        self.partitions.named.drain(..).filter(move |named| named.index < len)
     }
 
-    /// State of the caller that lasts as long as the session. `create` is called at its first use.
-    pub fn attachment<T: Send + Sync + 'static>(&mut self, create: impl FnOnce() -> T) -> &mut T {
-        let attachment = self.partitions.attachment.get_or_insert_with(|| Box::new(create()));
-        attachment.downcast_mut().expect("a session has one type of attachment")
+    /// Keeps state of the caller for the next request of the session.
+    pub fn attach<T: Send + Sync + 'static>(&mut self, state: Box<T>) {
+        self.partitions.attachment = Some(state);
+    }
+
+    pub fn detach<T: Send + Sync + 'static>(&mut self) -> Option<Box<T>> {
+        Some(self.partitions.attachment.take()?.downcast().expect("a session has one type of attachment"))
     }
 
     /// Returns whether the response must include this partition, and records its state as sent. Call this

@@ -2,7 +2,7 @@
 //!
 //! [`Cache`] holds the broker's sessions and validates session ids and epochs. [`Context`] holds the
 //! partitions of one request and decides which of them the response includes. [`ClientSession`] is the client
-//! side, which followers use.
+//! side, which followers use. A connection keeps its session as [`Standing`], and so rarely needs the cache.
 //!
 //! Invariants:
 //! - A session serves one request at a time, because it moves into the [`Context`] and back.
@@ -14,11 +14,13 @@ mod cache;
 mod client;
 mod context;
 mod session;
+mod standing;
 
 pub use cache::{Cache, CacheLimits, OpenResult};
 pub use client::{ClientSession, SessionFailure, SessionRequest};
 pub use context::{Context, Kind};
-pub use session::{FetchPartition, PartitionKey, PartitionResponse, TopicRef};
+pub use session::{FetchPartition, Named, PartitionKey, PartitionResponse, TopicRef};
+pub use standing::Standing;
 
 pub const NO_SESSION: i32 = 0;
 /// The epoch of a full request that asks for a new session.

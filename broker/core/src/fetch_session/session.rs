@@ -1,8 +1,8 @@
 //! The partitions of one session. The read order rotates so that no partition starves.
 
+use foldhash::HashMap;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicId};
 use std::any::Any;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Fetch identifies a topic by id from version 13 on, and by name before.
@@ -53,6 +53,14 @@ pub struct PartitionResponse {
     pub error: ErrorCode,
 }
 
+/// An index of a session at which a request has changed something.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Named {
+    pub index: usize,
+    /// The index had another partition before, or none.
+    pub is_new: bool,
+}
+
 #[derive(Debug)]
 struct Entry {
     key: PartitionKey,
@@ -67,7 +75,8 @@ pub(super) struct Partitions {
     entries: Vec<Entry>,
     by_key: HashMap<PartitionKey, usize>,
     /// The index at which the next request starts reading.
-    first: usize,
+    pub(super) first: usize,
+    pub(super) named: Vec<Named>,
     progress: ResponseProgress,
     pub(super) attachment: Option<Box<dyn Any + Send + Sync>>,
 }
@@ -83,11 +92,12 @@ enum ResponseProgress {
 }
 
 impl Partitions {
-    pub(super) fn new(partitions: Vec<(PartitionKey, FetchPartition)>) -> Self {
-        let mut all = Self::default();
+    pub(super) fn new(partitions: Vec<(PartitionKey, FetchPartition)>) -> Box<Self> {
+        let mut all = Box::<Self>::default();
         all.entries.reserve_exact(partitions.len());
+        all.by_key.reserve(partitions.len());
         for (key, params) in partitions {
-            all.set(key, params);
+            all.insert(key, params);
         }
         all
     }
@@ -105,32 +115,49 @@ impl Partitions {
         self.by_key.contains_key(key)
     }
 
-    pub(super) fn get(&self, key: &PartitionKey) -> Option<(usize, &FetchPartition)> {
-        let index = *self.by_key.get(key)?;
-        Some((index, &self.entries[index].params))
-    }
-
-    pub(super) fn rank(&self, key: &PartitionKey) -> Option<usize> {
-        self.by_key.get(key).map(|index| (index + self.len() - self.first) % self.len())
-    }
-
-    pub(super) fn at_rank(&self, rank: usize) -> (usize, &PartitionKey, &FetchPartition) {
-        let index = (self.first + rank) % self.len();
-        (index, &self.entries[index].key, &self.entries[index].params)
+    #[inline]
+    pub(super) fn at(&self, index: usize) -> (&PartitionKey, &FetchPartition) {
+        (&self.entries[index].key, &self.entries[index].params)
     }
 
     pub(super) fn begin_response(&mut self) {
         self.progress = ResponseProgress::Empty;
+        // The cache counts only the partitions that remain, and a request can name one many times.
+        if self.named.capacity() > 4 * self.len() {
+            let len = self.len();
+            self.named.retain(|named| named.index < len);
+            self.named.sort_unstable_by_key(|named| (named.index, named.is_new));
+            self.named.dedup();
+            self.named.shrink_to_fit();
+        }
+        if self.entries.capacity() > 4 * self.len() {
+            self.entries.shrink_to_fit();
+            self.by_key.shrink_to_fit();
+        }
+    }
+
+    /// Returns false if the session does not have the partition.
+    pub(super) fn update(&mut self, key: &PartitionKey, params: FetchPartition) -> bool {
+        let Some(&index) = self.by_key.get(key) else { return false };
+        self.entries[index].params = params;
+        self.named.push(Named { index, is_new: false });
+        true
     }
 
     pub(super) fn set(&mut self, key: PartitionKey, params: FetchPartition) {
-        match self.by_key.get(&key) {
-            Some(&index) => self.entries[index].params = params,
-            None => {
-                self.by_key.insert(key.clone(), self.entries.len());
-                self.entries.push(Entry { key, params, high_watermark: -1, log_start_offset: -1 });
-            }
+        let named = self.insert(key, params);
+        self.named.push(named);
+    }
+
+    fn insert(&mut self, key: PartitionKey, params: FetchPartition) -> Named {
+        let index = *self.by_key.entry(key.clone()).or_insert(self.entries.len());
+        let is_new = index == self.entries.len();
+        if is_new {
+            self.entries.push(Entry { key, params, high_watermark: -1, log_start_offset: -1 });
+        } else {
+            self.entries[index].params = params;
         }
+        Named { index, is_new }
     }
 
     pub(super) fn remove(&mut self, key: &PartitionKey) {
@@ -138,6 +165,7 @@ impl Partitions {
         self.entries.swap_remove(index);
         if let Some(moved) = self.entries.get(index) {
             self.by_key.insert(moved.key.clone(), index);
+            self.named.push(Named { index, is_new: true });
         }
         if self.first >= self.entries.len() {
             self.first = 0;

@@ -154,6 +154,10 @@ impl Follower {
         self.requested = Some(position);
     }
 
+    pub(super) fn forget_request(&mut self) {
+        self.requested = None;
+    }
+
     /// Handles a fetch result. `backoff_ms` maps the number of consecutive failures to a delay.
     pub(super) fn handle_fetched(
         &mut self,

@@ -9,6 +9,7 @@ mod follower;
 mod leader;
 pub mod move_throttle;
 mod partition_state;
+pub mod streams;
 
 pub use fetcher::{Fetcher, FetcherConfig};
 pub use follower::{

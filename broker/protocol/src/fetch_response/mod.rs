@@ -1,16 +1,17 @@
 //! A zero-copy encoder for Fetch responses, versions 4-18.
 //!
 //! Record data is left as holes, which the network layer fills with `sendfile`. The encoder runs twice, first
-//! to compute the length prefix and then to write. The bytes between two holes form one buffer.
+//! to compute the length prefix and then to write.
 
 use crate::api::ApiKey;
 use crate::frame::LENGTH_BYTES;
-use crate::header::put_response_header;
+use crate::header::{put_response_header, response_header_bytes};
 use crate::response::EncodeError;
-use crate::wire::put_unsigned_varint;
-use bytes::{BufMut, Bytes, BytesMut};
+use crate::wire::{Reader, WireError};
+use bytes::{BufMut, Bytes};
 use kafka_protocol::protocol::StrBytes;
 use ottla_types::ErrorCode;
+use smallvec::SmallVec;
 use uuid::Uuid;
 
 const MIN_VERSION: i16 = 4;
@@ -29,7 +30,7 @@ pub struct FetchResponse {
     pub error_code: i16,
     /// The incremental fetch session, or 0 for none (KIP-227, v7+).
     pub session_id: i32,
-    pub topics: Vec<TopicData>,
+    pub topics: SmallVec<[TopicData; 1]>,
     /// The endpoints of the brokers named in `current_leader` (KIP-951, v16+).
     pub node_endpoints: Vec<NodeEndpoint>,
 }
@@ -41,7 +42,7 @@ pub struct TopicData {
     pub name: StrBytes,
     /// Identifies the topic from v13.
     pub topic_id: Uuid,
-    pub partitions: Vec<PartitionData>,
+    pub partitions: SmallVec<[PartitionData; 1]>,
 }
 
 /// One partition of a Fetch response.
@@ -141,12 +142,9 @@ impl Replicated {
     pub const TAG: i32 = 10_000;
     const BYTES: usize = 4 + 8;
 
-    /// Decodes the tagged field; returns `None` if it has the wrong length.
-    #[must_use]
-    pub fn decode(content: &[u8]) -> Option<Self> {
-        let (epoch, offset) = content.split_first_chunk::<4>()?;
-        let offset: [u8; 8] = offset.try_into().ok()?;
-        Some(Self { partition_epoch: i32::from_be_bytes(*epoch), offset: i64::from_be_bytes(offset) })
+    /// Reads the content of the tagged field.
+    pub fn read(field: &mut Reader) -> Result<Self, WireError> {
+        Ok(Self { partition_epoch: field.i32()?, offset: field.i64()? })
     }
 }
 
@@ -158,14 +156,12 @@ pub struct NodeEndpoint {
     pub rack: Option<StrBytes>,
 }
 
-/// A piece of a response frame.
+/// An encoded response, without the contents of its holes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Part {
-    Bytes(Bytes),
-    /// The contents of a [`Records::Hole`]. Holes are numbered from 0 in order of appearance.
-    Hole {
-        index: usize,
-    },
+pub struct Frame {
+    pub bytes: Vec<u8>,
+    /// The position in `bytes` at which each [`Records::Hole`] belongs, in order.
+    pub holes: Vec<usize>,
 }
 
 /// Encodes a response frame, including the length prefix and the header.
@@ -173,30 +169,28 @@ pub enum Part {
 /// # Errors
 ///
 /// Fails if the version is unsupported or the frame would exceed 2 GiB.
-pub fn encode(response: &FetchResponse, version: i16, correlation_id: i32) -> Result<Vec<Part>, EncodeError> {
+pub fn encode(response: &FetchResponse, version: i16, correlation_id: i32) -> Result<Frame, EncodeError> {
     let fail = |reason: String| EncodeError { key: ApiKey::Fetch, version, reason };
     if !(MIN_VERSION..=MAX_VERSION).contains(&version) {
         return Err(fail("unsupported version".to_owned()));
     }
-    let mut header = BytesMut::new();
-    put_response_header(&mut header, ApiKey::Fetch, version, correlation_id);
+    let header_bytes = response_header_bytes(ApiKey::Fetch, version);
     let mut size = Size::default();
     put_response(&mut size, response, version);
-    let frame_bytes = header.len() + size.memory_bytes + size.hole_bytes;
+    let frame_bytes = header_bytes + size.memory_bytes + size.hole_bytes;
     let length = i32::try_from(frame_bytes)
         .map_err(|_| fail(format!("a frame of {frame_bytes} bytes exceeds 2 GiB")))?;
-    let mut writer = PartWriter {
-        parts: Vec::with_capacity(size.holes * 2 + 1),
-        buffer: BytesMut::with_capacity(LENGTH_BYTES + header.len() + size.memory_bytes),
-        holes: 0,
+    let mut frame = Frame {
+        bytes: Vec::with_capacity(LENGTH_BYTES + header_bytes + size.memory_bytes),
+        holes: Vec::with_capacity(size.holes),
     };
-    writer.buffer.put_i32(length);
-    writer.buffer.put_slice(&header);
-    put_response(&mut writer, response, version);
-    Ok(writer.finish())
+    frame.bytes.put_i32(length);
+    put_response_header(&mut frame.bytes, ApiKey::Fetch, version, correlation_id);
+    put_response(&mut frame, response, version);
+    Ok(frame)
 }
 
-/// The encoder's output: [`Size`] in the sizing pass, [`PartWriter`] in the writing pass.
+/// The encoder's output: [`Size`] in the sizing pass, [`Frame`] in the writing pass.
 trait Sink {
     fn put(&mut self, bytes: &[u8]);
     fn hole(&mut self, bytes: usize);
@@ -210,12 +204,13 @@ trait Sink {
     fn i64(&mut self, value: i64) {
         self.put(&value.to_be_bytes());
     }
-    fn varint(&mut self, value: usize) {
-        let mut bytes = [0u8; 5];
-        let mut rest = &mut bytes[..];
-        put_unsigned_varint(&mut rest, u32::try_from(value).unwrap_or(u32::MAX));
-        let unused = rest.len();
-        self.put(&bytes[..5 - unused]);
+    #[inline]
+    fn varint(&mut self, mut value: usize) {
+        while value >= 0x80 {
+            self.put(&[value as u8 | 0x80]);
+            value >>= 7;
+        }
+        self.put(&[value as u8]);
     }
     fn count(&mut self, flexible: bool, count: usize) {
         if flexible { self.varint(count + 1) } else { self.i32(count as i32) }
@@ -247,30 +242,13 @@ impl Sink for Size {
     }
 }
 
-struct PartWriter {
-    parts: Vec<Part>,
-    buffer: BytesMut,
-    holes: usize,
-}
-
-impl PartWriter {
-    fn finish(mut self) -> Vec<Part> {
-        if !self.buffer.is_empty() {
-            self.parts.push(Part::Bytes(self.buffer.freeze()));
-        }
-        self.parts
-    }
-}
-
-impl Sink for PartWriter {
+impl Sink for Frame {
+    #[inline]
     fn put(&mut self, bytes: &[u8]) {
-        self.buffer.put_slice(bytes);
+        self.bytes.extend_from_slice(bytes);
     }
     fn hole(&mut self, _bytes: usize) {
-        let before = self.buffer.split().freeze();
-        self.parts.push(Part::Bytes(before));
-        self.parts.push(Part::Hole { index: self.holes });
-        self.holes += 1;
+        self.holes.push(self.bytes.len());
     }
 }
 

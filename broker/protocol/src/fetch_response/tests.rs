@@ -45,7 +45,7 @@ fn partitions() -> impl Strategy<Value = PartitionData> {
 fn responses() -> impl Strategy<Value = FetchResponse> {
     let topic =
         ("[a-z]{1,200}", any::<u128>(), vec(partitions(), 0..4)).prop_map(|(name, id, partitions)| {
-            TopicData { name: name.into(), topic_id: Uuid::from_u128(id), partitions }
+            TopicData { name: name.into(), topic_id: Uuid::from_u128(id), partitions: partitions.into() }
         });
     let endpoint = (any::<i32>(), "[a-z]{1,9}", any::<i32>(), option::of("[a-z]{1,9}")).prop_map(
         |(node_id, host, port, rack)| NodeEndpoint {
@@ -60,14 +60,14 @@ fn responses() -> impl Strategy<Value = FetchResponse> {
             throttle_time_ms,
             error_code,
             session_id,
-            topics,
+            topics: topics.into(),
             node_endpoints,
         },
     )
 }
 
-/// Concatenates the parts, filling each hole with its index.
-fn filled(response: &FetchResponse, parts: &[Part]) -> Bytes {
+/// Fills each hole with its index.
+fn filled(response: &FetchResponse, frame: &Frame) -> Bytes {
     let all = response.topics.iter().flat_map(|topic| &topic.partitions);
     let holes: Vec<usize> = all
         .filter_map(|partition| match partition.records {
@@ -75,14 +75,11 @@ fn filled(response: &FetchResponse, parts: &[Part]) -> Bytes {
             _ => None,
         })
         .collect();
-    let mut frame = BytesMut::new();
-    for part in parts {
-        match part {
-            Part::Bytes(bytes) => frame.put_slice(bytes),
-            Part::Hole { index } => frame.put_bytes(*index as u8, holes[*index]),
-        }
+    let mut bytes = frame.bytes.clone();
+    for (index, &at) in frame.holes.iter().enumerate().rev() {
+        bytes.splice(at..at, vec![index as u8; holes[index]]);
     }
-    frame.freeze()
+    bytes.into()
 }
 
 proptest! {
@@ -133,7 +130,7 @@ proptest! {
                 }
                 if version >= 12 {
                     let field = generated.unknown_tagged_fields.get(&Replicated::TAG);
-                    prop_assert_eq!(field.and_then(|field| Replicated::decode(field)), ours.replicated);
+                    prop_assert_eq!(field.and_then(|field| Replicated::read(&mut Reader::new(field.clone(), true)).ok()), ours.replicated);
                     let field = generated.unknown_tagged_fields.get(&PartitionData::PURGED_OFFSET_TAG);
                     let purged = ours.purged_offset.map(|offset| offset.to_be_bytes().to_vec());
                     prop_assert_eq!(field.map(|field| field.to_vec()), purged);
@@ -149,8 +146,8 @@ fn a_response_above_2_gb_is_rejected() {
         records: Records::Hole { bytes: i32::MAX as usize },
         ..PartitionData::empty(0, ErrorCode::None)
     };
-    let topic = TopicData { partitions: vec![partition], ..TopicData::default() };
-    let response = FetchResponse { topics: vec![topic], ..FetchResponse::default() };
+    let topic = TopicData { partitions: [partition].into(), ..TopicData::default() };
+    let response = FetchResponse { topics: [topic].into(), ..FetchResponse::default() };
     assert!(encode(&response, 12, 1).is_err());
 }
 

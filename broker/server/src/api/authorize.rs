@@ -21,7 +21,8 @@ impl Context {
     }
 
     fn decide(&self, operation: Operation, resource: Resource<'_>, intent: Intent) -> bool {
-        !self.has_authorizer() || self.decide_in(&self.image(), Action { operation, resource, intent })
+        !self.has_authorizer()
+            || self.decide_in(&self.broker.metadata.peek(), Action { operation, resource, intent })
     }
 
     fn decide_in(&self, image: &Image, action: Action<'_>) -> bool {

@@ -1,8 +1,8 @@
 //! Per-request state and helpers shared by all handlers.
 
+use super::client::Client;
 use super::quotas::RequestQuotas;
-use crate::api::services::Services;
-use crate::network::{ConnectionInfo, Part, RepeatLimit, Request, Response, Retained};
+use crate::network::{Part, RepeatLimit, Request, Response, Retained};
 use crate::replicas::Partition;
 use ottla_core::diagnostics::quote;
 use ottla_core::fetch_session::{PartitionKey, TopicRef};
@@ -12,38 +12,34 @@ use ottla_protocol::{ApiKey, EncodeError, ResponseBody, encode_response};
 use ottla_types::{ErrorCode, TopicId};
 use std::sync::Arc;
 
-/// A request's header and connection, and the broker services that handle it.
+/// A request's header and its client, whose fields it has as well.
 #[derive(Debug)]
 pub struct Context {
-    pub broker: Arc<Services>,
+    pub(super) client: Arc<Client>,
     pub key: ApiKey,
     pub version: i16,
-    pub peer: std::net::SocketAddr,
     pub correlation_id: i32,
-    pub client_id: String,
-    /// The listener whose addresses the client uses. The console uses those of the inter-broker listener.
-    pub listener: Arc<str>,
-    pub connection: Arc<ConnectionInfo>,
     /// A handler lowers this when it drops the request before a long wait.
     pub retained: Retained,
     pub(super) quotas: RequestQuotas,
 }
 
+impl std::ops::Deref for Context {
+    type Target = Client;
+
+    fn deref(&self) -> &Client {
+        &self.client
+    }
+}
+
 impl Context {
-    pub fn new(broker: Arc<Services>, key: ApiKey, request: &Request) -> Self {
+    pub fn new(client: Arc<Client>, request: &Request) -> Self {
         Self {
-            quotas: RequestQuotas::of(&broker, request),
-            listener: match request.connection.is_delegated() {
-                true => broker.config.inter_broker_listener.as_str().into(),
-                false => request.connection.listener.clone(),
-            },
-            broker,
-            key,
+            quotas: RequestQuotas::of(&client.broker, request),
+            client,
+            key: request.header.api_key,
             version: request.header.api_version,
             correlation_id: request.header.correlation_id,
-            client_id: request.header.client_id.as_deref().unwrap_or_default().to_owned(),
-            peer: request.peer(),
-            connection: request.connection.clone(),
             retained: Retained::of(request),
         }
     }
@@ -135,7 +131,7 @@ impl Context {
     pub fn reply_with_list<Body: ListResponse>(&self, mut rest: Body, entries: Entries<Body>) -> Response {
         self.complete(&mut rest);
         let frame = entries.into_frame(self.correlation_id, &rest);
-        self.or_close(frame.map(|parts| Response::Parts(parts.map(Part::Bytes).into())))
+        self.or_close(frame.map(|parts| Response::Parts(parts.into_iter().map(Part::Bytes).collect())))
     }
 
     fn complete(&self, body: &mut impl ResponseBody) {

@@ -296,7 +296,7 @@ impl InterBrokerApi {
         if let Some(follower) = wire::decode_wake_fetch(body)
             && self.metadata.get().is_some_and(|metadata| metadata.image().broker(follower).is_some())
         {
-            self.replicas.ready_partitions(follower).interrupt();
+            self.replicas.follower_sessions.interrupt(follower);
         }
         Response::None
     }

@@ -10,6 +10,7 @@ mod acls;
 mod admission;
 mod api_versions;
 mod authorize;
+mod client;
 pub mod cluster;
 mod configs;
 mod context;
@@ -35,34 +36,80 @@ mod users;
 pub use admission::Admission;
 pub use context::Context;
 
+use self::client::Client;
 use self::cluster::cluster_admin;
+use self::records::fetch::{self, FetchRequest};
+use self::records::produce;
 use crate::api::services::Services;
-use crate::network::{self, Acceptance, BoxFuture, Request, Response};
+use crate::config::ELEMENT_BYTES;
+use crate::network::{BoxFuture, HandlerState, Request, Response};
 use bytes::Bytes;
-use ottla_protocol::{ApiKey, api, decode_request};
+use ottla_protocol::{ApiKey, DecodeError, RequestBody, api, decode_request};
 use ottla_types::ErrorCode;
-use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
-impl network::Handler for Services {
-    fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response> {
-        Box::pin(dispatch(self, request))
-    }
+/// Requests up to these sizes have too few partitions to need admission.
+const SMALL_PRODUCE_BYTES: usize = 1_500;
+const SMALL_FETCH_BYTES: usize = 8 << 10;
+const SMALL_FOLLOWER_FETCH_BYTES: usize = 64 << 10;
 
-    fn connection_closed(&self, connection: &network::ConnectionInfo) {
-        self.queues.connection_closed(connection);
-        self.stall_watch.end_wait(connection);
+/// Returns the future that handles a request of Kafka's protocol. The most frequent requests take a short path.
+fn handle(broker: &Arc<Services>, request: Request, kept: &mut HandlerState) -> BoxFuture<Response> {
+    let context = Context::new(Client::of(broker, &request, kept), &request);
+    let is_broker = context.connection.is_broker();
+    if !is_broker {
+        ottla_runtime::watch_closely();
     }
-
-    fn accept(&self, listener: &str, address: IpAddr) -> Acceptance {
-        self.usage.accept(listener, address)
+    let is_small =
+        |max_bytes| request.body.len() <= max_bytes && api::supported(context.key, context.version);
+    match context.key {
+        ApiKey::Fetch if is_small(if is_broker { SMALL_FOLLOWER_FETCH_BYTES } else { SMALL_FETCH_BYTES }) => {
+            small_fetch(context, request.body)
+        }
+        ApiKey::Produce if is_small(SMALL_PRODUCE_BYTES) => small_produce(context, request.body),
+        _ => boxed(|| dispatch(context, request)),
     }
 }
 
-async fn dispatch(broker: Arc<Services>, request: Request) -> Response {
-    let key = request.header.api_key;
-    let context = Context::new(broker, key, &request);
+fn small_fetch(context: Context, body: Bytes) -> BoxFuture<Response> {
+    let bytes = body.len() + context.client_id.len();
+    match FetchRequest::decode(body, context.version) {
+        Ok(mut request) => {
+            context.retained.set(bytes + request.partition_count() * ELEMENT_BYTES);
+            Box::pin(async move { fetch::handle(&context, &mut request).await })
+        }
+        Err(error) => {
+            let malformed = DecodeError::Malformed {
+                key: context.key,
+                version: context.version,
+                reason: error.to_string(),
+            };
+            refuse_undecodable(&context, &malformed)
+        }
+    }
+}
+
+fn small_produce(context: Context, body: Bytes) -> BoxFuture<Response> {
+    let bytes = body.len();
+    context.charge_produce(bytes);
+    match decode_request(ApiKey::Produce, context.version, body) {
+        Ok(RequestBody::Produce(request)) => {
+            let elements: usize = request.topics.iter().map(|topic| 1 + topic.partitions.len()).sum();
+            context.retained.set(bytes + context.client_id.len() + elements * ELEMENT_BYTES);
+            Box::pin(async move { produce::handle(&context, request).await })
+        }
+        Ok(other) => unreachable!("a Produce request was decoded as {}", other.key()),
+        Err(error) => refuse_undecodable(&context, &error),
+    }
+}
+
+fn refuse_undecodable(context: &Context, error: &DecodeError) -> BoxFuture<Response> {
+    Box::pin(std::future::ready(context.refuse_by_closing(ErrorCode::InvalidRequest, error)))
+}
+
+async fn dispatch(context: Context, request: Request) -> Response {
+    let key = context.key;
     if key == ApiKey::ApiVersions {
         return api_versions::negotiate(context, &request);
     }
@@ -88,7 +135,7 @@ async fn dispatch(broker: Arc<Services>, request: Request) -> Response {
     admission.run(&context, body.len(), elements, std::pin::pin!(decode_and_handle(&context, body))).await
 }
 
-/// Keeps a large handler out of the future and the stack frame that every Produce and Fetch pays for.
+/// Keeps a large handler out of the future and the stack frame that other requests pay for.
 #[inline(never)]
 fn boxed<'a, F: Future<Output = Response> + Send + 'a>(
     handler: impl FnOnce() -> F,

@@ -54,9 +54,8 @@ macro_rules! apis {
             handler.await
         }
     };
-    // These two are the most frequent, and run without an allocation of their own.
+    // Large batches are frequent too, and run without an allocation of their own.
     (@run Produce $body:block) => { return $body };
-    (@run Fetch $body:block) => { return $body };
     (@run $name:ident $body:block) => { boxed(move || async move { $body }) };
     (@authorize $context:ident, Nothing) => {};
     (@authorize $context:ident, PerResource) => {};

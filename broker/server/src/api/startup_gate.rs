@@ -9,7 +9,9 @@ use super::services::Services;
 use super::table;
 use crate::authentication::{Authenticator, STARTUP_WAIT, Screened};
 use crate::config::BrokerConfig;
-use crate::network::{Acceptance, BoxFuture, ConnectionInfo, Handler, RepeatLimit, Request, Response};
+use crate::network::{
+    Acceptance, BoxFuture, ConnectionInfo, Handler, HandlerState, RepeatLimit, Request, Response,
+};
 use crate::observability::http::Health;
 use ottla_protocol::ApiKey;
 use std::net::IpAddr;
@@ -22,7 +24,7 @@ pub struct StartupGate {
     inter_broker: Arc<InterBrokerApi>,
     /// The names of the listeners in `controller.listener.names`.
     controller_listeners: Vec<String>,
-    started: SetOnce<Started>,
+    started: Arc<SetOnce<Started>>,
 }
 
 struct Started {
@@ -37,7 +39,7 @@ impl StartupGate {
         inter_broker: Arc<InterBrokerApi>,
     ) -> Arc<Self> {
         let controller_listeners = config.controller_listeners().map(str::to_owned).collect();
-        Arc::new(Self { authenticator, inter_broker, controller_listeners, started: SetOnce::new() })
+        Arc::new(Self { authenticator, inter_broker, controller_listeners, started: Arc::default() })
     }
 
     /// Starts serving clients, including those that are waiting.
@@ -46,10 +48,23 @@ impl StartupGate {
         assert!(self.started.set(Started { clients, health }).is_ok(), "the gate is opened once");
         self.authenticator.open();
     }
+
+    fn handle_when_open(&self, request: Request) -> BoxFuture<Response> {
+        let started = self.started.clone();
+        let authenticator = self.authenticator.clone();
+        Box::pin(async move {
+            match tokio::time::timeout(STARTUP_WAIT, started.wait()).await {
+                Ok(started) if !authenticator.revoke_if_outdated(&request.connection) => {
+                    super::handle(&started.clients, request, &mut None).await
+                }
+                _ => Response::Close,
+            }
+        })
+    }
 }
 
 impl Handler for StartupGate {
-    fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response> {
+    fn handle(&self, request: Request, kept: &mut HandlerState) -> BoxFuture<Response> {
         let request = match self.authenticator.screen(request) {
             Screened::Passed(request) => request,
             Screened::Answered(response) => return response,
@@ -81,17 +96,10 @@ impl Handler for StartupGate {
             (ApiKey::PeerConsole, started) => Box::pin(std::future::ready(
                 self.inter_broker.handle_console(started.map(|it| &*it.clients.console_sessions), &request),
             )),
-            (_, Some(started)) => started.clients.clone().handle(request),
+            (_, Some(started)) => super::handle(&started.clients, request, kept),
             // A produce request that waited here could be overtaken by the producer's next one.
             (ApiKey::Produce | ApiKey::PeerProgress, None) => Box::pin(std::future::ready(Response::Close)),
-            (_, None) => Box::pin(async move {
-                match tokio::time::timeout(STARTUP_WAIT, self.started.wait()).await {
-                    Ok(started) if !self.authenticator.revoke_if_outdated(&request.connection) => {
-                        started.clients.clone().handle(request).await
-                    }
-                    _ => Response::Close,
-                }
-            }),
+            (_, None) => self.handle_when_open(request),
         }
     }
 
@@ -100,7 +108,9 @@ impl Handler for StartupGate {
     }
 
     fn accept(&self, listener: &str, address: IpAddr) -> Acceptance {
-        self.started.get().map_or(Acceptance::Serve, |started| started.clients.accept(listener, address))
+        self.started
+            .get()
+            .map_or(Acceptance::Serve, |started| started.clients.usage.accept(listener, address))
     }
 
     fn login_ended(&self, connection: &ConnectionInfo, cause: &str, is_malformed: bool) {
@@ -114,7 +124,8 @@ impl Handler for StartupGate {
     fn connection_closed(&self, connection: &ConnectionInfo) {
         self.inter_broker.connection_closed(connection.id);
         if let Some(started) = self.started.get() {
-            started.clients.connection_closed(connection);
+            started.clients.queues.connection_closed(connection);
+            started.clients.stall_watch.end_wait(connection);
         }
     }
 }

@@ -23,7 +23,8 @@ use ottla_types::acl::{Operation, Resource};
 
 apis! { |context, request|
     Produce: Replication, PerResource => produce::handle(context, request).await;
-    Fetch: LongPoll, PerResource => fetch::handle(context, request).await;
+    Fetch: LongPoll, PerResource
+        => fetch::handle(context, &mut fetch::FetchRequest::from_message(request, context.version)).await;
     ListOffsets: Brief, PerResource => list_offsets::handle(context, &request);
     Metadata: Brief, PerResource,
         first duplicates::metadata(&mut request)

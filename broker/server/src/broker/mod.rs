@@ -27,7 +27,7 @@ use crate::bootstrap::{quorum, rack};
 use crate::config::{BrokerConfig, NodeRole, Origin};
 use crate::console::Start;
 use crate::disk::{DirActivities, WatchedDisk};
-use crate::fetcher::ReplicaFetcherManager;
+use crate::fetcher::{self, ReplicaFetcherManager};
 use crate::membership::identity::Identity;
 use crate::membership::introductions;
 use crate::membership::lifecycle::Lifecycle;
@@ -56,6 +56,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
+
+/// A task that waits for one log directory must not keep the others from being synced.
+const TASK_END_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs a broker as this process, blocking until a stop signal or a fatal error.
 pub fn run(mut config: BrokerConfig, start_console: Option<Start>) -> Result<(), StartError> {
@@ -164,8 +167,7 @@ impl Broker {
 
         let identity = Identity::new(&dirs);
         let (outbox, inbox) = maintenance::channels();
-        let fetchers =
-            ReplicaFetcherManager::new(&config, clock, replicas.clone(), registration.clone(), peers.clone());
+        let fetchers = fetcher::start(&config, clock, replicas.clone(), registration.clone(), peers.clone());
         let dependencies = quorum::NodeDependencies {
             config: &config,
             clock,
@@ -246,13 +248,18 @@ impl Broker {
         tracing::info!("stopping");
         for replica in services.replicas.partitions() {
             if let Some(mut state) = replica.lock_unless_hung() {
-                state.fail_waiters(replica.id, ottla_types::ErrorCode::NotLeaderOrFollower);
+                state.fail_waiters(ottla_types::ErrorCode::NotLeaderOrFollower);
             }
         }
         server.shutdown(services.config.shutdown_timeout.min(Duration::from_millis(500))).await;
         fetchers.stop();
         background.cleaner.stop();
         background.tasks.shutdown().await;
+        if tokio::time::timeout(TASK_END_TIMEOUT, ottla_runtime::until_cancelled_tasks_end()).await.is_err() {
+            tracing::warn!(
+                "a background task has not ended, probably because a disk hangs; closing the logs anyway"
+            );
+        }
         services.metadata.stop();
         // The publisher may still be creating logs, so it has to end before they are closed.
         for thread in node.threads {

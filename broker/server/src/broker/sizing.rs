@@ -5,6 +5,7 @@ use crate::config::BrokerConfig;
 use crate::network::idle_files_within;
 use ottla_core::memory::{Claimant, Use};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -16,8 +17,8 @@ const LIMIT_BYTES_PER_DESCRIPTOR: usize = 8 << 10;
 /// The descriptors of listeners, the runtime, the metadata log, and files that are open for a moment.
 const OWN_DESCRIPTORS: usize = 64;
 const MIN_FILE_DESCRIPTORS: usize = 16;
-/// The connections that a broker opens to each other broker.
-const CONNECTIONS_PER_PEER: usize = 6;
+/// The connections that a broker opens to each other broker, apart from those for replication.
+const CONNECTIONS_PER_PEER: usize = 5;
 
 /// The descriptors that `connections` leave for log files.
 pub(super) fn file_descriptors(config: &BrokerConfig, connections: usize) -> usize {
@@ -40,7 +41,9 @@ pub(super) async fn run(broker: Arc<Services>, resize_network: impl Fn(usize, us
         size_fetch_sessions(&broker);
 
         let open_files = &broker.replicas.dirs.open_files;
-        let outgoing = CONNECTIONS_PER_PEER * broker.metadata.image().brokers().len().saturating_sub(1);
+        let peers = broker.metadata.image().brokers().len().saturating_sub(1);
+        let outgoing =
+            CONNECTIONS_PER_PEER * peers + broker.replicas.fetcher_connections.load(Relaxed).max(peers);
         open_files.set_available(file_descriptors(config, broker.connections.count() + outgoing));
         let idle_files = config.descriptor_limit.map_or(0, idle_files_within).min(open_files.max_kept() / 2);
         broker.dirs.size_caches(memory.recent_batch_bytes(), idle_files);

@@ -1,9 +1,10 @@
 //! The calls that are in progress in each log directory, from which it counts as slow or hung.
 
-use super::device_waits::{Backlog, DeviceWaits, Wait};
+use super::device_waits::{Backlog, DeviceWaits, MAX_BACKLOG, Wait};
 use super::open_files::OpenFiles;
 use crate::metrics::Exposition;
 use ottla_core::fail_point;
+use ottla_runtime::{PerShard, clock};
 use ottla_storage::{CacheTest, Capabilities, Disk, names};
 use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
@@ -42,7 +43,9 @@ pub struct Stall {
 pub struct DirActivity {
     pub path: PathBuf,
     capabilities: OnceLock<Capabilities>,
-    calls: Mutex<Calls>,
+    /// Each shard finds out by itself that the directory is slow.
+    calls: PerShard<Mutex<Calls>>,
+    waits: Mutex<Waits>,
     /// Limits the threads that read records into the page cache.
     pub loads: Semaphore,
     /// Limits the threads that append for producers while the directory is slow.
@@ -53,8 +56,6 @@ pub struct DirActivity {
 struct Calls {
     /// The start of each running call that normally returns at once, oldest first.
     started: Vec<Instant>,
-    reads: DeviceWaits,
-    syncs: DeviceWaits,
     backlog: Backlog,
     slow_until: Option<Instant>,
     total: [Duration; OPERATION_LABELS.len()],
@@ -65,8 +66,17 @@ impl Calls {
         self.slow_until.take_if(|until| *until <= Instant::now());
         self.slow_until.is_some() || self.started.first().is_some_and(|at| at.elapsed() >= SLOW_CALL)
     }
+}
 
-    fn waits_of(&mut self, operation: Operation) -> Option<&mut DeviceWaits> {
+/// The running calls that are expected to wait for the device.
+#[derive(Debug, Default)]
+struct Waits {
+    reads: DeviceWaits,
+    syncs: DeviceWaits,
+}
+
+impl Waits {
+    fn of(&mut self, operation: Operation) -> Option<&mut DeviceWaits> {
         match operation {
             Operation::Read => Some(&mut self.reads),
             Operation::Write | Operation::Sync => Some(&mut self.syncs),
@@ -81,7 +91,8 @@ impl Default for DirActivity {
         Self {
             path: PathBuf::new(),
             capabilities: OnceLock::new(),
-            calls: Mutex::default(),
+            calls: PerShard::default(),
+            waits: Mutex::default(),
             loads: Semaphore::new(CONCURRENT_LOADS),
             appends: Semaphore::new(CONCURRENT_SLOW_APPENDS),
         }
@@ -89,7 +100,11 @@ impl Default for DirActivity {
 }
 
 impl DirActivity {
-    pub(super) fn cache_test(&self) -> CacheTest {
+    pub(super) fn tests_ranges(&self) -> bool {
+        self.capabilities.get().is_some_and(|found| found.tests_ranges)
+    }
+
+    pub fn cache_test(&self) -> CacheTest {
         self.capabilities.get().map(|found| found.cache_test).unwrap_or_default()
     }
 
@@ -108,23 +123,24 @@ impl DirActivity {
     }
 
     fn worst_stall(&self) -> Option<Stall> {
-        let mut calls = self.calls.lock();
+        let oldest = self.calls.iter().filter_map(|calls| calls.lock().started.first().copied()).min();
+        let mut waits = self.waits.lock();
         let device_work = || self.capabilities.get()?.device.as_ref()?.read();
         let write =
-            calls.started.first().map(Instant::elapsed).map(|age| Stall { kind: "write", age, overdue: age });
+            oldest.as_ref().map(Instant::elapsed).map(|age| Stall { kind: "write", age, overdue: age });
         let stall_of = |kind, waits: &mut DeviceWaits, counters: &dyn Fn() -> Option<_>| {
             let started = waits.oldest_start()?;
             let now = Instant::now();
             Some(Stall { kind, age: now - started, overdue: waits.overdue(now, counters) })
         };
-        let read = stall_of("read", &mut calls.reads, &|| Some(device_work()?.reads));
-        let sync = stall_of("sync", &mut calls.syncs, &|| Some(device_work()?.writes));
+        let read = stall_of("read", &mut waits.reads, &|| Some(device_work()?.reads));
+        let sync = stall_of("sync", &mut waits.syncs, &|| Some(device_work()?.writes));
         [read, sync, write].into_iter().flatten().max_by_key(|stall| stall.overdue)
     }
 
     /// True if the next write is likely to wait.
     pub fn is_slow(&self) -> bool {
-        self.calls.lock().is_slow()
+        self.calls.local().lock().is_slow()
     }
 
     pub fn is_hung(&self) -> bool {
@@ -134,19 +150,19 @@ impl DirActivity {
     /// Makes a call that is expected to wait for the device.
     pub(super) fn waiting<R>(&self, operation: Operation, call: impl FnOnce() -> R) -> R {
         ottla_runtime::hand_off();
-        let mut calls = self.calls.lock();
+        let mut all_waits = self.waits.lock();
         let started = Instant::now();
-        let wait = Wait { started, backlog: calls.backlog.at(started) };
-        if let Some(waits) = calls.waits_of(operation) {
+        let backlog: Duration = self.calls.iter().map(|calls| calls.lock().backlog.at(started)).sum();
+        let wait = Wait { started, backlog: backlog.min(MAX_BACKLOG) };
+        if let Some(waits) = all_waits.of(operation) {
             waits.begin(wait);
         }
-        drop(calls);
+        drop(all_waits);
         let result = call();
-        let mut calls = self.calls.lock();
-        if let Some(waits) = calls.waits_of(operation) {
+        if let Some(waits) = self.waits.lock().of(operation) {
             waits.end(wait);
         }
-        calls.total[operation as usize] += started.elapsed();
+        self.calls.local().lock().total[operation as usize] += started.elapsed();
         result
     }
 
@@ -168,7 +184,7 @@ impl DirActivity {
     }
 
     fn watch<R>(&self, operation: Operation, written_bytes: usize, call: impl FnOnce() -> R) -> R {
-        let mut calls = self.calls.lock();
+        let mut calls = self.calls.local().lock();
         let (started, is_slow) = (Instant::now(), calls.is_slow());
         calls.started.push(started);
         if written_bytes > 0 {
@@ -179,9 +195,10 @@ impl DirActivity {
         if is_slow {
             ottla_runtime::hand_off();
         }
+        ottla_runtime::watch_closely();
         let was_serving = ottla_runtime::is_serving();
         let result = call();
-        let (mut calls, ended) = (self.calls.lock(), Instant::now());
+        let (mut calls, ended) = (self.calls.local().lock(), clock::now());
         if let Some(index) = calls.started.iter().position(|at| *at == started) {
             calls.started.remove(index);
         }
@@ -260,8 +277,8 @@ impl DirActivities {
         let name = "ottla_log_dir_wait_seconds_total";
         out.family(name, "counter", "Time that threads have spent in completed calls to a log directory.");
         for dir in &self.dirs {
-            let total = dir.calls.lock().total;
-            for (operation, total) in OPERATION_LABELS.into_iter().zip(total) {
+            for (index, operation) in OPERATION_LABELS.into_iter().enumerate() {
+                let total: Duration = dir.calls.iter().map(|calls| calls.lock().total[index]).sum();
                 out.sample(
                     name,
                     &[("dir", &dir.path.to_string_lossy()), ("operation", operation)],

@@ -19,7 +19,7 @@ const BUSY_BYTES_PER_SECOND: f64 = 250e3;
 const WRITEBACK_NANOS_PER_BYTE: u64 = 125;
 /// The longest time that writes excuse, with and without the device's counters.
 const MAX_BACKLOG_WITH_COUNTERS: Duration = Duration::from_secs(30);
-const MAX_BACKLOG: Duration = Duration::from_secs(120);
+pub(super) const MAX_BACKLOG: Duration = Duration::from_secs(120);
 
 /// The time that a slow device would still need for the recent writes.
 #[derive(Debug, Default)]

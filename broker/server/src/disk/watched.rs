@@ -173,10 +173,10 @@ impl DiskFile for WatchedFile {
     }
 
     fn is_cached(&self, range: Range<u64>) -> io::Result<bool> {
-        match self.dir.cache_test() {
-            CacheTest::Mapping => self.dir.cached(Read, || self.inner.is_cached(range)),
-            CacheTest::Read | CacheTest::Needless | CacheTest::Missing => Err(Unsupported.into()),
+        if !self.dir.tests_ranges() {
+            return Err(Unsupported.into());
         }
+        self.dir.cached(Read, || self.inner.is_cached(range))
     }
 
     fn load(&self, range: Range<u64>) {

@@ -8,13 +8,13 @@ use super::requests;
 use super::truncation::Truncation;
 use crate::network::LogLimit;
 use crate::replicas::following::follower_log;
+use crate::replicas::partition::ReplicaState;
 use crate::replicas::{Partition, Role, flush, lock_log};
 use ottla_client::Connection;
 use ottla_core::replication::{Fetcher, Follower, FollowerEffect};
 use ottla_storage::{AppendError, Log, sync_log_start};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 
 /// A replica in the leader epoch that an effect belongs to.
 pub(super) struct EffectTarget {
@@ -35,13 +35,22 @@ pub(super) struct Deferred {
     lookups: Vec<EffectTarget>,
 }
 
+impl Deferred {
+    pub(super) fn is_empty(&self) -> bool {
+        self.flushes.is_empty() && self.log_starts.is_empty() && self.lookups.is_empty()
+    }
+}
+
 /// The partitions whose effects are to be run.
 #[derive(Clone, Copy)]
 pub(super) enum Scope<'a> {
     All,
     Replica(&'a Arc<Partition>),
-    /// One partition, whose records are at hand.
-    Response(&'a FetchedPartition),
+    /// One partition, whose response is first passed to its follower.
+    Response {
+        partition: &'a FetchedPartition,
+        now_ms: u64,
+    },
 }
 
 impl ReplicaFetcher {
@@ -50,24 +59,33 @@ impl ReplicaFetcher {
         let only = match scope {
             Scope::All => None,
             Scope::Replica(replica) => Some(replica),
-            Scope::Response(response) => Some(&response.replica),
+            Scope::Response { partition, .. } => Some(&partition.replica),
         };
-        loop {
-            let (id, leader_epoch, effect, fetch_offset) = {
+        for step in 0_usize.. {
+            let (id, leader_epoch, effect, fetch_offset, is_last) = {
                 let mut fetcher = self.fetcher.lock();
+                if let (0, Scope::Response { partition, now_ms }) = (step, scope) {
+                    fetcher.handle_partition(now_ms, &partition.replica.id, &partition.fetched);
+                }
                 let next = match only {
                     Some(replica) => fetcher.next_effect_of(&replica.id),
                     None => fetcher.next_effect(),
                 };
                 let Some((id, leader_epoch, effect)) = next else { return };
-                (id, leader_epoch, effect, fetcher.follower(&id).map(Follower::log_end_offset))
+                (
+                    id,
+                    leader_epoch,
+                    effect,
+                    fetcher.follower(&id).map(Follower::log_end_offset),
+                    !fetcher.has_effects(),
+                )
             };
             let Some(replica) = only.cloned().or_else(|| self.context.replicas.get(id)) else { continue };
             let target = EffectTarget { replica, leader_epoch };
             match effect {
                 FollowerEffect::Append => {
-                    if let Scope::Response(response) = scope {
-                        self.append(&target, fetch_offset, response);
+                    if let Scope::Response { partition, .. } = scope {
+                        self.append(&target, fetch_offset, partition);
                     }
                 }
                 FollowerEffect::Truncate { leader_end } => {
@@ -81,10 +99,11 @@ impl ReplicaFetcher {
                 FollowerEffect::ListOffsets => deferred.lookups.push(target),
                 FollowerEffect::Flush => deferred.flushes.push(target),
                 FollowerEffect::HighWatermarkAdvanced(offset) => {
-                    self.with_log(&target, |log, high_watermark| {
-                        *high_watermark = offset.max(log.log_start_offset())
-                    });
-                    target.replica.lock().data.wake_all();
+                    self.advance_high_watermark(&target, offset);
+                    // No effect follows from this one.
+                    if is_last {
+                        return;
+                    }
                 }
                 FollowerEffect::LogStartAdvanced(offset) => {
                     self.with_log(&target, |log, _| {
@@ -171,8 +190,23 @@ impl ReplicaFetcher {
         target: &EffectTarget,
         action: impl FnOnce(&mut Log, &mut Offset) -> T,
     ) -> Option<T> {
-        let mut guard = target.replica.lock();
-        let state = &mut *guard;
+        self.with_locked_log(target, &mut target.replica.lock(), action)
+    }
+
+    fn advance_high_watermark(&self, target: &EffectTarget, offset: Offset) {
+        let mut state = target.replica.lock();
+        self.with_locked_log(target, &mut state, |log, high_watermark| {
+            *high_watermark = offset.max(log.log_start_offset())
+        });
+        state.data.wake_all();
+    }
+
+    fn with_locked_log<T>(
+        &self,
+        target: &EffectTarget,
+        state: &mut ReplicaState,
+        action: impl FnOnce(&mut Log, &mut Offset) -> T,
+    ) -> Option<T> {
         let Role::Follower { leader, leader_epoch, high_watermark } = &mut state.role else { return None };
         if *leader != self.leader || *leader_epoch != target.leader_epoch {
             return None;
@@ -197,7 +231,7 @@ impl ReplicaFetcher {
     }
 
     fn append(&self, target: &EffectTarget, fetch_offset: Option<Offset>, response: &FetchedPartition) {
-        let now = self.context.clock.now();
+        let now = self.context.clock.recent();
         let mut replaced = None;
         let mut is_stalled = false;
         let appended = self.with_log(target, |log, _| {
@@ -227,13 +261,10 @@ impl ReplicaFetcher {
         if replaced.is_some() {
             return self.complete(target, replaced, Fetcher::handle_log_reset);
         }
-        if let Some(topic) = self.context.replicas.topic_by_id(target.replica.id.topic_id) {
-            topic.metrics.replication_bytes_in.fetch_add(response.records.len() as u64, Relaxed);
-        }
-        if self.fetcher.lock().is_throttled(&target.replica.id) {
-            self.context.replicas.quotas.follower.record(now.now_ms, response.records.len() as u64);
-        }
         self.complete(target, appended.flatten(), |fetcher, id, log| {
+            if fetcher.is_throttled(id) {
+                self.context.replicas.quotas.follower.record(now.now_ms, response.records.len() as u64);
+            }
             fetcher.handle_appended(id, &response.fetched, log.log_end_offset, log.latest_epoch);
         });
     }

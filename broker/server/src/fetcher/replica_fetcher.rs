@@ -1,24 +1,34 @@
-//! The fetch loop for one leader broker.
+//! The fetch loop of one stream.
 
+use super::codec::{self, Received, ResponseHead};
 use super::effects::{Deferred, Scope};
 use super::lanes::Lanes;
-use super::{FetcherContext, requests};
-use crate::replicas::{Partition, Replicas, Role};
+use super::link::Link;
+use super::{FetcherContext, ReplicaFetcherManager};
+use crate::replicas::{Partition, Role, Topic};
 use crate::rpc::outage::Outage;
 use bytes::Bytes;
-use kafka_protocol::messages::FetchResponse;
-use kafka_protocol::messages::fetch_response;
 use ottla_client::Connection;
 use ottla_core::fetch_session::SessionRequest;
-use ottla_core::replication::{FetchResult, Fetcher, FetcherConfig, InitialFetchState};
+use ottla_core::replication::streams::{StreamId, Traffic};
+use ottla_core::replication::{FetchResult, Fetcher, Follower, InitialFetchState};
 use ottla_protocol::fetch_response::Replicated;
-use ottla_runtime::pooled;
-use ottla_types::{BrokerId, ErrorCode, TopicId, TopicIdPartition};
+use ottla_protocol::wire::WireError;
+use ottla_types::{BrokerId, TopicIdPartition};
 use parking_lot::Mutex;
-use std::sync::Arc;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
+
+/// A stream without partitions closes its connection after this long.
+const EMPTY_LINGER: Duration = Duration::from_secs(1);
+
+/// The task yields after appending this many bytes,
+const YIELD_AFTER_BYTES: usize = 512 << 10;
+/// of which each partition counts as this many more.
+const PARTITION_COST_BYTES: usize = 8 << 10;
 
 /// Leaders reject fetches without a broker epoch, so the loop waits for registration.
 const REGISTRATION_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -26,11 +36,15 @@ const REGISTRATION_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Caps a throttle delay, so that a raised quota takes effect promptly.
 const MAX_THROTTLE_DELAY: Duration = Duration::from_millis(500);
 
-/// Replicates all partitions that one broker leads, over one connection and one fetch session.
+/// Replicates partitions of one leader, over one connection and one fetch session.
 #[derive(Debug)]
 pub struct ReplicaFetcher {
     pub(super) leader: BrokerId,
+    pub(super) id: StreamId,
     pub(super) fetcher: Mutex<Fetcher>,
+    /// The partitions to hand over to the manager before the next fetch.
+    pub(super) departures: Mutex<BTreeSet<TopicIdPartition>>,
+    manager: Weak<ReplicaFetcherManager>,
     /// Interrupts the idle wait when partitions or settings change.
     wake: Notify,
     /// Set while a fetch may be parked at the leader.
@@ -50,26 +64,37 @@ pub(super) struct FetchedPartition {
     replicated: Option<Replicated>,
 }
 
+enum Step {
+    Fetch {
+        request: SessionRequest<TopicIdPartition>,
+        wait_ms: i32,
+    },
+    /// Wait until the stream is woken, and at most this long.
+    Idle(Option<Duration>),
+    /// The stream has no partitions.
+    Empty,
+}
+
 impl ReplicaFetcher {
-    /// Spawns the fetch loop, initially without partitions.
-    pub fn start(
+    pub(super) fn new(
         leader: BrokerId,
-        config: FetcherConfig,
+        id: StreamId,
         context: Arc<FetcherContext>,
-        runtime: &tokio::runtime::Handle,
+        manager: Weak<ReplicaFetcherManager>,
     ) -> Arc<Self> {
-        let this = Arc::new(Self {
+        Arc::new(Self {
             leader,
-            fetcher: Mutex::new(Fetcher::new(config)),
+            id,
+            fetcher: Mutex::new(Fetcher::new(context.config)),
+            departures: Mutex::default(),
+            manager,
             wake: Notify::new(),
             fetch_in_flight: AtomicBool::new(false),
             outage: Outage::default(),
             lanes: Lanes::default(),
             stopped: AtomicBool::new(false),
             context,
-        });
-        runtime.spawn(pooled(this.clone().run()));
-        this
+        })
     }
 
     pub fn follow(&self, partition: TopicIdPartition, follow: InitialFetchState) {
@@ -97,8 +122,17 @@ impl ReplicaFetcher {
         self.wake.notify_one();
     }
 
-    pub fn unfollow(&self, partition: &TopicIdPartition) {
-        self.fetcher.lock().unfollow(partition);
+    pub fn unfollow(&self, partition: &TopicIdPartition) -> Option<Follower> {
+        let mut fetcher = self.fetcher.lock();
+        fetcher.set_throttled(*partition, false);
+        let follower = fetcher.unfollow(partition);
+        self.wake.notify_one();
+        follower
+    }
+
+    pub(super) fn request_departure(&self, partition: TopicIdPartition) {
+        self.departures.lock().insert(partition);
+        self.wake.notify_one();
     }
 
     pub fn stop(&self) {
@@ -106,8 +140,9 @@ impl ReplicaFetcher {
         self.wake.notify_one();
     }
 
-    async fn run(self: Arc<Self>) {
-        let mut connection = None;
+    pub(super) async fn run(self: Arc<Self>) {
+        let mut link: Option<Link> = None;
+        let mut partitions = Vec::new();
         while !self.stopped.load(Ordering::Acquire) {
             if self.context.registration.epoch().is_none() {
                 tokio::time::sleep(REGISTRATION_POLL_INTERVAL).await;
@@ -115,100 +150,163 @@ impl ReplicaFetcher {
             }
             let mut deferred = Deferred::default();
             self.run_effects(Scope::All, &mut deferred).await;
-            self.run_deferred(connection.as_ref(), deferred).await;
-            let throttle_delay = self.context.replicas.quotas.follower.wait(self.context.clock.now_ms());
-            let (request, next) = {
-                let mut fetcher = self.fetcher.lock();
-                fetcher.set_over_quota(throttle_delay.is_some());
-                let request = fetcher.request(self.context.clock.now_ms());
-                self.fetch_in_flight.store(request.is_some(), Ordering::Release);
-                (request, fetcher.poll_timeout())
+            if !deferred.is_empty() {
+                self.run_deferred(link.as_ref().map(|link| &link.connection), deferred).await;
+            }
+            self.hand_over_departures();
+            match self.next_step() {
+                Step::Fetch { request, wait_ms } => {
+                    let response = self.fetch(&mut link, &request, wait_ms, &mut partitions).await;
+                    self.fetch_in_flight.store(false, Ordering::Release);
+                    self.handle(&mut link, response, &mut partitions).await;
+                    partitions.clear();
+                }
+                Step::Idle(Some(pause)) => _ = tokio::time::timeout(pause, self.wake.notified()).await,
+                Step::Idle(None) => self.wake.notified().await,
+                Step::Empty => {
+                    if tokio::time::timeout(EMPTY_LINGER, self.wake.notified()).await.is_err() {
+                        link = None;
+                        partitions = Vec::new();
+                        self.fetcher.lock().end_session();
+                        self.wake.notified().await;
+                    }
+                }
+            }
+        }
+    }
+
+    fn hand_over_departures(self: &Arc<Self>) {
+        let departures = std::mem::take(&mut *self.departures.lock());
+        if !departures.is_empty()
+            && let Some(manager) = self.manager.upgrade()
+        {
+            manager.hand_over(self, departures);
+        }
+    }
+
+    fn next_step(&self) -> Step {
+        let now_ms = self.context.clock.recent_ms();
+        let mut fetcher = self.fetcher.lock();
+        let quota = &self.context.replicas.quotas.follower;
+        let throttle_delay = if fetcher.has_throttled() { quota.wait(now_ms) } else { None };
+        fetcher.set_over_quota(throttle_delay.is_some());
+        if let Some(request) = fetcher.request(now_ms) {
+            self.fetch_in_flight.store(true, Ordering::Release);
+            // The fetch returns when the next partition's backoff expires.
+            let delay_ms = fetcher.next_delay().and_then(|at| i32::try_from(at.saturating_sub(now_ms)).ok());
+            return Step::Fetch {
+                request,
+                wait_ms: self.context.wait_max_ms.min(delay_ms.unwrap_or(i32::MAX)),
             };
-            match request {
-                Some(request) => self.exchange(&mut connection, &request).await,
-                None => self.idle(next, throttle_delay).await,
-            }
         }
+        if fetcher.is_empty() {
+            return Step::Empty;
+        }
+        let pause = fetcher.poll_timeout().map(|at| Duration::from_millis(at.saturating_sub(now_ms)));
+        Step::Idle(pause.into_iter().chain(throttle_delay.map(|wait| wait.min(MAX_THROTTLE_DELAY))).min())
     }
 
-    async fn idle(&self, until_ms: Option<u64>, throttle_delay: Option<Duration>) {
-        let pause = until_ms.map(|at| Duration::from_millis(at.saturating_sub(self.context.clock.now_ms())));
-        match pause.into_iter().chain(throttle_delay.map(|wait| wait.min(MAX_THROTTLE_DELAY))).min() {
-            None => self.wake.notified().await,
-            Some(pause) => {
-                let _ = tokio::time::timeout(pause, self.wake.notified()).await;
-            }
+    async fn connect(&self) -> Result<Link, String> {
+        let link = Link::open(&self.context, self.leader, &self.outage).await?;
+        if let Some(manager) = self.manager.upgrade() {
+            manager.set_serves_streams(self.leader, link.serves_streams);
         }
+        if !link.serves_streams && self.id != StreamId::FIRST {
+            return Err("the leader serves only one stream".to_owned());
+        }
+        Ok(link)
     }
 
-    async fn exchange(
-        self: &Arc<Self>,
-        connection: &mut Option<Connection>,
+    /// Sends a request, and adds the local replicas of its response to `partitions`.
+    async fn fetch(
+        &self,
+        link: &mut Option<Link>,
         request: &SessionRequest<TopicIdPartition>,
+        wait_ms: i32,
+        partitions: &mut Vec<FetchedPartition>,
+    ) -> Result<ResponseHead, String> {
+        let link = match link {
+            Some(open) => open,
+            None => link.insert(Box::pin(self.connect()).await?),
+        };
+        let body = link.fetch(request, self.id.traffic, wait_ms).await.map_err(|error| {
+            self.context.peers.suspect(self.leader);
+            error.to_string()
+        })?;
+        self.decode(body, partitions).map_err(|error| format!("cannot decode the Fetch response: {error}"))
+    }
+
+    fn decode(&self, body: Bytes, partitions: &mut Vec<FetchedPartition>) -> Result<ResponseHead, WireError> {
+        let mut last_topic: Option<Arc<Topic>> = None;
+        codec::read_response(body, |id, Received { fetched, records, replicated }| {
+            if last_topic.as_ref().is_none_or(|topic| topic.id != id.topic_id) {
+                last_topic = self.context.replicas.topic_by_id(id.topic_id);
+            }
+            let Some(topic) = &last_topic else { return };
+            let Some(replica) = topic.partition(id.partition) else { return };
+            if !records.is_empty() {
+                topic.metrics.replication_bytes_in.fetch_add(records.len() as u64, Ordering::Relaxed);
+            }
+            partitions.push(FetchedPartition { replica, fetched, records, replicated });
+        })
+    }
+
+    async fn handle(
+        self: &Arc<Self>,
+        link: &mut Option<Link>,
+        response: Result<ResponseHead, String>,
+        partitions: &mut Vec<FetchedPartition>,
     ) {
-        let response = self.send_fetch(connection, request).await;
-        self.fetch_in_flight.store(false, Ordering::Release);
-        if self.stopped.load(Ordering::Acquire) {
-            // The logs are being synced and closed.
-            return;
-        }
-        let now_ms = self.context.clock.now_ms();
-        let response = match response {
-            Ok(response) => response,
+        let now_ms = self.context.clock.recent_ms();
+        let head = match response {
+            Ok(head) => head,
             Err(reason) => {
                 tracing::debug!(leader = %self.leader, reason, "replica fetch failed");
-                *connection = None;
+                *link = None;
                 return self.fetcher.lock().handle_failure(now_ms);
             }
         };
-        let error = ErrorCode::from_code(response.error_code);
-        if !self.fetcher.lock().handle_response(now_ms, error, response.session_id) {
+        if !self.fetcher.lock().handle_response(now_ms, head.error, head.session_id) {
             return;
         }
-        let partitions = fetched_partitions(&self.context.replicas, response);
+        if self.id.traffic != Traffic::Copy
+            && partitions.iter().any(|partition| !partition.records.is_empty())
+        {
+            self.context.live.record_produce(now_ms);
+        }
+        let connection = link.as_ref().map(|link| &link.connection);
         if self.context.replicas.dirs.all().len() > 1 {
-            self.apply_by_directory(connection.as_ref(), partitions).await;
+            self.apply_by_directory(connection, std::mem::take(partitions)).await;
         } else {
-            self.apply(connection.as_ref(), &partitions).await;
+            self.apply(connection, partitions).await;
         }
     }
 
     /// Passes a response to the followers, and completes the resulting writes and syncs.
     pub(super) async fn apply(&self, connection: Option<&Connection>, partitions: &[FetchedPartition]) {
-        let now_ms = self.context.clock.now_ms();
+        let now_ms = self.context.clock.recent_ms();
         let mut deferred = Deferred::default();
+        let mut work_bytes = 0;
         for partition in partitions {
-            self.fetcher.lock().handle_partition(now_ms, &partition.replica.id, &partition.fetched);
+            if work_bytes >= YIELD_AFTER_BYTES {
+                work_bytes = 0;
+                tokio::task::yield_now().await;
+            }
+            if self.stopped.load(Ordering::Acquire) {
+                // The logs are being synced and closed.
+                return;
+            }
+            work_bytes += PARTITION_COST_BYTES + partition.records.len();
+            if self.id.traffic == Traffic::Copy && partition.records.len() >= YIELD_AFTER_BYTES {
+                // One append cannot yield, and live records should not wait for it.
+                ottla_runtime::hand_off();
+            }
             self.update_replicated_offset(partition);
-            self.run_effects(Scope::Response(partition), &mut deferred).await;
+            self.run_effects(Scope::Response { partition, now_ms }, &mut deferred).await;
         }
-        self.run_deferred(connection, deferred).await;
-    }
-
-    async fn send_fetch(
-        &self,
-        connection: &mut Option<Connection>,
-        request: &SessionRequest<TopicIdPartition>,
-    ) -> Result<FetchResponse, String> {
-        let open = match connection.take().filter(|open| !open.is_closed()) {
-            Some(open) => open,
-            None => requests::connect(&self.context, self.leader, &self.outage).await?,
-        };
-        let response = requests::fetch(&self.context, &open, request, self.wait_ms()).await;
-        let response = response.map_err(|error| {
-            self.context.peers.suspect(self.leader);
-            error.to_string()
-        })?;
-        *connection = Some(open);
-        Ok(response)
-    }
-
-    /// The fetch's `max_wait_ms`, shortened so that it returns when the next partition's backoff expires.
-    fn wait_ms(&self) -> i32 {
-        let max_wait_ms = self.context.wait_max_ms;
-        let Some(at) = self.fetcher.lock().next_delay() else { return max_wait_ms };
-        let left = at.saturating_sub(self.context.clock.now_ms());
-        i32::try_from(left).unwrap_or(i32::MAX).min(max_wait_ms)
+        if !deferred.is_empty() {
+            self.run_deferred(connection, deferred).await;
+        }
     }
 
     fn update_replicated_offset(&self, partition: &FetchedPartition) {
@@ -218,26 +316,4 @@ impl ReplicaFetcher {
             state.handle_replicated(replicated);
         }
     }
-}
-
-fn fetched_partitions(replicas: &Replicas, response: FetchResponse) -> Vec<FetchedPartition> {
-    let mut partitions = Vec::new();
-    for fetched in response.responses {
-        let Some(topic) = replicas.topic_by_id(TopicId(fetched.topic_id)) else { continue };
-        partitions.reserve(fetched.partitions.len());
-        for data in fetched.partitions {
-            partitions.extend(
-                topic.partition(data.partition_index).map(|replica| fetched_partition(replica, data)),
-            );
-        }
-    }
-    partitions
-}
-
-fn fetched_partition(replica: Arc<Partition>, data: fetch_response::PartitionData) -> FetchedPartition {
-    let fetched = super::wire::fetch_result(&data);
-    let records = data.records.unwrap_or_default();
-    let replicated =
-        data.unknown_tagged_fields.get(&Replicated::TAG).and_then(|field| Replicated::decode(field));
-    FetchedPartition { replica, fetched, records, replicated }
 }

@@ -291,7 +291,7 @@ impl Lifecycle {
     fn fail_pending_produces(&self) {
         for replica in self.replicas.partitions() {
             if !is_internal_topic(&replica.topic) && replica.has_other_isr_members() {
-                replica.lock().fail_waiters(replica.id, ErrorCode::RequestTimedOut);
+                replica.lock().fail_waiters(ErrorCode::RequestTimedOut);
             }
         }
     }

@@ -88,6 +88,11 @@ impl Metadata {
         self.image.load_full()
     }
 
+    /// Like [`Self::image`], without touching a count that all threads share. Do not hold the result across a wait.
+    pub fn peek(&self) -> arc_swap::Guard<Arc<Image>> {
+        self.image.load()
+    }
+
     /// The quotas that currently apply to a client. Every request asks, so this avoids cloning the image's `Arc`.
     pub fn client_limits(&self, user: &str, client_id: &str) -> Option<Box<Limits>> {
         self.image.load().client_quotas().of_client(user, client_id)

@@ -1,9 +1,8 @@
 //! A latency histogram for the request path.
 //!
-//! Each request records six durations. An observation costs two relaxed additions here; in the `prometheus`
-//! crate it costs three additions and a compare-and-swap loop.
+//! Each request records six durations under one lock. In the `prometheus` crate, each of them costs three atomic
+//! additions and a compare-and-swap loop.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use super::exposition::Exposition;
@@ -33,8 +32,8 @@ const BOUNDS: [(u64, &str); 18] = [
 /// Non-cumulative bucket counts, and the sum of all observations.
 #[derive(Debug, Default)]
 pub struct DurationHistogram {
-    buckets: [AtomicU64; BOUNDS.len() + 1],
-    sum_ns: AtomicU64,
+    buckets: [u64; BOUNDS.len() + 1],
+    sum_ns: u64,
 }
 
 /// The buckets of a histogram at one moment.
@@ -57,15 +56,21 @@ impl BucketCounts {
 }
 
 impl DurationHistogram {
-    pub fn observe(&self, duration: Duration) {
-        let micros = duration.as_micros() as u64;
-        let bucket = BOUNDS.partition_point(|(bound, _)| micros > *bound);
-        self.buckets[bucket].fetch_add(1, Relaxed);
-        self.sum_ns.fetch_add(duration.as_nanos() as u64, Relaxed);
+    pub fn observe(&mut self, duration: Duration) {
+        let nanos = duration.as_nanos() as u64;
+        // Most durations are in the first bucket.
+        let bucket = BOUNDS.iter().take_while(|(bound_us, _)| nanos / 1_000 > *bound_us).count();
+        self.buckets[bucket] += 1;
+        self.sum_ns = self.sum_ns.wrapping_add(nanos);
+    }
+
+    pub fn add(&mut self, other: &Self) {
+        self.buckets.iter_mut().zip(other.buckets).for_each(|(sum, count)| *sum += count);
+        self.sum_ns = self.sum_ns.wrapping_add(other.sum_ns);
     }
 
     pub fn counts(&self) -> BucketCounts {
-        BucketCounts(self.buckets.each_ref().map(|bucket| bucket.load(Relaxed)))
+        BucketCounts(self.buckets)
     }
 
     /// Writes the samples of a family `name`, with `labels` on each.
@@ -74,13 +79,13 @@ impl DurationHistogram {
         let mut all_labels = labels.to_vec();
         let mut count = 0;
         for (index, bucket) in self.buckets.iter().enumerate() {
-            count += bucket.load(Relaxed);
+            count += bucket;
             let bound = BOUNDS.get(index).map_or("+Inf", |(_, bound)| bound);
             all_labels.push(("le", bound));
             out.sample(&bucket_name, &all_labels, count);
             all_labels.pop();
         }
-        out.sample(&format!("{name}_sum"), labels, self.sum_ns.load(Relaxed) as f64 / 1e9);
+        out.sample(&format!("{name}_sum"), labels, self.sum_ns as f64 / 1e9);
         out.sample(&format!("{name}_count"), labels, count);
     }
 }
@@ -91,7 +96,7 @@ mod tests {
 
     #[test]
     fn a_quantile_covers_only_the_later_observations() {
-        let histogram = DurationHistogram::default();
+        let mut histogram = DurationHistogram::default();
         histogram.observe(Duration::from_secs(1));
         let earlier = histogram.counts();
         assert_eq!(earlier.quantile_us(&earlier, 0.5), None);
@@ -101,7 +106,7 @@ mod tests {
 
     #[test]
     fn a_duration_counts_in_its_bucket_and_all_above() {
-        let histogram = DurationHistogram::default();
+        let mut histogram = DurationHistogram::default();
         for micros in [50, 51, 2_000_000, 60_000_000] {
             histogram.observe(Duration::from_micros(micros));
         }

@@ -1,5 +1,7 @@
 //! Request counts, sizes, latencies and errors per API.
 
+use ottla_runtime::PerShard;
+use parking_lot::Mutex;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -25,13 +27,18 @@ pub(super) struct RequestMetrics {
     apis: [OnceLock<Box<ApiMetrics>>; APIS],
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct ApiMetrics {
-    versions: [AtomicU64; VERSIONS],
-    request_bytes: AtomicU64,
-    response_bytes: AtomicU64,
-    stages: [DurationHistogram; STAGES.len()],
+    completed: PerShard<Mutex<Completed>>,
     errors: OnceLock<Box<[AtomicU64; ERRORS]>>,
+}
+
+#[derive(Debug, Default)]
+struct Completed {
+    versions: [u64; VERSIONS],
+    request_bytes: u64,
+    response_bytes: u64,
+    stages: [DurationHistogram; STAGES.len()],
 }
 
 impl Default for RequestMetrics {
@@ -40,15 +47,17 @@ impl Default for RequestMetrics {
     }
 }
 
-impl Default for ApiMetrics {
-    fn default() -> Self {
-        Self {
-            versions: [const { AtomicU64::new(0) }; VERSIONS],
-            request_bytes: AtomicU64::new(0),
-            response_bytes: AtomicU64::new(0),
-            stages: Default::default(),
-            errors: OnceLock::new(),
+impl ApiMetrics {
+    fn total(&self) -> Completed {
+        let mut total = Completed::default();
+        for shard in self.completed.iter() {
+            let shard = shard.lock();
+            total.versions.iter_mut().zip(shard.versions).for_each(|(sum, count)| *sum += count);
+            total.request_bytes += shard.request_bytes;
+            total.response_bytes += shard.response_bytes;
+            total.stages.iter_mut().zip(&shard.stages).for_each(|(sum, times)| sum.add(times));
         }
+        total
     }
 }
 
@@ -56,17 +65,18 @@ impl RequestMetrics {
     pub(super) fn done(&self, done: &RequestDone) {
         let Some(api) = self.api(done.api_key) else { return };
         let version = usize::try_from(done.api_version).unwrap_or(0).min(VERSIONS - 1);
-        api.versions[version].fetch_add(1, Relaxed);
-        api.request_bytes.fetch_add(done.request_bytes, Relaxed);
-        api.response_bytes.fetch_add(done.response_bytes, Relaxed);
+        let mut completed = api.completed.local().lock();
+        completed.versions[version] += 1;
+        completed.request_bytes += done.request_bytes;
+        completed.response_bytes += done.response_bytes;
         let times = [done.queue, done.local, done.remote, done.response_queue, done.send, done.total];
-        for (stage, time) in api.stages.iter().zip(times) {
+        for (stage, time) in completed.stages.iter_mut().zip(times) {
             stage.observe(time);
         }
     }
 
     pub(super) fn total_times(&self, key: ApiKey) -> Option<super::BucketCounts> {
-        Some(self.apis.get(key as usize)?.get()?.stages.last()?.counts())
+        Some(self.apis.get(key as usize)?.get()?.total().stages.last()?.counts())
     }
 
     pub(super) fn error(&self, api_key: i16, code: ErrorCode) {
@@ -79,16 +89,14 @@ impl RequestMetrics {
     pub(super) fn write(&self, out: &mut Exposition) {
         self.write_requests(out);
         self.write_bytes(out, "ottla_request_bytes_total", "Request bytes received.", |api| {
-            &api.request_bytes
+            api.request_bytes
         });
-        self.write_bytes(out, "ottla_response_bytes_total", "Response bytes sent.", |api| {
-            &api.response_bytes
-        });
+        self.write_bytes(out, "ottla_response_bytes_total", "Response bytes sent.", |api| api.response_bytes);
         self.write_errors(out);
         const TIMES: &str = "ottla_request_duration_seconds";
         out.family(TIMES, "histogram", "Request latency by stage; total is the sum of all stages.");
         for (name, api) in self.used() {
-            for (stage, times) in STAGES.iter().zip(&api.stages) {
+            for (stage, times) in STAGES.iter().zip(&api.total().stages) {
                 times.write(out, TIMES, &[("api", name), ("stage", stage)]);
             }
         }
@@ -98,8 +106,7 @@ impl RequestMetrics {
         const NAME: &str = "ottla_requests_total";
         out.family(NAME, "counter", "Requests completed.");
         for (api, metrics) in self.used() {
-            for (version, count) in metrics.versions.iter().enumerate() {
-                let count = count.load(Relaxed);
+            for (version, count) in metrics.total().versions.into_iter().enumerate() {
                 if count > 0 {
                     out.sample(NAME, &[("api", api), ("version", &version.to_string())], count);
                 }
@@ -107,16 +114,10 @@ impl RequestMetrics {
         }
     }
 
-    fn write_bytes(
-        &self,
-        out: &mut Exposition,
-        name: &str,
-        help: &str,
-        counter: fn(&ApiMetrics) -> &AtomicU64,
-    ) {
+    fn write_bytes(&self, out: &mut Exposition, name: &str, help: &str, counter: fn(&Completed) -> u64) {
         out.family(name, "counter", help);
         for (api, metrics) in self.used() {
-            out.sample(name, &[("api", api)], counter(metrics).load(Relaxed));
+            out.sample(name, &[("api", api)], counter(&metrics.total()));
         }
     }
 

@@ -11,11 +11,11 @@ use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use ottla_runtime::TcpStream;
+use ottla_runtime::{TcpStream, clock};
 use tokio::sync::Semaphore;
 
 use super::NetConfig;
@@ -26,20 +26,20 @@ use super::observer::{CloseReason, Observer};
 use super::pressure::{Pressure, Totals};
 use super::reader::{Advance, FrameReader, Growth};
 use super::registry::{MemoryUsage, Registration, Registry, Signal};
-use super::request::{BoxFuture, ConnectionInfo, Handler, Request, Response};
+use super::request::{BoxFuture, ConnectionInfo, Handler, HandlerState, Request, Response};
 use super::reserve;
-use super::slot::{Slot, Timing};
+use super::slot::{Slot, Timing, is_timed_coarsely};
 use super::throttle::UnmuteTimer;
 use super::tls::HandshakeError;
 use super::transport::Transport;
 use super::writer::ResponseWriter;
-use crate::process::permits::Permits;
-use ottla_core::memory::Use;
 
 /// The task yields after reading this many bytes in one poll.
 const YIELD_AFTER_BYTES: u64 = 1024 * 1024;
 /// The task yields after spending this long in handlers in one poll.
 const YIELD_AFTER_TIME: Duration = Duration::from_millis(2);
+/// Up to this size, the read of a Produce or Fetch request counts towards the time of its handler.
+const UNTIMED_READ_BYTES: usize = 16 << 10;
 /// A connection is not read while it retains more than the guaranteed backlog divided by this.
 const BACKLOG_SHARES: usize = 12;
 /// A connection is not read while it has more bytes of unsent responses in memory than this.
@@ -54,8 +54,6 @@ pub(crate) struct Shared {
     pub(crate) config: NetConfig,
     pub(crate) handler: Arc<dyn Handler>,
     pub(crate) observer: Arc<dyn Observer>,
-    /// Bounds the pipelined Produce requests of all connections.
-    pub(crate) pipeline: Permits,
     pub(crate) max_request_bytes: Arc<AtomicUsize>,
     /// Bounds the connections that wait to be closed for exceeding a quota.
     pub(crate) throttled: Arc<Semaphore>,
@@ -87,8 +85,11 @@ pub(crate) struct Connection {
     /// The coarse time at which `timeout` or `progress` last changed.
     progress_ms: u64,
     slots: VecDeque<Slot>,
-    /// How many of `slots` are pipelined, see [`PIPELINED_PER_SLOT`].
-    pipelined: usize,
+    handler_state: HandlerState,
+    /// A copy of the waker in the registry, which can be compared without a lock.
+    registered_waker: Waker,
+    /// This poll has found the socket empty, so the task is woken when that changes.
+    awaits_input: bool,
     writer: ResponseWriter,
     unmute: UnmuteTimer,
     draining: bool,
@@ -132,7 +133,9 @@ impl Connection {
             busy: Duration::ZERO,
             progress_ms: 0,
             slots: VecDeque::new(),
-            pipelined: 0,
+            handler_state: None,
+            registered_waker: Waker::noop().clone(),
+            awaits_input: false,
             writer: ResponseWriter::default(),
             unmute: UnmuteTimer::default(),
             draining: false,
@@ -151,6 +154,7 @@ impl Connection {
             Err(error) => error.into(),
         };
         self.slots.clear();
+        self.handler_state = None;
         self.info.close_reason.get_or_init(|| end.reason());
         self.shared.handler.connection_closed(&self.info);
         self.shared.observer.connection_closed(&listener, end.reason());
@@ -176,8 +180,12 @@ impl Connection {
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Disconnect> {
-        self.registration.entry.register(cx.waker());
+        if !self.registered_waker.will_wake(cx.waker()) {
+            self.registration.entry.register(cx.waker());
+            self.registered_waker = cx.waker().clone();
+        }
         self.info.throttle.task_resumed();
+        self.awaits_input = false;
         (self.ready_bytes, self.busy) = (0, Duration::ZERO);
         for slot in &mut self.slots {
             let may_append = self.info.is_paused() && slot.unacknowledged_bytes() > 0;
@@ -234,18 +242,16 @@ impl Connection {
 
     /// Dispatches buffered frames, reading from the socket at most once. Returns whether it made progress.
     fn poll_read_burst(&mut self, cx: &mut Context<'_>) -> Result<bool, Disconnect> {
-        let mut may_read = true;
+        let mut may_read = !self.awaits_input;
         let mut moved = false;
-        let mut clock = None;
         while !self.draining && !self.closing && self.can_accept_request() && self.busy <= YIELD_AFTER_TIME {
             self.reader.set_sasl_limit(self.info.unauthenticated().map(|state| state.max_frame_bytes));
             match self.reader.advance()? {
                 Advance::Frame(frame, charge) => {
                     moved = true;
-                    let now = *clock.get_or_insert_with(Instant::now);
+                    let now = clock::recent();
                     let handled = self.dispatch(frame, charge, now, cx)?;
                     self.busy += handled - now;
-                    clock = Some(handled);
                 }
                 _ if !may_read => break,
                 Advance::Grow(length) if self.poll_grow(length, cx).is_pending() => break,
@@ -255,7 +261,6 @@ impl Connection {
                     }
                     moved = true;
                     may_read = false;
-                    clock = None;
                 }
             }
         }
@@ -263,11 +268,11 @@ impl Connection {
     }
 
     fn can_accept_request(&self) -> bool {
-        let slots = self.slots.len() - self.pipelined + self.pipelined.div_ceil(PIPELINED_PER_SLOT);
+        let pipelined = self.pressure.pipelined();
+        let slots = self.slots.len() - pipelined + pipelined.div_ceil(PIPELINED_PER_SLOT);
         slots + self.writer.len() < self.shared.config.max_in_flight
             && self.ready_bytes + self.writer.memory_bytes() <= UNSENT_BYTES
-            && self.info.retained_bytes()
-                <= self.shared.config.memory.minimum_bytes(Use::Responses) / BACKLOG_SHARES
+            && self.info.retained_bytes() <= self.shared.registry.guaranteed_backlog_bytes() / BACKLOG_SHARES
             && (self.reader.holds_buffer()
                 || self.pressure.allows_request(self.shared.registry.budget.total_bytes() / 2))
             && !self.info.is_paused()
@@ -300,13 +305,21 @@ impl Connection {
     fn poll_fill(&mut self, cx: &mut Context<'_>) -> Result<bool, Disconnect> {
         loop {
             match self.stream.poll_read_ready(cx) {
-                Poll::Pending => return Ok(false),
+                Poll::Pending => {
+                    self.awaits_input = true;
+                    return Ok(false);
+                }
                 Poll::Ready(ready) => ready.map_err(Disconnect::Read)?,
             }
-            self.read_at = Instant::now();
+            self.read_at = clock::recent();
             match self.reader.fill(&mut self.stream) {
                 Ok(0) => return Err(Disconnect::PeerClosed),
-                Ok(_) => return Ok(true),
+                Ok(bytes) => {
+                    if bytes > UNTIMED_READ_BYTES {
+                        clock::now();
+                    }
+                    return Ok(true);
+                }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) => return Err(Disconnect::Read(error)),
             }
@@ -336,6 +349,7 @@ impl Connection {
         if is_screened {
             self.screen(&header)?;
         }
+        let started = if is_timed_coarsely(header.api_key.code()) { started } else { clock::now() };
         let timing = Timing {
             api_key: header.api_key.code(),
             api_version: header.api_version,
@@ -348,7 +362,7 @@ impl Connection {
             sending: started,
         };
         let request = Request { header, body, connection: Arc::clone(&self.info) };
-        let future = Arc::clone(&self.shared.handler).handle(request);
+        let future = self.shared.handler.handle(request, &mut self.handler_state);
         let mut charges = Some(charges);
         fail_point!("produce-keeps-budget", let future = { let kept = charges.take(); Box::pin(async { (kept, future.await).1 }) });
         let may_append = timing.api_key == ApiKey::Produce.code();
@@ -359,8 +373,11 @@ impl Connection {
         if let Some(charges) = charges.take_if(|_| self.info.awaits_disk()) {
             self.pressure.hold(charges, request_bytes as usize);
         }
-        if !self.slots.is_empty() {
-            self.pipelined += usize::from(slot.try_pipeline(&self.shared.pipeline.semaphore));
+        if !self.slots.is_empty()
+            && self.pressure.allows_pipelining(self.shared.registry.budget.total_bytes() / 2)
+            && slot.try_pipeline()
+        {
+            self.pressure.set_pipelined(self.pressure.pipelined() + 1);
         }
         let handled = slot.handled();
         self.slots.push_back(slot);
@@ -382,22 +399,19 @@ impl Connection {
     /// Moves completed responses to the writer, in request order.
     fn queue_ready(&mut self) {
         while !self.closing && self.slots.front().is_some_and(Slot::is_ready) {
-            self.pipelined -= usize::from(self.slots[0].is_pipelined());
+            self.pressure
+                .set_pipelined(self.pressure.pipelined() - usize::from(self.slots[0].is_pipelined()));
             self.ready_bytes -= self.slots[0].response_bytes();
             let Some((response, mut timing)) = self.slots.pop_front().and_then(Slot::into_response) else {
                 return;
             };
-            timing.sending = if self.slots.is_empty() && timing.ready == timing.handled {
-                timing.ready
-            } else {
-                Instant::now()
-            };
+            timing.sending = clock::recent().max(timing.ready);
             match response {
                 Response::Parts(parts) => self.writer.push(parts, timing),
                 Response::None => self.shared.observer.request_done(&timing.done(timing.sending)),
                 Response::Close => {
                     self.closing = true;
-                    self.pipelined = 0;
+                    self.pressure.set_pipelined(0);
                     self.slots.clear();
                 }
             }

@@ -19,9 +19,7 @@ use super::observer::{CloseReason, Observer};
 use super::registry::{Connections, Registry, Signal, sweep_interval};
 use super::request::{ConnectionInfo, Handler};
 use super::reserve::Reserve;
-use super::slot::PIPELINED_BYTES;
 use super::throttle::Acceptance;
-use crate::process::permits::Permits;
 
 /// The number of sweeps between attempts to trim the frame pool.
 const TRIM_EVERY: u32 = 20;
@@ -142,14 +140,12 @@ impl Server {
     ) -> io::Result<Self> {
         let registry = Arc::new(Registry::new(&config));
         let pool = Arc::new(FramePool::new(config.request_memory_bytes / 2));
-        let pipeline = Permits::new(config.request_memory_bytes / 2 / PIPELINED_BYTES);
         let throttled = Arc::new(Semaphore::new(THROTTLED_CONNECTIONS));
         let shared = Arc::new(Shared {
             max_request_bytes: Arc::new(config.max_request_bytes.into()),
             config,
             handler,
             observer,
-            pipeline,
             throttled,
             pool,
             registry,
@@ -193,7 +189,6 @@ impl Server {
         move |frame_bytes, budget_bytes| {
             shared.max_request_bytes.store(frame_bytes, Relaxed);
             shared.pool.resize(budget_bytes / 2);
-            shared.pipeline.resize(budget_bytes / 2 / PIPELINED_BYTES);
             shared.registry.resize(budget_bytes);
         }
     }
@@ -318,8 +313,12 @@ fn admit(
     if reserve.slots > 0 && shared.is_over_connection_limit() {
         reserve.admit(&info, &registration.entry);
     }
-    let connection = Connection::new(Arc::clone(shared), stream, info, registration);
-    ottla_runtime::spawn(connection.run());
+    let serve = |stream| Connection::new(Arc::clone(shared), stream, info, registration).run();
+    if let Err(error) = ottla_runtime::spawn_connection(stream, serve)
+        && let Some(suppressed) = LIMIT.pass()
+    {
+        tracing::error!(%peer, suppressed, "cannot accept a connection: {error}");
+    }
 }
 
 fn set_options(socket: &Socket, peer: SocketAddr, config: &NetConfig) -> io::Result<()> {

@@ -44,7 +44,9 @@ pub(crate) use log_limit::{LogLimit, RepeatLimit};
 pub use observer::{CloseReason, NoObserver, Observer, RequestDone};
 pub(crate) use reader::OWN_BUFFER_BYTES;
 pub use registry::Connections;
-pub use request::{BoxFuture, ConnectionInfo, Handler, Part, Request, Response, Retained};
+pub use request::{
+    BoxFuture, ConnectionInfo, Handler, HandlerState, Part, Parts, Request, Response, Retained,
+};
 pub use sasl::SaslLimits;
 pub(crate) use stuck::STUCK_WRITE;
 pub use throttle::{Acceptance, Throttle};

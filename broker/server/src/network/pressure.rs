@@ -5,6 +5,8 @@
 
 use super::budget::Charge;
 use super::reader::CHUNK_BYTES;
+use super::slot::PIPELINED_BYTES;
+use ottla_runtime::BatchedSum;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
@@ -14,7 +16,8 @@ const GUARANTEED_BYTES: usize = 256 << 10;
 /// The waiting Produce requests of all connections.
 #[derive(Debug, Default)]
 pub(crate) struct Totals {
-    unacknowledged_bytes: AtomicUsize,
+    unacknowledged_bytes: BatchedSum<GUARANTEED_BYTES>,
+    pipelined: BatchedSum<16>,
     awaiting_disk: AtomicUsize,
 }
 
@@ -22,22 +25,33 @@ pub(crate) struct Totals {
 pub(crate) struct Pressure {
     totals: Arc<Totals>,
     unacknowledged_bytes: usize,
+    /// The number of requests that do not count as a whole request in flight.
+    pipelined: usize,
     /// The budget and the size of the request that waits for a disk.
     held: Option<(Vec<Charge>, usize)>,
 }
 
 impl Pressure {
     pub(crate) fn new(totals: Arc<Totals>) -> Self {
-        Self { totals, unacknowledged_bytes: 0, held: None }
+        Self { totals, unacknowledged_bytes: 0, pipelined: 0, held: None }
     }
 
     pub(crate) fn set_unacknowledged(&mut self, bytes: usize) {
-        if bytes != self.unacknowledged_bytes {
-            self.totals
-                .unacknowledged_bytes
-                .fetch_add(bytes.wrapping_sub(self.unacknowledged_bytes), Relaxed);
-            self.unacknowledged_bytes = bytes;
-        }
+        self.totals.unacknowledged_bytes.replace(self.unacknowledged_bytes, bytes);
+        self.unacknowledged_bytes = bytes;
+    }
+
+    pub(crate) fn pipelined(&self) -> usize {
+        self.pipelined
+    }
+
+    pub(crate) fn set_pipelined(&mut self, requests: usize) {
+        self.totals.pipelined.replace(self.pipelined, requests);
+        self.pipelined = requests;
+    }
+
+    pub(crate) fn allows_pipelining(&self, limit_bytes: usize) -> bool {
+        self.totals.pipelined.estimate() < limit_bytes / PIPELINED_BYTES
     }
 
     pub(crate) fn add_unacknowledged(&mut self, bytes: usize) {
@@ -46,7 +60,7 @@ impl Pressure {
 
     pub(crate) fn allows_request(&self, limit_bytes: usize) -> bool {
         self.unacknowledged_bytes < GUARANTEED_BYTES
-            || self.totals.unacknowledged_bytes.load(Relaxed) < limit_bytes
+            || self.totals.unacknowledged_bytes.estimate() < limit_bytes
     }
 
     pub(crate) fn hold(&mut self, charges: Vec<Charge>, request_bytes: usize) {
@@ -78,6 +92,7 @@ impl Pressure {
 impl Drop for Pressure {
     fn drop(&mut self) {
         self.set_unacknowledged(0);
+        self.set_pipelined(0);
         self.release();
     }
 }

@@ -27,6 +27,8 @@ use super::transport::Transport;
 pub(super) const CHUNK_BYTES: usize = 32 * 1024;
 /// Up to this size, a copy costs less than a new chunk, which a waiting request would also keep allocated.
 const SMALL_READ_BYTES: usize = 4 * 1024;
+/// Reads up to this size are copied to a buffer that the thread reuses as soon as their frames have been dropped.
+const TINY_READ_BYTES: usize = 512;
 /// Incomplete frames above this size move to a dedicated buffer.
 pub(crate) const OWN_BUFFER_BYTES: usize = 16 * 1024;
 /// The read size when the next frame is likely to be large.
@@ -41,6 +43,7 @@ pub(crate) const PROGRESS_BYTES: usize = 256 * 1024;
 thread_local! {
     /// An empty chunk that no frame refers to.
     static SPARE_CHUNK: Cell<Option<BytesMut>> = const { Cell::new(None) };
+    static TINY_BUFFER: Cell<Option<BytesMut>> = const { Cell::new(None) };
 }
 
 pub(crate) struct FrameReader {
@@ -257,7 +260,7 @@ impl FrameReader {
     /// Frees the unused part of the chunk before the connection waits; returns the bytes that remain
     /// allocated outside of the budget.
     pub(crate) fn shrink(&mut self) -> usize {
-        if self.shrunk_bytes.is_none() || self.chunk.is_empty() {
+        if self.shrunk_bytes.is_none_or(|bytes| bytes > 0 && self.chunk.is_empty()) {
             self.chunk = BytesMut::from(&self.chunk[..]);
             self.shrunk_bytes = Some(self.chunk.len());
         }
@@ -322,12 +325,26 @@ impl FrameReader {
     /// Moves the content of a nearly empty chunk to an allocation of its own size.
     fn recycle_chunk(&mut self) {
         if self.chunk.len() <= SMALL_READ_BYTES && self.chunk.capacity() == CHUNK_BYTES {
-            let content = BytesMut::from(&self.chunk[..]);
+            let content = copy_small(&self.chunk);
             let mut spare = std::mem::replace(&mut self.chunk, content);
             spare.clear();
             SPARE_CHUNK.set(Some(spare));
         }
     }
+}
+
+fn copy_small(bytes: &[u8]) -> BytesMut {
+    if bytes.len() > TINY_READ_BYTES {
+        return BytesMut::from(bytes);
+    }
+    let mut buffer = TINY_BUFFER.take().unwrap_or_default();
+    if !buffer.try_reclaim(bytes.len()) {
+        buffer = BytesMut::with_capacity(TINY_READ_BYTES);
+    }
+    buffer.extend_from_slice(bytes);
+    let copy = buffer.split();
+    TINY_BUFFER.set(Some(buffer));
+    copy
 }
 
 fn receive(stream: &mut Transport, spare: &mut [MaybeUninit<u8>], wanted: usize) -> io::Result<usize> {

@@ -12,7 +12,7 @@ use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use ottla_core::memory::{Charge, Claimant, Ledger, Use};
-use ottla_runtime::TcpStream;
+use ottla_runtime::{BatchedSum, TcpStream};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -77,8 +77,9 @@ pub(crate) struct Registry {
     pub(crate) ended: Notify,
     pub(crate) budget: Budget,
     broker_budget: Budget,
-    backlog_bytes: AtomicUsize,
+    backlog_bytes: BatchedSum<BACKLOG_STEP_BYTES>,
     backlog_charge: Mutex<Charge>,
+    guaranteed_backlog_bytes: AtomicUsize,
     memory: Arc<Ledger>,
     connection_bytes: usize,
     max_connections: usize,
@@ -174,8 +175,9 @@ impl Registry {
             ended: Notify::new(),
             budget: Budget::new(config.request_memory_bytes),
             broker_budget: Budget::new(config.request_memory_bytes / 2),
-            backlog_bytes: AtomicUsize::new(0),
+            backlog_bytes: BatchedSum::default(),
             backlog_charge: Mutex::new(config.memory.charge(Use::Responses, 0)),
+            guaranteed_backlog_bytes: config.memory.minimum_bytes(Use::Responses).into(),
             memory: config.memory.clone(),
             connection_bytes: if config.tls.is_empty() { CONNECTION_BYTES } else { 2 * CONNECTION_BYTES },
             max_connections: config.max_connections,
@@ -228,12 +230,18 @@ impl Registry {
     }
 
     pub(crate) fn resize(&self, budget_bytes: usize) {
+        self.guaranteed_backlog_bytes.store(self.memory.minimum_bytes(Use::Responses), Relaxed);
         self.budget.resize(budget_bytes);
         self.broker_budget.resize(budget_bytes / 2);
         for address in self.entries.lock().by_ip.values() {
             address.shares.as_client.resize();
             address.shares.as_broker.resize();
         }
+    }
+
+    /// The minimum of the memory for responses, as of the last resize.
+    pub(crate) fn guaranteed_backlog_bytes(&self) -> usize {
+        self.guaranteed_backlog_bytes.load(Relaxed)
     }
 
     /// Milliseconds since the start, as of the last sweep.
@@ -270,8 +278,9 @@ impl Registry {
         if self.budget.is_overdrawn() || self.broker_budget.is_overdrawn() {
             self.wake_stalled();
         }
+        self.charge_backlog();
         // The limit falls when the broker's state grows.
-        if self.exceeds_limit(self.backlog_bytes.load(Relaxed)) {
+        if self.exceeds_limit(self.backlog_bytes.estimate()) {
             self.shed_backlog();
         }
     }
@@ -296,23 +305,20 @@ impl Registry {
     fn record(&self, entry: &Entry, new: MemoryUsage) -> bool {
         let mut usage = entry.usage.lock();
         let before = std::mem::replace(&mut *usage, new).backlog_bytes;
-        let change = new.backlog_bytes.wrapping_sub(before);
-        if change == 0 {
-            return false;
+        if self.backlog_bytes.replace(before, new.backlog_bytes) {
+            self.charge_backlog();
         }
-        let old_total = self.backlog_bytes.fetch_add(change, Relaxed);
-        let total = old_total.wrapping_add(change);
-        let rounded = |bytes| bytes / BACKLOG_STEP_BYTES * BACKLOG_STEP_BYTES;
-        if rounded(old_total) != rounded(total) {
-            // The lock orders the reports, so that the last one has the latest total.
-            let mut charge = self.backlog_charge.lock();
-            charge.set(rounded(self.backlog_bytes.load(Relaxed)));
-        }
-        new.backlog_bytes > before && self.exceeds_limit(total)
+        new.backlog_bytes > before && self.exceeds_limit(self.backlog_bytes.estimate())
+    }
+
+    fn charge_backlog(&self) {
+        // The lock orders the reports, so that the last one has the latest total.
+        let mut charge = self.backlog_charge.lock();
+        charge.set(self.backlog_bytes.estimate() / BACKLOG_STEP_BYTES * BACKLOG_STEP_BYTES);
     }
 
     fn exceeds_limit(&self, backlog_bytes: usize) -> bool {
-        backlog_bytes > self.memory.minimum_bytes(Use::Responses)
+        backlog_bytes > self.guaranteed_backlog_bytes()
             && backlog_bytes > self.memory.limit_of(Use::Responses, Claimant::New)
     }
 
@@ -331,7 +337,7 @@ impl Registry {
         });
         let limit_bytes = self.memory.limit_of(Use::Responses, Claimant::New);
         for (_, entry) in holders {
-            if self.backlog_bytes.load(Relaxed) <= limit_bytes / 8 * 7 {
+            if self.backlog_bytes.estimate() <= limit_bytes / 8 * 7 {
                 break;
             }
             self.record(entry, MemoryUsage::default());
@@ -355,7 +361,7 @@ impl Entry {
         }
     }
 
-    /// Stores the task's waker. Call before [`Entry::signal`] in every poll, or a signal can be missed.
+    /// Stores the task's waker. Call this for each new waker before [`Entry::signal`], or a signal can be missed.
     pub(crate) fn register(&self, waker: &Waker) {
         let mut slot = self.waker.lock();
         if !slot.as_ref().is_some_and(|known| known.will_wake(waker)) {

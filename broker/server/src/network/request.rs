@@ -21,13 +21,19 @@ use super::throttle::{Acceptance, Throttle};
 
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
+/// What a handler keeps from one request of a connection to the next.
+pub type HandlerState = Option<Box<dyn std::any::Any + Send>>;
+
+/// Most responses have one part.
+pub type Parts = smallvec::SmallVec<[Part; 1]>;
+
 /// Handles the requests of all connections.
 pub trait Handler: Send + Sync + 'static {
     /// Returns the future that produces the response.
     ///
     /// The future is polled once before the connection's next request is dispatched, so everything before its
     /// first suspension runs in arrival order. It is dropped if the peer disconnects.
-    fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response>;
+    fn handle(&self, request: Request, kept: &mut HandlerState) -> BoxFuture<Response>;
 
     /// Whether the requests of this API wait by design, possibly for minutes.
     fn is_long_poll(&self, _key: ApiKey) -> bool {
@@ -218,7 +224,9 @@ impl Retained {
     /// Replaces the estimate, adding a fixed allowance for the handler's own state.
     pub fn set(&self, bytes: usize) {
         const HANDLER_BYTES: usize = 1024;
-        let before = self.bytes.swap(HANDLER_BYTES + bytes, Relaxed);
+        // Only the request's own handler changes its estimate.
+        let before = self.bytes();
+        self.bytes.store(HANDLER_BYTES + bytes, Relaxed);
         self.connection.retained_bytes.fetch_add((HANDLER_BYTES + bytes).wrapping_sub(before), Relaxed);
     }
 }
@@ -260,12 +268,12 @@ pub enum Response {
     /// Closes the connection after all earlier responses have been sent.
     Close,
     /// A complete frame. The first part starts with the length prefix and the response header.
-    Parts(Vec<Part>),
+    Parts(Parts),
 }
 
 impl Response {
     pub fn bytes(bytes: Bytes) -> Self {
-        Self::Parts(vec![Part::Bytes(bytes)])
+        Self::Parts([Part::Bytes(bytes)].into())
     }
 }
 

@@ -1,10 +1,9 @@
 //! The state and timing of one in-flight request.
 
 use ottla_protocol::ApiKey;
-use std::sync::Arc;
+use ottla_runtime::clock;
 use std::task::{Context, Poll};
 use std::time::Instant;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::observer::RequestDone;
 use super::request::{BoxFuture, Handler, Part, Response};
@@ -12,11 +11,17 @@ use super::request::{BoxFuture, Handler, Part, Response};
 /// The largest Produce request that is pipelined.
 pub(crate) const PIPELINED_BYTES: usize = 8 << 10;
 
+/// True for the frequent requests, whose brief steps are not worth a reading of the clock. They read it after any
+/// call to a disk.
+pub(crate) fn is_timed_coarsely(api_key: i16) -> bool {
+    api_key == ApiKey::Produce.code() || api_key == ApiKey::Fetch.code()
+}
+
 /// A request from its arrival until its response is queued for sending.
 pub(crate) struct Slot {
     state: State,
     timing: Timing,
-    pipelined: Option<OwnedSemaphorePermit>,
+    is_pipelined: bool,
 }
 
 enum State {
@@ -42,13 +47,13 @@ impl Slot {
     /// Polls the new future for the first time.
     pub(crate) fn start(mut future: BoxFuture<Response>, mut timing: Timing, cx: &mut Context<'_>) -> Self {
         let polled = future.as_mut().poll(cx);
-        timing.handled = Instant::now();
+        timing.handled = clock::now();
         timing.ready = timing.handled;
         let state = match polled {
             Poll::Ready(response) => State::Ready(response),
             Poll::Pending => State::Waiting(future),
         };
-        Self { state, timing, pipelined: None }
+        Self { state, timing, is_pipelined: false }
     }
 
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) {
@@ -56,19 +61,15 @@ impl Slot {
             && let Poll::Ready(response) = future.as_mut().poll(cx)
         {
             self.state = State::Ready(response);
-            self.timing.ready = Instant::now();
+            let now = if is_timed_coarsely(self.timing.api_key) { clock::recent() } else { clock::now() };
+            self.timing.ready = now.max(self.timing.handled);
         }
     }
 
-    /// Acquires a `pipeline` permit if this is a small parked Produce request. Returns whether it did.
-    pub(crate) fn try_pipeline(&mut self, pipeline: &Arc<Semaphore>) -> bool {
-        if !self.is_ready()
-            && self.timing.api_key == ApiKey::Produce.code()
-            && self.timing.request_bytes <= PIPELINED_BYTES as u64
-        {
-            self.pipelined = Arc::clone(pipeline).try_acquire_owned().ok();
-        }
-        self.is_pipelined()
+    /// Makes this request pipelined if it is a small parked Produce request. Returns whether it did.
+    pub(crate) fn try_pipeline(&mut self) -> bool {
+        self.is_pipelined = (1..=PIPELINED_BYTES).contains(&self.unacknowledged_bytes());
+        self.is_pipelined
     }
 
     /// The memory held by a completed response that is queued behind earlier requests.
@@ -86,7 +87,7 @@ impl Slot {
     }
 
     pub(crate) fn is_pipelined(&self) -> bool {
-        self.pipelined.is_some()
+        self.is_pipelined
     }
 
     pub(crate) fn is_ready(&self) -> bool {

@@ -5,20 +5,20 @@
 //!
 //! With TLS, buffers and file ranges are instead gathered into one buffer, so that they fill whole records.
 
+use smallvec::SmallVec;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::num::NonZeroUsize;
 
 use std::task::{Context, Poll, ready};
-use std::time::Instant;
 
 use bytes::{Buf, Bytes};
-use ottla_runtime::{TcpStream, tcp_options};
+use ottla_runtime::{TcpStream, clock, tcp_options};
 use ottla_storage::LogSlice;
 
 use super::observer::Observer;
-use super::request::Part;
+use super::request::{Part, Parts};
 use super::slot::Timing;
 use super::tls::{self, Session};
 use super::transport::Transport;
@@ -47,7 +47,8 @@ pub(crate) struct ResponseWriter {
 }
 
 struct Outgoing {
-    parts: VecDeque<Part>,
+    /// The unsent parts in reverse, so that the next one is the last.
+    parts: Parts,
     timing: Timing,
     cork: Cork,
     memory_bytes: usize,
@@ -73,14 +74,18 @@ pub(crate) enum WriteError {
 
 impl ResponseWriter {
     /// Queues a response; empty parts are dropped.
-    pub(crate) fn push(&mut self, mut parts: Vec<Part>, mut timing: Timing) {
+    pub(crate) fn push(&mut self, mut parts: Parts, mut timing: Timing) {
         parts.retain(|part| !part.is_empty());
         timing.response_bytes = parts.iter().map(Part::len).sum();
         let files = parts.iter().filter(|part| matches!(part, Part::File(_))).count();
         let cork = if files > 1 { Cork::Wanted } else { Cork::Unneeded };
         let memory_bytes = parts.iter().map(Part::memory_bytes).sum();
         self.memory_bytes += memory_bytes;
-        self.queue.push_back(Outgoing { parts: parts.into(), timing, cork, memory_bytes });
+        parts.reverse();
+        if self.queue.capacity() == 0 {
+            self.queue.reserve_exact(1);
+        }
+        self.queue.push_back(Outgoing { parts, timing, cork, memory_bytes });
     }
 
     /// The memory of the queued responses, without their file ranges.
@@ -102,9 +107,9 @@ impl ResponseWriter {
         self.written
     }
 
-    /// Frees the queue's allocation if it is empty.
+    /// Frees the queue's allocation if it is empty and has room for more than one response.
     pub(crate) fn shrink(&mut self) {
-        if self.queue.is_empty() && self.queue.capacity() > 0 {
+        if self.queue.is_empty() && self.queue.capacity() > 1 {
             self.queue = VecDeque::new();
         }
     }
@@ -145,22 +150,22 @@ impl ResponseWriter {
                     // A socket error will surface in the next write.
                     let _ = stream.set_options(|socket| tcp_options::set_cork(&socket, false));
                 }
-                observer.request_done(&response.timing.done(Instant::now()));
+                observer.request_done(&response.timing.done(clock::now()));
             }
         }
     }
 
     fn write_once(&mut self, stream: &TcpStream) -> Result<(), WriteError> {
         let Some(response) = self.queue.front_mut() else { return Ok(()) };
-        match response.parts.front_mut() {
+        match response.parts.last_mut() {
             Some(Part::File(slice)) => {
                 let sent = send_file(stream, slice)?;
                 self.written += sent.bytes();
                 if slice.bytes == 0 {
-                    response.parts.pop_front();
+                    response.parts.pop();
                 }
                 if let FileStep::Copied(bytes) = sent {
-                    response.parts.push_front(Part::Bytes(bytes));
+                    response.parts.push(Part::Bytes(bytes));
                 }
                 Ok(())
             }
@@ -172,9 +177,11 @@ impl ResponseWriter {
         GATHERED.with_borrow_mut(|buffer| {
             let mut length = 0;
             for Outgoing { parts, .. } in &mut self.queue {
-                while let Some(part) = parts.front_mut().filter(|_| length < buffer.len()) {
+                while let Some(part) = parts.last_mut().filter(|_| length < buffer.len()) {
                     length += take_prefix(part, &mut buffer[length..])?;
-                    parts.pop_front_if(|part| part.is_empty());
+                    if part.is_empty() {
+                        parts.pop();
+                    }
                 }
             }
             self.written += length as u64;
@@ -190,22 +197,19 @@ impl ResponseWriter {
             first.cork = Cork::Set;
             let _ = stream.set_options(|socket| tcp_options::set_cork(&socket, true));
         }
-        let mut slices = [IoSlice::new(&[]); MAX_SLICES];
-        let mut count = 0;
+        let mut slices = SmallVec::<[IoSlice<'_>; MAX_SLICES]>::new();
         let mut more = false;
-        for part in self.queue.iter().flat_map(|response| &response.parts) {
+        for part in self.queue.iter().flat_map(|response| response.parts.iter().rev()) {
             match part {
-                Part::Bytes(bytes) if count < MAX_SLICES => {
-                    slices[count] = IoSlice::new(bytes);
-                    count += 1;
-                }
+                Part::Bytes(bytes) if slices.len() < MAX_SLICES => slices.push(IoSlice::new(bytes)),
                 _ => {
                     more = true;
                     break;
                 }
             }
         }
-        let sent = send_vectored(stream, &slices[..count], more)?;
+        let sent = send_vectored(stream, &slices, more)?;
+        drop(slices);
         self.written += sent as u64;
         self.consume(sent);
         Ok(())
@@ -213,13 +217,13 @@ impl ResponseWriter {
 
     fn consume(&mut self, mut sent: usize) {
         for response in &mut self.queue {
-            while let Some(Part::Bytes(bytes)) = response.parts.front_mut() {
+            while let Some(Part::Bytes(bytes)) = response.parts.last_mut() {
                 if sent < bytes.len() {
                     bytes.advance(sent);
                     return;
                 }
                 sent -= bytes.len();
-                response.parts.pop_front();
+                response.parts.pop();
             }
             if !response.parts.is_empty() {
                 return;

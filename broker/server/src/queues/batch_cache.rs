@@ -4,7 +4,6 @@ use crate::config::MemoryBudget;
 use crate::replicas::Partition;
 use crate::replicas::read::{ReadRequest, ReadResult, Reader};
 use crate::replicas::residency::ReadBudget;
-use crate::replicas::waiters::ChangedPartitions;
 use ottla_core::fail_point;
 use ottla_core::share::{Charge, Config, Log, LogBatch, Lookup, Selector};
 use ottla_records::split;
@@ -12,6 +11,7 @@ use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
+use tokio::sync::Notify;
 
 /// One each for deliveries, for new records, for retries, for the schedule and for the census.
 const MAX_CHUNKS: usize = 5;
@@ -33,7 +33,7 @@ struct Chunk {
 pub(super) struct BatchCache {
     replica: Arc<Partition>,
     /// Notified after a read, when the log or the leadership changes.
-    changed: Arc<ChangedPartitions>,
+    changed: Arc<Notify>,
     memory: MemoryBudget,
     /// The most recently used one is first.
     chunks: VecDeque<Chunk>,
@@ -46,12 +46,7 @@ pub(super) struct BatchCache {
 }
 
 impl BatchCache {
-    pub fn new(
-        replica: Arc<Partition>,
-        changed: Arc<ChangedPartitions>,
-        memory: MemoryBudget,
-        charge: Charge,
-    ) -> Self {
+    pub fn new(replica: Arc<Partition>, changed: Arc<Notify>, memory: MemoryBudget, charge: Charge) -> Self {
         Self {
             replica,
             changed,

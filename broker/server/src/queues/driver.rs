@@ -99,9 +99,7 @@ impl Driver<'_> {
             match pause_ms {
                 None => return,
                 Some(0) => tokio::task::yield_now().await,
-                Some(ms) => {
-                    _ = timeout(Duration::from_millis(ms), self.partition.changed.wake.notified()).await
-                }
+                Some(ms) => _ = timeout(Duration::from_millis(ms), self.partition.changed.notified()).await,
             }
         }
     }
@@ -226,7 +224,7 @@ impl Driver<'_> {
             state.log.configure(machine.config());
             (state.created_ms, state.is_unknown) = (version.created_ms, false);
         });
-        self.partition.changed.wake.notify_one();
+        self.partition.changed.notify_one();
         Some(version)
     }
 

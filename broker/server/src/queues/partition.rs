@@ -7,7 +7,6 @@ use super::Queues;
 use super::batch_cache::{BatchCache, CACHE_ACCOUNT, CACHE_PERCENT};
 use super::metrics::QueueMetrics;
 use crate::process::clock::Clock;
-use crate::replicas::waiters::ChangedPartitions;
 use crate::replicas::{Partition, locking};
 use ottla_core::fail_point;
 use ottla_core::group::{Refusal, Timestamps};
@@ -114,7 +113,7 @@ pub struct LedPartition {
     state: Mutex<State>,
     decompressed: Mutex<(Decompressed, Charge)>,
     /// Each of these four wakes one loop of the driver.
-    pub(super) changed: Arc<ChangedPartitions>,
+    pub(super) changed: Arc<Notify>,
     pub(super) write_due: Notify,
     pub(super) letters_due: Notify,
     pub(super) survey_due: Notify,
@@ -132,7 +131,7 @@ impl LedPartition {
         replica: Arc<Partition>,
         since_epoch: LeaderEpoch,
     ) -> Self {
-        let (changed, broker) = (Arc::<ChangedPartitions>::default(), &queues.broker);
+        let (changed, broker) = (Arc::<Notify>::default(), &queues.broker);
         let caches = queues.quota.account(&CACHE_ACCOUNT.into());
         let state = State {
             machine: None,
@@ -204,7 +203,7 @@ impl LedPartition {
 
     fn wake_driver(&self, next_turn_ms: &mut u64) {
         *next_turn_ms = 0;
-        self.changed.wake.notify_one();
+        self.changed.notify_one();
     }
 
     /// Resolves the settings under the lock, so that they cannot be older than those of the load.

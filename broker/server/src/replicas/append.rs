@@ -194,7 +194,7 @@ impl Partition {
             self.request_flush();
         }
         let Role::Leader(leader) = &state.role else { return Wait::Nothing };
-        state.followers.records_available(self.id);
+        state.followers.wake_all();
         match acks {
             -1 => match leader.check_ack(leader.ack(last_offset)) {
                 AckState::Done => {

@@ -5,8 +5,12 @@ use ottla_storage::Log;
 use ottla_types::{BrokerId, LeaderEpoch, TopicIdPartition};
 
 pub trait Fetchers: std::fmt::Debug + Send + Sync {
-    /// Starts fetching `partition` from `leader` and removes it from the previous leader's fetcher.
-    fn follow(&self, leader: BrokerId, partition: TopicIdPartition, follow: InitialFetchState);
+    /// Starts fetching `partition` from `leader` and removes it from the previous leader's fetcher. No producer
+    /// waits for a replica that `is_copy`.
+    fn follow(&self, leader: BrokerId, partition: TopicIdPartition, follow: InitialFetchState, is_copy: bool);
+
+    /// Applies `num.replica.fetchers`.
+    fn set_stream_count(&self, count: u32);
 
     /// Sets whether the follower replication quota applies to a partition.
     fn throttle(&self, partition: TopicIdPartition, is_throttled: bool);

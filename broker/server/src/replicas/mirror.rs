@@ -139,7 +139,7 @@ impl Partition {
         }
         drop(log);
         self.run_effects(state);
-        state.followers.records_available(self.id);
+        state.followers.wake_all();
         Ok(appended?)
     }
 
@@ -159,7 +159,7 @@ impl Partition {
         }
         self.run_effects(state);
         state.data.wake_all();
-        state.followers.records_available(self.id);
+        state.followers.wake_all();
     }
 
     /// Takes the next step of an alignment or a stop, and returns its result once there is one. It may read the disk.

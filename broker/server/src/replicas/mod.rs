@@ -37,11 +37,12 @@ use crate::metadata::Metadata;
 use crate::metrics::TopicMetrics;
 use crate::replicas::topic_settings::TopicSettings;
 use arc_swap::ArcSwap;
-use ottla_types::{BrokerId, ErrorCode, TopicId, TopicIdPartition};
+use imbl::OrdMap;
+use ottla_types::{ErrorCode, TopicId, TopicIdPartition};
 use parking_lot::{Mutex, RwLock};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 /// Periodic jobs visit about this many idle replicas in an average round,
 const IDLE_VISITS_PER_ROUND: usize = 128;
@@ -79,10 +80,10 @@ impl Topic {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct Registry {
-    by_id: HashMap<TopicId, Arc<Topic>>,
-    by_name: HashMap<Arc<str>, Arc<Topic>>,
+    by_id: OrdMap<TopicId, Arc<Topic>>,
+    by_name: OrdMap<Arc<str>, Arc<Topic>>,
 }
 
 /// The registry of this broker's replicas.
@@ -90,8 +91,13 @@ struct Registry {
 pub struct Replicas {
     /// The committed offsets that followers have moved to stray logs.
     pub records_set_aside: AtomicU64,
-    registry: RwLock<Registry>,
-    ready: Mutex<BTreeMap<BrokerId, Arc<ready::ReadyPartitions>>>,
+    /// Every request reads this, and so takes no lock.
+    registry: ArcSwap<Registry>,
+    /// Held while a changed copy of the registry is made.
+    changing: Mutex<()>,
+    pub follower_sessions: ready::FollowerSessions,
+    /// The open connections over which these replicas follow their leaders.
+    pub fetcher_connections: AtomicUsize,
     pub quotas: quota::Quotas,
     pub pacing: pacing::Pacing,
     pub dirs: DirActivities,
@@ -103,17 +109,12 @@ impl Replicas {
         Self { dirs, ..Self::default() }
     }
 
-    /// Tracks the partitions that have changed since the last fetch of `follower`.
-    pub fn ready_partitions(&self, follower: BrokerId) -> Arc<ready::ReadyPartitions> {
-        self.ready.lock().entry(follower).or_default().clone()
-    }
-
     pub fn topic(&self, name: &str) -> Option<Arc<Topic>> {
-        self.registry.read().by_name.get(name).cloned()
+        self.registry.load().by_name.get(name).cloned()
     }
 
     pub fn topic_by_id(&self, id: TopicId) -> Option<Arc<Topic>> {
-        self.registry.read().by_id.get(&id).cloned()
+        self.registry.load().by_id.get(&id).cloned()
     }
 
     pub fn get(&self, id: TopicIdPartition) -> Option<Arc<Partition>> {
@@ -138,7 +139,7 @@ impl Replicas {
 
     /// The hosted topics, sorted by name.
     pub fn topics(&self) -> Vec<Arc<Topic>> {
-        let mut topics: Vec<_> = self.registry.read().by_id.values().cloned().collect();
+        let mut topics: Vec<_> = self.registry.load().by_id.values().cloned().collect();
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         topics
     }
@@ -151,14 +152,14 @@ impl Replicas {
     /// The number of rounds in which a periodic job should visit the idle replicas once.
     pub fn idle_rounds(&self) -> usize {
         let count: usize =
-            self.registry.read().by_id.values().map(|topic| topic.partitions.read().len()).sum();
+            self.registry.load().by_id.values().map(|topic| topic.partitions.read().len()).sum();
         (count / IDLE_VISITS_PER_ROUND).clamp(1, MAX_IDLE_ROUNDS)
     }
 
     /// The replicas that have changed since their last tick or had something pending then, in no particular order.
     pub fn active_partitions(&self) -> Vec<Arc<Partition>> {
         let mut active = Vec::new();
-        for topic in self.registry.read().by_id.values() {
+        for topic in self.registry.load().by_id.values() {
             active.extend(
                 topic.partitions.read().values().filter(|replica| replica.needs_tick.load(Relaxed)).cloned(),
             );
@@ -168,13 +169,15 @@ impl Replicas {
 
     /// Registers a topic, or returns the existing one with the same id.
     pub fn add_topic(&self, topic: Topic) -> Arc<Topic> {
-        let mut registry = self.registry.write();
+        let _changing = self.changing.lock();
+        let mut registry = Registry::clone(&self.registry.load());
         if let Some(known) = registry.by_id.get(&topic.id) {
             return known.clone();
         }
         let topic = Arc::new(topic);
         registry.by_id.insert(topic.id, topic.clone());
         registry.by_name.insert(topic.name.clone(), topic.clone());
+        self.registry.store(Arc::new(registry));
         topic
     }
 
@@ -184,7 +187,8 @@ impl Replicas {
 
     /// Removes a replica, and its topic if this was the last one.
     pub fn remove(&self, id: TopicIdPartition) -> Option<Arc<Partition>> {
-        let mut registry = self.registry.write();
+        let _changing = self.changing.lock();
+        let mut registry = Registry::clone(&self.registry.load());
         let topic = registry.by_id.get(&id.topic_id)?.clone();
         let mut partitions = topic.partitions.write();
         let removed = partitions.remove(&id.partition);
@@ -194,7 +198,8 @@ impl Replicas {
             if registry.by_name.get(&topic.name).is_some_and(|named| named.id == topic.id) {
                 registry.by_name.remove(&topic.name);
             }
+            self.registry.store(Arc::new(registry));
         }
-        removed
+        removed.inspect(|replica| replica.is_removed.store(true, Relaxed))
     }
 }

@@ -1,7 +1,7 @@
 //! Holds the budgets of the replicas that move plans are copying from this broker.
 
 use super::Partition;
-use super::fetch::Throttle;
+use super::quota::Throttle;
 use crate::process::clock::Clock;
 use arc_swap::ArcSwap;
 use ottla_core::metadata::Image;

@@ -155,6 +155,8 @@ pub struct Partition {
     pub dir: ArcSwap<DirActivity>,
     /// Set under the lock by every change, and cleared by a tick that finds nothing pending.
     pub(super) needs_tick: AtomicBool,
+    /// The registry no longer has this replica, so whoever has kept it must look it up again.
+    pub is_removed: AtomicBool,
     /// Compaction has given up on the log until the broker restarts.
     pub is_uncleanable: AtomicBool,
     /// The number of passes in which compaction has removed records.
@@ -191,7 +193,7 @@ impl Partition {
             coordinated: OffsetWaiters::default(),
             flushed: OffsetWaiters::default(),
             low_watermark: OffsetWaiters::default(),
-            data: DataWaiters::new(id, topic.clone()),
+            data: DataWaiters::default(),
             followers: Subscribers::default(),
             refetches: Refetches::default(),
             loads: Loads::default(),
@@ -204,6 +206,7 @@ impl Partition {
             state: Mutex::new(state),
             dir,
             needs_tick: AtomicBool::new(true),
+            is_removed: AtomicBool::new(false),
             is_uncleanable: AtomicBool::new(false),
             compactions: AtomicU64::new(0),
             outbox,
@@ -233,7 +236,7 @@ impl Partition {
                     state.committed.reached(offset);
                     state.coordinated.reached(offset);
                     state.data.wake_all();
-                    state.followers.high_watermark_moved(self.id);
+                    state.followers.high_watermark_moved();
                 }
                 Effect::UnderMinIsr => state.committed.fail_all(ErrorCode::NotEnoughReplicasAfterAppend),
                 Effect::LowWatermarkAdvanced(offset) => state.low_watermark.reached(offset),
@@ -359,8 +362,8 @@ impl ReplicaState {
     }
 
     /// Fails or wakes every waiting request, when the replica loses leadership or its log.
-    pub fn fail_waiters(&mut self, id: TopicIdPartition, error: ErrorCode) {
-        self.followers.records_available(id);
+    pub fn fail_waiters(&mut self, error: ErrorCode) {
+        self.followers.wake_all();
         self.committed.fail_all(error);
         self.coordinated.fail_all(error);
         self.flushed.fail_all(error);

@@ -3,7 +3,7 @@
 //! A bucket holds one second's worth of bytes. One response may overdraw it; throttled traffic then pauses
 //! until the debt is repaid, so the rate holds on average.
 
-use super::move_quota::MoveQuota;
+use super::move_quota::{MoveQuota, SharedBudget};
 use ottla_types::BrokerId;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -43,6 +43,17 @@ impl ThrottledReplicas {
             Self::Replicas(replicas) => replicas.contains(&(partition, broker)),
         }
     }
+}
+
+/// How the replication quotas apply to a partition in a follower's fetch. By default, none does.
+#[derive(Debug, Default)]
+pub struct Throttle {
+    /// The bytes read count against the leader replication quota.
+    pub is_counted: bool,
+    /// The bytes read count against this budget of a planned move.
+    pub move_budget: Option<SharedBudget>,
+    /// One of the two is used up, so the partition is skipped.
+    pub is_exceeded: bool,
 }
 
 /// A thread-safe byte rate limit, unlimited by default.

@@ -98,6 +98,14 @@ impl ReadResult {
         }
     }
 
+    /// Keeps only the offsets and the error.
+    pub fn drop_records(&mut self) {
+        self.slice = None;
+        self.records = None;
+        self.aborted.clear();
+        self.is_cold = false;
+    }
+
     pub fn bytes(&self) -> u64 {
         self.slice.as_ref().map_or(0, |slice| slice.bytes)
     }

@@ -1,212 +1,282 @@
-//! Tracks which partitions have something new for a follower.
+//! Tells a fetch session which of its partitions have something new.
 //!
-//! A follower may fetch thousands of mostly idle partitions. Replicas mark themselves ready when they have
-//! new records or a new high watermark, and a fetch reads only those and the ones in the request. A periodic
-//! full scan keeps the follower's last-caught-up time current on the idle partitions.
+//! A session may have thousands of mostly idle partitions. It subscribes to a replica whenever it reads that, under
+//! the same lock. The replica's next change marks the partition's index in the session, and ends the subscription.
 //!
-//! Invariants:
-//! - A partition stays ready until it has been read.
-//! - Only the current session drains the ready sets; a superseded session leaves them to its successor.
+//! Invariant: a partition that has changed since it was read is marked. A mark without a change is harmless.
 
-use ottla_types::TopicIdPartition;
+use ottla_types::BrokerId;
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
-use tokio::sync::Notify;
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::task::{Context, Poll, Waker};
 
-const FULL_SCAN_INTERVAL_MS: u64 = 5_000;
-/// For this long after live records, more are expected, which would wait behind a large response.
-const LIVE_PERIOD_MS: u64 = 100;
-const MIN_COPY_BYTES: u64 = 512 << 10;
-
-/// The partitions with updates for one follower.
+/// The marks of one session.
 #[derive(Debug, Default)]
-pub struct ReadyPartitions {
-    sets: Mutex<ReadySets>,
-    interrupted: AtomicBool,
-    wake: Notify,
+pub struct Ready {
+    state: Mutex<State>,
+    /// Tells without the lock whether `State::changed` has a mark. It changes only under the lock.
+    has_changes: AtomicBool,
+    is_closed: AtomicBool,
 }
 
 #[derive(Debug, Default)]
-struct ReadySets {
-    generation: u64,
-    records: BTreeSet<TopicIdPartition>,
-    high_watermarks: BTreeSet<TopicIdPartition>,
-    /// The partition to read first, the only position in which a batch may exceed the size limits.
-    first: Option<TopicIdPartition>,
-    next_full_scan_ms: u64,
-    /// The time and size of the last read for replicas other than new ones.
-    live: Option<(u64, u64)>,
-    /// Whether a new high watermark alone completes a fetch. Set when consumers read from followers.
-    eager_high_watermarks: bool,
+struct State {
+    changed: Marks,
+    high_watermarks: Marks,
+    is_interrupted: bool,
+    /// The waiting fetch wants to hear of a new high watermark.
+    awaits_high_watermark: bool,
+    waker: Option<Waker>,
 }
 
-impl ReadyPartitions {
-    /// Starts a new fetch session and returns its generation.
-    pub fn start_session(&self, eager_high_watermarks: bool) -> u64 {
-        let mut sets = self.sets.lock();
-        *sets = ReadySets { generation: sets.generation + 1, eager_high_watermarks, ..ReadySets::default() };
-        // Release any fetch still parked for the previous session.
-        self.wake.notify_waiters();
-        sets.generation
-    }
+/// A set of indexes.
+#[derive(Debug, Default)]
+struct Marks {
+    indexes: Vec<usize>,
+    is_marked: Vec<bool>,
+}
 
-    pub fn generation(&self) -> u64 {
-        self.sets.lock().generation
-    }
-
-    /// Completes the parked fetch early, because the follower has partitions to add.
-    pub fn interrupt(&self) {
-        self.interrupted.store(true, Ordering::Release);
-        self.wake.notify_one();
-    }
-
-    /// Waits for an update or an interrupt. Wake-ups may be spurious.
-    pub async fn wait(&self) {
-        self.wake.notified().await;
-    }
-
-    /// Returns and clears the interrupt flag.
-    pub fn take_interrupt(&self) -> bool {
-        self.interrupted.swap(false, Ordering::AcqRel)
-    }
-
-    fn records_available(&self, partition: TopicIdPartition) {
-        self.sets.lock().records.insert(partition);
-        self.wake.notify_one();
-    }
-
-    fn high_watermark_moved(&self, partition: TopicIdPartition) {
-        let mut sets = self.sets.lock();
-        let is_first = sets.high_watermarks.is_empty();
-        sets.high_watermarks.insert(partition);
-        if is_first && sets.eager_high_watermarks {
-            self.wake.notify_one();
+impl Marks {
+    fn insert(&mut self, index: usize) {
+        if self.is_marked.len() <= index {
+            self.is_marked.resize(index + 1, false);
+        }
+        if !std::mem::replace(&mut self.is_marked[index], true) {
+            self.indexes.push(index);
         }
     }
 
-    /// Whether a high watermark should be sent without waiting for records.
-    pub fn has_urgent_high_watermarks(&self) -> bool {
-        let sets = self.sets.lock();
-        sets.eager_high_watermarks && !sets.high_watermarks.is_empty()
-    }
-
-    pub fn record_live(&self, now_ms: u64, bytes: u64) {
-        self.sets.lock().live = Some((now_ms, bytes));
-    }
-
-    /// The bytes of copies at which a response takes no further one. They get as much as the live records.
-    pub fn max_copy_bytes(&self, now_ms: u64) -> u64 {
-        let live = self.sets.lock().live.filter(|(at_ms, _)| now_ms < at_ms + LIVE_PERIOD_MS);
-        live.map_or(u64::MAX, |(_, bytes)| bytes.max(MIN_COPY_BYTES))
-    }
-
-    /// Returns whether a full scan is due and, if so, schedules the next one.
-    pub fn full_scan_due(&self, now_ms: u64) -> bool {
-        let mut sets = self.sets.lock();
-        let due = now_ms >= sets.next_full_scan_ms;
-        if due {
-            sets.next_full_scan_ms = now_ms + FULL_SCAN_INTERVAL_MS;
+    fn move_to(&mut self, due: &mut Vec<usize>) {
+        for &index in &self.indexes {
+            self.is_marked[index] = false;
+            due.push(index);
         }
-        due
+        self.indexes.clear();
     }
+}
 
-    /// Drains the partitions with new records and returns them with `requested`, in round-robin order.
-    pub fn take_records(
-        &self,
-        generation: u64,
-        mut requested: BTreeSet<TopicIdPartition>,
-    ) -> Vec<TopicIdPartition> {
-        let mut sets = self.sets.lock();
-        if sets.generation == generation {
-            requested.append(&mut sets.records);
+/// The reason why a fetch stops waiting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum News {
+    Changes,
+    HighWatermark,
+    /// The follower wants its response now, because it has partitions to add.
+    Interrupt,
+}
+
+impl Ready {
+    /// Moves the indexes of the changed partitions to `due`.
+    pub fn take_changed(&self, due: &mut Vec<usize>) {
+        if self.has_changes.load(Relaxed) {
+            self.move_changed(&mut self.state.lock(), due);
         }
-        let Some(first) = sets.first else { return requested.into_iter().collect() };
-        requested.split_off(&first).into_iter().chain(requested).collect()
     }
 
-    /// Drains the partitions whose high watermark moved.
-    pub fn take_high_watermarks(&self, generation: u64) -> BTreeSet<TopicIdPartition> {
-        let mut sets = self.sets.lock();
-        if sets.generation == generation {
-            std::mem::take(&mut sets.high_watermarks)
+    fn move_changed(&self, state: &mut State, due: &mut Vec<usize>) {
+        state.changed.move_to(due);
+        self.has_changes.store(false, Relaxed);
+    }
+
+    pub fn take_high_watermarks(&self, due: &mut Vec<usize>) {
+        self.state.lock().high_watermarks.move_to(due);
+    }
+
+    /// Like [`Self::take_changed`], but waits for news.
+    pub fn poll(&self, cx: &Context<'_>, awaits_high_watermark: bool, due: &mut Vec<usize>) -> Poll<News> {
+        let mut state = self.state.lock();
+        let news = if std::mem::take(&mut state.is_interrupted) {
+            News::Interrupt
+        } else if !state.changed.indexes.is_empty() {
+            News::Changes
+        } else if awaits_high_watermark && !state.high_watermarks.indexes.is_empty() {
+            News::HighWatermark
         } else {
-            BTreeSet::new()
+            state.awaits_high_watermark = awaits_high_watermark;
+            state.waker = Some(cx.waker().clone());
+            return Poll::Pending;
+        };
+        self.move_changed(&mut state, due);
+        Poll::Ready(news)
+    }
+
+    /// Frees the marks, and lets the replicas forget the session.
+    pub fn close(&self) {
+        self.is_closed.store(true, Relaxed);
+        *self.state.lock() = State::default();
+    }
+
+    fn is_closed(&self) -> bool {
+        self.is_closed.load(Relaxed)
+    }
+
+    /// Wakes the waiting fetch if `change` returns true.
+    fn update(&self, change: impl FnOnce(&mut State) -> bool) {
+        if self.is_closed() {
+            return;
+        }
+        let mut state = self.state.lock();
+        if change(&mut state)
+            && let Some(waker) = state.waker.take()
+        {
+            drop(state);
+            waker.wake();
         }
     }
 
-    /// Marks unread partitions ready again. The next fetch starts at `first`, so that it cannot starve.
-    pub fn requeue(&self, rest: &[TopicIdPartition], first: Option<TopicIdPartition>) {
-        let mut sets = self.sets.lock();
-        sets.records.extend(rest);
-        sets.first = first.or(sets.first);
+    fn interrupt(&self) {
+        self.update(|state| {
+            state.is_interrupted = true;
+            true
+        });
     }
 }
 
-/// The followers subscribed to one replica.
+/// Lets a session find out without a search whether it is still subscribed to one replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Ticket(Option<u64>);
+
+/// The sessions that have read one replica since it last changed, with its index in each.
 #[derive(Debug, Default)]
-pub struct Subscribers(Vec<Weak<ReadyPartitions>>);
+pub struct Subscribers {
+    sessions: Vec<(Arc<Ready>, usize)>,
+    changes: u64,
+}
 
 impl Subscribers {
-    /// Subscribes a follower, unless it is subscribed already.
-    pub fn add(&mut self, ready: &Arc<ReadyPartitions>) {
-        let is_this = |known: &Weak<ReadyPartitions>| std::ptr::eq(known.as_ptr(), Arc::as_ptr(ready));
-        if !self.0.iter().any(is_this) {
-            self.0.retain(|known| known.strong_count() > 0);
-            self.0.push(Arc::downgrade(ready));
+    /// `ticket` must be new, or come from an earlier call on this list with the same session and index.
+    pub fn add(&mut self, ready: &Arc<Ready>, index: usize, ticket: &mut Ticket) {
+        if ticket.0.replace(self.changes) == Some(self.changes) {
+            return;
+        }
+        if self.sessions.len() == self.sessions.capacity() {
+            self.prune();
+        }
+        self.sessions.push((ready.clone(), index));
+    }
+
+    /// Keeps only the latest entry of each open session, and leaves room for as many again.
+    fn prune(&mut self) {
+        self.sessions.retain(|(ready, _)| !ready.is_closed());
+        if self.sessions.len() > self.sessions.capacity() / 2 {
+            let mut seen = HashSet::new();
+            self.sessions.reverse();
+            self.sessions.retain(|(ready, _)| seen.insert(Arc::as_ptr(ready)));
+            self.sessions.reverse();
+            self.sessions.reserve(self.sessions.len());
         }
     }
 
-    /// Marks the partition ready for all followers, after an append or to deliver an error.
-    pub fn records_available(&self, partition: TopicIdPartition) {
-        self.0.iter().filter_map(Weak::upgrade).for_each(|ready| ready.records_available(partition));
+    /// Makes every session read again, to pick up new records or an error.
+    pub fn wake_all(&mut self) {
+        self.changes += 1;
+        for (ready, index) in self.sessions.drain(..) {
+            ready.update(|state| {
+                state.changed.insert(index);
+                ready.has_changes.store(true, Relaxed);
+                true
+            });
+        }
     }
 
-    pub fn high_watermark_moved(&self, partition: TopicIdPartition) {
-        self.0.iter().filter_map(Weak::upgrade).for_each(|ready| ready.high_watermark_moved(partition));
+    /// Adds the partition to the next response of every session.
+    pub fn high_watermark_moved(&self) {
+        for (ready, index) in &self.sessions {
+            ready.update(|state| {
+                state.high_watermarks.insert(*index);
+                state.awaits_high_watermark
+            });
+        }
+    }
+}
+
+/// The sessions of each follower, which can ask for their responses.
+#[derive(Debug, Default)]
+pub struct FollowerSessions(Mutex<BTreeMap<BrokerId, Interruptible>>);
+
+#[derive(Debug, Default)]
+struct Interruptible {
+    sessions: Vec<Arc<Ready>>,
+    /// The last interrupt may have overtaken the first request of a session.
+    may_concern_next: bool,
+}
+
+impl FollowerSessions {
+    pub fn add(&self, follower: BrokerId, ready: &Arc<Ready>) {
+        let mut followers = self.0.lock();
+        let known = followers.entry(follower).or_default();
+        known.sessions.retain(|session| !session.is_closed());
+        known.sessions.push(ready.clone());
+        if std::mem::take(&mut known.may_concern_next) {
+            ready.interrupt();
+        }
+    }
+
+    /// Completes the present or else the next fetch of each session without waiting.
+    pub fn interrupt(&self, follower: BrokerId) {
+        let mut followers = self.0.lock();
+        let known = followers.entry(follower).or_default();
+        known.may_concern_next = true;
+        known.sessions.iter().for_each(|session| session.interrupt());
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_types::{TopicId, Uuid};
 
-    fn id(partition: i32) -> TopicIdPartition {
-        TopicIdPartition { topic_id: TopicId(Uuid::from_u128(1)), partition }
+    fn news(ready: &Ready, awaits_high_watermark: bool) -> (Poll<News>, Vec<usize>) {
+        let mut due = Vec::new();
+        (ready.poll(&Context::from_waker(Waker::noop()), awaits_high_watermark, &mut due), due)
     }
 
     #[test]
-    fn the_first_skipped_partition_is_read_first() {
-        let ready = ReadyPartitions::default();
-        let generation = ready.start_session(false);
-        ready.requeue(&[id(1), id(3)], Some(id(3)));
-        ready.records_available(id(2));
-        let requested = BTreeSet::from([id(0)]);
-        assert_eq!(ready.take_records(generation, requested), [id(3), id(0), id(1), id(2)]);
-        assert_eq!(ready.take_records(generation, BTreeSet::new()), []);
+    fn a_change_marks_a_partition_once_for_each_read() {
+        let ready = Arc::default();
+        let mut subscribers = Subscribers::default();
+        let mut ticket = Ticket::default();
+        for _ in 0..2 {
+            subscribers.add(&ready, 3, &mut ticket);
+            subscribers.add(&ready, 3, &mut ticket);
+            assert_eq!(subscribers.sessions.len(), 1);
+            subscribers.high_watermark_moved();
+            assert_eq!(news(&ready, false), (Poll::Pending, vec![]));
+            assert_eq!(news(&ready, true), (Poll::Ready(News::HighWatermark), vec![]));
+            subscribers.wake_all();
+            assert_eq!(news(&ready, false), (Poll::Ready(News::Changes), vec![3]));
+            subscribers.wake_all();
+            assert_eq!(news(&ready, false), (Poll::Pending, vec![]));
+        }
     }
 
     #[test]
-    fn a_superseded_session_drains_nothing() {
-        let ready = ReadyPartitions::default();
-        let before = ready.start_session(false);
-        let generation = ready.start_session(false);
-        ready.records_available(id(1));
-        ready.high_watermark_moved(id(2));
-        assert_eq!(ready.take_records(before, BTreeSet::new()), []);
-        assert!(ready.take_high_watermarks(before).is_empty());
-        assert_eq!(ready.take_records(generation, BTreeSet::new()), [id(1)]);
-        assert_eq!(ready.take_high_watermarks(generation), BTreeSet::from([id(2)]));
+    fn an_idle_replica_forgets_closed_sessions_and_former_indexes() {
+        let lasting = Arc::default();
+        let mut subscribers = Subscribers::default();
+        for index in 0..1_000 {
+            let brief = Arc::default();
+            subscribers.add(&lasting, index, &mut Ticket::default());
+            subscribers.add(&brief, 0, &mut Ticket::default());
+            brief.close();
+        }
+        assert!(subscribers.sessions.len() <= 8);
+        subscribers.wake_all();
+        assert_eq!(news(&lasting, false).1.last(), Some(&999));
     }
 
     #[test]
-    fn a_full_scan_is_due_periodically() {
-        let ready = ReadyPartitions::default();
-        ready.start_session(false);
-        assert!(ready.full_scan_due(0));
-        assert!(!ready.full_scan_due(FULL_SCAN_INTERVAL_MS - 1));
-        assert!(ready.full_scan_due(FULL_SCAN_INTERVAL_MS));
+    fn an_interrupt_reaches_all_sessions_of_its_follower_and_the_next_one() {
+        let followers = FollowerSessions::default();
+        let sessions: [Arc<Ready>; 5] = Default::default();
+        for (follower, session) in [2, 2, 3].into_iter().zip(&sessions) {
+            followers.add(BrokerId(follower), session);
+        }
+        followers.interrupt(BrokerId(2));
+        sessions[3..].iter().for_each(|session| followers.add(BrokerId(2), session));
+        assert_eq!(
+            sessions.map(|session| news(&session, false).0.is_ready()),
+            [true, true, false, true, false]
+        );
     }
 }

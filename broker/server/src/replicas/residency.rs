@@ -8,8 +8,9 @@ use super::partition::{Partition, ReplicaState};
 use super::read::{ReadRequest, ReadResult, Reader};
 use crate::metrics::Exposition;
 use bytes::Bytes;
-use ottla_storage::LogSlice;
+use ottla_runtime::PerShard;
 use ottla_storage::cache_only::{self, Miss};
+use ottla_storage::{CacheTest, LogSlice};
 use ottla_types::Offset;
 use std::io;
 use std::io::ErrorKind::{Unsupported, WouldBlock};
@@ -42,11 +43,11 @@ pub enum Source {
 
 /// The bytes of records that were sent, by [`Source`].
 #[derive(Debug, Default)]
-pub struct FetchedBytes([AtomicU64; 3]);
+pub struct FetchedBytes(PerShard<[AtomicU64; 3]>);
 
 impl FetchedBytes {
     pub fn count(&self, result: &ReadResult) {
-        self.0[result.source as usize].fetch_add(result.bytes(), Relaxed);
+        self.0.local()[result.source as usize].fetch_add(result.bytes(), Relaxed);
     }
 
     pub fn write_metrics(&self, out: &mut Exposition) {
@@ -56,8 +57,9 @@ impl FetchedBytes {
             "counter",
             "Bytes of records sent to consumers and followers, by where they were found.",
         );
-        for (source, bytes) in ["memory", "page_cache", "disk"].into_iter().zip(&self.0) {
-            out.sample(name, &[("source", source)], bytes.load(Relaxed));
+        for (index, source) in ["memory", "page_cache", "disk"].into_iter().enumerate() {
+            let bytes: u64 = self.0.iter().map(|shard| shard[index].load(Relaxed)).sum();
+            out.sample(name, &[("source", source)], bytes);
         }
     }
 }
@@ -151,12 +153,13 @@ impl Partition {
                 // A follower that catches up shares its connection with partitions for which producers wait.
                 let catches_up =
                     matches!(request.reader, Reader::Follower { .. }) && offset < result.high_watermark;
-                find_in_memory(
-                    &state,
-                    &mut result,
-                    budget,
-                    catches_up || now_ms < state.loads.partly_cached_until_ms,
-                );
+                // Where each probe needs a mapping, one test of all pages costs less.
+                let checks_all_pages = || {
+                    catches_up
+                        || now_ms < state.loads.partly_cached_until_ms
+                        || self.dir.load().cache_test() == CacheTest::Mapping
+                };
+                find_in_memory(&state, &mut result, budget, checks_all_pages);
             }
             if result.is_cold && budget.cold < LOADS_PER_FETCH && state.loads.begin(request, now_ms) {
                 ottla_runtime::spawn(self.clone().load(*request));
@@ -184,7 +187,7 @@ impl Partition {
                 load.is_finished = true;
             }
             state.data.wake_all();
-            state.followers.records_available(self.id);
+            state.followers.wake_all();
         };
         let _ = ottla_runtime::spawn_blocking(load).await;
     }
@@ -196,9 +199,10 @@ fn find_in_memory(
     state: &ReplicaState,
     result: &mut ReadResult,
     budget: &ReadBudget,
-    checks_all_pages: bool,
+    checks_all_pages: impl FnOnce() -> bool,
 ) {
-    let (Some(slice), Ok(log)) = (&result.slice, state.log()) else { return };
+    let Some(slice) = &result.slice else { return };
+    let Ok(log) = state.log() else { return };
     if let Some(recent) = log.recent_bytes(slice).filter(|_| budget.may_copy(slice)) {
         (result.records, result.source) = (Some(Bytes::copy_from_slice(recent)), Source::Memory);
         return;
@@ -210,14 +214,15 @@ fn find_in_memory(
             return;
         }
     }
-    if !is_cached(slice, checks_all_pages) {
+    if !is_cached(slice, checks_all_pages()) {
         (result.slice, result.aborted, result.is_cold) = (None, Vec::new(), true);
     }
 }
 
 fn is_cached(slice: &LogSlice, checks_all_pages: bool) -> bool {
-    // Where each test needs a mapping, one test of all pages costs less than several probes.
-    if let Ok(is_cached) = slice.file.is_cached(slice.position..slice.position + slice.bytes) {
+    if checks_all_pages
+        && let Ok(is_cached) = slice.file.is_cached(slice.position..slice.position + slice.bytes)
+    {
         return is_cached;
     }
     let checked = if checks_all_pages {
@@ -234,12 +239,14 @@ fn is_cached(slice: &LogSlice, checks_all_pages: bool) -> bool {
 fn load_pages(slice: &LogSlice) {
     let range = slice.position..slice.position + slice.bytes;
     // A load through mappings copies nothing, but can only be used where its success can be tested.
-    if matches!(slice.file.is_cached(range.clone()), Ok(false)) {
+    let mut is_cached = slice.file.is_cached(range.clone());
+    if matches!(is_cached, Ok(false)) {
         for start in range.clone().step_by(MAPPED_STEP_BYTES as usize) {
             slice.file.load(start..range.end.min(start + MAPPED_STEP_BYTES));
         }
+        is_cached = slice.file.is_cached(range);
     }
-    if !matches!(slice.file.is_cached(range), Ok(true)) {
+    if !matches!(is_cached, Ok(true)) {
         let _ = read_through(slice, LOAD_STEP_BYTES, |buffer, at| slice.file.read_at(buffer, at));
     }
 }

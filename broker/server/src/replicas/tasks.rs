@@ -96,7 +96,7 @@ impl Partition {
         tracing::error!(replica = %self, reason, "a replica's log is damaged, the replica is offline");
         state.log = Err(reason);
         probe!(ReplicaLog { id: self.id, log: None });
-        state.fail_waiters(self.id, ErrorCode::KafkaStorageError);
+        state.fail_waiters(ErrorCode::KafkaStorageError);
         self.outbox.report_location(self.id, ReplicaLocation::Lost);
     }
 }

@@ -3,37 +3,37 @@
 //! An offset waiter completes exactly once, in offset order. A data waiter is woken once for each
 //! registration. The network layer bounds both lists by limiting the requests in flight.
 
-use ottla_core::fetch_session::PartitionKey;
-use ottla_types::{ErrorCode, Offset, TopicIdPartition};
-use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet};
+use super::ready::Subscribers;
+use ottla_types::{ErrorCode, Offset};
+use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use tokio::sync::{Notify, oneshot};
 
 /// Requests waiting for a watermark, such as the high watermark or the flushed offset, to advance.
 #[derive(Debug, Default)]
 pub struct OffsetWaiters {
-    waiting: BTreeMap<(Offset, u64), oneshot::Sender<Result<(), ErrorCode>>>,
-    next_ticket: u64,
+    /// Sorted by offset, and then by arrival.
+    waiting: VecDeque<(Offset, oneshot::Sender<Result<(), ErrorCode>>)>,
 }
 
 impl OffsetWaiters {
     /// Completes once the watermark is at least `offset`.
     pub fn wait_for(&mut self, offset: Offset) -> oneshot::Receiver<Result<(), ErrorCode>> {
         let (sender, receiver) = oneshot::channel();
-        self.next_ticket += 1;
-        self.waiting.insert((offset, self.next_ticket), sender);
+        let position = self.waiting.partition_point(|(other, _)| *other <= offset);
+        self.waiting.insert(position, (offset, sender));
         receiver
     }
 
     /// Completes all waiters at or below `watermark`.
     pub fn reached(&mut self, watermark: Offset) {
-        while let Some(first) = self.waiting.first_entry() {
-            if first.key().0 > watermark {
-                break;
-            }
+        const KEPT_CAPACITY: usize = 16;
+        while let Some((_, sender)) = self.waiting.pop_front_if(|(offset, _)| *offset <= watermark) {
             // The receiver is closed if the request timed out.
-            let _ = first.remove().send(Ok(()));
+            let _ = sender.send(Ok(()));
+        }
+        if self.waiting.is_empty() && self.waiting.capacity() > KEPT_CAPACITY {
+            self.waiting = VecDeque::new();
         }
     }
 
@@ -44,45 +44,29 @@ impl OffsetWaiters {
     }
 }
 
-/// The partitions that a consumer must read again. It lasts as long as the consumer's fetch session.
+/// The readers of committed records that have read a partition since it last changed.
 #[derive(Debug, Default)]
-pub struct ChangedPartitions {
-    pub uses_topic_ids: bool,
-    pub keys: Mutex<BTreeSet<PartitionKey>>,
-    pub wake: Notify,
-}
-
-/// The consumers that have read a partition since it last changed.
-#[derive(Debug)]
 pub struct DataWaiters {
-    id: TopicIdPartition,
-    topic: Arc<str>,
-    waiting: Vec<Weak<ChangedPartitions>>,
+    pub consumers: Subscribers,
+    share_groups: Vec<Weak<Notify>>,
 }
 
 impl DataWaiters {
-    pub fn new(id: TopicIdPartition, topic: Arc<str>) -> Self {
-        Self { id, topic, waiting: Vec::new() }
-    }
-
-    pub fn register(&mut self, consumer: &Arc<ChangedPartitions>) {
-        if self.waiting.iter().any(|known| known.as_ptr() == Arc::as_ptr(consumer)) {
+    pub fn register(&mut self, share_group: &Arc<Notify>) {
+        if self.share_groups.iter().any(|known| known.as_ptr() == Arc::as_ptr(share_group)) {
             return;
         }
-        if self.waiting.len() == self.waiting.capacity() {
-            self.waiting.retain(|other| other.strong_count() > 0);
+        if self.share_groups.len() == self.share_groups.capacity() {
+            self.share_groups.retain(|other| other.strong_count() > 0);
         }
-        self.waiting.push(Arc::downgrade(consumer));
+        self.share_groups.push(Arc::downgrade(share_group));
     }
 
-    /// Makes every consumer read again, to pick up new records or an error.
+    /// Makes every reader read again, to pick up new records or an error.
     pub fn wake_all(&mut self) {
-        for consumer in self.waiting.drain(..).filter_map(|consumer| consumer.upgrade()) {
-            consumer.keys.lock().insert(match consumer.uses_topic_ids {
-                true => PartitionKey::by_id(self.id.topic_id, self.id.partition),
-                false => PartitionKey::by_name(self.topic.clone(), self.id.partition),
-            });
-            consumer.wake.notify_one();
+        self.consumers.wake_all();
+        for share_group in self.share_groups.drain(..).filter_map(|known| known.upgrade()) {
+            share_group.notify_one();
         }
     }
 }
@@ -104,18 +88,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_registered_fetch_is_woken_by_new_data() {
-        let mut waiters = DataWaiters::new(
-            TopicIdPartition { topic_id: ottla_types::TopicId::ZERO, partition: 3 },
-            "t".into(),
-        );
-        let signal = Arc::<ChangedPartitions>::default();
+    async fn a_registered_share_group_is_woken_once_by_new_data() {
+        let mut waiters = DataWaiters::default();
+        let signal = Arc::default();
         waiters.register(&signal);
         waiters.wake_all();
-        signal.wake.notified().await;
-        assert_eq!(*signal.keys.lock(), [PartitionKey::by_name("t", 3)].into());
-        drop(signal);
-        waiters.wake_all();
-        assert!(waiters.waiting.is_empty());
+        signal.notified().await;
+        assert!(waiters.share_groups.is_empty());
     }
 }

@@ -112,6 +112,7 @@ impl Peers {
             address: control.own_address.clone(),
             controller_listener: controller.map(|it| it.name.clone()),
             piece_bytes: (config.net.max_request_bytes / 2).min(pieces::MAX_PIECE_BYTES),
+            serves_streams: true,
             ..Process::default()
         };
         let peers = Self {
@@ -231,16 +232,18 @@ impl Peers {
         }
     }
 
-    /// Opens a dedicated connection for Kafka requests, which is not re-established when it breaks.
-    pub async fn open(&self, peer: BrokerId, options: &ClientOptions) -> std::io::Result<Connection> {
-        let handshake = Handshake::new(self.me, self.cluster_id());
-        self.data
-            .connector
-            .connect(peer, &handshake, options)
-            .await?
-            .negotiate()
-            .await
-            .map_err(std::io::Error::other)
+    /// Opens a dedicated connection for Kafka requests with fixed versions, which is not re-established when it breaks.
+    /// Also returns the process at the other end, and the time of one round trip.
+    pub async fn open(
+        &self,
+        peer: BrokerId,
+        options: &ClientOptions,
+    ) -> std::io::Result<(Connection, Process, Duration)> {
+        let request = Handshake::new(self.me, self.cluster_id());
+        let connection = self.data.connector.connect(peer, &request, options).await?;
+        let sent_at = std::time::Instant::now();
+        let response = handshake::exchange(&connection, &request, options.request_timeout).await?;
+        Ok((connection, response.process.unwrap_or_default(), sent_at.elapsed()))
     }
 
     /// True if the link for Raft messages has failed and is not restored yet.

@@ -213,7 +213,7 @@ mod tests {
     async fn a_marker_fails_if_leadership_ends_before_its_commit() {
         let leader = TestLeader::new(&[1, 2]);
         let pending = commit(&leader, &[1]);
-        leader.replica.lock().fail_waiters(leader.replica.id, ErrorCode::NotLeaderOrFollower);
+        leader.replica.lock().fail_waiters(ErrorCode::NotLeaderOrFollower);
         assert_eq!(codes(pending).await, [ErrorCode::NotLeaderOrFollower]);
     }
 

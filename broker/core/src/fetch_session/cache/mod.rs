@@ -6,10 +6,12 @@
 
 use super::context::{Context, Kind};
 use super::session::{FetchPartition, PartitionKey, Partitions};
-use super::{FINAL_EPOCH, FULL_EPOCH, FetchClient, NO_SESSION, SessionHeader, next_epoch};
+use super::standing::{Standing, State};
+use super::{FULL_EPOCH, FetchClient, NO_SESSION, SessionHeader, next_epoch};
 use ottla_types::ErrorCode;
 use ottla_types::random::SplitMix64;
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CacheLimits {
@@ -29,23 +31,19 @@ pub enum OpenResult {
     Refused(ErrorCode),
 }
 
-/// A busy session updates the eviction indexes only this many times within `eviction_ms`.
-const TOUCHES_PER_EVICTION: u64 = 1_000;
+/// A busy session needs the cache only this many times within `eviction_ms`.
+const TOUCHES_PER_EVICTION: u64 = 100;
 
 /// Orders sessions by (privileged, size, id). The lowest key is evicted first.
 type EvictionKey = (bool, usize, i32);
 
 #[derive(Debug)]
 struct Slot {
-    /// The epoch expected in the next request.
-    epoch: i32,
-    uses_topic_ids: bool,
+    standing: Arc<Standing>,
     privileged: bool,
     created_ms: u64,
     last_used_ms: u64,
     size: usize,
-    /// `None` while a request holds the partitions in its [`Context`].
-    partitions: Option<Partitions>,
 }
 
 /// The fetch sessions of one broker.
@@ -97,28 +95,27 @@ impl Cache {
         partitions: Vec<(PartitionKey, FetchPartition)>,
         forgotten: &[PartitionKey],
     ) -> OpenResult {
-        let FetchClient { uses_topic_ids, is_follower } = client;
         if header.is_full() {
             if header.id != NO_SESSION {
                 self.remove(header.id);
             }
-            let kind = match header.epoch {
-                FINAL_EPOCH => Kind::Sessionless,
-                _ => Kind::Full { privileged: is_follower, uses_topic_ids },
-            };
-            return OpenResult::Context(Context::new(kind, Partitions::new(partitions)));
+            return OpenResult::Context(Context::full(header, client, partitions));
         }
-        let Some(slot) = self.sessions.get_mut(&header.id) else {
+        let Some(standing) = self.sessions.get(&header.id).map(|slot| slot.standing.clone()) else {
             return OpenResult::Refused(ErrorCode::FetchSessionIdNotFound);
         };
-        if slot.epoch != header.epoch || slot.partitions.is_none() {
+        let mut state = standing.lock();
+        if state.epoch != header.epoch || state.partitions.is_none() {
             return OpenResult::Refused(ErrorCode::InvalidFetchSessionEpoch);
         }
-        if slot.uses_topic_ids != uses_topic_ids {
+        if standing.client.uses_topic_ids != client.uses_topic_ids {
             return OpenResult::Refused(ErrorCode::FetchSessionTopicIdError);
         }
+        let mut cached = state.partitions.take().unwrap_or_default();
+        state.epoch = next_epoch(state.epoch);
+        state.touch_due_ms = now_ms + self.limits.eviction_ms / TOUCHES_PER_EVICTION;
+        drop(state);
         let room = self.limits.partitions - self.partitions;
-        let mut cached = slot.partitions.take().unwrap_or_default();
         if partitions.len() > room
             && partitions.iter().filter(|(key, _)| !cached.contains(key)).count() > room
         {
@@ -130,15 +127,10 @@ impl Cache {
         let opened = Self::update(&mut cached, partitions, forgotten);
         if cached.len() == 0 {
             self.remove(header.id);
-            return OpenResult::Context(Context::new(Kind::Sessionless, Partitions::new(opened)));
+            return OpenResult::Context(Context::new(Kind::Sessionless, Partitions::new(opened), None));
         }
-        slot.epoch = next_epoch(slot.epoch);
-        if cached.len() != slot.size
-            || now_ms.saturating_sub(slot.last_used_ms) >= self.limits.eviction_ms / TOUCHES_PER_EVICTION
-        {
-            self.touch(now_ms, header.id, cached.len());
-        }
-        OpenResult::Context(Context::new(Kind::Incremental { id: header.id }, cached))
+        self.touch(now_ms, header.id, cached.len());
+        OpenResult::Context(Context::new(Kind::Incremental { id: header.id }, cached, Some(standing)))
     }
 
     /// Updates the session's partitions. If that empties the session, returns the request's partitions so
@@ -163,24 +155,26 @@ impl Cache {
         match context.kind {
             Kind::Sessionless => NO_SESSION,
             Kind::Incremental { id } => {
-                if let Some(slot) = self.sessions.get_mut(&id) {
-                    slot.partitions = Some(context.partitions);
-                }
+                context.release();
                 self.check(id);
                 id
             }
-            Kind::Full { privileged, uses_topic_ids } => {
-                let slot = Slot {
-                    epoch: next_epoch(FULL_EPOCH),
-                    uses_topic_ids,
-                    privileged,
-                    created_ms: now_ms,
-                    last_used_ms: now_ms,
-                    size: context.partitions.len(),
-                    partitions: Some(context.partitions),
-                };
-                self.create(now_ms, slot)
-            }
+            Kind::Full { privileged, uses_topic_ids } => self.create(
+                now_ms,
+                FetchClient { uses_topic_ids, is_follower: privileged },
+                context.partitions,
+            ),
+        }
+    }
+
+    #[must_use]
+    pub fn standing(&self, id: i32) -> Option<Arc<Standing>> {
+        Some(self.sessions.get(&id)?.standing.clone())
+    }
+
+    pub fn close(&mut self, session: &Standing) {
+        if !session.is_closed() {
+            self.remove(session.id);
         }
     }
 
@@ -191,20 +185,25 @@ impl Cache {
         }
     }
 
-    fn create(&mut self, now_ms: u64, slot: Slot) -> i32 {
-        let size = slot.size;
+    fn create(&mut self, now_ms: u64, client: FetchClient, partitions: Box<Partitions>) -> i32 {
+        let size = partitions.len();
+        let privileged = client.is_follower;
         if size == 0 || size > self.limits.partitions {
             return NO_SESSION;
         }
         while self.sessions.len() >= self.limits.slots || self.partitions + size > self.limits.partitions {
-            if !self.evict_for(now_ms, (slot.privileged, size, 0)) {
+            if !self.evict_for(now_ms, (privileged, size, 0)) {
                 return NO_SESSION;
             }
         }
         let id = self.new_id();
         self.partitions += size;
         self.last_used.insert((now_ms, id));
-        self.sessions.insert(id, slot);
+        let state =
+            State { epoch: next_epoch(FULL_EPOCH), touch_due_ms: now_ms, partitions: Some(partitions) };
+        let standing = Standing::new(id, client, state);
+        self.sessions
+            .insert(id, Slot { standing, privileged, created_ms: now_ms, last_used_ms: now_ms, size });
         self.touch(now_ms, id, size);
         id
     }
@@ -249,6 +248,7 @@ impl Cache {
 
     fn remove(&mut self, id: i32) {
         let Some(slot) = self.sessions.remove(&id) else { return };
+        slot.standing.close();
         let key = (slot.privileged, slot.size, id);
         self.last_used.remove(&(slot.last_used_ms, id));
         self.evictable_by_all.remove(&key);
@@ -271,14 +271,15 @@ impl Cache {
         assert!(evictable <= sessions, "an eviction index has stale entries");
 
         let Some(slot) = self.sessions.get(&id) else { return };
-        assert!(id > 0 && slot.epoch > 0, "session {id} has a reserved id or epoch");
+        let state = slot.standing.lock();
+        assert!(id > 0 && state.epoch > 0, "session {id} has a reserved id or epoch");
         assert!((1..=self.partitions).contains(&slot.size), "session {id} is empty or not counted");
         assert!(self.last_used.contains(&(slot.last_used_ms, id)), "session {id} is not in the LRU index");
         assert!(
             slot.privileged || self.evictable_by_privileged.contains(&(false, slot.size, id)),
             "consumer session {id} cannot be evicted by a follower"
         );
-        if let Some(partitions) = &slot.partitions {
+        if let Some(partitions) = &state.partitions {
             assert_eq!(partitions.len(), slot.size, "session {id} has a stale size");
             partitions.check();
         }

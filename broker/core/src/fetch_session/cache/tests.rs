@@ -1,5 +1,6 @@
 use super::super::session::PartitionResponse;
 use super::*;
+use crate::fetch_session::FINAL_EPOCH;
 use ottla_types::{LeaderEpoch, TopicId, Uuid};
 
 const EVICTION_MS: u64 = 100;
@@ -273,4 +274,38 @@ fn a_request_detects_a_stale_lru_entry() {
     let mut cache = cache(2);
     cache.last_used.insert((0, 1));
     session(&mut cache, 0, CONSUMER, 1);
+}
+
+#[test]
+fn a_session_continues_without_the_cache_only_while_nothing_but_positions_change() {
+    let mut cache = cache(1);
+    let id = session(&mut cache, 0, CONSUMER, 3);
+    let standing = context(cache.open(0, header(id, 1), CONSUMER, Vec::new(), &[])).release().unwrap();
+    let resume = |now_ms, epoch, client, partition| {
+        standing.clone().resume(now_ms, header(id, epoch), client, &[(key(partition), params(7))])
+    };
+    assert!(resume(0, 1, CONSUMER, 1).is_none(), "an old epoch");
+    assert!(resume(0, 2, FOLLOWER, 1).is_none(), "another kind of client");
+    assert!(resume(0, 2, CONSUMER, 3).is_none(), "a new partition");
+    assert!(
+        resume(EVICTION_MS / 2, 2, CONSUMER, 1).is_none(),
+        "the cache must learn that the session is in use"
+    );
+    let resumed = resume(0, 2, CONSUMER, 1).unwrap();
+    assert_eq!(resumed.at(1), (&key(1), &params(7)));
+    assert!(resume(0, 3, CONSUMER, 1).is_none(), "a second request at a time");
+    assert!(session(&mut cache, 0, FOLLOWER, 1) > 0);
+    assert!(resumed.is_closed());
+    resumed.release();
+    assert!(resume(0, 3, CONSUMER, 1).is_none(), "an evicted session");
+}
+
+#[test]
+fn a_partition_that_takes_the_index_of_a_forgotten_one_is_named_as_new() {
+    let mut cache = cache(1);
+    let id = session(&mut cache, 0, CONSUMER, 3);
+    let mut next = context(cache.open(0, header(id, 1), CONSUMER, requested(1..3), &[key(0)]));
+    let named: Vec<_> = next.take_named().map(|named| (named.index, named.is_new)).collect();
+    assert_eq!(named, [(1, false), (0, true)]);
+    assert_eq!(next.at(0).0, &key(2));
 }

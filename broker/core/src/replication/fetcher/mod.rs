@@ -10,8 +10,9 @@ mod tests;
 
 use super::follower::{FetchResult, Follower, FollowerEffect, FollowerLog, InitialFetchState, LeaderOffsets};
 use crate::fetch_session::{ClientSession, FetchPartition, SessionRequest};
+use foldhash::fast::FixedState;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 
 /// The first delay after an error; it doubles up to `backoff_ms`.
 const FIRST_BACKOFF_MS: u64 = 20;
@@ -29,7 +30,7 @@ pub struct FetcherConfig {
 #[derive(Debug)]
 pub struct Fetcher {
     config: FetcherConfig,
-    followers: BTreeMap<TopicIdPartition, Follower>,
+    followers: HashMap<TopicIdPartition, Follower, FixedState>,
     session: ClientSession<TopicIdPartition>,
     throttled: BTreeSet<TopicIdPartition>,
     over_quota: bool,
@@ -49,7 +50,7 @@ impl Fetcher {
     pub fn new(config: FetcherConfig) -> Self {
         Self {
             config,
-            followers: BTreeMap::new(),
+            followers: HashMap::default(),
             session: ClientSession::new(),
             throttled: BTreeSet::new(),
             over_quota: false,
@@ -88,6 +89,34 @@ impl Fetcher {
         }
         self.check(partition);
         Some(follower)
+    }
+
+    /// True if no request, effect or task concerns the partition, so that another fetcher may take it over. The
+    /// caller must have completed the effects that it has taken, apart from those of suspended partitions.
+    #[must_use]
+    pub fn is_settled(&self, partition: &TopicIdPartition) -> bool {
+        !self.request_in_flight
+            && !self.suspended.contains(partition)
+            && self.effects.iter().all(|(of, _)| of != partition)
+    }
+
+    /// Continues with a follower that was settled in another fetcher of the same leader.
+    pub fn adopt(&mut self, partition: TopicIdPartition, mut follower: Follower) {
+        follower.forget_request();
+        self.delays.extend(follower.delayed_until().map(|until| (until, partition)));
+        let replaced = self.followers.insert(partition, follower);
+        assert!(replaced.is_none(), "two fetchers have followed {partition:?}");
+        self.update(partition);
+    }
+
+    /// Makes the next request open a new session, and frees the memory of a fetcher without partitions.
+    pub fn end_session(&mut self) {
+        assert!(!self.request_in_flight, "the session is in use");
+        self.session.handle_error();
+        if self.followers.is_empty() {
+            self.session = ClientSession::new();
+            self.followers.shrink_to_fit();
+        }
     }
 
     /// Returns the next request, if one may be sent. Report its result with
@@ -241,6 +270,11 @@ impl Fetcher {
         self.throttled.contains(partition)
     }
 
+    #[must_use]
+    pub fn has_throttled(&self) -> bool {
+        !self.throttled.is_empty()
+    }
+
     /// Sets whether `follower.replication.throttled.rate` is exceeded. While it is, throttled partitions that
     /// lag are not fetched.
     pub fn set_over_quota(&mut self, over_quota: bool) {
@@ -337,6 +371,11 @@ impl Fetcher {
         }
     }
 
+    #[must_use]
+    pub fn has_effects(&self) -> bool {
+        !self.effects.is_empty()
+    }
+
     /// Returns the next effect, with its partition and leader epoch.
     pub fn next_effect(&mut self) -> Option<(TopicIdPartition, LeaderEpoch, FollowerEffect)> {
         self.take_effect(self.effects.iter().position(|(of, _)| !self.suspended.contains(of))?)
@@ -358,11 +397,6 @@ impl Fetcher {
     #[must_use]
     pub fn follower(&self, partition: &TopicIdPartition) -> Option<&Follower> {
         self.followers.get(partition)
-    }
-
-    /// All partitions followed from this leader.
-    pub fn followers(&self) -> impl Iterator<Item = (&TopicIdPartition, &Follower)> {
-        self.followers.iter()
     }
 
     #[must_use]

@@ -116,6 +116,6 @@ fn delete(
     let followers = (low_watermark < target).then(|| state.low_watermark.wait_for(target));
     // The followers would otherwise learn the new offset only with the next record or full scan.
     state.data.wake_all();
-    state.followers.records_available(replica.id);
+    state.followers.wake_all();
     Ok((low_watermark.max(target), Pending { log, followers }))
 }

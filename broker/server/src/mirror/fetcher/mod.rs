@@ -4,6 +4,7 @@
 //! the source's log lets it stream again.
 
 mod append;
+mod messages;
 mod upkeep;
 mod validate;
 mod wire;

@@ -1,6 +1,6 @@
 //! Sends the Fetch requests of one connection to a source, as a `read_uncommitted` consumer.
 
-use crate::fetcher::wire::{fetch_result, session_request};
+use super::messages::{fetch_result, session_request};
 use bytes::Bytes;
 use kafka_protocol::messages::TopicName;
 use ottla_client::{ClientError, Connection};

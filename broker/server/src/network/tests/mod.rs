@@ -44,9 +44,11 @@ impl Handler for ScriptedHandler {
         key == ottla_protocol::ApiKey::Fetch
     }
 
-    fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response> {
+    fn handle(&self, request: Request, _: &mut HandlerState) -> BoxFuture<Response> {
         self.handled.fetch_add(1, SeqCst);
         let id = request.header.correlation_id;
+        let dropped = self.dropped.clone();
+        let file = self.file.clone();
         Box::pin(async move {
             match request.body.first() {
                 Some(b'w') => {
@@ -54,13 +56,13 @@ impl Handler for ScriptedHandler {
                     reply(id, &[Part::Bytes(request.body.slice(2..))])
                 }
                 Some(b'p') => {
-                    let _count = CountDrop(Arc::clone(&self.dropped));
+                    let _count = CountDrop(dropped);
                     std::future::pending().await
                 }
                 Some(b'n') => Response::None,
                 Some(b'c') => Response::Close,
                 Some(b'f') => {
-                    let slice = self.file.clone().unwrap();
+                    let slice = file.unwrap();
                     let half = LogSlice { bytes: slice.bytes / 2, ..slice.clone() };
                     let rest = LogSlice {
                         position: slice.position + half.bytes,
@@ -93,7 +95,7 @@ fn reply(correlation_id: i32, parts: &[Part]) -> Response {
             Part::File(slice) => Part::File(slice.clone()),
         });
     }
-    Response::Parts(all)
+    Response::Parts(all.into())
 }
 
 #[derive(Default)]

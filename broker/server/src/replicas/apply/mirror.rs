@@ -41,7 +41,7 @@ impl ReplicaApplier {
         drop(log);
         state.role =
             Role::Follower { leader: BrokerId::NONE, leader_epoch: state.leader_epoch(), high_watermark };
-        state.fail_waiters(replica.id, ErrorCode::NotLeaderOrFollower);
+        state.fail_waiters(ErrorCode::NotLeaderOrFollower);
         match &truncated {
             Ok(()) => tracing::warn!(%replica, offset, end, "truncated the log to match the mirror's source"),
             Err(error) => {

@@ -90,7 +90,7 @@ impl ReplicaApplier {
             outdated: BTreeSet::new(),
         };
         // Static quotas apply until the metadata overrides them.
-        applier.apply_quotas(&Image::default());
+        applier.apply_broker_settings(&Image::default());
         applier
     }
 }
@@ -208,7 +208,7 @@ impl ReplicaApplier {
                 high_watermark: state.high_watermark(),
             };
             state.log = Err("the replica was removed".to_owned());
-            state.fail_waiters(id, ErrorCode::UnknownTopicOrPartition);
+            state.fail_waiters(ErrorCode::UnknownTopicOrPartition);
             may_be_sole_copy
         };
         let name = TopicPartition::new(&*replica.topic, id.partition);
@@ -320,7 +320,7 @@ impl ReplicaApplier {
         let (leader, leader_epoch) = (partition.leader, partition.leader_epoch);
         state.role = Role::Follower { leader, leader_epoch, high_watermark };
         state.replicated = Replicated { partition_epoch: partition.partition_epoch.0, offset: 0 };
-        state.fail_waiters(replica.id, ErrorCode::NotLeaderOrFollower);
+        state.fail_waiters(ErrorCode::NotLeaderOrFollower);
         if !state.is_in_sync && replica.is_hung() {
             // In an idle partition a fetch needs no write, and would bring this replica back into the ISR.
             self.outdated.insert(replica.id);
@@ -339,7 +339,7 @@ impl ReplicaApplier {
         let follow = InitialFetchState { leader_epoch, log, high_watermark, flush_first };
         self.fetchers
             .throttle(replica.id, settings.throttled_followers.contains(replica.id.partition, self.me));
-        self.fetchers.follow(leader, replica.id, follow);
+        self.fetchers.follow(leader, replica.id, follow, !state.is_in_sync || state.mirrored.is_some());
     }
 
     fn lead(
@@ -386,7 +386,7 @@ impl ReplicaApplier {
         if delta.configs.is_empty() {
             return Vec::new();
         }
-        self.apply_quotas(image);
+        self.apply_broker_settings(image);
         let mut topics: BTreeSet<&str> = BTreeSet::new();
         let mut all = false;
         for resource in &delta.configs {
@@ -407,7 +407,10 @@ impl ReplicaApplier {
         changed
     }
 
-    fn apply_quotas(&self, image: &Image) {
+    fn apply_broker_settings(&self, image: &Image) {
+        let streams: i32 =
+            image.broker_config(broker_key!("num.replica.fetchers"), self.me, &self.config.static_settings);
+        self.fetchers.set_stream_count(streams.max(1).unsigned_abs());
         let rate = |key| image.broker_config(key, self.me, &self.config.static_settings);
         let (now_ms, quotas) = (self.clock.now_ms(), &self.replicas.quotas);
         quotas.leader.set(now_ms, rate(broker_key!("leader.replication.throttled.rate")));

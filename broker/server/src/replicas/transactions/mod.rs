@@ -88,7 +88,7 @@ impl Partition {
             }
             drop(log);
             self.run_effects(state);
-            state.followers.records_available(self.id);
+            state.followers.wake_all();
         }
         appended.map_err(|error| error.code())
     }

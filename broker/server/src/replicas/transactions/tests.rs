@@ -1,8 +1,8 @@
 use super::*;
 use crate::replicas::read::Reader;
 use crate::replicas::test_leader::{NOW, PRODUCER, TestLeader, marker};
-use crate::replicas::waiters::ChangedPartitions;
 use ottla_records::control::Marker;
+use tokio::sync::Notify;
 
 const MAX_TIMEOUT_MS: i64 = 900_000;
 
@@ -14,10 +14,10 @@ async fn read_committed_waits_for_the_replicated_marker_and_lists_the_abort() {
     assert_eq!(leader.replica.append_markers(&[marker(1, Marker::Abort)], NOW), [Ok(1)]);
     let blocked = leader.read(Reader::CommittedConsumer, 0);
     assert_eq!((blocked.high_watermark, blocked.last_stable_offset, blocked.bytes()), (1, 0, 0));
-    let signal = Arc::<ChangedPartitions>::default();
+    let signal = Arc::<Notify>::default();
     leader.replica.lock().data.register(&signal);
     leader.replicate();
-    signal.wake.notified().await;
+    signal.notified().await;
     let read = leader.read(Reader::CommittedConsumer, 0);
     assert_eq!((read.last_stable_offset, read.slice.unwrap().next_offset), (2, 2));
     assert_eq!(

@@ -101,7 +101,7 @@ pub const ROWS: &[Setting] = &[
     row("num.replica.alter.log.dirs.threads", Kind::Int, NONE, ANY, High, ReadOnly)
         .ignored("Number of threads that move replicas between directories."),
     row("num.replica.fetchers", Kind::Int, "1", at_least(1), High, ClusterWide)
-        .ignored("Number of fetchers per source broker; Ottla always uses one."),
+        .applied("Connections to each leader for each kind of replication traffic."),
     row("process.roles", Kind::List, NONE, Valid::OneOf(&["broker", "controller"]), High, ReadOnly)
         .applied("Roles of the node, by default both; a controller votes, and a broker holds partitions."),
     row(
@@ -115,8 +115,9 @@ pub const ROWS: &[Setting] = &[
     .applied("Bytes per second for moving replicas between directories."),
     row("replica.fetch.backoff.ms", Kind::Int, "1000", at_least(0), Medium, ReadOnly)
         .applied("Backoff before a follower retries a failed fetch."),
-    row("replica.fetch.max.bytes", Kind::Int, "1048576", at_least(0), Medium, ReadOnly)
-        .applied("Maximum bytes per partition in a follower's fetch."),
+    row("replica.fetch.max.bytes", Kind::Int, "1048576", at_least(0), Medium, ReadOnly).applied(
+        "Maximum bytes per partition in a follower's fetch. Unless you set it, it grows with the distance.",
+    ),
     row("replica.fetch.min.bytes", Kind::Int, "1", ANY, High, ReadOnly)
         .applied("Minimum bytes that a follower's fetch waits for."),
     row("replica.fetch.response.max.bytes", Kind::Int, "10485760", at_least(0), Medium, ReadOnly)

@@ -10,11 +10,14 @@ use ottla_protocol::StrBytes;
 use ottla_protocol::produce_request::{ProduceRequest, TopicRecords};
 use ottla_records::Compression;
 use ottla_records::validate::{self, Validated};
+use ottla_runtime::clock;
 use ottla_storage::{AppendError, AppendOrigin, Verification, VerificationGuard};
 use ottla_types::{ErrorCode, TopicId, is_internal_topic};
+use smallvec::SmallVec;
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, Release};
-use tokio::time::Instant;
+use std::time::Instant;
 
 const ZSTD_FROM: i16 = 7;
 
@@ -39,11 +42,11 @@ pub(super) struct UnverifiedBatch {
 pub(super) struct Appends<'a> {
     context: &'a Context,
     /// Waiting for admission does not count as the request's running time.
-    started: std::time::Instant,
+    started: Instant,
     options: AppendOptions,
     pub(super) topics: Vec<TopicProduceResponse>,
     unverified: Vec<UnverifiedBatch>,
-    unacknowledged: Vec<(Target, Wait)>,
+    unacknowledged: SmallVec<[(Target, Wait); 1]>,
 }
 
 impl<'a> Appends<'a> {
@@ -54,7 +57,7 @@ impl<'a> Appends<'a> {
         };
         Self {
             context,
-            started: std::time::Instant::now(),
+            started: clock::recent(),
             options: AppendOptions {
                 acks: request.acks,
                 origin: AppendOrigin::Client,
@@ -63,7 +66,7 @@ impl<'a> Appends<'a> {
             },
             topics: Vec::with_capacity(request.topics.len()),
             unverified: Vec::new(),
-            unacknowledged: Vec::new(),
+            unacknowledged: SmallVec::new(),
         }
     }
 
@@ -79,6 +82,8 @@ impl<'a> Appends<'a> {
         let topic = id.map_or_else(|| replicas.topic(&records.name), |id| replicas.topic_by_id(id));
         let topic_index = self.topics.len();
         self.topics.push(topic_response(&records, context.version));
+        self.topics[topic_index].partition_responses.reserve_exact(records.partitions.len());
+        self.unacknowledged.reserve(records.partitions.len());
         for (partition_index, partition) in records.partitions.into_iter().enumerate() {
             let index = partition.index;
             // The entry stays an error until the batch has been appended.
@@ -111,7 +116,7 @@ impl<'a> Appends<'a> {
 
     fn append(&mut self, target: Target, records: &Bytes) {
         target.topic.metrics.produce_requests.fetch_add(1, Relaxed);
-        let now = self.context.broker.clock.now();
+        let now = self.context.broker.clock.recent();
         self.context.broker.replicas.pacing.record_produce(now.now_ms);
         let batch = match validate(self.context, &target, records, self.started, now) {
             Ok(batch) => batch,
@@ -206,7 +211,12 @@ impl<'a> Appends<'a> {
     /// Waits for the replicas or the disk, as `acks` requires.
     pub(super) async fn acknowledge(&mut self, deadline: Instant) {
         for (target, wait) in std::mem::take(&mut self.unacknowledged) {
-            if let Err(code) = target.replica.complete(wait, deadline).await {
+            let completed = tokio::select! {
+                biased;
+                completed = target.replica.until_complete(wait) => completed,
+                () = poll_fn(|cx| self.context.poll_deadline(deadline, cx)) => Err(ErrorCode::RequestTimedOut),
+            };
+            if let Err(code) = completed {
                 let entry = self.entry(&target);
                 *entry = failed(entry.index, code, None);
             }
@@ -218,7 +228,7 @@ fn validate(
     context: &Context,
     target: &Target,
     records: &Bytes,
-    started: std::time::Instant,
+    started: Instant,
     now: Timestamps,
 ) -> Result<Validated, ProduceFailed> {
     let Target { topic, replica, .. } = target;

@@ -17,12 +17,12 @@ use kafka_protocol::messages::{BrokerId as WireBrokerId, ProduceResponse, TopicN
 use ottla_protocol::StrBytes;
 use ottla_protocol::produce_request::{ProduceRequest, TopicRecords};
 use ottla_records::validate::ProduceError;
+use ottla_runtime::clock;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicId, TopicIdPartition};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::SemaphorePermit;
-use tokio::time::Instant;
 
 mod append;
 mod transaction;
@@ -78,7 +78,7 @@ pub async fn handle(context: &Context, mut request: ProduceRequest) -> Response 
             topic.name.len() + topic.partition_responses.len() * ELEMENT_BYTES / 2
         };
         context.retained.set(appends.topics.iter().map(bytes).sum());
-        appends.acknowledge(Instant::now() + timeout).await;
+        appends.acknowledge(clock::recent() + timeout).await;
     }
     let mut response = ProduceResponse::default().with_responses(appends.topics);
     if context.version < RECORD_ERRORS_FROM {
@@ -86,7 +86,8 @@ pub async fn handle(context: &Context, mut request: ProduceRequest) -> Response 
             entry.record_errors.clear();
         }
     }
-    if context.version >= LEADER_HINTS_FROM {
+    let mut entries = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+    if context.version >= LEADER_HINTS_FROM && entries.any(|entry| entry.error_code != 0) {
         add_leader_hints(context, &mut response);
     }
     context.reply(response)
@@ -148,9 +149,13 @@ fn authorize(context: &Context, records: &TopicRecords) -> Result<(), ErrorCode>
     if !context.has_authorizer() {
         Ok(())
     } else if context.version >= TOPIC_IDS_FROM {
-        context.authorize_topic_id(&context.image(), Operation::Write, TopicId(records.topic_id))
+        context.authorize_topic_id(
+            &context.broker.metadata.peek(),
+            Operation::Write,
+            TopicId(records.topic_id),
+        )
     } else {
-        context.authorize_topic_name(&context.image(), Operation::Write, &records.name)
+        context.authorize_topic_name(&context.broker.metadata.peek(), Operation::Write, &records.name)
     }
 }
 
@@ -213,7 +218,7 @@ fn record_errors(error: &ProduceError) -> Vec<BatchIndexAndErrorMessage> {
 
 /// Adds the current leaders, which saves the producer a Metadata request (KIP-951).
 fn add_leader_hints(context: &Context, response: &mut ProduceResponse) {
-    let image = context.image();
+    let image = context.broker.metadata.peek();
     let mut leaders = Vec::new();
     for topic in &mut response.responses {
         for entry in &mut topic.partition_responses {

@@ -31,7 +31,7 @@ pub(super) fn check(
     }
     let mut sampler = context.connection.sampler.lock();
     let is_due = sampler.is_due(now_ms) || context.broker.config.validates_all_batches;
-    let inline_bytes = if started.elapsed() < INLINE_TIME { INLINE_BYTES } else { 0 };
+    let inline_bytes = if ottla_runtime::clock::now() - started < INLINE_TIME { INLINE_BYTES } else { 0 };
     let inline =
         ProduceRules { max_decompressed_bytes: rules.max_decompressed_bytes.min(inline_bytes), ..*rules };
     let result = match check(is_due, &inline) {

@@ -1,4 +1,4 @@
-//! Translates between a fetch session and Kafka's messages, for followers and for mirrors.
+//! Translates between a fetch session and Kafka's messages, in any version that a source may need.
 
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use kafka_protocol::messages::{FetchRequest, TopicName, fetch_response};
