@@ -14,10 +14,10 @@ from pathlib import Path
 
 from harness import schema
 
-from . import (acl_scenarios, clusters, console_idle, console_lists, console_search, disk_scenarios, failover_scenarios,
-               group_scenarios, job_scenarios, mirror_copy, mirror_promote, mirror_steady, move_scenarios, queue_scenarios,
-               rabbitmq, report, restart_scenarios, scenarios, steady_scenarios, tls_scenarios, transaction_scenarios,
-               transaction_throughput)
+from . import (acl_scenarios, clusters, console_idle, console_lists, console_search, count_scenarios, disk_scenarios,
+               failover_scenarios, far_partition, group_scenarios, job_scenarios, mirror_copy, mirror_promote, mirror_steady,
+               move_scenarios, queue_scenarios, rabbitmq, report, restart_scenarios, scenarios, sharing, steady_scenarios,
+               tls_scenarios, transaction_scenarios, transaction_throughput)
 
 SCENARIOS = {
     **scenarios.SCENARIOS,
@@ -33,6 +33,8 @@ ALL = {**SCENARIOS, **CLUSTER_SCENARIOS, **move_scenarios.SCENARIOS, **PRODUCTIO
 ALL |= {"mirror-copy": mirror_copy.run, "mirror-steady": mirror_steady.run, "mirror-promote": mirror_promote.run}
 CONSOLE_SCENARIOS = {"console-lists": console_lists.run, "console-search": console_search.run, "console-idle": console_idle.run}
 ALL |= CONSOLE_SCENARIOS | restart_scenarios.SCENARIOS | job_scenarios.SCENARIOS
+WORK_SCENARIOS = {**count_scenarios.SCENARIOS, "sharing": sharing.run, "far-partition": far_partition.run}
+ALL |= WORK_SCENARIOS
 FLOORS = {**scenarios.FLOORS, **steady_scenarios.FLOORS}
 OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE | steady_scenarios.OURS_ALONE | set(move_scenarios.SCENARIOS)
 OURS_ALONE |= queue_scenarios.OURS_ALONE
@@ -109,7 +111,7 @@ def plan(options):
                     continue
                 if system == "kafka" and name in OURS_ALONE and not options.kafka_everywhere:
                     continue
-                if system == "kafka" and name in ("mirror-promote", "jobs-order"):
+                if system == "kafka" and name in ("mirror-promote", "jobs-order", *WORK_SCENARIOS):
                     continue
                 if system == "rabbitmq" and name != "jobs-acks":
                     continue

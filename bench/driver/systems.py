@@ -9,6 +9,7 @@ import statistics
 import subprocess
 import tempfile
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 from harness import brokers
@@ -99,6 +100,12 @@ class Emptied:
 
 class BenchOttla(Emptied, brokers.Ottla):
     """Ottla with its default settings."""
+
+    # The words that precede the command, such as those of a profiler.
+    launcher: Sequence[str] = ()
+
+    def command(self) -> list[str]:
+        return [*self.launcher, *super().command()]
 
 
 class BenchBaseline(BenchOttla):

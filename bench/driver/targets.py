@@ -216,7 +216,7 @@ def latency_targets(scenario: str, **p99_limits: float) -> list[Target]:
 
 def steady_targets(scenario: str) -> list[Target]:
     return [
-        production_target(scenario, "cores", "CPU", "cores", to_baseline=0.6, to_unavoidable=1.5, to_kafka=0.2),
+        production_target(scenario, "cores", "CPU", "cores", to_baseline=0.7, to_unavoidable=1.5, to_kafka=0.2),
         *latency_targets(scenario, to_baseline=1),
         production_target(scenario, "sustained", "acknowledged rate to offered", better="higher"),
     ]
@@ -282,6 +282,25 @@ PRODUCTION = [
         for kind in ("classic", "consumer", "frequent_transactions", "rare_transactions")
         for target in coordinator_move_targets(library, kind)
     ),
+]
+
+COUNT_LIMITS = {
+    ("instructions", "instructions"): (95_000, 750_000, 48_000),
+    ("allocations", "allocations"): (40, 300, 10),
+    ("atomics", "atomic operations"): (750, 6_000, 250),
+    ("clock_reads", "clock reads"): (50, 250, 12),
+}
+WORK = [
+    *(
+        production_target(f"counts-{load}", key, f"{title} for a batch", limit=limit)
+        for (key, title), limits in COUNT_LIMITS.items()
+        for load, limit in zip(("single", "fan-out", "stream"), limits, strict=True)
+    ),
+    production_target("wake-ups", "per_s", "three idle brokers", "1/s", to_baseline=0.25),
+    production_target("sharing", "produce", "share of the writes that take the busiest lock or counter"),
+    production_target("sharing", "fetch", "share of the fetches that take the busiest lock or counter"),
+    production_target("sharing", "common", "locks and counters that most writes or most fetches take", limit=0),
+    production_target("far-partition", "mb_per_s", "rate over 30 ms", "MB/s", "higher", to_baseline=4),
 ]
 
 

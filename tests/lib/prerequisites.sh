@@ -21,6 +21,7 @@ declare -A PACKAGES_OF=(
   [openssl]=openssl
   [python]="python3 python3-venv"
   [shellcheck]=shellcheck
+  [valgrind]=valgrind
 )
 
 # The words for the user, where the name of a prerequisite is not enough.
