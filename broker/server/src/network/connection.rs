@@ -159,12 +159,13 @@ impl Connection {
         self.shared.handler.connection_closed(&self.info);
         self.shared.observer.connection_closed(&listener, end.reason());
         end.log(&self.info, &*self.shared.handler);
-        let socket = self.stream.into_socket();
+        let (socket, mut unsent) = self.stream.into_socket();
         if let Some(final_bytes) = end.final_bytes() {
             // Closing with unread input sends a reset, which could discard the last responses. The future is
             // boxed so that idle connections do not carry its buffer and timer.
             drop((self.reader, self.charging, self.pressure));
-            Box::pin(linger(socket, final_bytes)).await;
+            unsent.extend_from_slice(final_bytes);
+            Box::pin(linger(socket, &unsent)).await;
         }
     }
 

@@ -71,11 +71,9 @@ impl Transport {
         Poll::Ready(Ok(()))
     }
 
-    /// Ends the TLS session, if there is one.
-    pub(crate) fn into_socket(self) -> TcpStream {
-        if let Some(mut session) = self.tls {
-            session.close(&self.socket);
-        }
-        self.socket
+    /// Ends the TLS session, if there is one. Also returns those of its last bytes that are not sent yet.
+    pub(crate) fn into_socket(self) -> (TcpStream, Vec<u8>) {
+        let unsent = self.tls.map(|mut session| session.close(&self.socket)).unwrap_or_default();
+        (self.socket, unsent)
     }
 }

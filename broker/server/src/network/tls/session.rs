@@ -166,12 +166,13 @@ impl Session {
         self.send(socket, |traffic, records| traffic.encrypt(plaintext, records))
     }
 
-    /// Sends `close_notify` or the alert for an error, if the socket has room.
-    pub(crate) fn close(&mut self, socket: &TcpStream) {
+    /// Sends `close_notify` or the alert for an error. Returns the bytes for which the socket has no room.
+    pub(crate) fn close(&mut self, socket: &TcpStream) -> Vec<u8> {
         let _ = self.send(socket, |traffic, records| traffic.queue_close_notify(records));
         if self.has_unsent() {
             let _ = self.flush(socket);
         }
+        self.unsent.to_vec()
     }
 
     fn send(
