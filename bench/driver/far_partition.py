@@ -19,7 +19,7 @@ BATCHES = 600
 def run(system: str, options: argparse.Namespace) -> Numbers:
     cluster = DistantCluster({"replica.lag.time.max.ms": 600_000})
     for broker in cluster.brokers.values():
-        broker.binary = systems.KINDS[system].binary
+        broker.binary = (systems.BenchBaseline if system == "baseline" else systems.BenchOttla).binary
     cluster.set_round_trip(ROUND_TRIP_SECONDS)
     batch = batches.batch([bytes(BATCH_BYTES)])
     with cluster:
