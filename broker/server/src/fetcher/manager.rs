@@ -15,6 +15,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use tokio::runtime::Handle;
 
+/// Each stream takes a descriptor at both ends, and one of the leader's fetch sessions.
+const MAX_STREAM_COUNT: u32 = 32;
+
 #[derive(Debug)]
 pub struct ReplicaFetcherManager(Mutex<Assignments>);
 
@@ -51,7 +54,7 @@ impl Assignments {
     ) -> Arc<ReplicaFetcher> {
         let id = match self.single_stream_leaders.contains(&leader) {
             true => StreamId::FIRST,
-            false => StreamId::of(partition, traffic, self.stream_count),
+            false => StreamId::of(partition, traffic, self.stream_count.min(MAX_STREAM_COUNT)),
         };
         let start = || {
             let stream = ReplicaFetcher::new(leader, id, self.context.clone(), self.manager.clone());
@@ -172,6 +175,9 @@ impl Fetchers for ReplicaFetcherManager {
     fn set_stream_count(&self, count: u32) {
         let mut assignments = self.0.lock();
         if std::mem::replace(&mut assignments.stream_count, count) != count {
+            if count > MAX_STREAM_COUNT {
+                tracing::warn!("num.replica.fetchers is {count}; using {MAX_STREAM_COUNT}");
+            }
             assignments.reconsider_all();
         }
     }
