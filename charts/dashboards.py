@@ -147,7 +147,8 @@ CLUSTER = [
     ("Brokers", [
         graph("Memory", "bytes", "Resident memory, without the page cache.", {BROKER: gauge("process_resident_memory_bytes", "broker")}),
         graph("CPU", "percentunit", "One fully used core is 100%.", {BROKER: rate("process_cpu_seconds_total")}),
-        graph("Limits", "percentunit", "The fullest broker for each limit. At 100%, it refuses new applications.", {"{{limit}}": gauge("ottla_limit_used_ratio", "limit", how="max")}),
+        graph("Limits", "percentunit", "The fullest broker for each limit. At 100%, it refuses new applications.",
+              {"{{limit}}": zero_only_if(ALL_BROKERS_ANSWER, gauge("ottla_limit_used_ratio", "limit", how="max"))}),
         graph("Memory left for requests", "bytes", "At zero, the broker slows its clients down.", {BROKER: gauge("ottla_request_memory_available_bytes", "broker")}),
         graph("Connections", "none", "Open connections of clients and other brokers.", {BROKER: gauge("ottla_connections", "broker")}),
         graph("Closed connections", "ops", "The reason bad_length usually means TLS or HTTP on the Kafka port.",
