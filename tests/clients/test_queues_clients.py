@@ -80,11 +80,14 @@ class Queue:
         answer = produce(self.wire, self.name, batches.batch([f"v{offset}".encode() for offset in offsets]))
         assert (answer["ErrorCode"], answer["BaseOffset"]) == (0, offsets[0])
 
+    def progress(self):
+        answer = self.wire.call("DescribeShareGroupOffsets", Groups=[{"GroupId": self.name, "Topics": None}])
+        partition = answer["Groups"][0]["Topics"][0]["Partitions"][0]
+        return partition["StartOffset"], partition["Lag"]
+
     def wait_for(self, start_offset, lag=0):
         def has_progress():
-            answer = self.wire.call("DescribeShareGroupOffsets", Groups=[{"GroupId": self.name, "Topics": None}])
-            partition = answer["Groups"][0]["Topics"][0]["Partitions"][0]
-            assert (partition["StartOffset"], partition["Lag"]) == (start_offset, lag)
+            assert self.progress() == (start_offset, lag)
             return True
 
         eventually(has_progress)
@@ -116,9 +119,19 @@ def settle(consumer, count, kind_of=lambda _: "ACCEPT"):
 
 def test_a_poll_or_a_commit_accepts_records_implicitly(consumer_of, queue):
     with consumer_of(queue, acknowledgement_mode="implicit") as consumer:
-        for offsets in (range(3), range(3, 5)):
-            queue.write(offsets)
-            assert receive(consumer) == deliveries(offsets)
+        queue.write(range(3))
+        assert receive(consumer) == deliveries(range(3))
+
+        def is_accepted_after_a_poll():
+            received.extend(consumer.poll())
+            return queue.progress() == (3, 0)
+
+        # Java sends the acceptance with its next fetch, and sends none if one in flight returns records.
+        received = []
+        eventually(is_accepted_after_a_poll)
+        assert received == []
+        queue.write(range(3, 5))
+        assert receive(consumer) == deliveries(range(3, 5))
         queue.wait_for(3, lag=2)
         consumer.commit()
         queue.wait_for(5)
