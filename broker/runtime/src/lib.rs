@@ -5,6 +5,7 @@
 //! Tokio's own in both cases. A broker's tasks run on a [`Pool`], and files are accessed through `ottla_storage::Disk`.
 
 mod alarm;
+pub mod beat;
 pub mod clock;
 mod listener;
 mod per_shard;
@@ -14,6 +15,7 @@ mod stream;
 mod task;
 pub mod tcp_options;
 mod thread;
+mod time_slice;
 
 pub use alarm::Alarm;
 pub use listener::TcpListener;
@@ -21,7 +23,8 @@ pub use per_shard::{BatchedSum, PerShard};
 pub use pool::Pool;
 pub use stream::{ReadHalf, TcpStream, WriteHalf};
 pub use task::{
-    hand_off, is_serving, pooled, spawn, spawn_anywhere, spawn_connection, until_cancelled_tasks_end,
-    watch_closely,
+    hand_off, is_serving, move_to_bulk_thread, poll_bulk_thread, pooled, spawn, spawn_anywhere,
+    spawn_connection, until_cancelled_tasks_end, watch_closely,
 };
 pub use thread::{Thread, spawn_blocking, spawn_thread};
+pub use time_slice::with_long_slices;

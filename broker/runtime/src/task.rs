@@ -6,6 +6,7 @@ use crate::{TcpStream, clock};
 use std::future::poll_fn;
 use std::io;
 use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll};
 use tokio::sync::watch;
 
 /// Starts a task that runs to its end, on the shard of the caller.
@@ -97,6 +98,21 @@ pub fn hand_off() {
     if !Worker::if_serving(Worker::hand_off) && THREAD.get() == ThreadRole::Serving {
         THREAD.set(ThreadRole::Blocking);
     }
+}
+
+/// Continues the task on a thread for bulk work until it next waits. Unlike those of [`hand_off`], such threads are
+/// no more numerous than the cores, and give way to the serving threads. Without them, this returns at once.
+pub async fn move_to_bulk_thread() {
+    poll_fn(|cx| poll_bulk_thread(cx)).await;
+}
+
+/// The same as [`move_to_bulk_thread`], for a future that is written by hand.
+pub fn poll_bulk_thread(cx: &Context<'_>) -> Poll<()> {
+    if !Shard::send_task_to_bulk_shard() {
+        return Poll::Ready(());
+    }
+    cx.waker().wake_by_ref();
+    Poll::Pending
 }
 
 /// True in a task whose thread has neither handed off nor been replaced.

@@ -217,7 +217,7 @@ impl<Task, Thread: Clone> Schedule<Task, Thread> {
         self.workers[turn.worker.0].stage == Stage::Running(turn)
     }
 
-    /// Summons a thread if none is awake, which happens only if one could not be started.
+    /// Summons a thread if no active one runs tasks, and there is a task to run or nobody polls.
     pub fn revive(&mut self) -> Summons<Thread> {
         if self.active == usize::from(self.has_poller) { self.recruit() } else { Summons::Nobody }
     }

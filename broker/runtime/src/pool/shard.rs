@@ -2,9 +2,9 @@
 
 use super::schedule::{KEEP_ALIVE, Schedule, WorkerId};
 use super::worker::{Ran, Threads};
-use super::{Pool, watchdog};
-use crate::clock;
-use async_task::{Runnable, Task};
+use super::{BULK_INDEX, Pool, watchdog};
+use crate::{clock, with_long_slices};
+use async_task::{Runnable, ScheduleInfo, Task, WithInfo};
 use parking_lot::Mutex;
 use std::cell::{Cell, OnceCell};
 use std::io;
@@ -18,6 +18,8 @@ use tokio::runtime::{Builder, Runtime};
 thread_local! {
     static SHARD: Cell<Option<&'static Shard>> = const { Cell::new(None) };
     static WORKER: OnceCell<Arc<Worker>> = const { OnceCell::new() };
+    /// The shard on which the running task continues if it yields, in place of its own.
+    static DESTINATION: Cell<Option<&'static Shard>> = const { Cell::new(None) };
     static IS_POLLING: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -55,6 +57,10 @@ impl Shard {
         SHARD.get()
     }
 
+    pub(super) fn is_bulk(&self) -> bool {
+        self.index == BULK_INDEX
+    }
+
     pub(crate) fn is_current(&self) -> bool {
         SHARD.get().is_some_and(|current| std::ptr::eq(current, self))
     }
@@ -63,9 +69,23 @@ impl Shard {
         &'static self,
         future: impl Future<Output = R> + Send + 'static,
     ) -> Task<R> {
-        let (runnable, task) = async_task::spawn(future, |runnable| self.enqueue(runnable));
+        let schedule = move |runnable: Runnable, info: ScheduleInfo| {
+            // A task that was woken during its turn is queued by the thread that ran it.
+            let destination = if info.woken_while_running { DESTINATION.get() } else { None };
+            destination.unwrap_or(self).enqueue(runnable);
+        };
+        let (runnable, task) = async_task::spawn(future, WithInfo(schedule));
         runnable.schedule();
         task
+    }
+
+    /// Returns true if this thread's task is not on the bulk shard yet, and continues there once it has yielded.
+    pub(crate) fn send_task_to_bulk_shard() -> bool {
+        let Some(shard) = SHARD.get().filter(|shard| !shard.is_bulk() && !IS_POLLING.get()) else {
+            return false;
+        };
+        DESTINATION.set(shard.pool.bulk_shard());
+        DESTINATION.get().is_some()
     }
 
     fn enqueue(&'static self, runnable: Runnable) {
@@ -104,13 +124,16 @@ impl Threads for &'static Shard {
             });
             SHARD.set(Some(shard));
             WORKER.with(|worker| _ = worker.set(me.clone()));
-            shard.adopt(|| shard.work(id, &me));
+            let work = || shard.adopt(|| shard.work(id, &me));
+            if shard.is_bulk() { with_long_slices(work) } else { work() }
         };
-        std::thread::Builder::new().name("ottla-worker".to_owned()).spawn(main).is_ok()
+        let name = if shard.is_bulk() { "ottla-bulk" } else { "ottla-worker" };
+        std::thread::Builder::new().name(name.to_owned()).spawn(main).is_ok()
     }
 
     fn run(&self, me: &Arc<Worker>, task: Runnable, now: Instant) -> Ran {
         me.is_replaced.store(false, Relaxed);
+        DESTINATION.set(self.is_bulk().then_some(*self));
         clock::remember(now);
         let has_yielded = task.run();
         // A connection reads the clock near the end of its turn, which saves a reading here.

@@ -133,3 +133,41 @@ fn connections_are_spread_over_the_shards_of_the_present_size() {
     });
     assert_eq!(shards, [1, 2, 3, 0, 1, 0, 0]);
 }
+
+fn thread_name() -> String {
+    std::thread::current().name().unwrap().to_owned()
+}
+
+#[test]
+fn a_task_stays_on_a_bulk_thread_until_it_waits() {
+    for (threads, expected) in [(1, "ottla-worker"), (2, "ottla-bulk"), (9, "ottla-bulk")] {
+        let names = run(threads, async {
+            crate::move_to_bulk_thread().await;
+            let moved = thread_name();
+            tokio::task::yield_now().await;
+            let yielded = thread_name();
+            let spawned = pooled(async { thread_name() }).await;
+            // A wait that ends during the same turn counts as a yield.
+            while thread_name() != "ottla-worker" {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+            [moved, yielded, spawned]
+        });
+        assert_eq!(names, [expected, expected, "ottla-worker"]);
+    }
+}
+
+#[test]
+fn a_bulk_thread_that_blocks_is_replaced() {
+    let is_last = run(2, async {
+        let barrier = Arc::new(Barrier::new(2));
+        let [first, second] = [barrier.clone(), barrier].map(|barrier| {
+            pooled(async move {
+                crate::move_to_bulk_thread().await;
+                barrier.wait().is_leader()
+            })
+        });
+        [first.await, second.await]
+    });
+    assert_ne!(is_last[0], is_last[1]);
+}

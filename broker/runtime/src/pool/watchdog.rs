@@ -13,7 +13,7 @@ use std::time::Duration;
 /// Bounds the time for which such a thread holds up other tasks. Each check costs a wake-up.
 const INTERVAL: Duration = Duration::from_millis(8);
 /// The interval while the tasks only keep an idle cluster alive.
-const IDLE_INTERVAL: Duration = Duration::from_millis(250);
+const IDLE_INTERVAL: Duration = Duration::from_millis(500);
 /// The thread of a task that has run for this long is examined.
 const SUSPICIOUS: Duration = Duration::from_millis(2);
 
