@@ -37,7 +37,7 @@ pub const SNAPSHOT_AFTER_BYTES: usize = 4 << 20;
 const MAX_TICKS: usize = 100_000;
 
 impl QuorumConfig {
-    /// Returns the defaults: heartbeats every 100 ms and an election timeout of 1.5 to 3 seconds. The timeout
+    /// Returns the defaults: heartbeats every 100 to 400 ms and an election timeout of 1.5 to 3 seconds. The timeout
     /// is long enough for a busy host; a crashed leader is detected sooner by its closed connection.
     #[must_use]
     pub const fn new(node: NodeId, seed: u64) -> Self {

@@ -1,6 +1,7 @@
 //! The state machine of a quorum node: its inputs and queries.
 
 mod invariants;
+mod quiet;
 mod ready;
 mod restored;
 
@@ -44,6 +45,8 @@ pub struct Quorum {
     /// The pending write has failed and may take arbitrarily long.
     is_stalled: bool,
     config: QuorumConfig,
+    /// Has a meaning only while this node leads.
+    ticks_since_heartbeat: usize,
     campaigns: u64,
     last_role: StateRole,
     next_number: u64,
@@ -103,6 +106,7 @@ impl Quorum {
             raft,
             node,
             silent_ticks: BTreeMap::new(),
+            ticks_since_heartbeat: 0,
             history,
             required_index: 0,
             reported_commit: None,
@@ -204,7 +208,7 @@ impl Quorum {
             self.raft.raft.election_elapsed += 1;
             return;
         }
-        self.raft.tick();
+        self.tick_library();
         self.retry_snapshots();
         self.after_event();
     }

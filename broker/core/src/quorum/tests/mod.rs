@@ -7,6 +7,7 @@ use ottla_types::{BrokerId, DirectoryId, Uuid};
 
 mod multi_node;
 mod network;
+mod quiet;
 mod restored;
 mod single_node;
 

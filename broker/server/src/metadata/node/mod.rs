@@ -156,6 +156,7 @@ pub async fn run(node: Node, mut events: UnboundedReceiver<Event>) -> Result<(),
             Ok(None) => return Ok(()),
             received => received.unwrap_or(None),
         };
+        running.catch_up_with_idle_ticks();
         while let Some(event) = next {
             if !running.handle(event)? {
                 running.settle()?;
@@ -171,11 +172,24 @@ pub async fn run(node: Node, mut events: UnboundedReceiver<Event>) -> Result<(),
 impl Running {
     fn next_wake_ms(&self) -> u64 {
         let ticks = self.node.quorum.needs_ticks() || self.unwritten.is_some();
-        let tick = if ticks { self.next_tick_ms } else { u64::MAX };
+        let tick = if ticks { self.next_tick_ms + self.idle_ticks() * self.node.tick_ms } else { u64::MAX };
         let controller = self.controller.as_ref().and_then(Controller::poll_timeout).unwrap_or(u64::MAX);
         // Even an idle single node wakes up once a minute, as a guard against clock errors.
         let now = self.node.clock.now_ms();
         tick.min(controller).min(now + 60_000)
+    }
+
+    fn idle_ticks(&self) -> u64 {
+        if self.unwritten.is_some() { 0 } else { self.node.quorum.idle_ticks() as u64 }
+    }
+
+    fn catch_up_with_idle_ticks(&mut self) {
+        let Some(late_ms) = self.node.clock.now_ms().checked_sub(self.next_tick_ms) else { return };
+        // The last tick that has passed is left to `pass_time`, with the work that accompanies it.
+        for _ in 0..self.idle_ticks().min(late_ms / self.node.tick_ms) {
+            self.node.quorum.tick();
+            self.next_tick_ms += self.node.tick_ms;
+        }
     }
 
     fn pass_time(&mut self) -> Result<(), NodeError> {
