@@ -19,8 +19,9 @@ pub trait Meter: Default {
 /// The meters of one quota key.
 #[derive(Debug)]
 pub struct UsageTable<M> {
-    /// At most [`QUOTA_TRACKED_CLIENTS`], plus one for each configured entity.
+    /// At most `capacity`, plus one for each configured entity.
     meters: BTreeMap<u64, M>,
+    capacity: usize,
     window: Window,
     seed: u64,
     expire_at_ms: u64,
@@ -30,12 +31,18 @@ impl<M: Meter> UsageTable<M> {
     /// Creates an empty table. Clients must not be able to guess `seed`.
     #[must_use]
     pub const fn new(window: Window, seed: u64) -> Self {
-        Self { meters: BTreeMap::new(), window, seed, expire_at_ms: 0 }
+        Self { meters: BTreeMap::new(), capacity: QUOTA_TRACKED_CLIENTS, window, seed, expire_at_ms: 0 }
+    }
+
+    /// Tracks this many clients in place of [`QUOTA_TRACKED_CLIENTS`].
+    #[must_use]
+    pub fn with_capacity(self, capacity: usize) -> Self {
+        Self { capacity, ..self }
     }
 
     /// The meter of the clients that share `limit`.
     pub fn meter(&mut self, now_ms: u64, limit: &Limit) -> &mut M {
-        let is_full = self.tracked(now_ms) >= QUOTA_TRACKED_CLIENTS;
+        let is_full = self.tracked(now_ms) >= self.capacity;
         let mut id = self.id(&limit.shared_by);
         if is_full && !self.meters.contains_key(&id) {
             id = self.id(&limit.configured);

@@ -65,8 +65,8 @@ impl ClientUsage {
         out.family(TRACKED, "gauge", "Clients whose recent usage this broker tracks.");
         for key in QuotaKey::ALL.into_iter().filter(|key| *key != QuotaKey::ControllerMutationRate) {
             let tracked = match key {
-                QuotaKey::ConsumerByteRate => self.fetches.lock().tracked(self.clock.now_ms()),
-                _ => self.tables[key as usize].lock().tracked(self.clock.now_ms()),
+                QuotaKey::ConsumerByteRate => self.fetches.tracked(self.clock.now_ms()),
+                _ => self.tables[key as usize].tracked(self.clock.now_ms()),
             };
             out.sample(TRACKED, &[("quota", key.name())], tracked);
         }

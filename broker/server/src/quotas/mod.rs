@@ -5,6 +5,7 @@
 
 mod connections;
 mod metrics;
+mod striped;
 
 use crate::config::BrokerConfig;
 use crate::metadata::Metadata;
@@ -13,14 +14,13 @@ use crate::network::ConnectionInfo;
 use crate::process::clock::Clock;
 use connections::ListenerRates;
 use metrics::ThrottleMetrics;
-use ottla_core::quota::{
-    Consumer, FetchAllowance, FetchDecision, Limit, PausedProducers, Rate, UsageTable, Window,
-};
+use ottla_core::quota::{Consumer, FetchAllowance, FetchDecision, Limit, PausedProducers, Rate, Window};
 use ottla_types::broker_key;
 use ottla_types::quota::QuotaKey;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
+use striped::StripedTable;
 
 /// The recent usage of this broker's clients (Kafka's `ClientQuotaManager` and `ConnectionQuotas`).
 #[derive(Debug)]
@@ -30,9 +30,9 @@ pub struct ClientUsage {
     clock: Clock,
     window: Window,
     /// One entry per [`QuotaKey`], indexed by its discriminant.
-    tables: [Mutex<UsageTable<Rate>>; QuotaKey::ALL.len()],
+    tables: [StripedTable<Rate>; QuotaKey::ALL.len()],
     /// Takes the place of the table of `consumer_byte_rate`.
-    fetches: Mutex<UsageTable<FetchAllowance>>,
+    fetches: StripedTable<FetchAllowance>,
     paused_producers: Mutex<PausedProducers>,
     listeners: Mutex<ListenerRates>,
     metrics: ThrottleMetrics,
@@ -54,8 +54,8 @@ impl ClientUsage {
             metadata,
             clock,
             window,
-            tables: QuotaKey::ALL.map(|_| Mutex::new(UsageTable::new(window, rand::random()))),
-            fetches: Mutex::new(UsageTable::new(window, rand::random())),
+            tables: QuotaKey::ALL.map(|_| StripedTable::new(window)),
+            fetches: StripedTable::new(window),
             paused_producers: Mutex::default(),
             listeners: Mutex::default(),
             metrics: ThrottleMetrics::default(),
@@ -106,7 +106,7 @@ impl ClientUsage {
     }
 
     fn measure_fetch<T>(&self, limit: &Limit, record: impl FnOnce(&mut FetchAllowance, u64) -> T) -> T {
-        let mut table = self.fetches.lock();
+        let mut table = self.fetches.lock(limit);
         let now_ms = self.clock.now_ms();
         record(table.meter(now_ms, limit), now_ms)
     }
@@ -121,7 +121,7 @@ impl ClientUsage {
     }
 
     fn measure<T>(&self, key: QuotaKey, limit: &Limit, record: impl FnOnce(&mut Rate, u64) -> T) -> T {
-        let mut table = self.tables[key as usize].lock();
+        let mut table = self.tables[key as usize].lock(limit);
         let now_ms = self.clock.now_ms();
         record(table.meter(now_ms, limit), now_ms)
     }
