@@ -1,89 +1,116 @@
 //! Buffers for larger frames, reused so that steady traffic neither maps nor faults fresh memory.
 //!
-//! Size classes are powers of two from 64 KiB to 2 MiB. The pool keeps a bounded number of bytes and is
-//! emptied by [`FramePool::trim`] when traffic has ceased.
+//! Size classes are powers of two from 64 KiB to 2 MiB. Each shard of the serving threads keeps a bounded number
+//! of bytes, which [`FramePool::trim`] frees when its traffic has ceased.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use ottla_runtime::PerShard;
 use parking_lot::Mutex;
 
 const SMALLEST_CLASS_BYTES: usize = 64 * 1024;
 /// Largest buffer that is kept for reuse.
 pub(crate) const LARGEST_CLASS_BYTES: usize = 2 * 1024 * 1024;
-/// The most bytes that any pool keeps for reuse over all classes.
+/// The most bytes that a shard keeps for reuse over all classes.
 const MAX_POOLED_BYTES: usize = 16 * 1024 * 1024;
 
-/// Free lists of frame buffers, one per size class.
 #[derive(Debug)]
 pub(crate) struct FramePool {
-    free: Mutex<Free>,
-    used: AtomicBool,
+    shards: PerShard<Arc<Mutex<Free>>>,
+    /// The shards that have taken a buffer divide this equally.
     max_bytes: AtomicUsize,
 }
 
+/// The free lists of a shard, one per size class.
 #[derive(Debug, Default)]
 struct Free {
     classes: [Vec<Vec<u8>>; 6],
     bytes: usize,
+    /// `None` until the shard has got its part.
+    max_bytes: Option<usize>,
+    is_used: bool,
 }
 
 /// Backs a frame's `Bytes` and returns to the pool when dropped.
 #[derive(Debug)]
 pub(crate) struct FrameBuffer {
     pub(crate) bytes: Vec<u8>,
-    pool: Option<Arc<FramePool>>,
+    pool: Option<Arc<Mutex<Free>>>,
 }
 
 impl FramePool {
-    /// A pool that keeps up to `max_bytes`, and never more than [`MAX_POOLED_BYTES`].
+    /// A pool that keeps up to `max_bytes`, and never more than [`MAX_POOLED_BYTES`] for each shard.
     pub(crate) fn new(max_bytes: usize) -> Self {
-        Self {
-            free: Mutex::default(),
-            used: AtomicBool::new(false),
-            max_bytes: max_bytes.min(MAX_POOLED_BYTES).into(),
-        }
+        Self { shards: PerShard::default(), max_bytes: max_bytes.into() }
     }
 
     pub(crate) fn resize(&self, max_bytes: usize) {
-        self.max_bytes.store(max_bytes.min(MAX_POOLED_BYTES), Relaxed);
+        self.max_bytes.store(max_bytes, Relaxed);
+        self.divide();
+    }
+
+    fn divide(&self) {
+        for shard in self.shards.iter() {
+            let mut free = shard.lock();
+            let part_bytes =
+                (self.max_bytes.load(Relaxed) / self.shards.iter().count()).min(MAX_POOLED_BYTES);
+            free.max_bytes = Some(part_bytes);
+            if free.bytes > part_bytes {
+                free.clear();
+            }
+        }
     }
 
     /// An empty buffer of at least `bytes` capacity; from the pool up to [`LARGEST_CLASS_BYTES`].
-    pub(crate) fn take(self: &Arc<Self>, bytes: usize) -> FrameBuffer {
+    pub(crate) fn take(&self, bytes: usize) -> FrameBuffer {
         let Some(class) = class_of(bytes) else {
             return FrameBuffer { bytes: Vec::with_capacity(bytes), pool: None };
         };
-        self.used.store(true, Relaxed);
-        let reused = {
-            let mut free = self.free.lock();
-            let buffer = free.classes[class].pop();
-            if buffer.is_some() {
-                free.bytes -= class_bytes(class);
-            }
-            buffer
-        };
+        let shard = self.shards.local();
+        let mut free = shard.lock();
+        let is_new = free.max_bytes.is_none();
+        let reused = free.take(class);
+        drop(free);
+        if is_new {
+            self.divide();
+        }
         let bytes = reused.unwrap_or_else(|| Vec::with_capacity(class_bytes(class)));
-        FrameBuffer { bytes, pool: Some(Arc::clone(self)) }
+        FrameBuffer { bytes, pool: Some(Arc::clone(shard)) }
     }
 
-    /// Frees all pooled buffers if the pool was unused since the previous call.
+    /// Frees the buffers of each shard that has taken none since the previous call.
     pub(crate) fn trim(&self) {
-        if !self.used.swap(false, Relaxed) {
-            *self.free.lock() = Free::default();
+        for shard in self.shards.iter() {
+            let mut free = shard.lock();
+            if !std::mem::take(&mut free.is_used) {
+                free.clear();
+            }
         }
     }
+}
 
-    fn recycle(&self, mut buffer: Vec<u8>) {
-        let Some(class) = class_of(buffer.capacity()) else { return };
-        if class_bytes(class) != buffer.capacity() {
-            return;
-        }
-        buffer.clear();
-        let mut free = self.free.lock();
-        if free.bytes + class_bytes(class) <= self.max_bytes.load(Relaxed) {
-            free.bytes += class_bytes(class);
-            free.classes[class].push(buffer);
+impl Free {
+    fn take(&mut self, class: usize) -> Option<Vec<u8>> {
+        self.is_used = true;
+        let buffer = self.classes[class].pop()?;
+        self.bytes -= class_bytes(class);
+        Some(buffer)
+    }
+
+    fn clear(&mut self) {
+        self.classes = Default::default();
+        self.bytes = 0;
+    }
+
+    /// Takes `buffer` if it is of a size class and there is room.
+    fn recycle(&mut self, buffer: &mut Vec<u8>) {
+        let capacity = buffer.capacity();
+        let Some(class) = class_of(capacity).filter(|class| class_bytes(*class) == capacity) else { return };
+        if Some(self.bytes + capacity) <= self.max_bytes {
+            buffer.clear();
+            self.bytes += capacity;
+            self.classes[class].push(std::mem::take(buffer));
         }
     }
 }
@@ -97,7 +124,7 @@ impl AsRef<[u8]> for FrameBuffer {
 impl Drop for FrameBuffer {
     fn drop(&mut self) {
         if let Some(pool) = self.pool.take() {
-            pool.recycle(std::mem::take(&mut self.bytes));
+            pool.lock().recycle(&mut self.bytes);
         }
     }
 }
@@ -132,9 +159,9 @@ mod tests {
         drop(buffer);
         assert_eq!(pool.take(70_000).bytes.as_ptr(), address);
         pool.trim();
-        assert_eq!(pool.free.lock().bytes, 128 * 1024);
+        assert_eq!(pool.shards.local().lock().bytes, 128 * 1024);
         pool.trim();
-        assert_eq!(pool.free.lock().bytes, 0);
+        assert_eq!(pool.shards.local().lock().bytes, 0);
     }
 
     #[test]
@@ -142,7 +169,10 @@ mod tests {
         let pool = Arc::new(FramePool::new(MAX_POOLED_BYTES));
         let buffers: Vec<_> = (0..20).map(|_| pool.take(LARGEST_CLASS_BYTES)).collect();
         drop(buffers);
-        assert_eq!(pool.free.lock().bytes, MAX_POOLED_BYTES);
+        assert_eq!(pool.shards.local().lock().bytes, MAX_POOLED_BYTES);
         assert!(pool.take(LARGEST_CLASS_BYTES + 1).pool.is_none());
+        pool.resize(LARGEST_CLASS_BYTES);
+        drop([pool.take(LARGEST_CLASS_BYTES), pool.take(LARGEST_CLASS_BYTES)]);
+        assert_eq!(pool.shards.local().lock().bytes, LARGEST_CLASS_BYTES);
     }
 }
