@@ -3,9 +3,11 @@
 //! Reads and opens try the kernel's caches first. Within [`cache_only::attempt`] they go no further.
 
 use super::activity::Operation::{Metadata, Read, Sync, Write};
+use super::cached_pages::CachedPages;
 use super::open_files::Counted;
 use super::{DirActivities, DirActivity};
 use ottla_core::fail_point;
+use ottla_runtime::clock;
 use ottla_storage::{
     CacheTest, Capabilities, Descriptors, DirEntry, Disk, DiskFile, DiskLock, cache_only, read_full_at,
 };
@@ -26,7 +28,30 @@ pub struct WatchedDisk {
 struct WatchedFile {
     inner: Arc<dyn DiskFile>,
     dir: Arc<DirActivity>,
+    /// Exists only where each test of the cache needs a mapping.
+    cached_pages: Option<Arc<CachedPages>>,
     _counted: Counted,
+}
+
+impl WatchedDisk {
+    fn watch(&self, inner: Arc<dyn DiskFile>, dir: Arc<DirActivity>) -> Arc<dyn DiskFile> {
+        let cached_pages = (dir.cache_test() == CacheTest::Mapping).then(Arc::default);
+        Arc::new(WatchedFile { inner, dir, cached_pages, _counted: self.dirs.open_files.add() })
+    }
+}
+
+impl WatchedFile {
+    fn test_pages(&self, range: Range<u64>) -> io::Result<bool> {
+        let Some(known) = &self.cached_pages else { return self.inner.is_cached(range) };
+        if known.contains(&range, clock::recent()) {
+            return Ok(true);
+        }
+        let is_cached = self.inner.is_cached(range.clone())?;
+        if is_cached {
+            known.insert(&range, clock::recent());
+        }
+        Ok(is_cached)
+    }
 }
 
 impl Disk for WatchedDisk {
@@ -42,16 +67,13 @@ impl Disk for WatchedDisk {
             Err(error) if error.kind() == WouldBlock => dir.waiting(Read, || self.inner.open(path)),
             opened => opened,
         }?;
-        Ok(Arc::new(WatchedFile { inner, dir, _counted: self.dirs.open_files.add() }))
+        Ok(self.watch(inner, dir))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let dir = self.dirs.of(path).clone();
-        Ok(Arc::new(WatchedFile {
-            inner: dir.brief(Metadata, || self.inner.create(path))?,
-            dir,
-            _counted: self.dirs.open_files.add(),
-        }))
+        let inner = dir.brief(Metadata, || self.inner.create(path))?;
+        Ok(self.watch(inner, dir))
     }
 
     fn probe(&self, sample: &Path) -> io::Result<Capabilities> {
@@ -161,7 +183,7 @@ impl DiskFile for WatchedFile {
     fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.dir.cached(Read, || match self.dir.cache_test() {
             CacheTest::Read => self.inner.read_cached_at(buffer, position),
-            CacheTest::Mapping => match self.inner.is_cached(position..position + buffer.len() as u64) {
+            CacheTest::Mapping => match self.test_pages(position..position + buffer.len() as u64) {
                 Ok(true) => self.inner.read_at(buffer, position),
                 Ok(false) => Err(WouldBlock.into()),
                 // A refused mapping is no fault of the disk.
@@ -176,7 +198,7 @@ impl DiskFile for WatchedFile {
         if !self.dir.tests_ranges() {
             return Err(Unsupported.into());
         }
-        self.dir.cached(Read, || self.inner.is_cached(range))
+        self.dir.cached(Read, || self.test_pages(range))
     }
 
     fn load(&self, range: Range<u64>) {
