@@ -4,14 +4,14 @@ use super::in_flight::InFlight;
 use crate::{Reservation, ResponseMemory};
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_protocol::frame::{self, FrameError, LENGTH_BYTES};
-use ottla_runtime::ReadHalf;
+use ottla_runtime::{ReadHalf, clock};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::AsyncReadExt;
 
 /// Larger responses are read into a reusable buffer.
 const LARGE_RESPONSE_BYTES: usize = 64 << 10;
-/// The reusable buffer is freed after this long without a response.
+/// The reusable buffer is freed after this long without a large response.
 const BUFFER_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The buffer grows in steps as bytes arrive, so that a bogus length cannot exhaust memory.
 const GROWTH_STEP_BYTES: usize = 1 << 20;
@@ -25,6 +25,7 @@ pub(super) struct Buffer {
     memory: Option<Arc<dyn ResponseMemory>>,
     /// Covers the allocation of `bytes`, and is shared with the responses in it.
     reservation: Option<Reservation>,
+    used_at: Option<Instant>,
 }
 
 struct ReservedResponse {
@@ -71,6 +72,7 @@ impl Buffer {
     }
 
     fn take_response(&mut self) -> Bytes {
+        self.used_at = Some(clock::recent());
         let bytes = self.bytes.split().freeze();
         match self.reservation.clone() {
             Some(reservation) => Bytes::from_owner(ReservedResponse { bytes, _reservation: reservation }),
@@ -141,6 +143,9 @@ pub(super) async fn read_body(
         FrameError::Negative(_) => error.to_string(),
     })?;
     if length <= LARGE_RESPONSE_BYTES {
+        if buffer.used_at.take_if(|used_at| clock::recent() >= *used_at + BUFFER_IDLE_TIMEOUT).is_some() {
+            buffer.free();
+        }
         let mut own = BytesMut::with_capacity(length);
         fill(half, &mut own, length).await?;
         return Ok(own.freeze());
@@ -212,5 +217,8 @@ mod tests {
         let _small = response(&mut to, &mut half, &mut buffer, 100).await;
         assert_eq!(buffer.bytes.capacity(), kept);
         assert!(buffer.bytes.try_reclaim(3 << 20));
+        buffer.used_at = Some(Instant::now() - BUFFER_IDLE_TIMEOUT);
+        response(&mut to, &mut half, &mut buffer, 100).await;
+        assert!(!buffer.is_allocated());
     }
 }
