@@ -84,7 +84,8 @@ pub enum FollowerEffect {
     /// Sync the log, then call `handle_flushed`.
     Flush,
     HighWatermarkAdvanced(Offset),
-    /// Advance the log start offset to follow the leader's.
+    /// Advance the log start offset to follow the leader's, sync it, then call `handle_log_start_synced`. The
+    /// follower keeps fetching meanwhile.
     LogStartAdvanced(Offset),
 }
 
@@ -106,6 +107,8 @@ enum Stage {
 pub struct Follower {
     leader_epoch: LeaderEpoch,
     log: FollowerLog,
+    /// The log start offset that fetches will confirm once it is durable; at least that of `log`.
+    next_start_offset: Offset,
     high_watermark: Offset,
     flush_first: bool,
     stage: Stage,
@@ -123,6 +126,7 @@ impl Follower {
         let mut follower = Self {
             leader_epoch: follow.leader_epoch,
             log: follow.log,
+            next_start_offset: follow.log.log_start_offset,
             high_watermark: follow
                 .high_watermark
                 .clamp(follow.log.log_start_offset, follow.log.log_end_offset),
@@ -154,8 +158,10 @@ impl Follower {
         self.requested = Some(position);
     }
 
-    pub(super) fn forget_request(&mut self) {
+    /// Forgets the request and the sync whose results would reach another fetcher.
+    pub(super) fn forget_pending(&mut self) {
         self.requested = None;
+        self.next_start_offset = self.log.log_start_offset;
     }
 
     /// Handles a fetch result. `backoff_ms` maps the number of consecutive failures to a delay.
@@ -232,8 +238,8 @@ impl Follower {
             effects.push(FollowerEffect::HighWatermarkAdvanced(committed));
         }
         let start = log_start.min(self.high_watermark);
-        if start > self.log.log_start_offset {
-            self.log.log_start_offset = start;
+        if start > self.next_start_offset {
+            self.next_start_offset = start;
             effects.push(FollowerEffect::LogStartAdvanced(start));
         }
     }
@@ -255,12 +261,23 @@ impl Follower {
         self.resume(effects);
     }
 
+    pub(super) fn handle_log_start_synced(&mut self, durable_offset: Offset) {
+        self.log.log_start_offset = durable_offset.clamp(self.log.log_start_offset, self.next_start_offset);
+    }
+
+    /// The log start offset that has yet to become durable.
+    #[must_use]
+    pub fn unsynced_start_offset(&self) -> Option<Offset> {
+        (self.next_start_offset > self.log.log_start_offset).then_some(self.next_start_offset)
+    }
+
     pub(super) fn stop(&mut self) {
         self.stage = Stage::Stopped;
     }
 
     pub(super) fn handle_log_reset(&mut self, log: FollowerLog, effects: &mut Vec<FollowerEffect>) {
         self.log = log;
+        self.next_start_offset = log.log_start_offset;
         self.high_watermark = self.high_watermark.clamp(log.log_start_offset, log.log_end_offset);
         self.lag = None;
         self.resume(effects);
@@ -317,6 +334,10 @@ impl Follower {
     pub(super) fn check(&self) {
         let FollowerLog { log_start_offset: start, log_end_offset: end, .. } = self.log;
         assert!((start..=end).contains(&self.high_watermark), "high watermark outside the log: {self:?}");
+        assert!(
+            (start..=self.high_watermark).contains(&self.next_start_offset),
+            "deleting uncommitted records: {self:?}"
+        );
         assert!(
             self.requested.is_none_or(|position| position.current_leader_epoch == self.leader_epoch),
             "fetch in another leader epoch: {self:?}"

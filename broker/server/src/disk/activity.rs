@@ -19,6 +19,7 @@ const SLOW_PERIOD: Duration = Duration::from_secs(1);
 const HUNG_CALL: Duration = Duration::from_secs(2);
 const CONCURRENT_LOADS: usize = 8;
 const CONCURRENT_SLOW_APPENDS: usize = 4;
+const CONCURRENT_LOG_START_SYNCS: usize = 2;
 
 /// The `operation` label of the time that calls take.
 #[derive(Debug, Clone, Copy)]
@@ -50,6 +51,8 @@ pub struct DirActivity {
     pub loads: Semaphore,
     /// Limits the threads that append for producers while the directory is slow.
     pub appends: Semaphore,
+    /// Limits the threads that sync the log start offsets of followers.
+    pub log_start_syncs: Semaphore,
 }
 
 #[derive(Debug, Default)]
@@ -95,6 +98,7 @@ impl Default for DirActivity {
             waits: Mutex::default(),
             loads: Semaphore::new(CONCURRENT_LOADS),
             appends: Semaphore::new(CONCURRENT_SLOW_APPENDS),
+            log_start_syncs: Semaphore::new(CONCURRENT_LOG_START_SYNCS),
         }
     }
 }

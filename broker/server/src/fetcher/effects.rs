@@ -3,18 +3,20 @@
 //! The metadata may give a replica a new leader epoch at any moment. Each effect therefore carries the epoch
 //! in which it was decided, and touches neither the log nor the follower of another epoch.
 
-use super::replica_fetcher::{FetchedPartition, ReplicaFetcher};
+use super::replica_fetcher::ReplicaFetcher;
 use super::requests;
 use super::truncation::Truncation;
 use crate::network::LogLimit;
-use crate::replicas::following::follower_log;
 use crate::replicas::partition::ReplicaState;
 use crate::replicas::{Partition, Role, flush, lock_log};
 use ottla_client::Connection;
-use ottla_core::replication::{Fetcher, Follower, FollowerEffect};
-use ottla_storage::{AppendError, Log, sync_log_start};
+use ottla_core::replication::{Fetcher, FollowerEffect};
+use ottla_storage::Log;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use std::sync::Arc;
+
+/// The log target by which filters select truncations and failed appends.
+pub(super) const EFFECTS_TARGET: &str = "ottla_server::fetcher::effects";
 
 /// A replica in the leader epoch that an effect belongs to.
 pub(super) struct EffectTarget {
@@ -29,8 +31,8 @@ const MAX_LOOKUPS: usize = 4_000;
 #[derive(Default)]
 pub(super) struct Deferred {
     flushes: Vec<EffectTarget>,
-    /// The log start offset that each follower is about to report.
-    log_starts: Vec<(EffectTarget, Offset)>,
+    /// The followers whose log start offset has advanced.
+    log_starts: Vec<EffectTarget>,
     /// The followers whose fetch offset is out of range.
     lookups: Vec<EffectTarget>,
 }
@@ -41,52 +43,20 @@ impl Deferred {
     }
 }
 
-/// The partitions whose effects are to be run.
-#[derive(Clone, Copy)]
-pub(super) enum Scope<'a> {
-    All,
-    Replica(&'a Arc<Partition>),
-    /// One partition, whose response is first passed to its follower.
-    Response {
-        partition: &'a FetchedPartition,
-        now_ms: u64,
-    },
-}
-
 impl ReplicaFetcher {
-    /// Runs the pending effects of `scope`, except those that it adds to `deferred`.
-    pub(super) async fn run_effects(&self, scope: Scope<'_>, deferred: &mut Deferred) {
-        let only = match scope {
-            Scope::All => None,
-            Scope::Replica(replica) => Some(replica),
-            Scope::Response { partition, .. } => Some(&partition.replica),
-        };
-        for step in 0_usize.. {
-            let (id, leader_epoch, effect, fetch_offset, is_last) = {
-                let mut fetcher = self.fetcher.lock();
-                if let (0, Scope::Response { partition, now_ms }) = (step, scope) {
-                    fetcher.handle_partition(now_ms, &partition.replica.id, &partition.fetched);
-                }
-                let next = match only {
-                    Some(replica) => fetcher.next_effect_of(&replica.id),
-                    None => fetcher.next_effect(),
-                };
-                let Some((id, leader_epoch, effect)) = next else { return };
-                (
-                    id,
-                    leader_epoch,
-                    effect,
-                    fetcher.follower(&id).map(Follower::log_end_offset),
-                    !fetcher.has_effects(),
-                )
+    /// Runs the pending effects of one replica or of all, except those that it adds to `deferred`.
+    pub(super) async fn run_effects(&self, only: Option<&Arc<Partition>>, deferred: &mut Deferred) {
+        loop {
+            let next = match only {
+                Some(replica) => self.fetcher.lock().next_effect_of(&replica.id),
+                None => self.fetcher.lock().next_effect(),
             };
+            let Some((id, leader_epoch, effect)) = next else { return };
             let Some(replica) = only.cloned().or_else(|| self.context.replicas.get(id)) else { continue };
             let target = EffectTarget { replica, leader_epoch };
             match effect {
-                FollowerEffect::Append => {
-                    if let Scope::Response { partition, .. } = scope {
-                        self.append(&target, fetch_offset, partition);
-                    }
+                FollowerEffect::Append | FollowerEffect::HighWatermarkAdvanced(_) => {
+                    unreachable!("{effect:?} is taken under the lock under which it arises")
                 }
                 FollowerEffect::Truncate { leader_end } => {
                     self.truncate_to_divergence(&target, leader_end).await
@@ -98,30 +68,27 @@ impl ReplicaFetcher {
                 }
                 FollowerEffect::ListOffsets => deferred.lookups.push(target),
                 FollowerEffect::Flush => deferred.flushes.push(target),
-                FollowerEffect::HighWatermarkAdvanced(offset) => {
-                    self.advance_high_watermark(&target, offset);
-                    // No effect follows from this one.
-                    if is_last {
-                        return;
-                    }
-                }
                 FollowerEffect::LogStartAdvanced(offset) => {
                     self.with_log(&target, |log, _| {
-                        warn_on_error(&target, log.delete_records_before(offset))
+                        warn_on_error(&target.replica, log.delete_records_before(offset))
                     });
                     target.replica.lock().data.wake_all();
-                    deferred.log_starts.push((target, offset));
+                    deferred.log_starts.push(target);
                 }
             }
         }
     }
 
     /// Performs the deferred effects, and those that follow from them.
-    pub(super) async fn run_deferred(&self, connection: Option<&Connection>, mut deferred: Deferred) {
+    pub(super) async fn run_deferred(
+        self: &Arc<Self>,
+        connection: Option<&Connection>,
+        mut deferred: Deferred,
+    ) {
         loop {
             let Deferred { flushes, log_starts, lookups } = std::mem::take(&mut deferred);
+            self.begin_log_start_syncs(log_starts);
             self.flush(flushes).await;
-            self.sync_log_starts(log_starts).await;
             if lookups.is_empty() {
                 return;
             }
@@ -129,40 +96,8 @@ impl ReplicaFetcher {
                 self.fetch_leader_offsets(connection, targets).await;
             }
             for target in &lookups {
-                self.run_effects(Scope::Replica(&target.replica), &mut deferred).await;
+                self.run_effects(Some(&target.replica), &mut deferred).await;
             }
-        }
-    }
-
-    async fn sync_log_starts(&self, log_starts: Vec<(EffectTarget, Offset)>) {
-        if log_starts.is_empty() {
-            return;
-        }
-        let logs: Vec<_> =
-            log_starts.iter().flat_map(|(target, _)| target.replica.lock().log.clone()).collect();
-        let now = self.context.clock.wall_ms();
-        // Success is read from the logs below.
-        let _ =
-            ottla_runtime::spawn_blocking(move || logs.iter().for_each(|log| _ = sync_log_start(log, now)))
-                .await;
-        for (target, offset) in &log_starts {
-            self.retract_unless_durable(target, *offset);
-        }
-    }
-
-    /// Keeps a follower from confirming a log start offset that its log has not stored.
-    fn retract_unless_durable(&self, target: &EffectTarget, log_start_offset: Offset) {
-        let (id, state) = (&target.replica.id, target.replica.lock());
-        let stored = state.log().map(|log| follower_log(&log));
-        let mut fetcher = self.fetcher.lock();
-        let Some(fetcher) = fetcher.in_epoch(id, target.leader_epoch) else { return };
-        match stored {
-            Ok(log) if log.log_start_offset >= log_start_offset => {}
-            Ok(log) => {
-                fetcher.handle_log_reset(id, log);
-                fetcher.handle_log_failure(self.context.clock.now_ms(), id);
-            }
-            Err(_) => _ = fetcher.unfollow(id),
         }
     }
 
@@ -190,28 +125,24 @@ impl ReplicaFetcher {
         target: &EffectTarget,
         action: impl FnOnce(&mut Log, &mut Offset) -> T,
     ) -> Option<T> {
-        self.with_locked_log(target, &mut target.replica.lock(), action)
+        self.with_locked_log(target.leader_epoch, &mut target.replica.lock(), action)
     }
 
-    fn advance_high_watermark(&self, target: &EffectTarget, offset: Offset) {
-        let mut state = target.replica.lock();
-        self.with_locked_log(target, &mut state, |log, high_watermark| {
-            *high_watermark = offset.max(log.log_start_offset())
-        });
-        state.data.wake_all();
-    }
-
-    fn with_locked_log<T>(
+    pub(super) fn with_locked_log<T>(
         &self,
-        target: &EffectTarget,
+        epoch: LeaderEpoch,
         state: &mut ReplicaState,
         action: impl FnOnce(&mut Log, &mut Offset) -> T,
     ) -> Option<T> {
         let Role::Follower { leader, leader_epoch, high_watermark } = &mut state.role else { return None };
-        if *leader != self.leader || *leader_epoch != target.leader_epoch {
+        if *leader != self.leader || *leader_epoch != epoch {
             return None;
         }
         let mut log = lock_log(&state.log).ok()?;
+        // A shutdown locks each log after it has stopped the streams, so no write can follow its last sync.
+        if self.is_stopped() {
+            return None;
+        }
         Some(action(&mut log, high_watermark))
     }
 
@@ -230,55 +161,6 @@ impl ReplicaFetcher {
         }
     }
 
-    fn append(&self, target: &EffectTarget, fetch_offset: Option<Offset>, response: &FetchedPartition) {
-        let now = self.context.clock.recent();
-        let mut replaced = None;
-        let mut is_stalled = false;
-        let appended = self.with_log(target, |log, _| {
-            let before = log.log_end_offset();
-            if fetch_offset != Some(before) {
-                // The records were fetched for a log that has been replaced, and would leave a hole in this one.
-                replaced = Some(follower_log(log));
-                return None;
-            }
-            let appended = match log.append_as_follower(response.records.clone(), now.wall_ms) {
-                Err(error @ (AppendError::Batch(_) | AppendError::OutOfOrder { .. })) => {
-                    self.warn_of_invalid_records(target, before, &error);
-                    None
-                }
-                appended => {
-                    is_stalled = matches!(appended, Err(AppendError::DiskFull { .. }))
-                        || appended.is_err() && log.log_dir().is_starved();
-                    warn_on_error(target, appended)
-                }
-            };
-            // A partial append counts as progress; the remaining batches are fetched again.
-            (appended.is_some() || log.log_end_offset() > before).then(|| follower_log(log))
-        });
-        if is_stalled {
-            target.replica.report_stall();
-        }
-        if replaced.is_some() {
-            return self.complete(target, replaced, Fetcher::handle_log_reset);
-        }
-        self.complete(target, appended.flatten(), |fetcher, id, log| {
-            if fetcher.is_throttled(id) {
-                self.context.replicas.quotas.follower.record(now.now_ms, response.records.len() as u64);
-            }
-            fetcher.handle_appended(id, &response.fetched, log.log_end_offset, log.latest_epoch);
-        });
-    }
-
-    fn warn_of_invalid_records(&self, target: &EffectTarget, offset: Offset, error: &AppendError) {
-        static LIMIT: LogLimit = LogLimit::new();
-        if let Some(suppressed) = LIMIT.pass() {
-            tracing::warn!(
-                replica = %target.replica, leader = %self.leader, offset, %error, suppressed,
-                "the leader sent invalid records; fetching them again, which makes it verify its log"
-            );
-        }
-    }
-
     async fn fetch_leader_offsets(&self, connection: Option<&Connection>, targets: &[EffectTarget]) {
         let results = match connection {
             Some(open) => requests::leader_offsets(&self.context, open, targets).await,
@@ -293,15 +175,12 @@ impl ReplicaFetcher {
 }
 
 /// Logs a failure at a limited rate: one cause usually hits every partition at every retry.
-pub(super) fn warn_on_error<T>(
-    target: &EffectTarget,
-    result: Result<T, impl std::fmt::Display>,
-) -> Option<T> {
+pub(super) fn warn_on_error<T>(replica: &Partition, result: Result<T, impl std::fmt::Display>) -> Option<T> {
     static LIMIT: LogLimit = LogLimit::new();
     if let Err(error) = &result
         && let Some(suppressed) = LIMIT.pass()
     {
-        tracing::warn!(replica = %target.replica, %error, suppressed, "a follower cannot write its log and will retry");
+        tracing::warn!(%replica, %error, suppressed, "a follower cannot write its log and will retry");
     }
     result.ok()
 }

@@ -75,8 +75,8 @@ impl ReplicaFetcher {
         done: oneshot::Sender<()>,
     ) {
         let mut applied = Vec::new();
-        while let Some(partitions) = self.dequeue(&dir) {
-            self.apply(connection.as_ref(), &partitions).await;
+        while let Some(mut partitions) = self.dequeue(&dir) {
+            self.apply(connection.as_ref(), &mut partitions).await;
             applied.extend(partitions.into_iter().map(|partition| partition.replica.id));
         }
         let mut fetcher = self.fetcher.lock();

@@ -2,10 +2,10 @@
 
 use super::FetcherContext;
 use super::codec::{self, RequestFields};
+use super::known_replicas::KnownReplicas;
+use super::replica_fetcher::ReplicaFetcher;
 use crate::process::response_memory::response_memory;
-use crate::replicas::Role;
 use crate::rpc::connector::SILENCE_TIMEOUT;
-use crate::rpc::outage::Outage;
 use crate::rpc::versions::FETCH_VERSION;
 use bytes::Bytes;
 use ottla_client::{ClientError, ClientOptions, Connection};
@@ -14,7 +14,7 @@ use ottla_core::memory::{Claimant, Use};
 use ottla_core::replication::streams::{Distance, Traffic};
 use ottla_protocol::ApiKey;
 use ottla_runtime::clock;
-use ottla_types::{BrokerId, TopicIdPartition};
+use ottla_types::TopicIdPartition;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -29,6 +29,8 @@ pub(super) struct Link {
     context: Arc<FetcherContext>,
     pub connection: Connection,
     pub serves_streams: bool,
+    pub known: KnownReplicas,
+    pub last_response_bytes: usize,
     distance: Distance,
     /// The encoded request, whose allocation is reused.
     body: Vec<u8>,
@@ -44,12 +46,10 @@ impl Drop for Link {
 }
 
 impl Link {
-    /// Connects to a leader and records the result in `outage`.
-    pub async fn open(
-        context: &Arc<FetcherContext>,
-        leader: BrokerId,
-        outage: &Outage,
-    ) -> Result<Self, String> {
+    /// Connects a stream to its leader, and records the result in its outage.
+    pub async fn open(stream: &ReplicaFetcher) -> Result<Self, String> {
+        let context = &stream.context;
+        let leader = stream.leader;
         let address =
             context.peers.data.addresses().address(leader).ok_or("the leader's address is unknown")?;
         let options = ClientOptions {
@@ -63,9 +63,9 @@ impl Link {
             ..ClientOptions::default()
         };
         let attempt = context.peers.open(leader, &options).await;
-        outage.record(leader, &address, &attempt);
+        stream.outage.record(leader, &address, &attempt);
         if attempt.as_ref().is_err_and(ottla_storage::is_out_of_descriptors) {
-            report_starved_followers(context, leader);
+            report_starved_followers(stream);
         }
         let (connection, process, round_trip) = attempt.map_err(|error| error.to_string())?;
         context.replicas.fetcher_connections.fetch_add(1, Relaxed);
@@ -74,6 +74,8 @@ impl Link {
             connection,
             serves_streams: process.serves_streams,
             distance: Distance::new(round_trip),
+            known: KnownReplicas::default(),
+            last_response_bytes: 0,
             body: Vec::new(),
             has_fetched: false,
             share_bytes: 0,
@@ -107,7 +109,12 @@ impl Link {
         let timeout = self.context.socket_timeout;
         let response =
             self.connection.exchange_raw(ApiKey::Fetch, FETCH_VERSION, &self.body, timeout).await?;
-        self.distance.record(clock::now() - sent_at);
+        let received_at = clock::recent();
+        // A response within the same poll has no reading of the clock of its own.
+        if received_at > sent_at {
+            self.distance.record(received_at - sent_at);
+        }
+        self.last_response_bytes = response.len();
         Ok(response)
     }
 
@@ -121,9 +128,7 @@ impl Link {
             self.share_bytes = context.response_max_bytes.min(i32::try_from(share_bytes).unwrap_or(i32::MAX));
             self.share_due_ms = now_ms + SHARE_INTERVAL_MS;
         }
-        if traffic == Traffic::Copy
-            && (context.live.has_producers(now_ms) || context.replicas.pacing.has_producers(now_ms))
-        {
+        if traffic == Traffic::Copy && context.replicas.pacing.has_live_records(now_ms) {
             return self.share_bytes.min(PACED_COPY_BYTES.max(self.distance.partition_bytes()));
         }
         self.share_bytes
@@ -131,12 +136,13 @@ impl Link {
 }
 
 /// Without a connection no append fails, so nothing else would take these replicas out of their ISRs.
-fn report_starved_followers(context: &FetcherContext, of_leader: BrokerId) {
-    for replica in context.replicas.partitions() {
-        let is_starved_follower = replica.lock_unless_hung().is_some_and(|state| {
-            matches!(state.role, Role::Follower { leader, .. } if leader == of_leader)
-                && state.log().is_ok_and(|log| log.log_dir().is_starved())
-        });
+fn report_starved_followers(stream: &ReplicaFetcher) {
+    for replica in stream.context.replicas.partitions() {
+        let is_followed = stream.fetcher.lock().follower(&replica.id).is_some();
+        let is_starved_follower = is_followed
+            && replica
+                .lock_unless_hung()
+                .is_some_and(|state| state.log().is_ok_and(|log| log.log_dir().is_starved()));
         if is_starved_follower {
             replica.report_stall();
         }

@@ -123,7 +123,7 @@ impl ReplicaFetcherManager {
         })
     }
 
-    /// Signals all fetchers to stop, without waiting for them.
+    /// Stops all streams. From now on, none of them begins to change a log.
     pub fn stop(&self) {
         let mut assignments = self.0.lock();
         assignments.is_stopped = true;
@@ -144,7 +144,7 @@ impl ReplicaFetcherManager {
         let mut assignments = self.0.lock();
         for partition in partitions {
             if !assignments.hand_over(from, partition) {
-                from.departures.lock().insert(partition);
+                from.note_departure(partition);
             }
         }
     }

@@ -1,12 +1,15 @@
 //! The follower side of replication, with one [`replica_fetcher::ReplicaFetcher`] task for each stream from a leader.
 //!
 //! [`ottla_core::replication::Fetcher`] decides what to fetch; this module performs the I/O. Lock order: a replica,
-//! the manager, a fetcher.
+//! its log, the manager, a fetcher.
 
+mod append;
 mod codec;
 mod effects;
+mod known_replicas;
 mod lanes;
 mod link;
+mod log_start;
 mod manager;
 pub mod replica_fetcher;
 mod requests;
@@ -18,7 +21,6 @@ use crate::config::{BrokerConfig, Origin};
 use crate::membership::registration::Registration;
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
-use crate::replicas::pacing::Pacing;
 use crate::rpc::Peers;
 use ottla_core::memory::Ledger;
 use ottla_core::replication::FetcherConfig;
@@ -42,8 +44,6 @@ pub struct FetcherContext {
     grows_with_distance: bool,
     socket_timeout: Duration,
     memory: Arc<Ledger>,
-    /// Knows whether producers have recently waited for this follower.
-    live: Pacing,
 }
 
 /// Must be called within a tokio runtime, on which the fetchers will run.
@@ -72,6 +72,5 @@ pub fn start(
         grows_with_distance: *config.settings.origin("replica.fetch.max.bytes") == Origin::Default,
         socket_timeout: Duration::from_millis(socket_timeout_ms.max(1)),
         memory: config.memory.ledger.clone(),
-        live: Pacing::default(),
     })
 }

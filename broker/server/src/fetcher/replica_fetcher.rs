@@ -1,11 +1,14 @@
 //! The fetch loop of one stream.
 
 use super::codec::{self, Received, ResponseHead};
-use super::effects::{Deferred, Scope};
+use super::effects::Deferred;
+use super::known_replicas::KnownReplicas;
 use super::lanes::Lanes;
 use super::link::Link;
+use super::log_start::Syncing;
 use super::{FetcherContext, ReplicaFetcherManager};
-use crate::replicas::{Partition, Role, Topic};
+use crate::replicas::Partition;
+use crate::replicas::pacing::BULK_BYTES;
 use crate::rpc::outage::Outage;
 use bytes::Bytes;
 use ottla_client::Connection;
@@ -17,8 +20,10 @@ use ottla_protocol::wire::WireError;
 use ottla_types::{BrokerId, TopicIdPartition};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
+use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
+use std::task::ready;
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -43,13 +48,16 @@ pub struct ReplicaFetcher {
     pub(super) id: StreamId,
     pub(super) fetcher: Mutex<Fetcher>,
     /// The partitions to hand over to the manager before the next fetch.
-    pub(super) departures: Mutex<BTreeSet<TopicIdPartition>>,
+    departures: Mutex<BTreeSet<TopicIdPartition>>,
+    /// A partition has left the stream or is about to.
+    has_departures: AtomicBool,
+    pub(super) syncing: Syncing,
     manager: Weak<ReplicaFetcherManager>,
     /// Interrupts the idle wait when partitions or settings change.
     wake: Notify,
     /// Set while a fetch may be parked at the leader.
     fetch_in_flight: AtomicBool,
-    outage: Outage,
+    pub(super) outage: Outage,
     pub(super) lanes: Lanes,
     stopped: AtomicBool,
     pub(super) context: Arc<FetcherContext>,
@@ -61,7 +69,7 @@ pub(super) struct FetchedPartition {
     pub(super) replica: Arc<Partition>,
     pub(super) fetched: FetchResult,
     pub(super) records: Bytes,
-    replicated: Option<Replicated>,
+    pub(super) replicated: Option<Replicated>,
 }
 
 enum Step {
@@ -87,6 +95,8 @@ impl ReplicaFetcher {
             id,
             fetcher: Mutex::new(Fetcher::new(context.config)),
             departures: Mutex::default(),
+            has_departures: AtomicBool::new(false),
+            syncing: Syncing::default(),
             manager,
             wake: Notify::new(),
             fetch_in_flight: AtomicBool::new(false),
@@ -126,13 +136,20 @@ impl ReplicaFetcher {
         let mut fetcher = self.fetcher.lock();
         fetcher.set_throttled(*partition, false);
         let follower = fetcher.unfollow(partition);
+        self.has_departures.store(true, Ordering::Release);
         self.wake.notify_one();
         follower
     }
 
     pub(super) fn request_departure(&self, partition: TopicIdPartition) {
-        self.departures.lock().insert(partition);
+        self.note_departure(partition);
         self.wake.notify_one();
+    }
+
+    /// Like [`Self::request_departure`], without ending a wait of the stream.
+    pub(super) fn note_departure(&self, partition: TopicIdPartition) {
+        self.departures.lock().insert(partition);
+        self.has_departures.store(true, Ordering::Release);
     }
 
     pub fn stop(&self) {
@@ -140,20 +157,31 @@ impl ReplicaFetcher {
         self.wake.notify_one();
     }
 
+    pub(super) fn is_stopped(&self) -> bool {
+        self.stopped.load(Ordering::Acquire)
+    }
+
     pub(super) async fn run(self: Arc<Self>) {
         let mut link: Option<Link> = None;
         let mut partitions = Vec::new();
-        while !self.stopped.load(Ordering::Acquire) {
+        while !self.is_stopped() {
             if self.context.registration.epoch().is_none() {
                 tokio::time::sleep(REGISTRATION_POLL_INTERVAL).await;
                 continue;
             }
             let mut deferred = Deferred::default();
-            self.run_effects(Scope::All, &mut deferred).await;
+            self.run_effects(None, &mut deferred).await;
             if !deferred.is_empty() {
                 self.run_deferred(link.as_ref().map(|link| &link.connection), deferred).await;
             }
-            self.hand_over_departures();
+            if self.has_departures.load(Ordering::Relaxed)
+                && self.has_departures.swap(false, Ordering::AcqRel)
+            {
+                self.hand_over_departures();
+                if let Some(link) = &mut link {
+                    link.known = KnownReplicas::default();
+                }
+            }
             match self.next_step() {
                 Step::Fetch { request, wait_ms } => {
                     let response = self.fetch(&mut link, &request, wait_ms, &mut partitions).await;
@@ -207,7 +235,7 @@ impl ReplicaFetcher {
     }
 
     async fn connect(&self) -> Result<Link, String> {
-        let link = Link::open(&self.context, self.leader, &self.outage).await?;
+        let link = Link::open(self).await?;
         if let Some(manager) = self.manager.upgrade() {
             manager.set_serves_streams(self.leader, link.serves_streams);
         }
@@ -229,25 +257,49 @@ impl ReplicaFetcher {
             Some(open) => open,
             None => link.insert(Box::pin(self.connect()).await?),
         };
-        let body = link.fetch(request, self.id.traffic, wait_ms).await.map_err(|error| {
+        let is_bulk = self.is_bulk(link.last_response_bytes);
+        let response = {
+            let mut exchange = std::pin::pin!(link.fetch(request, self.id.traffic, wait_ms));
+            poll_fn(|cx| {
+                if is_bulk {
+                    ready!(ottla_runtime::poll_bulk_thread(cx));
+                }
+                exchange.as_mut().poll(cx)
+            })
+            .await
+        };
+        let body = response.map_err(|error| {
             self.context.peers.suspect(self.leader);
             error.to_string()
         })?;
-        self.decode(body, partitions).map_err(|error| format!("cannot decode the Fetch response: {error}"))
+        self.decode(body, &mut link.known, partitions)
+            .map_err(|error| format!("cannot decode the Fetch response: {error}"))
     }
 
-    fn decode(&self, body: Bytes, partitions: &mut Vec<FetchedPartition>) -> Result<ResponseHead, WireError> {
-        let mut last_topic: Option<Arc<Topic>> = None;
+    /// True if live records would wait while this stream receives or appends so many bytes.
+    fn is_bulk(&self, bytes: usize) -> bool {
+        self.id.traffic == Traffic::Copy
+            && bytes >= BULK_BYTES
+            && self.context.replicas.pacing.has_live_records(self.context.clock.recent_ms())
+    }
+
+    fn decode(
+        &self,
+        body: Bytes,
+        known: &mut KnownReplicas,
+        partitions: &mut Vec<FetchedPartition>,
+    ) -> Result<ResponseHead, WireError> {
         codec::read_response(body, |id, Received { fetched, records, replicated }| {
-            if last_topic.as_ref().is_none_or(|topic| topic.id != id.topic_id) {
-                last_topic = self.context.replicas.topic_by_id(id.topic_id);
-            }
-            let Some(topic) = &last_topic else { return };
-            let Some(replica) = topic.partition(id.partition) else { return };
+            let Some(found) = known.get(id, &self.context.replicas) else { return };
             if !records.is_empty() {
-                topic.metrics.replication_bytes_in.fetch_add(records.len() as u64, Ordering::Relaxed);
+                found.metrics.replication_bytes_in.fetch_add(records.len() as u64, Ordering::Relaxed);
             }
-            partitions.push(FetchedPartition { replica, fetched, records, replicated });
+            partitions.push(FetchedPartition {
+                replica: found.replica.clone(),
+                fetched,
+                records,
+                replicated,
+            });
         })
     }
 
@@ -272,7 +324,7 @@ impl ReplicaFetcher {
         if self.id.traffic != Traffic::Copy
             && partitions.iter().any(|partition| !partition.records.is_empty())
         {
-            self.context.live.record_produce(now_ms);
+            self.context.replicas.pacing.record_replication(now_ms);
         }
         let connection = link.as_ref().map(|link| &link.connection);
         if self.context.replicas.dirs.all().len() > 1 {
@@ -283,7 +335,11 @@ impl ReplicaFetcher {
     }
 
     /// Passes a response to the followers, and completes the resulting writes and syncs.
-    pub(super) async fn apply(&self, connection: Option<&Connection>, partitions: &[FetchedPartition]) {
+    pub(super) async fn apply(
+        self: &Arc<Self>,
+        connection: Option<&Connection>,
+        partitions: &mut [FetchedPartition],
+    ) {
         let now_ms = self.context.clock.recent_ms();
         let mut deferred = Deferred::default();
         let mut work_bytes = 0;
@@ -292,28 +348,20 @@ impl ReplicaFetcher {
                 work_bytes = 0;
                 tokio::task::yield_now().await;
             }
-            if self.stopped.load(Ordering::Acquire) {
+            if self.is_stopped() {
                 // The logs are being synced and closed.
                 return;
             }
             work_bytes += PARTITION_COST_BYTES + partition.records.len();
-            if self.id.traffic == Traffic::Copy && partition.records.len() >= YIELD_AFTER_BYTES {
-                // One append cannot yield, and live records should not wait for it.
-                ottla_runtime::hand_off();
+            if self.is_bulk(partition.records.len()) {
+                ottla_runtime::move_to_bulk_thread().await;
             }
-            self.update_replicated_offset(partition);
-            self.run_effects(Scope::Response { partition, now_ms }, &mut deferred).await;
+            if self.apply_partition(partition, now_ms) {
+                self.run_effects(Some(&partition.replica), &mut deferred).await;
+            }
         }
         if !deferred.is_empty() {
             self.run_deferred(connection, deferred).await;
-        }
-    }
-
-    fn update_replicated_offset(&self, partition: &FetchedPartition) {
-        let Some(replicated) = partition.replicated else { return };
-        let mut state = partition.replica.lock();
-        if matches!(state.role, Role::Follower { leader, .. } if leader == self.leader) {
-            state.handle_replicated(replicated);
         }
     }
 }

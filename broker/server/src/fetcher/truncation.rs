@@ -1,7 +1,7 @@
 //! Truncates a follower's log. Records that the follower knows as committed are first set aside as a stray log,
 //! and stay in place for as long as that fails.
 
-use super::effects::{EffectTarget, warn_on_error};
+use super::effects::{EFFECTS_TARGET, EffectTarget, warn_on_error};
 use super::replica_fetcher::ReplicaFetcher;
 use crate::network::LogLimit;
 use crate::replicas::following::follower_log;
@@ -11,9 +11,6 @@ use ottla_storage::{Log, LogError, SetAsidePlan};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
-
-/// The log target by which filters select truncations.
-const EFFECTS_TARGET: &str = "ottla_server::fetcher::effects";
 
 /// The `FollowerEffect` variants of the same names describe the causes.
 #[derive(Debug, Clone, Copy)]
@@ -81,10 +78,11 @@ impl ReplicaFetcher {
         if committed.is_empty() {
             return self.apply_truncation(target, truncation);
         }
-        let plan =
-            self.with_log(target, |log, _| warn_on_error(target, log.set_aside_plan(committed.start)))??;
+        let plan = self.with_log(target, |log, _| {
+            warn_on_error(&target.replica, log.set_aside_plan(committed.start))
+        })??;
         let copied = ottla_runtime::spawn_blocking(move || plan.run().map(|()| plan)).await.ok()?;
-        let plan = warn_on_error(target, copied)?;
+        let plan = warn_on_error(&target.replica, copied)?;
         let reset = self.apply_truncation(target, truncation);
         match reset {
             Some(_) => self.report_set_aside(target, truncation, committed, &plan),
@@ -99,7 +97,7 @@ impl ReplicaFetcher {
         self.with_log(target, |log, high_watermark| {
             static LIMIT: LogLimit = LogLimit::new();
             let (replica, from, bytes) = (&target.replica, log.log_end_offset(), log.size_bytes());
-            let done = warn_on_error(target, truncation.apply(log, wall_ms));
+            let done = warn_on_error(&target.replica, truncation.apply(log, wall_ms));
             let (to, fully) = (log.log_end_offset(), !matches!(truncation, Truncation::To(_)));
             if from != to
                 && let Some(suppressed) = LIMIT.pass()

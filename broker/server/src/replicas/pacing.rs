@@ -1,7 +1,10 @@
-//! Slows the catching up of mirrors while this broker serves producers, whose requests would queue behind it.
+//! Tells bulk work when to give way to producers, whose requests would queue behind it.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
+
+/// From this size on, moving work to another thread costs little beside the work itself.
+pub const BULK_BYTES: usize = 128 << 10;
 
 /// The source, the network and the followers spend several times as long on a batch as its append takes.
 const PAUSE_PER_WORK: u32 = 16;
@@ -16,22 +19,46 @@ pub fn paced_fetch_bytes(round_trip: Duration) -> i32 {
     i32::try_from(round_trip.as_micros() * FETCH_BYTES_PER_US).unwrap_or(i32::MAX).max(MIN_FETCH_BYTES)
 }
 
+/// The second from which some traffic counts as idle. It rarely changes, so the threads share it cheaply.
+#[derive(Debug, Default)]
+struct IdleFrom(AtomicU64);
+
+impl IdleFrom {
+    fn postpone(&self, now_ms: u64) {
+        let idle_from_s = now_ms / 1_000 + 2;
+        if self.0.load(Relaxed) < idle_from_s {
+            self.0.store(idle_from_s, Relaxed);
+        }
+    }
+
+    fn is_after(&self, now_ms: u64) -> bool {
+        now_ms / 1_000 < self.0.load(Relaxed)
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct Pacing {
-    /// The second from which producers count as idle. It rarely changes, so the threads share it cheaply.
-    idle_from_s: AtomicU64,
+    producers: IdleFrom,
+    replication: IdleFrom,
 }
 
 impl Pacing {
     pub fn record_produce(&self, now_ms: u64) {
-        let idle_from_s = now_ms / 1_000 + 2;
-        if self.idle_from_s.load(Relaxed) < idle_from_s {
-            self.idle_from_s.store(idle_from_s, Relaxed);
-        }
+        self.producers.postpone(now_ms);
+    }
+
+    /// Notes that an in-sync follower on this broker has received records.
+    pub fn record_replication(&self, now_ms: u64) {
+        self.replication.postpone(now_ms);
     }
 
     pub fn has_producers(&self, now_ms: u64) -> bool {
-        now_ms / 1_000 < self.idle_from_s.load(Relaxed)
+        self.producers.is_after(now_ms)
+    }
+
+    /// True if producers have recently waited for this broker, as a leader or as a follower.
+    pub fn has_live_records(&self, now_ms: u64) -> bool {
+        self.has_producers(now_ms) || self.replication.is_after(now_ms)
     }
 
     /// The pause after an append that took `work`. A busier broker works longer, and so pauses longer.

@@ -220,6 +220,7 @@ fn configuration(id: BrokerId, machine: HostId, scenario: &Scenario) -> BrokerCo
         format!("log.cleaner.enable={}", scenario.has_compaction),
         format!("replica.lag.time.max.ms={}", scenario.max_replica_lag_ms),
         format!("broker.session.timeout.ms={SESSION_TIMEOUT_MS}"),
+        format!("num.replica.fetchers={}", random_range(1..=2)),
     ];
     flags.extend(shape.rack(id).map(|rack| format!("broker.rack={rack}")));
     if shape.controllers > 0 {

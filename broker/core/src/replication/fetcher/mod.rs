@@ -102,7 +102,7 @@ impl Fetcher {
 
     /// Continues with a follower that was settled in another fetcher of the same leader.
     pub fn adopt(&mut self, partition: TopicIdPartition, mut follower: Follower) {
-        follower.forget_request();
+        follower.forget_pending();
         self.delays.extend(follower.delayed_until().map(|until| (until, partition)));
         let replaced = self.followers.insert(partition, follower);
         assert!(replaced.is_none(), "two fetchers have followed {partition:?}");
@@ -228,6 +228,11 @@ impl Fetcher {
     /// Everything below `flushed_offset` is on disk.
     pub fn handle_flushed(&mut self, partition: &TopicIdPartition, flushed_offset: Offset) {
         self.with_follower(partition, |follower, effects| follower.handle_flushed(flushed_offset, effects));
+    }
+
+    /// A power loss cannot take the log start offset below `durable_offset`.
+    pub fn handle_log_start_synced(&mut self, partition: &TopicIdPartition, durable_offset: Offset) {
+        self.with_follower(partition, |follower, _| follower.handle_log_start_synced(durable_offset));
     }
 
     /// Applies a change of `flush.messages`; see [`InitialFetchState::flush_first`].
@@ -387,6 +392,26 @@ impl Fetcher {
         partition: &TopicIdPartition,
     ) -> Option<(TopicIdPartition, LeaderEpoch, FollowerEffect)> {
         self.take_effect(self.effects.iter().position(|(of, _)| of == partition)?)
+    }
+
+    /// Takes a partition's [`FollowerEffect::Append`], which does not depend on the effects before it.
+    pub fn take_append(&mut self, partition: &TopicIdPartition) -> bool {
+        let index =
+            self.effects.iter().position(|(of, effect)| of == partition && *effect == FollowerEffect::Append);
+        index.and_then(|index| self.effects.remove(index)).is_some()
+    }
+
+    /// Takes each [`FollowerEffect::HighWatermarkAdvanced`] of a partition, and returns the last offset.
+    pub fn take_high_watermark(&mut self, partition: &TopicIdPartition) -> Option<Offset> {
+        let mut last = None;
+        self.effects.retain(|(of, effect)| match effect {
+            FollowerEffect::HighWatermarkAdvanced(offset) if of == partition => {
+                last = Some(*offset);
+                false
+            }
+            _ => true,
+        });
+        last
     }
 
     fn take_effect(&mut self, index: usize) -> Option<(TopicIdPartition, LeaderEpoch, FollowerEffect)> {

@@ -365,3 +365,28 @@ fn a_suspended_partition_keeps_its_effects_and_stays_out_of_the_session() {
     fetcher.set_suspended(partition(0), false);
     assert_eq!(named(&fetcher.request(2).unwrap()), [(0, 25)]);
 }
+
+#[test]
+fn a_follower_keeps_fetching_and_confirms_only_the_log_start_that_is_synced() {
+    let mut fetcher = fetcher(1);
+    let confirmed = |fetcher: &Fetcher| fetcher.session.get(&partition(0)).unwrap().log_start_offset;
+    let response = FetchResult { log_start_offset: 8, ..fetched(0) };
+    exchange(&mut fetcher, 0, &response);
+    assert_eq!(exchange(&mut fetcher, 0, &response), []);
+    assert_eq!(confirmed(&fetcher), 0);
+    for (durable, expected, unsynced) in [(5, 5, Some(8)), (0, 5, Some(8)), (9, 8, None)] {
+        fetcher.handle_log_start_synced(&partition(0), durable);
+        assert_eq!(confirmed(&fetcher), expected);
+        assert_eq!(fetcher.follower(&partition(0)).unwrap().unsynced_start_offset(), unsynced);
+    }
+}
+
+#[test]
+fn another_stream_repeats_the_sync_of_a_log_start() {
+    let mut former = fetcher(1);
+    let response = FetchResult { log_start_offset: 8, ..fetched(0) };
+    exchange(&mut former, 0, &response);
+    let mut present = fetcher(0);
+    present.adopt(partition(0), former.unfollow(&partition(0)).unwrap());
+    assert_eq!(exchange(&mut present, 0, &response), [FollowerEffect::LogStartAdvanced(8)]);
+}
