@@ -8,6 +8,7 @@ use crate::network::RepeatLimit;
 use crate::rpc::wire::{Handshake, HandshakeResponse};
 use crate::rpc::{Peers, handshake};
 use ottla_core::recovery::{Generation, PeerLog, Verdict, judge};
+use ottla_runtime::beat;
 use ottla_types::BrokerId;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -115,8 +116,10 @@ pub async fn probe_seeds(seeds: Seeds, peers: Arc<Peers>, metadata: Arc<Metadata
             {
                 metadata.follow_recovery(generation);
             }
+            tokio::time::sleep(PROBE_INTERVAL).await;
+        } else {
+            beat::sleep(beat::BEAT).await;
         }
-        tokio::time::sleep(PROBE_INTERVAL).await;
     }
 }
 

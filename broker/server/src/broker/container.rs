@@ -18,7 +18,7 @@ pub(super) async fn follow(config: Arc<BrokerConfig>) {
     let mut threads = config.worker_threads;
     let mut released_at_bytes = 0;
     for round in 1_u64.. {
-        tokio::time::sleep(INTERVAL).await;
+        ottla_runtime::beat::sleep(INTERVAL).await;
         resize(&config, &mut threads);
         let threshold_bytes = released_at_bytes + config.memory.limit_bytes() / RELEASE_DIVISOR;
         let has_grown = memory::anonymous_bytes().is_some_and(|bytes| bytes > threshold_bytes);

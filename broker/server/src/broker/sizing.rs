@@ -49,7 +49,7 @@ pub(super) async fn run(broker: Arc<Services>, resize_network: impl Fn(usize, us
         broker.dirs.size_caches(memory.recent_batch_bytes(), idle_files);
 
         broker.limits.observe();
-        tokio::time::sleep(INTERVAL).await;
+        ottla_runtime::beat::sleep(INTERVAL).await;
     }
 }
 

@@ -159,7 +159,7 @@ impl Cleaner {
         let worker = self.clone();
         let done = ottla_runtime::spawn_blocking(move || {
             while let Some(job) = worker.next_job() {
-                job.run(&settings);
+                ottla_runtime::with_long_slices(|| job.run(&settings));
             }
         });
         _ = done.await;

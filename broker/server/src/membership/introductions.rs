@@ -21,7 +21,7 @@ pub async fn run(me: BrokerId, tls: Arc<Tls>, peers: Arc<Peers>, metadata: Arc<M
     let mut introduced: BTreeSet<Process> = BTreeSet::new();
     let mut shown_reloads = 0;
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        ottla_runtime::beat::sleep(INTERVAL).await;
         let running = other_processes(me, &metadata);
         tls.set_running_nodes(running.iter().map(|(node, _)| *node).collect());
         if !tls.presents_certificate() {

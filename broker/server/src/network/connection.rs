@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -185,6 +185,9 @@ impl Connection {
             self.registration.entry.register(cx.waker());
             self.registered_waker = cx.waker().clone();
         }
+        if self.info.is_bulk.load(Relaxed) {
+            std::task::ready!(ottla_runtime::poll_bulk_thread(cx));
+        }
         self.info.throttle.task_resumed();
         self.awaits_input = false;
         (self.ready_bytes, self.busy) = (0, Duration::ZERO);
@@ -341,6 +344,9 @@ impl Connection {
         }
         let request_bytes = frame.len() as u64;
         let (header, body) = self.info.decode_frame(frame)?;
+        if header.api_key != ApiKey::Fetch {
+            self.info.is_bulk.store(false, Relaxed);
+        }
         // Brokers and clients both begin with these requests.
         let is_screened = self.info.is_provisional()
             && !matches!(

@@ -229,10 +229,9 @@ impl Drop for Server {
 }
 
 async fn sweep_loop(shared: Arc<Shared>) {
-    let mut interval = tokio::time::interval(sweep_interval(&shared.config));
-    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let interval = sweep_interval(&shared.config);
     for sweep in 0u32.. {
-        interval.tick().await;
+        ottla_runtime::beat::sleep(interval).await;
         shared.registry.sweep();
         if sweep % TRIM_EVERY == TRIM_EVERY - 1 {
             shared.pool.trim();

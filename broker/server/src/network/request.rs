@@ -71,6 +71,8 @@ pub struct ConnectionInfo {
     pub(crate) grants: Grants,
     /// A write or a fetch was refused because the broker is cut off from the controller.
     pub(crate) was_turned_away: AtomicBool,
+    /// The client is reading a backlog beside live traffic, and is therefore served on the threads for bulk work.
+    pub(crate) is_bulk: AtomicBool,
     /// The client may be silent for this much longer than the idle timeout, because it works on a queue's records.
     pub(crate) job_ms: AtomicU64,
     pub(crate) certificate: OnceLock<Box<super::ClientCertificate>>,
@@ -101,6 +103,7 @@ impl ConnectionInfo {
             throttle: Throttle::default(),
             grants: Grants::default(),
             was_turned_away: AtomicBool::new(false),
+            is_bulk: AtomicBool::new(false),
             job_ms: AtomicU64::new(0),
             certificate: OnceLock::new(),
             principal: OnceLock::new(),

@@ -28,7 +28,7 @@ pub struct StartOffsets {
 impl Queues {
     pub(super) async fn hold_unfinished(self: &Arc<Self>) {
         loop {
-            tokio::time::sleep(INTERVAL).await;
+            ottla_runtime::beat::sleep(INTERVAL).await;
             let mut topics = self.broker.replicas.topics();
             topics.retain(|topic| topic.settings.load().log.unfinished_bytes > 0);
             let replicas: Vec<_> = topics.iter().flat_map(|topic| topic.partitions()).collect();

@@ -71,7 +71,7 @@ impl Queues {
     /// Also restores lost state.
     pub(super) async fn sample_groups(self: &Arc<Self>) {
         loop {
-            tokio::time::sleep(SAMPLE_INTERVAL).await;
+            ottla_runtime::beat::sleep(SAMPLE_INTERVAL).await;
             let mut keys = BTreeSet::new();
             for shard in self.broker.groups.leased_shards() {
                 let inspected = shard.inspect(|machine| {

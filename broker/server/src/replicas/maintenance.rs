@@ -88,14 +88,15 @@ impl Maintenance {
         let producers = (self.setting_ms(broker_key!("producer.id.expiration.ms")) / 10)
             .clamp(TICK, PRODUCER_EXPIRATION_CHECK);
         let mut every =
-            |interval, job: fn(&Self)| _ = tasks.spawn(pooled(self.clone().repeat(interval, job)));
+            |interval, job: fn(&Self)| _ = tasks.spawn(pooled(self.clone().repeat(interval, |_| true, job)));
         every(TICK, Self::tick);
-        every(TICK, Self::verify_suspects);
         every(retention, Self::enforce_retention);
         every(checkpoint, Self::checkpoint);
         every(high_watermarks, Self::save_high_watermarks);
         every(producers, |this| this.dirs.expire_producers(this.clock.wall_ms()));
         every(DIRECTORY_CHECK, Self::check_directories);
+        let has_suspects = |this: &Self| !this.suspects.lock().is_empty();
+        tasks.spawn(pooled(self.clone().repeat(TICK, has_suspects, Self::verify_suspects)));
     }
 
     /// A full volume does not wait for `log.retention.check.interval.ms`.
@@ -187,10 +188,13 @@ impl Maintenance {
 
     /// Runs `job` on a blocking thread, pausing for `interval` before each run. A run that may be stuck in
     /// one directory is left behind, and the following ones skip that directory.
-    async fn repeat(self: Arc<Self>, interval: Duration, job: fn(&Self)) {
+    async fn repeat(self: Arc<Self>, interval: Duration, is_due: fn(&Self) -> bool, job: fn(&Self)) {
         let (dirs, mut left_behind) = (&self.replicas.dirs, Vec::new());
         loop {
-            tokio::time::sleep(interval).await;
+            ottla_runtime::beat::sleep(interval).await;
+            if !is_due(&self) {
+                continue;
+            }
             let this = self.clone();
             let mut run = ottla_runtime::spawn_blocking(move || job(&this));
             left_behind.retain(|run: &JoinHandle<()>| !run.is_finished());

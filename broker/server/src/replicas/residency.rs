@@ -180,7 +180,7 @@ impl Partition {
         let _permit = dir.loads.acquire().await;
         let load = move || {
             if let Some(slice) = cache_only::retry(|| self.lock().locate(&request)) {
-                load_pages(&slice);
+                ottla_runtime::with_long_slices(|| load_pages(&slice));
             }
             let mut state = self.lock();
             if let Some(load) = state.loads.running(request.fetch_offset) {

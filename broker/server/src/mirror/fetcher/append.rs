@@ -2,6 +2,7 @@
 
 use super::{MAX_BACKOFF, PARTITION_FETCH_BYTES, SourceFetcher, Stream};
 use crate::mirror::link::Link;
+use crate::replicas::pacing::BULK_BYTES;
 use bytes::Bytes;
 use ottla_core::controller::PartitionEvent;
 use ottla_core::mirror::{Append, GapFiller, Objection, Progress};
@@ -14,7 +15,6 @@ use tokio::time::Instant;
 
 /// A follower stays in the ISR only if it reaches the end of the log now and then.
 const MAX_UNREPLICATED_BYTES: usize = 8 << 20;
-const LARGE_APPEND_BYTES: usize = 128 << 10;
 
 pub(super) fn gap_filler(link: &Link) -> GapFiller {
     let needs_reset_marker = link.broker.metadata.image().needs_reset_markers();
@@ -30,13 +30,18 @@ impl SourceFetcher {
     ) -> bool {
         let (mut postponed, mut has_paused) = (Vec::new(), false);
         for (id, (fetched, records)) in partitions {
+            let broker = &self.link.broker;
+            if records.len() > BULK_BYTES && broker.replicas.pacing.has_live_records(broker.clock.recent_ms())
+            {
+                ottla_runtime::move_to_bulk_thread().await;
+            }
             let (bytes, began) = (records.len(), Instant::now());
             if let Some(append) =
                 self.attempt(id, |link, stream| stream.plan(link, &fetched, records, sent_ms))
             {
                 postponed.extend(self.append_or_report(id, append).map(|append| (id, append)));
             }
-            if bytes > LARGE_APPEND_BYTES {
+            if bytes > BULK_BYTES {
                 has_paused |= self.give_way(id, bytes, began).await;
             }
         }

@@ -39,6 +39,9 @@ fn unanswered() -> Objection {
     Objection::Wait("the source, which throttles or omits the partition".to_owned())
 }
 
+/// What a partition adds to a response beside its records, with the longest name of a topic.
+const PARTITION_FRAMING_BYTES: usize = 384;
+
 impl SourceFetcher {
     pub(super) async fn validate(&mut self, wire: &mut Wire) -> Result<(), ClientError> {
         let (mut streams, began_ms) = (self.take_due(), self.link.broker.clock.wall_ms());
@@ -193,10 +196,11 @@ impl SourceFetcher {
     ) -> Result<(), ClientError> {
         let (mut open, mut verdicts) = (BTreeMap::new(), BTreeMap::new());
         let max_bytes = self.link.broker.config.memory.mirror_response_bytes();
+        let framing_bytes = (streams.len() * PARTITION_FRAMING_BYTES).min(max_bytes / 4);
         for stream in streams.iter().filter(|it| it.source_start < it.copy.end) {
             match stream.replica.last_batch() {
                 // Its response would end the connection, and with it the copies of the other partitions.
-                Ok(Some(ours)) if ours.total_bytes() >= max_bytes => {
+                Ok(Some(ours)) if ours.total_bytes() + framing_bytes >= max_bytes => {
                     let cause =
                         "memory to compare its last batch with the source; raise the brokers' memory limit";
                     verdicts.insert(stream.replica.id, Err(Objection::Wait(cause.to_owned())));

@@ -78,12 +78,12 @@ impl Diagnostics {
 
     async fn sample(self: &Arc<Self>) {
         for round in 0.. {
-            let due_ms = self.clock.now_ms() + INTERVAL_MS;
-            tokio::time::sleep(Duration::from_millis(INTERVAL_MS)).await;
+            let due = ottla_runtime::beat::after(Duration::from_millis(INTERVAL_MS));
+            tokio::time::sleep_until(due.into()).await;
             self.flush();
             if !self.metadata.is_standalone() {
                 let (this, now_ms) = (self.clone(), self.clock.now_ms());
-                self.detect_stall(now_ms, now_ms.saturating_sub(due_ms));
+                self.detect_stall(now_ms, due.elapsed().as_millis() as u64);
                 // The lock of a replica may be held during a write.
                 let _ = ottla_runtime::spawn_blocking(move || this.sample_followers(now_ms, round)).await;
             }

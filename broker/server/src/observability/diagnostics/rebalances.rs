@@ -49,7 +49,7 @@ impl Awaited {
 pub(super) async fn watch(groups: &GroupCoordinator, clock: Clock, awaited: &Mutex<Awaited>) {
     static LIMIT: RepeatLimit = RepeatLimit::new();
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        ottla_runtime::beat::sleep(INTERVAL).await;
         let mut members = Vec::new();
         for shard in groups.leased_shards() {
             // A shard that was just unloaded has no members.

@@ -12,17 +12,19 @@ pub use request::FetchRequest;
 use crate::api::Context;
 use crate::network::Response;
 use crate::replicas::fetch::FetchLimits;
+use crate::replicas::pacing::BULK_BYTES;
 use crate::replicas::read::{ReadRequest, ReadResult, Reader};
 use consumer::ConsumerFetch;
 use follower::FollowerFetch;
 use ottla_core::fetch_session::{FetchPartition, NO_SESSION, TopicRef};
-use ottla_runtime::clock;
+use ottla_runtime::{beat, clock};
 use ottla_types::ErrorCode;
 use ottla_types::limits::TOPIC_NAME_CHARS;
 use response::Draft;
 use session::OpenSession;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-use subscription::Subscription;
+use subscription::{Slot, Subscription};
 
 const READ_COMMITTED: i8 = 1;
 
@@ -48,6 +50,7 @@ pub async fn handle(context: &Context, request: &mut FetchRequest) -> Response {
             ConsumerFetch::new(context, request, session, &mut subscription, reader).run().await
         }
     };
+    context.connection.is_bulk.store(is_bulk(context, &subscription.slots, &results), Relaxed);
     let mut draft = Draft::default();
     let is_withheld = !context.charge_fetch(|| results.iter().map(|(_, result)| result.bytes()).sum());
     if !is_withheld {
@@ -57,6 +60,21 @@ pub async fn handle(context: &Context, request: &mut FetchRequest) -> Response {
     // An empty response cannot start a session, because it would have to list every partition.
     let session_id = if is_withheld && request.header.is_full() { NO_SESSION } else { open.finish() };
     draft.send(context, session_id)
+}
+
+/// True if the reader is far behind, and live records would wait for its next fetches. These take long even without
+/// TLS, because a thread that touches an old segment also prepares the kernel's read-ahead.
+fn is_bulk(context: &Context, slots: &[Slot], results: &Results) -> bool {
+    let mut backlog_bytes = 0;
+    for (index, result) in results {
+        if let Some(slice) = &result.slice
+            && (slice.next_offset < result.high_watermark || slots[*index].is_copy)
+        {
+            backlog_bytes += slice.bytes;
+        }
+    }
+    backlog_bytes >= BULK_BYTES as u64
+        && context.broker.replicas.pacing.has_live_records(context.broker.clock.recent_ms())
 }
 
 /// Classifies the sender, or returns the error for all its partitions.
@@ -90,13 +108,12 @@ fn read_request(reader: Reader, position: &FetchPartition, any_replica: bool) ->
 
 fn limits(context: &Context, request: &FetchRequest, nothing_to_read: bool) -> FetchLimits {
     let broker_max = context.broker.config.fetch_max_bytes.min(context.max_fetch_bytes());
-    let wait = u64::try_from(request.max_wait_ms).unwrap_or(0);
+    let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
+    // A follower does not mind an early response, so one wake-up can answer all idle ones.
+    let is_follower = request.replica.0 >= 0;
+    let deadline = if is_follower { beat::within(wait) } else { clock::recent() + wait };
     // Responding immediately to an empty fetch would make the client spin.
     let min_bytes = if nothing_to_read { 1 } else { u64::try_from(request.min_bytes).unwrap_or(0) };
     let max_bytes = u64::try_from(request.max_bytes).unwrap_or(0).min(broker_max);
-    FetchLimits {
-        min_bytes: min_bytes.min(max_bytes),
-        max_bytes,
-        deadline: clock::recent() + Duration::from_millis(wait),
-    }
+    FetchLimits { min_bytes: min_bytes.min(max_bytes), max_bytes, deadline }
 }
