@@ -123,11 +123,16 @@ pub enum NodeError {
     Replay(#[from] metadata::ReplayError),
 }
 
+/// The ticks after an entry in which the node stays awake.
+const WAKEFUL_TICKS: u32 = 20;
+
 struct Running {
     node: Node,
     controller: Option<Controller>,
     pending: VecDeque<PendingReply>,
     next_tick_ms: u64,
+    /// The coming ticks that are not slept through, because one change of the membership often leads to the next.
+    wakeful_ticks: u32,
     /// The other voters, to which connections are kept open. Empty unless this node is a voter.
     connected_voters: BTreeSet<BrokerId>,
     /// The quorum's membership has to be checked against the registered brokers.
@@ -144,6 +149,7 @@ pub async fn run(node: Node, mut events: UnboundedReceiver<Event>) -> Result<(),
         controller: None,
         pending: VecDeque::new(),
         next_tick_ms,
+        wakeful_ticks: WAKEFUL_TICKS,
         connected_voters: BTreeSet::new(),
         plan_due: true,
         unwritten: None,
@@ -180,7 +186,11 @@ impl Running {
     }
 
     fn idle_ticks(&self) -> u64 {
-        if self.unwritten.is_some() { 0 } else { self.node.quorum.idle_ticks() as u64 }
+        if self.unwritten.is_some() || self.wakeful_ticks > 0 {
+            0
+        } else {
+            self.node.quorum.idle_ticks() as u64
+        }
     }
 
     fn catch_up_with_idle_ticks(&mut self) {
@@ -199,6 +209,7 @@ impl Running {
             // A sole voter keeps leading while its disk is full, and its requesters time out.
             self.pending.retain(|pending| !pending.to.is_closed());
             self.node.quorum.tick();
+            self.wakeful_ticks = self.wakeful_ticks.saturating_sub(1);
             self.connect_to_voters();
             self.fence_stalled_brokers(now);
             if let Some(controller) = &self.controller {
@@ -283,6 +294,8 @@ impl Running {
     }
 
     fn submit(&mut self, request: Request, to: oneshot::Sender<Result<Reply, ErrorCode>>) {
+        // The sender may be joining, and the next tick may be far off.
+        self.plan_due |= self.idle_ticks() > 0;
         // A permit would be checked against the old voters, but take effect with the new ones. Callers retry.
         let is_premature =
             matches!(request, Request::AskPermit(_)) && self.node.quorum.is_changing_membership();
@@ -389,6 +402,7 @@ impl Running {
     }
 
     fn apply(&mut self, entry: Committed, delta: &mut ImageDelta) -> Result<(), NodeError> {
+        self.wakeful_ticks = WAKEFUL_TICKS;
         match entry.payload {
             Payload::Data(bytes) => {
                 let records = metadata::decode(bytes)?;
