@@ -1,11 +1,13 @@
 //! Common moments for periodic work, so that an idle process wakes up once for all of it.
 //!
-//! Waits that are shorter than a beat are exact, and so are all waits outside of a [`Pool`].
+//! Only waits of a whole number of beats are aligned, so that a repeated wait keeps its period. Outside of a
+//! [`Pool`], all waits are exact.
 
 use crate::{Pool, clock};
 use std::time::{Duration, Instant};
 use tokio::time::Sleep;
 
+/// A second must be a whole number of beats.
 pub const BEAT: Duration = Duration::from_millis(500);
 
 /// The beat that is nearest to the end of `interval`.
@@ -25,14 +27,14 @@ pub fn within(wait: Duration) -> Instant {
 }
 
 fn align(now: Instant, wait: Duration, tolerance: Duration) -> Instant {
+    let is_whole = !wait.is_zero() && wait.subsec_nanos().is_multiple_of(BEAT.subsec_nanos());
     match Pool::home() {
-        Some(shard) if wait >= BEAT => last_beat(shard.pool.started, now + wait + tolerance),
+        Some(shard) if is_whole => last_beat(shard.pool.started, now + wait + tolerance),
         _ => now + wait,
     }
 }
 
 fn last_beat(first: Instant, limit: Instant) -> Instant {
-    // A second is a whole number of beats.
     let excess_ns = (limit - first).subsec_nanos() % BEAT.subsec_nanos();
     limit - Duration::new(0, excess_ns)
 }

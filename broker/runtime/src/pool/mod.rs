@@ -134,8 +134,13 @@ impl Pool {
             return None;
         }
         if shards.bulk.is_none() {
-            // A failed launch leaves memory behind, so only a resize allows another attempt.
-            shards.bulk = Shard::launch(self, BULK_INDEX).inspect_err(|_| shards.bulk_threads = 0).ok();
+            match Shard::launch(self, BULK_INDEX) {
+                Ok(shard) => shards.bulk = Some(shard),
+                // Descriptors may be free again at the next call.
+                Err(error) if error.raw_os_error().is_some() => {}
+                // A shard without a thread is never freed, so only a resize allows another attempt.
+                Err(_) => shards.bulk_threads = 0,
+            }
             shards.resize_bulk();
         }
         shards.bulk
