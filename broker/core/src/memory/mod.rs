@@ -137,7 +137,7 @@ impl Ledger {
     }
 
     fn end_of_allowance(&self, of: Use, claimant: Claimant) -> usize {
-        // Every fetch of a follower asks for its limit, and should not read all accounts twice.
+        // Most uses have no allowance, and need not read all accounts twice.
         if claimant == Claimant::New || of.allowance_bytes(self.limit_bytes()).is_none() {
             return 0;
         }

@@ -26,12 +26,12 @@ pub(super) type Lanes = Mutex<BTreeMap<PathBuf, Vec<FetchedPartition>>>;
 impl ReplicaFetcher {
     pub(super) async fn apply_by_directory(
         self: &Arc<Self>,
-        connection: Option<&Connection>,
+        connection: &Connection,
         partitions: Vec<FetchedPartition>,
     ) {
         let start = |dir: Arc<DirActivity>| {
             let (sender, done) = oneshot::channel();
-            ottla_runtime::spawn(self.clone().drain(dir.clone(), connection.cloned(), sender));
+            ottla_runtime::spawn(self.clone().drain(dir.clone(), connection.clone(), sender));
             (dir, done)
         };
         let tasks: Vec<_> = self.enqueue(partitions).into_iter().map(start).collect();
@@ -71,12 +71,12 @@ impl ReplicaFetcher {
     async fn drain(
         self: Arc<Self>,
         dir: Arc<DirActivity>,
-        connection: Option<Connection>,
+        connection: Connection,
         done: oneshot::Sender<()>,
     ) {
         let mut applied = Vec::new();
         while let Some(mut partitions) = self.dequeue(&dir) {
-            self.apply(connection.as_ref(), &mut partitions).await;
+            self.apply(&connection, &mut partitions).await;
             applied.extend(partitions.into_iter().map(|partition| partition.replica.id));
         }
         let mut fetcher = self.fetcher.lock();

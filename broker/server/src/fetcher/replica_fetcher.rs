@@ -290,16 +290,11 @@ impl ReplicaFetcher {
         partitions: &mut Vec<FetchedPartition>,
     ) -> Result<ResponseHead, WireError> {
         codec::read_response(body, |id, Received { fetched, records, replicated }| {
-            let Some(found) = known.get(id, &self.context.replicas) else { return };
+            let Some((replica, metrics)) = known.take(id, &self.context.replicas) else { return };
             if !records.is_empty() {
-                found.metrics.replication_bytes_in.fetch_add(records.len() as u64, Ordering::Relaxed);
+                metrics.replication_bytes_in.fetch_add(records.len() as u64, Ordering::Relaxed);
             }
-            partitions.push(FetchedPartition {
-                replica: found.replica.clone(),
-                fetched,
-                records,
-                replicated,
-            });
+            partitions.push(FetchedPartition { replica, fetched, records, replicated });
         })
     }
 
@@ -326,18 +321,20 @@ impl ReplicaFetcher {
         {
             self.context.replicas.pacing.record_replication(now_ms);
         }
-        let connection = link.as_ref().map(|link| &link.connection);
+        let Link { connection, known, .. } = link.as_mut().expect("a response has a link");
         if self.context.replicas.dirs.all().len() > 1 {
+            partitions.iter().for_each(|partition| known.put_back(partition.replica.clone()));
             self.apply_by_directory(connection, std::mem::take(partitions)).await;
         } else {
             self.apply(connection, partitions).await;
+            partitions.drain(..).for_each(|partition| known.put_back(partition.replica));
         }
     }
 
     /// Passes a response to the followers, and completes the resulting writes and syncs.
     pub(super) async fn apply(
         self: &Arc<Self>,
-        connection: Option<&Connection>,
+        connection: &Connection,
         partitions: &mut [FetchedPartition],
     ) {
         let now_ms = self.context.clock.recent_ms();
@@ -361,7 +358,7 @@ impl ReplicaFetcher {
             }
         }
         if !deferred.is_empty() {
-            self.run_deferred(connection, deferred).await;
+            self.run_deferred(Some(connection), deferred).await;
         }
     }
 }

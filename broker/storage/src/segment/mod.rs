@@ -164,7 +164,12 @@ impl Segment {
         slices: &[IoSlice<'_>],
         total_bytes: u64,
     ) -> Result<(), DiskError> {
-        let file = self.file(dir)?;
+        self.used = true;
+        let file = match &self.file {
+            // An append to an open file need not count a reference.
+            Handle::Kept(file) => file,
+            Handle::Closed | Handle::Lent(_) => &self.file(dir)?,
+        };
         if let Err(error) = file.write_all_at(slices, self.size_bytes) {
             let path = dir.file(self.base_offset, names::LOG);
             let cut = file.set_len(self.size_bytes).during("roll back a failed write to", &path);
