@@ -1,6 +1,7 @@
 """A follower replicates over several connections to one leader, and moves partitions between them under load."""
 
 import contextlib
+import functools
 import socket
 import struct
 import threading
@@ -10,7 +11,7 @@ import pytest
 from harness import batches
 from harness.distance import DistantCluster
 from harness.waiting import eventually
-from harness.wire import alter_config, error_name, produce, topic_id
+from harness.wire import alter_config, create_topic, error_name, produce, topic_id
 from ledger import LedgerProducer, verify
 
 pytestmark = [
@@ -116,3 +117,30 @@ def test_live_records_do_not_wait_for_the_sync_of_another_topic():
         assert [write(wire, "live") for _ in range(10)] == [0] * 10
         streams.is_released.set()
         assert write(wire, "synced") == 0
+
+
+def test_a_broker_returns_although_a_proxy_discards_what_its_open_connections_carry():
+    cluster = DistantCluster({"broker.session.timeout.ms": 3_000, "broker.heartbeat.interval.ms": 500})
+    opened = {number: [] for number in cluster.brokers}
+    discarding = set()
+
+    def forward(number, source, sink):
+        opened[number].append(source)
+        with contextlib.suppress(OSError):
+            while data := source.recv(1 << 16):
+                if source not in discarding:
+                    sink.sendall(data)
+            sink.shutdown(socket.SHUT_RDWR)
+
+    for number, proxy in cluster.proxies.items():
+        proxy._forward = functools.partial(forward, number)
+    with cluster:
+        with cluster.anyone() as wire:
+            asked = [{"TopicName": "__cluster_metadata", "Partitions": [{"PartitionIndex": 0}]}]
+            controller = wire.call("DescribeQuorum", Topics=asked)["Topics"][0]["Partitions"][0]["LeaderId"]
+        victim = controller % 3 + 1
+        discarding.update(opened[victim])
+        with cluster.brokers[controller].wire() as wire:
+            assert create_topic(wire, "late", replication_factor=3)["ErrorCode"] == 0
+        eventually((cluster.brokers[victim].data_dirs[0] / "late-0").exists, 40)
+        eventually(lambda: cluster.is_whole("late"), 40)

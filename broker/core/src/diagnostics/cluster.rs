@@ -112,9 +112,10 @@ fn broker_change(old: &Image, new: &Image, id: BrokerId) -> Option<Message> {
         (Some(before), Some(after)) => match (before.fenced, after.fenced) {
             (true, false) => (false, "is unfenced"),
             (false, true) if was_stopping(before) => (false, "is fenced after a planned shutdown"),
-            (false, true) => {
-                (true, "is fenced: its heartbeats have stopped; check its process, log and network")
-            }
+            (false, true) => (
+                true,
+                "is fenced: its heartbeats have stopped, or it receives no metadata; check its process, log and network",
+            ),
             _ if after.in_controlled_shutdown && !before.in_controlled_shutdown => {
                 (false, "has begun a controlled shutdown")
             }

@@ -262,6 +262,12 @@ impl node::Transport for PeerTransport {
         }
     }
 
+    fn reconnect(&mut self, peer: BrokerId) {
+        if let Some(peers) = &self.peers {
+            peers.control.drop_quorum_link(peer);
+        }
+    }
+
     fn update_addresses(&mut self, image: &Image) {
         if let Some(peers) = &self.peers {
             peers.update_addresses(image);

@@ -58,6 +58,11 @@ impl Plane {
         self.links.lock().iter().filter(|(_, link)| link.is_down()).map(|((_, peer), _)| *peer).collect()
     }
 
+    /// Makes the next Raft message to `peer` open a new link, unless the present one is reconnecting by itself.
+    pub fn drop_quorum_link(&self, peer: BrokerId) {
+        self.links.lock().retain(|key, link| *key != (Lane::Quorum, peer) || link.is_down());
+    }
+
     /// Closes the links to brokers that have left the cluster, and to addresses that brokers have left. Returns the
     /// brokers whose link for Raft messages has to be opened again.
     pub(super) fn change_addresses(&self, change: impl FnOnce(&AddressBook)) -> Vec<BrokerId> {

@@ -49,9 +49,15 @@ impl Running {
             return;
         }
         let Some(controller) = &mut self.controller else { return };
-        let outcome = controller.observe_quorum(now_ms, &self.node.quorum.status());
-        if !outcome.records.is_empty() {
-            _ = self.propose(&outcome.records);
+        let status = self.node.quorum.status();
+        let outcome = controller.observe_quorum(now_ms, &status);
+        if outcome.records.is_empty() {
+            return;
         }
+        // Raft's messages have no response on their own connection, so only this reveals a proxy that discards them.
+        for silent in status.members.iter().filter(|member| !member.is_recently_active) {
+            self.node.transport.reconnect(silent.node.broker());
+        }
+        _ = self.propose(&outcome.records);
     }
 }

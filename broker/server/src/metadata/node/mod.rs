@@ -59,6 +59,8 @@ pub trait Transport: Send {
     fn send(&mut self, to: NodeId, message: Bytes);
     /// Opens the connection to a voter ahead of the first message.
     fn connect(&mut self, voter: BrokerId);
+    /// Sends further messages to `peer` over a new connection.
+    fn reconnect(&mut self, peer: BrokerId);
     /// Called whenever the broker registrations or the quorum's members have changed.
     fn update_addresses(&mut self, image: &Image);
     /// Updates the description of the log in handshakes.
