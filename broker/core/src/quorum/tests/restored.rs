@@ -127,6 +127,9 @@ fn a_member_is_active_for_one_election_timeout_after_each_response() {
     for phase in 0..30 {
         let mut network = three(1);
         network.ticks(phase);
+        while quorum(&mut network, 2).raft.raft.election_elapsed > 0 {
+            network.tick();
+        }
         network.crash(node(2));
         let is_active = |network: &mut Network, id| {
             quorum(network, 0).status().members.iter().any(|it| it.node == node(id) && it.is_recently_active)
