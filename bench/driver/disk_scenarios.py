@@ -3,6 +3,7 @@
 import argparse
 import contextlib
 import functools
+import subprocess
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -161,6 +162,19 @@ def compaction(system: str, options: argparse.Namespace) -> Numbers:
         return _compared("live-compaction", alone, bed.live_beside_reads())
 
 
+def plain_reads(system: str, options: argparse.Namespace) -> Numbers:
+    """`cat` reads the cold topic in place of the brokers, which shows what the reads alone cost on this machine."""
+    with _running(system, options) as bed, contextlib.ExitStack() as readers:
+        bed.write_cold_topic()
+        alone = bed.live()
+        for each in bed.volumes.values():
+            script = 'echo $$ >"$0/cgroup.procs" && exec cat "$@"'
+            command = ["sh", "-c", script, str(each.group), *map(str, each.path.rglob("old-*/*.log"))]
+            reader = readers.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL))
+            readers.callback(reader.kill)
+        return _compared("live-plain-reads", alone, bed.live_beside_reads())
+
+
 def _place(broker: Any, topic: str, partitions: int, directory: Path) -> None:
     body = {"Dirs": [{"Path": str(directory), "Topics": [{"Name": topic, "Partitions": list(range(partitions))}]}]}
 
@@ -196,5 +210,6 @@ SCENARIOS = {
     "backfill-tls": functools.partial(backfill, tls=True),
     "live-copy": copy,
     "live-compaction": compaction,
+    "live-plain-reads": plain_reads,
     "live-hang": hang,
 }

@@ -19,7 +19,7 @@ class Producer:
     """An idempotent producer whose batches have one record."""
 
     def __init__(self, broker: Broker, topic: str, record_bytes: int) -> None:
-        self.wire = broker.wire(timeout=TIMEOUT_SECONDS)
+        self.wire = broker.wire(timeout=TIMEOUT_SECONDS, client_id=topic)
         self.topic = topic
         self.record = bytes(record_bytes)
         self.ends: dict[int, int] = {}
@@ -61,6 +61,7 @@ class Consumer:
     def __init__(self, broker: Broker, topic: str, partitions: list[int]) -> None:
         self.wire = broker.wire(timeout=TIMEOUT_SECONDS)
         self.topic_id: bytes = topic_id(self.wire, topic).bytes
+        self.client_id = topic.encode()
         self.session = 0
         self.epoch = 0
         self.request(dict.fromkeys(partitions, 0))
@@ -69,7 +70,7 @@ class Consumer:
         assert len(offsets) < 0x7F
         rows = b"".join(struct.pack(">iiqiqix", index, -1, at, -1, -1, 1 << 20) for index, at in offsets.items())
         topics = b"\2" + self.topic_id + bytes([len(offsets) + 1]) + rows + b"\0" if offsets else b"\1"
-        header = struct.pack(">hhih5sx", *FETCH, 1, 5, b"bench")
+        header = struct.pack(">hhih", *FETCH, 1, len(self.client_id)) + self.client_id + b"\0"
         limits = struct.pack(">iiibii", 60_000, 1, 50 << 20, 0, self.session, self.epoch)
         frame = header + limits + topics + b"\1\1\0"
         self.wire.send_raw(struct.pack(">i", len(frame)) + frame)

@@ -12,13 +12,15 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
+from harness.brokers import Broker
+from harness.quotas import set_quota
 from harness.waiting import eventually
 from harness.wire import create_topic, list_offset
 
 from . import systems
 from .count_scenarios import preloaded
 from .lock_step import Consumer, Producer
-from .traffic import Numbers
+from .traffic import Numbers, prefixed
 
 CLIENTS = 16
 ROUNDS = 20
@@ -50,6 +52,28 @@ def _touched(trace: memoryview, request: Callable[[], None]) -> set[int]:
     return {trace[1 + entry % TRACE_ENTRIES] for entry in range(first, trace[0])}
 
 
+def _shares(broker: Broker, trace: memoryview, record_bytes: int) -> Numbers:
+    topics = [f"topic-{record_bytes}-{number}" for number in range(CLIENTS)]
+    with broker.wire() as wire:
+        for topic in topics:
+            assert create_topic(wire, topic)["ErrorCode"] == 0
+        eventually(lambda: all(list_offset(wire, topic, -1)["ErrorCode"] == 0 for topic in topics), 60)
+    producers = [Producer(broker, topic, record_bytes) for topic in topics]
+    consumers = [Consumer(broker, topic, [0]) for topic in topics]
+    by_produce: collections.Counter[int] = collections.Counter()
+    by_fetch: collections.Counter[int] = collections.Counter()
+    for producer, consumer in zip(producers, consumers, strict=True):
+        for _ in range(ROUNDS):
+            by_produce.update(_touched(trace, partial(producer.send, [0])))
+            by_fetch.update(_touched(trace, partial(consumer.read_up_to, producer.ends)))
+    requests = CLIENTS * ROUNDS
+    return {
+        "produce": max(by_produce.values()) / requests,
+        "fetch": max(by_fetch.values()) / requests,
+        "common": sum(count > requests / 2 for count in (by_produce | by_fetch).values()),
+    }
+
+
 def run(system: str, options: argparse.Namespace) -> Numbers:
     if platform.machine() != "x86_64":
         raise RuntimeError("the scenario sharing needs an x86-64 processor")
@@ -62,22 +86,8 @@ def run(system: str, options: argparse.Namespace) -> Numbers:
     broker.binary = lambda: str(traced)
     core = str(min(os.sched_getaffinity(0)))
     broker.launcher = ["taskset", "-c", core, "env", preloaded("trace_atomics"), f"TRACE_FILE={folder}/trace"]
-    by_produce: collections.Counter[int] = collections.Counter()
-    by_fetch: collections.Counter[int] = collections.Counter()
     with broker, broker.wire() as wire:
-        topics = [f"topic-{number}" for number in range(CLIENTS)]
-        for topic in topics:
-            assert create_topic(wire, topic)["ErrorCode"] == 0
-        eventually(lambda: all(list_offset(wire, topic, -1)["ErrorCode"] == 0 for topic in topics), 60)
-        producers = [Producer(broker, topic, 300) for topic in topics]
-        consumers = [Consumer(broker, topic, [0]) for topic in topics]
-        for producer, consumer in zip(producers, consumers, strict=True):
-            for _ in range(ROUNDS):
-                by_produce.update(_touched(trace, partial(producer.send, [0])))
-                by_fetch.update(_touched(trace, partial(consumer.read_up_to, producer.ends)))
-    requests = CLIENTS * ROUNDS
-    return {
-        "sharing_produce": max(by_produce.values()) / requests,
-        "sharing_fetch": max(by_fetch.values()) / requests,
-        "sharing_common": sum(count > requests / 2 for count in (by_produce | by_fetch).values()),
-    }
+        plain = _shares(broker, trace, record_bytes=300)
+        set_quota(wire, {"client-id": None}, producer_byte_rate=1e9, consumer_byte_rate=1e9, request_percentage=1e4)
+        limited = _shares(broker, trace, record_bytes=40_000)
+    return prefixed("sharing", plain | prefixed("limited", limited))

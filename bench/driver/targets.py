@@ -272,6 +272,8 @@ PRODUCTION = [
     *sparse_targets("sparse", 1.25),
     *sparse_targets("sparse-30000", 1.5),
     *(target for name in ("backfill", "backfill-tls", "live-copy", "live-compaction", "live-hang") for target in disk_targets(name)),
+    *latency_targets("live-plain-reads"),
+    production_target("live-plain-reads", "ack_p99_ratio", "ack p99 to that of live alone"),
     production_target("kill-leader", "gap_s", "longest pause", "s", limit=0.3),
     production_target("kill-controller", "gap_s", "longest pause", "s", limit=0.3),
     production_target("throttled", "share", "share of the periods throttled"),
@@ -300,6 +302,7 @@ WORK = [
     production_target("sharing", "produce", "share of the writes that take the busiest lock or counter"),
     production_target("sharing", "fetch", "share of the fetches that take the busiest lock or counter"),
     production_target("sharing", "common", "locks and counters that most writes or most fetches take", limit=0),
+    production_target("sharing", "limited_common", "the same with a default quota and records of 40 kB", limit=0),
     production_target("far-partition", "mb_per_s", "rate over 30 ms", "MB/s", "higher", to_baseline=4),
 ]
 
