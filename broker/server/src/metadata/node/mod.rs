@@ -9,6 +9,7 @@
 mod disk;
 mod liveness;
 mod messages;
+mod timers;
 
 use super::QuorumLeader;
 use super::publisher::{PendingReply, Publication, Publisher};
@@ -164,7 +165,7 @@ pub async fn run(node: Node, mut events: UnboundedReceiver<Event>) -> Result<(),
             Ok(None) => return Ok(()),
             received => received.unwrap_or(None),
         };
-        running.catch_up_with_idle_ticks();
+        running.catch_up_with_idle_ticks()?;
         while let Some(event) = next {
             if !running.handle(event)? {
                 running.settle()?;
@@ -178,59 +179,6 @@ pub async fn run(node: Node, mut events: UnboundedReceiver<Event>) -> Result<(),
 }
 
 impl Running {
-    fn next_wake_ms(&self) -> u64 {
-        let ticks = self.node.quorum.needs_ticks() || self.unwritten.is_some();
-        let tick = if ticks { self.next_tick_ms + self.idle_ticks() * self.node.tick_ms } else { u64::MAX };
-        let controller = self.controller.as_ref().and_then(Controller::poll_timeout).unwrap_or(u64::MAX);
-        // Even an idle single node wakes up once a minute, as a guard against clock errors.
-        let now = self.node.clock.now_ms();
-        tick.min(controller).min(now + 60_000)
-    }
-
-    fn idle_ticks(&self) -> u64 {
-        if self.unwritten.is_some() || self.wakeful_ticks > 0 {
-            0
-        } else {
-            self.node.quorum.idle_ticks() as u64
-        }
-    }
-
-    fn catch_up_with_idle_ticks(&mut self) {
-        let Some(late_ms) = self.node.clock.now_ms().checked_sub(self.next_tick_ms) else { return };
-        // The last tick that has passed is left to `pass_time`, with the work that accompanies it.
-        for _ in 0..self.idle_ticks().min(late_ms / self.node.tick_ms) {
-            self.node.quorum.tick();
-            self.next_tick_ms += self.node.tick_ms;
-        }
-    }
-
-    fn pass_time(&mut self) -> Result<(), NodeError> {
-        let now = self.node.clock.now_ms();
-        if now >= self.next_tick_ms {
-            self.retry_persist()?;
-            // A sole voter keeps leading while its disk is full, and its requesters time out.
-            self.pending.retain(|pending| !pending.to.is_closed());
-            self.node.quorum.tick();
-            self.wakeful_ticks = self.wakeful_ticks.saturating_sub(1);
-            self.connect_to_voters();
-            self.fence_stalled_brokers(now);
-            if let Some(controller) = &self.controller {
-                *self.node.full_directories.lock() = controller.full_directories();
-            }
-            self.next_tick_ms = (self.next_tick_ms + self.node.tick_ms).max(now);
-            self.plan_due = true;
-        }
-        let due = self.controller.as_ref().and_then(Controller::poll_timeout).is_some_and(|at| now >= at);
-        if due
-            && self.node.quorum.can_propose()
-            && let Some(controller) = &mut self.controller
-        {
-            let outcome = controller.tick(now);
-            _ = self.propose(&outcome.records);
-        }
-        Ok(())
-    }
-
     /// Followers normally talk only to the leader. When it fails they must reach each other immediately, and
     /// DNS may have failed with it, so they connect in advance.
     fn connect_to_voters(&mut self) {
