@@ -25,7 +25,7 @@ RUNS = {
     "failover": "--only kill-leader cluster-restart --systems ottla",
     "queues": "--only jobs-acks jobs-order jobs-workers --seconds 4",
     "small": "--only services --systems ottla --seconds 5",
-    "disks": "--only backfill-tls live-copy --systems ottla --seconds 5",
+    "disks": "--only backfill-tls live-copy live-plain-reads --systems ottla --seconds 5",
     "mirror": "--only mirror-copy --systems ottla",
     "overload": "--only cluster-overload --systems ottla",
     "flush": "--only cluster-flush --systems ottla --idle-seconds 2",
