@@ -13,7 +13,7 @@ from harness.waiting import eventually
 from harness.wire import list_offset, produce, topic_id
 
 pytestmark = [
-    pytest.mark.ottla_only("Kafka accepts any broker epoch"),
+    pytest.mark.ottla_only("the order and the repetition of reads are Ottla's own"),
     pytest.mark.own_security("the test acts as a broker"),
 ]
 
