@@ -101,12 +101,16 @@ pub fn hand_off() {
 }
 
 /// Continues the task on a thread for bulk work until it next waits. Unlike those of [`hand_off`], such threads are
-/// no more numerous than the cores, and give way to the serving threads. Without them, this returns at once.
+/// no more numerous than the cores, and give way to the serving threads. A pool without them hands off instead.
 pub async fn move_to_bulk_thread() {
     poll_fn(|cx| poll_bulk_thread(cx)).await;
+    if Shard::of_this_thread().is_some_and(|shard| !shard.is_bulk()) {
+        hand_off();
+    }
 }
 
-/// The same as [`move_to_bulk_thread`], for a future that is written by hand.
+/// Like [`move_to_bulk_thread`], for a future that is written by hand. This never hands off, because a future is
+/// also polled when it has nothing to do.
 pub fn poll_bulk_thread(cx: &Context<'_>) -> Poll<()> {
     if !Shard::send_task_to_bulk_shard() {
         return Poll::Ready(());

@@ -53,11 +53,11 @@ impl Shard {
     }
 
     #[inline]
-    pub(super) fn of_this_thread() -> Option<&'static Self> {
+    pub(crate) fn of_this_thread() -> Option<&'static Self> {
         SHARD.get()
     }
 
-    pub(super) fn is_bulk(&self) -> bool {
+    pub(crate) fn is_bulk(&self) -> bool {
         self.index == BULK_INDEX
     }
 

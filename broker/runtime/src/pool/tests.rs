@@ -158,6 +158,15 @@ fn a_task_stays_on_a_bulk_thread_until_it_waits() {
 }
 
 #[test]
+fn the_only_serving_thread_hands_off_before_bulk_work() {
+    let is_serving = run(1, async {
+        crate::move_to_bulk_thread().await;
+        crate::is_serving()
+    });
+    assert!(!is_serving);
+}
+
+#[test]
 fn a_bulk_thread_that_blocks_is_replaced() {
     let is_last = run(2, async {
         let barrier = Arc::new(Barrier::new(2));
