@@ -6,7 +6,7 @@ use super::effects::{EffectTarget, warn_on_error};
 use super::replica_fetcher::ReplicaFetcher;
 use ottla_storage::{Log, sync_log_start};
 use ottla_types::backoff::Backoff;
-use ottla_types::{LeaderEpoch, TopicIdPartition};
+use ottla_types::{LeaderEpoch, TimestampMs, TopicIdPartition};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,15 +31,21 @@ impl ReplicaFetcher {
         while let Some(first) = targets.first() {
             let dir = first.replica.dir.load_full();
             let permit = dir.log_start_syncs.acquire().await;
+            if self.is_stopped() {
+                // The logs are being synced and closed.
+                return;
+            }
             let logs: Vec<_> = targets.iter().flat_map(|target| target.replica.lock().log.clone()).collect();
             let now = self.context.clock.wall_ms();
-            let sync_all = move || logs.iter().for_each(|log| _ = sync_log_start(log, now));
-            // Success is read from the logs below.
-            let _ = ottla_runtime::spawn_blocking(sync_all).await;
+            let sync_all = move || logs.iter().filter(|log| advance_durable_start(log, now)).count();
+            let advanced_logs = ottla_runtime::spawn_blocking(sync_all).await;
             drop(permit);
             targets.retain(|target| self.report_log_start(target));
             self.fetch_again();
-            if !targets.is_empty() {
+            if advanced_logs.is_ok_and(|count| count > 0) {
+                // The offsets that have arrived during a successful sync need not wait.
+                backoff = RETRY_BACKOFF;
+            } else if !targets.is_empty() {
                 tokio::time::sleep(backoff.next_delay()).await;
             }
         }
@@ -68,4 +74,10 @@ impl ReplicaFetcher {
         };
         self.with_log(target, |log, _| report(Some(log))).unwrap_or_else(|| report(None))
     }
+}
+
+/// Returns true if the sync has made a higher offset durable. The log itself reports a failure of its disk.
+fn advance_durable_start(log: &Mutex<Log>, now: TimestampMs) -> bool {
+    let before = log.lock().durable_start_offset();
+    sync_log_start(log, now).is_ok() && log.lock().durable_start_offset() > before
 }
