@@ -8,7 +8,6 @@ use super::link::Link;
 use super::log_start::Syncing;
 use super::{FetcherContext, ReplicaFetcherManager};
 use crate::replicas::Partition;
-use crate::replicas::pacing::BULK_BYTES;
 use crate::rpc::outage::Outage;
 use bytes::Bytes;
 use ottla_client::Connection;
@@ -279,8 +278,7 @@ impl ReplicaFetcher {
     /// True if live records would wait while this stream receives or appends so many bytes.
     fn is_bulk(&self, bytes: usize) -> bool {
         self.id.traffic == Traffic::Copy
-            && bytes >= BULK_BYTES
-            && self.context.replicas.pacing.has_live_records(self.context.clock.recent_ms())
+            && self.context.replicas.pacing.is_bulk(bytes, self.context.clock.recent_ms())
     }
 
     fn decode(

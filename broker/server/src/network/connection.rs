@@ -344,7 +344,8 @@ impl Connection {
         }
         let request_bytes = frame.len() as u64;
         let (header, body) = self.info.decode_frame(frame)?;
-        if header.api_key != ApiKey::Fetch {
+        // A response that is still being sent may be a part of the backlog, and this request's follows it anyway.
+        if header.api_key != ApiKey::Fetch && self.writer.is_empty() {
             self.info.is_bulk.store(false, Relaxed);
         }
         // Brokers and clients both begin with these requests.

@@ -61,6 +61,11 @@ impl Pacing {
         self.has_producers(now_ms) || self.replication.is_after(now_ms)
     }
 
+    /// True if live records would wait behind the work on so many bytes of a backlog.
+    pub fn is_bulk(&self, backlog_bytes: usize, now_ms: u64) -> bool {
+        backlog_bytes >= BULK_BYTES && self.has_live_records(now_ms)
+    }
+
     /// The pause after an append that took `work`. A busier broker works longer, and so pauses longer.
     pub fn pause_after(&self, work: Duration, bytes: usize, now_ms: u64) -> Option<Duration> {
         let longest = Duration::from_nanos(bytes as u64 * MAX_PAUSE_NS_PER_BYTE);
@@ -83,6 +88,17 @@ mod tests {
             Some(Duration::from_millis(40))
         );
         assert_eq!(pacing.pause_after(work, 1_000_000, 7_000), None);
+    }
+
+    #[test]
+    fn a_large_backlog_is_bulk_work_only_beside_live_records() {
+        for record in [Pacing::record_produce, Pacing::record_replication] {
+            let pacing = Pacing::default();
+            record(&pacing, 5_900);
+            assert!(pacing.is_bulk(BULK_BYTES, 6_900));
+            assert!(!pacing.is_bulk(BULK_BYTES - 1, 6_900));
+            assert!(!pacing.is_bulk(BULK_BYTES, 7_000));
+        }
     }
 
     #[test]

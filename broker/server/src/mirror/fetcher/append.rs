@@ -31,8 +31,7 @@ impl SourceFetcher {
         let (mut postponed, mut has_paused) = (Vec::new(), false);
         for (id, (fetched, records)) in partitions {
             let broker = &self.link.broker;
-            if records.len() > BULK_BYTES && broker.replicas.pacing.has_live_records(broker.clock.recent_ms())
-            {
+            if broker.replicas.pacing.is_bulk(records.len(), broker.clock.recent_ms()) {
                 ottla_runtime::move_to_bulk_thread().await;
             }
             let (bytes, began) = (records.len(), Instant::now());

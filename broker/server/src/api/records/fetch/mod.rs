@@ -12,7 +12,6 @@ pub use request::FetchRequest;
 use crate::api::Context;
 use crate::network::Response;
 use crate::replicas::fetch::FetchLimits;
-use crate::replicas::pacing::BULK_BYTES;
 use crate::replicas::read::{ReadRequest, ReadResult, Reader};
 use consumer::ConsumerFetch;
 use follower::FollowerFetch;
@@ -73,8 +72,8 @@ fn is_bulk(context: &Context, slots: &[Slot], results: &Results) -> bool {
             backlog_bytes += slice.bytes;
         }
     }
-    backlog_bytes >= BULK_BYTES as u64
-        && context.broker.replicas.pacing.has_live_records(context.broker.clock.recent_ms())
+    backlog_bytes > 0
+        && context.broker.replicas.pacing.is_bulk(backlog_bytes as usize, context.broker.clock.recent_ms())
 }
 
 /// Classifies the sender, or returns the error for all its partitions.
