@@ -14,7 +14,7 @@ const MAX_QUIET_INTERVAL_TICKS: usize = 8;
 
 impl Quorum {
     /// The number of coming ticks that will have no effect. The caller may put them off until the tick after them
-    /// is due, but must catch up to within one tick before it reports any other event.
+    /// is due, but must deliver all that it owes before it reports any other event.
     #[must_use]
     pub fn idle_ticks(&self) -> usize {
         let raft = &self.raft.raft;

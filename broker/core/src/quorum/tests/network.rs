@@ -278,3 +278,7 @@ impl Peer {
         }
     }
 }
+
+pub(super) fn quorum(network: &mut Network, id: i32) -> &mut Quorum {
+    network.peers.get_mut(&node(id)).unwrap().quorum.as_mut().unwrap()
+}

@@ -1,5 +1,5 @@
 use super::multi_node::three;
-use super::network::Network;
+use super::network::{Network, quorum};
 use super::*;
 
 fn settled() -> Network {
@@ -7,10 +7,6 @@ fn settled() -> Network {
     network.ticks(20);
     assert_eq!(network.leader(), Some(node(0)));
     network
-}
-
-fn quorum(network: &mut Network, id: i32) -> &mut Quorum {
-    network.peers.get_mut(&node(id)).unwrap().quorum.as_mut().unwrap()
 }
 
 /// The ticks among the next 80 in which node 1 hears from its leader.

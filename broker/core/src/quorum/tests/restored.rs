@@ -1,13 +1,9 @@
 //! Nodes whose disks are restored from copies, or are full.
 
 use super::multi_node::{texts, three};
-use super::network::Network;
+use super::network::{Network, quorum};
 use super::*;
 use raft::eraftpb::{Message, MessageType};
-
-fn quorum(network: &mut Network, id: i32) -> &mut Quorum {
-    network.peers.get_mut(&node(id)).unwrap().quorum.as_mut().unwrap()
-}
 
 fn restore(network: &mut Network, id: i32, disk: &Disk) {
     network.peers.get_mut(&node(id)).unwrap().disk = disk.clone();
