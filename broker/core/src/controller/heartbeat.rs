@@ -237,6 +237,23 @@ impl Controller {
         Err(ApiError::new(ErrorCode::StaleBrokerEpoch, message))
     }
 
+    /// Reports the time between two turns of the caller, before the [`tick`](Self::tick) of the second one.
+    ///
+    /// Heartbeats and Raft cause frequent turns, so a long gap means that this process stood still. The heartbeats
+    /// of that time may still be in its sockets, and get some time to arrive.
+    pub fn excuse_standstill(&mut self, previous_turn_ms: u64, now_ms: u64) {
+        let timeout_ms = self.config.session_timeout_ms;
+        if now_ms.saturating_sub(previous_turn_ms) < timeout_ms / 2 {
+            return;
+        }
+        for session in self.sessions.values_mut() {
+            if previous_turn_ms < session.deadline_ms(&self.config) {
+                // Each silence is excused once, so that a controller that keeps stalling still fences dead brokers.
+                session.excused_until_ms.get_or_insert(now_ms + timeout_ms / 3);
+            }
+        }
+    }
+
     /// Fences every broker whose session has expired.
     pub(super) fn fence_expired(&self, now_ms: u64, draft: &mut Draft) {
         let fenced = self.mark_fenced(draft, |_, session| now_ms >= session.deadline_ms(&self.config));

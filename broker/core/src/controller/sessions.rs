@@ -13,6 +13,8 @@ use std::collections::BTreeMap;
 pub(super) struct Session {
     pub epoch: BrokerEpoch,
     pub last_contact_ms: u64,
+    /// Silence does not end the session before this time, because the controller itself has stood still.
+    pub excused_until_ms: Option<u64>,
     /// Present from the break of a connection until the next heartbeat.
     pub suspicion: Option<Suspicion>,
     /// Since when the broker has been ready to be unfenced, while the quorum's voters are still changing.
@@ -60,6 +62,7 @@ impl Sessions {
         let session = Session {
             epoch,
             last_contact_ms: now_ms,
+            excused_until_ms: None,
             suspicion: None,
             joining_since_ms: None,
             metadata: MetadataProgress::default(),
@@ -111,12 +114,14 @@ impl Sessions {
 impl Session {
     /// When the session expires unless a heartbeat arrives.
     pub fn deadline_ms(&self, config: &ControllerConfig) -> u64 {
-        let silent = self.last_contact_ms + config.session_timeout_ms;
+        let regular = self.last_contact_ms + config.session_timeout_ms;
+        let silent = self.excused_until_ms.map_or(regular, |until_ms| until_ms.max(regular));
         self.suspicion.map_or(silent, |suspicion| suspicion.deadline_ms.min(silent))
     }
 
     pub fn touch(&mut self, now_ms: u64, metadata_offset: u64) {
         self.last_contact_ms = now_ms;
+        self.excused_until_ms = None;
         self.has_heartbeat = true;
         self.suspicion = None;
         self.metadata.handle_heartbeat(metadata_offset);

@@ -138,6 +138,29 @@ fn a_pause_of_the_controller_is_not_held_against_a_broker() {
 }
 
 #[test]
+fn heartbeats_have_time_to_arrive_after_the_controller_has_stood_still() {
+    let mut controller = cluster(2);
+    controller.excuse_standstill(4_000, 8_499);
+    assert_eq!(controller.poll_timeout(), Some(9_000));
+    controller.excuse_standstill(8_499, 60_000);
+    assert_eq!(controller.tick(60_000).records, []);
+    assert_eq!(controller.poll_timeout(), Some(63_000));
+
+    report(&mut controller, 60_010, 1, 10);
+    controller.excuse_standstill(60_010, 120_000);
+    controller.tick(120_000);
+    assert_eq!([1, 2].map(|id| is_fenced(&controller, id)), [false, true]);
+}
+
+#[test]
+fn a_standstill_of_the_controller_does_not_excuse_a_broker_that_has_exited() {
+    let mut controller = cluster(2);
+    controller.presume_exited(60_000, BrokerId(2));
+    controller.excuse_standstill(0, 60_000);
+    assert_eq!(controller.poll_timeout(), Some(60_050));
+}
+
+#[test]
 fn a_broker_whose_metadata_disk_is_full_keeps_its_last_partitions() {
     let mut controller = elected();
     let full = BrokerHeartbeat { full_directories: vec![directory(2)], ..heartbeat(&controller, 2) };

@@ -134,6 +134,7 @@ struct Running {
     controller: Option<Controller>,
     pending: VecDeque<PendingReply>,
     next_tick_ms: u64,
+    previous_turn_ms: u64,
     /// The coming ticks that are not slept through, because one change of the membership often leads to the next.
     wakeful_ticks: u32,
     /// The other voters, to which connections are kept open. Empty unless this node is a voter.
@@ -146,12 +147,14 @@ struct Running {
 
 /// Runs the node until [`Event::Stop`]. After an error the broker must exit.
 pub async fn run(node: Node, mut events: UnboundedReceiver<Event>) -> Result<(), NodeError> {
-    let next_tick_ms = node.clock.now_ms() + node.tick_ms;
+    let now_ms = node.clock.now_ms();
+    let next_tick_ms = now_ms + node.tick_ms;
     let mut running = Running {
         node,
         controller: None,
         pending: VecDeque::new(),
         next_tick_ms,
+        previous_turn_ms: now_ms,
         wakeful_ticks: WAKEFUL_TICKS,
         connected_voters: BTreeSet::new(),
         plan_due: true,

@@ -54,6 +54,10 @@ impl Running {
 
     pub(super) fn pass_time(&mut self) -> Result<(), NodeError> {
         let now = self.node.clock.now_ms();
+        if let Some(controller) = &mut self.controller {
+            controller.excuse_standstill(self.previous_turn_ms, now);
+        }
+        self.previous_turn_ms = now;
         self.tick_if_due(now)?;
         let due = self.controller.as_ref().and_then(Controller::poll_timeout).is_some_and(|at| now >= at);
         if due
