@@ -9,7 +9,7 @@ use kafka_protocol::messages::metadata_response::{
 };
 use kafka_protocol::messages::{BrokerId as WireBrokerId, MetadataRequest, MetadataResponse, TopicName};
 use ottla_core::controller::is_valid_topic_name;
-use ottla_core::metadata::{Image, PartitionImage, TopicImage};
+use ottla_core::metadata::{BrokerImage, Image, PartitionImage, TopicImage};
 use ottla_protocol::StrBytes;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{BrokerId, ErrorCode, TopicId, is_internal_topic};
@@ -87,8 +87,9 @@ fn respond(
                 .authorized_operations(request.include_topic_authorized_operations, Resource::topic(name));
         }
     }
+    let me = context.broker.metadata.broker_id();
     MetadataResponse::default()
-        .with_brokers(brokers(&image, &context.listener))
+        .with_brokers(brokers(&image, &context.listener, me, &topics))
         .with_cluster_id(Some(StrBytes::from_string(image.cluster_id().to_owned())))
         .with_controller_id(WireBrokerId(context.broker.metadata.controller_for_clients().0))
         .with_topics(topics)
@@ -144,22 +145,32 @@ fn refused(wanted: &MetadataRequestTopic, error: ErrorCode) -> MetadataResponseT
         .with_topic_id(wanted.topic_id)
 }
 
-fn brokers(image: &Image, listener: &str) -> Vec<MetadataResponseBroker> {
-    image
-        .brokers()
-        .values()
-        .filter(|broker| !broker.fenced)
-        .filter_map(|broker| {
-            let endpoint = broker.endpoint(listener)?;
-            Some(
-                MetadataResponseBroker::default()
-                    .with_node_id(WireBrokerId(broker.id.0))
-                    .with_host(StrBytes::from_string(endpoint.host.clone()))
-                    .with_port(i32::try_from(endpoint.port).unwrap_or_default())
-                    .with_rack(broker.rack.clone().map(StrBytes::from_string)),
-            )
-        })
-        .collect()
+/// The unfenced brokers. If there is none, a response with topics names the broker that sends it.
+///
+/// librdkafka retries a response that has neither brokers nor topics. After one that has only topics, it forgets all
+/// its brokers, and never connects again.
+fn brokers(
+    image: &Image,
+    listener: &str,
+    me: BrokerId,
+    topics: &[MetadataResponseTopic],
+) -> Vec<MetadataResponseBroker> {
+    let unfenced = image.brokers().values().filter(|broker| !broker.fenced);
+    let mut listed: Vec<_> = unfenced.filter_map(|broker| describe_broker(broker, listener)).collect();
+    if listed.is_empty() && !topics.is_empty() {
+        listed.extend(image.broker(me).and_then(|broker| describe_broker(broker, listener)));
+    }
+    listed
+}
+
+fn describe_broker(broker: &BrokerImage, listener: &str) -> Option<MetadataResponseBroker> {
+    let endpoint = broker.endpoint(listener)?;
+    let described = MetadataResponseBroker::default()
+        .with_node_id(WireBrokerId(broker.id.0))
+        .with_host(StrBytes::from_string(endpoint.host.clone()))
+        .with_port(i32::try_from(endpoint.port).unwrap_or_default())
+        .with_rack(broker.rack.clone().map(StrBytes::from_string));
+    Some(described)
 }
 
 fn find<'a>(image: &'a Image, wanted: &MetadataRequestTopic) -> Option<&'a Arc<TopicImage>> {
