@@ -179,9 +179,12 @@ impl Partition {
         let dir = self.dir.load_full();
         let _permit = dir.loads.acquire().await;
         let load = move || {
-            if let Some(slice) = cache_only::retry(|| self.lock().locate(&request)) {
-                ottla_runtime::with_long_slices(|| load_pages(&slice));
-            }
+            // A lookup also takes long when it starts the kernel's read-ahead.
+            ottla_runtime::with_long_slices(|| {
+                if let Some(slice) = cache_only::retry(|| self.lock().locate(&request)) {
+                    load_pages(&slice);
+                }
+            });
             let mut state = self.lock();
             if let Some(load) = state.loads.running(request.fetch_offset) {
                 load.is_finished = true;

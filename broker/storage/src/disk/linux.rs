@@ -38,11 +38,17 @@ pub(super) fn probe(sample: &File) -> io::Result<Capabilities> {
     } else if check_writeback(sample).is_err_and(|error| is_unsupported(&error)) {
         lacks.push("no sync_file_range, so files are synced one by one");
     }
-    // An overlay does not tell whether XFS is below it.
-    let reads_block_writes = [XFS, OVERLAYFS].contains(&file_system);
+    // An overlay does not name the file system below it, which may be XFS.
+    let reads_block_writes = file_system == XFS || file_system == OVERLAYFS && !has_ext4_extents(sample);
     let tests_ranges =
         cache_test == CacheTest::Mapping || cache_test == CacheTest::Read && mappings_show_cache(sample)?;
     Ok(Capabilities { cache_test, tests_ranges, reads_block_writes, device, lacks })
+}
+
+/// An overlay passes on the attributes of its files, and XFS never sets this one.
+fn has_ext4_extents(file: &File) -> bool {
+    const FS_EXTENT_FL: u32 = 0x0008_0000;
+    rustix::fs::ioctl_getflags(file).is_ok_and(|flags| flags.bits() & FS_EXTENT_FL != 0)
 }
 
 fn find_cache_test(sample: &File) -> io::Result<CacheTest> {
