@@ -78,6 +78,10 @@ WEAK: list[tuple[Figure, Reference | None]] = [
         Reference("before", "live_copy_alone_ack_p99_ms"),
     ),
     (
+        Figure("p99 while only `cat` reads the same volumes", "disks", "live_plain_reads_ack_p99_ms", "ms"),
+        Reference("before", "live_plain_reads_alone_ack_p99_ms"),
+    ),
+    (
         Figure("p99 during the first copy of a mirror", "mirror", "mirror_copy_beside_p99_ms", "ms"),
         Reference("before", "mirror_copy_alone_p99_ms"),
     ),
