@@ -13,7 +13,7 @@ WORKDIR /src
 COPY . .
 RUN OTTLA_COMMIT=${COMMIT} sh packaging/build /out && sh packaging/volumes /volumes
 
-# packaging/release reuses this stage with binaries from the host.
+# packaging/image reuses this stage with binaries from the host.
 FROM scratch
 ARG VERSION=0.5.0
 ARG COMMIT=unknown

@@ -3,6 +3,7 @@
 #   docker compose -f examples/compose.yml up --wait
 #
 # Clients connect to localhost:29092 from this machine, and to kafka-1:19092 from another container.
+# The console is at http://localhost:9480.
 name: ottla
 
 x-environment: &environment
@@ -27,12 +28,14 @@ x-broker: &broker
 services:
   kafka-1:
     <<: *broker
-    ports: ["127.0.0.1:29092:9092"]
+    ports: ["127.0.0.1:29092:9092", "127.0.0.1:9480:9480"]
     volumes: ["data-1:/var/lib/kafka/data"]
     environment:
       <<: *environment
       KAFKA_NODE_ID: 1
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://kafka-1:19092,PLAINTEXT_HOST://localhost:29092
+      OTTLA_CONSOLE_LISTENER: ":9480"
+      OTTLA_CONSOLE_OPEN: "true"
 
   kafka-2:
     <<: *broker

@@ -23,6 +23,8 @@ jobs:
           grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
           grep -Fx "## ${GITHUB_REF_NAME#v}" CHANGELOG.md
       - uses: ./.github/actions/setup
+      - name: Install the shell of the image for tests
+        run: sudo apt-get update && sudo apt-get install -y bash-static busybox-static
       - name: Build the release
         run: >-
           packaging/release --repository "$REGISTRY/${GITHUB_REPOSITORY,,}"

@@ -60,9 +60,16 @@ install_kafka_sources() {
   done
 }
 
-# ESLint and TypeScript; sets NODE_PATH.
-install_script_linters() {
-  local folder manifest=$ROOT/tests/lint/package.json
+# The Kafka module of Testcontainers for Java; sets OTTLA_TEST_CONTAINERS_LIBS.
+install_testcontainers_jars() {
+  local libs pom=$ROOT/tests/containers/java/pom.xml
+  libs=$CACHE/tools/testcontainers-$(sha256sum "$pom" | cut -c1-16)
+  install_jars "$pom" "$libs" && export OTTLA_TEST_CONTAINERS_LIBS=$libs
+}
+
+# The dependencies in a package.json; sets NODE_PATH.
+install_node_packages() { # manifest
+  local folder manifest=$ROOT/$1
   folder=$CACHE/node/$(sha256sum "$manifest" | cut -c1-16)
   if [ ! -e "$folder/done" ]; then
     mkdir -p "$folder" && cp "$manifest" "$folder" || return

@@ -75,6 +75,9 @@ step_image() { tests/kubernetes/run --release -- test_install.py ${PYTEST_ARGS[@
 # Builds a release, and installs and uses each of its parts.
 step_release() { tests/release/run ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}; }
 
+# Starts the image for tests with Testcontainers in four languages, and runs the health checks of compose files in it.
+step_containers() { tests/containers/run ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}; }
+
 # Type-checks the broker and the CLI for the platforms on which the tests do not run.
 step_platforms() { tests/release/platforms; }
 

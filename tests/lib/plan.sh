@@ -8,7 +8,7 @@ WAITING_STEPS=(compatibility clients cluster console chaos kubernetes)
 OTHER_STEPS=(fmt prose lint deny clippy segments charts optimize "${WAITING_STEPS[@]}" seeds)
 LONG_STEPS=(
   upgrade chaos-all chaos-tls alerts sasl-ssl clients-long registry flink upstream kubernetes-long fuzz simulation
-  capacity soak image release platforms
+  capacity soak image release containers platforms
 )
 
 is_among() { # word, list...
@@ -24,10 +24,13 @@ prerequisites_of() { # step
     smoke | segments | generate) echo "$clients" ;;
     lint) echo "$clients git go node shellcheck" ;;
     charts) echo "$rust kubectl python prometheus" ;;
-    console*) echo "$clients chromium" ;;
+    console) echo "$clients chromium nginx" ;;
+    console-*) echo "$clients chromium" ;;
     chaos | chaos-tls) echo "$clients go" ;;
     chaos-all | alerts) echo "$clients go prometheus" ;;
-    kubernetes* | image | release) echo "$clients busybox go prometheus" ;;
+    kubernetes* | image) echo "$clients busybox go prometheus" ;;
+    release) echo "$clients bash-static busybox go prometheus" ;;
+    containers) echo "$clients bash-static busybox go node openssl" ;;
     registry) echo "$clients busybox go mariadb openssl prometheus" ;;
     cluster) echo "$clients go jq kcat mkfs.xfs openssl" ;;
     clients-long) echo "$clients go jq kcat openssl prometheus" ;;

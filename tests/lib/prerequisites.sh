@@ -4,6 +4,7 @@
 
 # The Debian packages that provide each prerequisite. None of them has a service.
 declare -A PACKAGES_OF=(
+  [bash-static]=bash-static
   [busybox]=busybox-static
   [cc]="gcc libc6-dev"
   [chromium]="chromium-headless-shell fonts-dejavu-core"
@@ -40,8 +41,8 @@ declare -A DESCRIPTION_OF=(
   [python]="Python 3.10 or later, with its venv module"
 )
 
-UNPACKED_PROMETHEUS=${OTTLA_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/ottla}/tools/prometheus
-[[ :$PATH: = *":$UNPACKED_PROMETHEUS/usr/bin:"* ]] || PATH=$PATH:$UNPACKED_PROMETHEUS/usr/bin
+UNPACKED=${OTTLA_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/ottla}/tools
+[[ :$PATH: = *":$UNPACKED/nginx/usr/sbin:"* ]] || PATH=$PATH:$UNPACKED/prometheus/usr/bin:$UNPACKED/nginx/usr/sbin
 
 on_path() { # program
   command -v "$1" >/dev/null
@@ -93,15 +94,17 @@ install_from_debian() { # prerequisite...
   echo "    installing $*"
   "${apt[@]}" update >/dev/null || return
   [ ${#packages[@]} = 0 ] || "${apt[@]}" install -y --no-install-recommends "${packages[@]}" >/dev/null || return
-  [[ " $* " != *" prometheus "* ]] || unpack_prometheus
+  for name in "$@"; do
+    case $name in nginx | prometheus) unpack "$name" || return ;; esac
+  done
 }
 
 # Installing the package would enable a service, so it is only unpacked into the cache.
-unpack_prometheus() (
-  mkdir -p "$UNPACKED_PROMETHEUS" && cd "$UNPACKED_PROMETHEUS" || exit
-  local packages=(prometheus) file
+unpack() ( # package
+  mkdir -p "$UNPACKED/$1" && cd "$UNPACKED/$1" || exit
+  local packages=("$1") file
   # Debian 13 has promtool in a package of its own.
-  ! apt-cache depends prometheus | grep -qw promtool || packages+=(promtool)
+  ! apt-cache depends "$1" | grep -qw promtool || packages+=(promtool)
   apt-get -q -o APT::Sandbox::User="$(id -un)" download "${packages[@]}" >/dev/null || exit
   for file in ./*.deb; do dpkg-deb --extract "$file" . && rm "$file" || exit; done
 )

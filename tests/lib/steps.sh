@@ -8,7 +8,8 @@ step_prose() { install_python && "$PYTHON" tests/prose.py; }
 step_generate() { install_kafka && python3 broker/protocol/generate.py; }
 
 step_lint() {
-  install_kafka && install_script_linters && install_python tests/lint/requirements.txt || return
+  install_kafka && install_testcontainers_jars || return
+  install_node_packages tests/lint/package.json && install_python tests/lint/requirements.txt || return
   "$PYTHON" broker/protocol/generate.py --check || return
   "$PYTHON" -B -m bench.publication --check || return
   install_actionlint && "$ACTIONLINT" || return

@@ -18,6 +18,7 @@ LANGUAGES = {
     ".py": "python",
     ".sh": "shell",
     ".js": "javascript",
+    ".cjs": "node",
     ".go": "go",
     ".java": "java",
     ".c": "c",
@@ -69,11 +70,15 @@ def commands(files: dict[str | None, list[Path]], scratch: str) -> Iterator[Comm
         tools = Path(os.environ["NODE_PATH"], ".bin")
         yield [tools / "eslint", "--max-warnings", "0", "--config", HERE / "eslint.config.cjs", *scripts]
         yield [tools / "tsc", "--checkJs", "--strict", "--noEmit", "--skipLibCheck", "--target", "es2022", *scripts]
+    if programs := files.get("node"):
+        eslint = Path(os.environ["NODE_PATH"], ".bin/eslint")
+        yield [eslint, "--max-warnings", "0", "--config", HERE / "eslint.config.cjs", *programs]
     for path in files.get("go", []):
         yield ["sh", "-c", 'gofmt "$1" | diff -u "$1" -', "gofmt", path]
     for path in files.get("java", []):
         # The older sources that it refers to are compiled first, so that only its own warnings count.
-        javac: Command = ["javac", "-d", scratch, "-cp", f"{scratch}:{os.environ.get('OTTLA_KAFKA_LIBS', scratch)}/*"]
+        libraries = "OTTLA_TEST_CONTAINERS_LIBS" if "containers" in path.parts else "OTTLA_KAFKA_LIBS"
+        javac: Command = ["javac", "-d", scratch, "-cp", f"{scratch}:{os.environ.get(libraries, scratch)}/*"]
         javac += QUICK_JVM
         if "flink" not in path.parts:
             yield [*javac, "-nowarn", "-sourcepath", path.parent, path]

@@ -22,7 +22,7 @@ def test_the_checksums_cover_every_file():
     folder = artifact("SHA256SUMS").parent
     checked = run("sha256sum", "--check", "SHA256SUMS", cwd=folder).splitlines()
     assert sorted(checked) == sorted(f"{path.name}: OK" for path in folder.glob("ottla-*"))
-    assert len(checked) == 5
+    assert len(checked) == 6
 
 
 def test_the_binaries_are_static(prefix):

@@ -6,7 +6,7 @@ import platform
 
 import pytest
 
-from harness import ROOT, assert_record, commit_of, run, write_record
+from harness import ROOT, artifact, assert_record, commit_of, run, write_record
 
 NAME = f"ottla-release-test-{os.getpid()}"
 
@@ -57,12 +57,20 @@ def test_a_container_serves_without_a_volume(image, flags):
         assert_record(*ottla)
 
 
+def test_the_image_for_tests_serves_a_record():
+    loaded = run("docker", "load", "--quiet", "--input", artifact("*.test-image.tar.gz"))
+    with container(loaded.split()[-1]) as ottla:
+        write_record(*ottla)
+        assert_record(*ottla)
+
+
 def test_the_compose_example_stops_without_waiting_and_keeps_a_record(image, ottla, monkeypatch):
     monkeypatch.setenv("IMAGE", image)
     compose = [*os.environ["OTTLA_TEST_COMPOSE"].split(), "--file", ROOT / "examples/compose.yml", "-p", NAME]
     try:
         run(*compose, "up", "--wait", "--wait-timeout", 60)
         write_record(ottla, env={"OTTLA_BOOTSTRAP": "localhost:29092"})
+        assert "good morning" in run("curl", "-sf", "--noproxy", "*", "http://localhost:9480/topics/greetings/search")
         # A broker that waits for a permit is killed after Docker's default of ten seconds.
         run(*compose, "stop", "--timeout", 10)
         assert run(*compose, "ps", "--all", "--format", "{{.ExitCode}}").split() == ["0"] * 3

@@ -13,6 +13,8 @@ VERSION = re.search(r'^version = "(.*)"', (ROOT / "Cargo.toml").read_text(), re.
     ("charts/ottla/Chart.yaml", "\nversion: "),
     ("charts/ottla/Chart.yaml", 'appVersion: "'),
     ("Dockerfile", "ARG VERSION="),
+    ("packaging/test-image/Dockerfile", r"ottla(?::|-test:8\.)"),
+    ("docs/develop/testing.md", r"ottla(?::|-test:8\.)"),
     ("examples/*.y*ml", "ottla:"),
     ("docs/start/*.md", "ottla(?:-operator)?[:-]"),
 ])
