@@ -14,8 +14,8 @@ from pathlib import Path
 
 from harness import schema
 
-from . import (acl_scenarios, clusters, console_idle, console_lists, console_search, count_scenarios, disk_scenarios,
-               failover_scenarios, far_partition, group_scenarios, job_scenarios, mirror_copy, mirror_promote, mirror_steady,
+from . import (acl_scenarios, clusters, console_idle, console_lists, console_search, container_start, count_scenarios,
+               disk_scenarios, failover_scenarios, far_partition, group_scenarios, job_scenarios, mirror_copy, mirror_promote, mirror_steady,
                move_scenarios, queue_scenarios, rabbitmq, report, restart_scenarios, scenarios, sharing, steady_scenarios,
                tls_scenarios, transaction_scenarios, transaction_throughput)
 
@@ -34,7 +34,7 @@ ALL |= {"mirror-copy": mirror_copy.run, "mirror-steady": mirror_steady.run, "mir
 CONSOLE_SCENARIOS = {"console-lists": console_lists.run, "console-search": console_search.run, "console-idle": console_idle.run}
 ALL |= CONSOLE_SCENARIOS | restart_scenarios.SCENARIOS | job_scenarios.SCENARIOS
 WORK_SCENARIOS = {**count_scenarios.SCENARIOS, "sharing": sharing.run, "far-partition": far_partition.run}
-ALL |= WORK_SCENARIOS
+ALL |= WORK_SCENARIOS | {"container-start": container_start.run}
 FLOORS = {**scenarios.FLOORS, **steady_scenarios.FLOORS}
 OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE | steady_scenarios.OURS_ALONE | set(move_scenarios.SCENARIOS)
 OURS_ALONE |= queue_scenarios.OURS_ALONE
@@ -115,7 +115,7 @@ def plan(options):
                     continue
                 if system == "rabbitmq" and name != "jobs-acks":
                     continue
-                if system != "ottla" and name in CONSOLE_SCENARIOS:
+                if system != "ottla" and name in (*CONSOLE_SCENARIOS, "container-start"):
                     continue
                 yield number, name, system
 

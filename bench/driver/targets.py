@@ -405,3 +405,8 @@ CONSOLE = [
     *console_targets("console-idle", CONSOLE_SETUPS, "extra_anonymous_mb", "extra anonymous memory, {}", "MB"),
     *console_targets("console-idle", CONSOLE_SETUPS, "extra_cpu_pct", "extra CPU, {}", "% of a core", limit=0.1),
 ]
+
+CONTAINERS = [
+    production_target("container-start", "empty_s", "an empty container", "s"),
+    production_target("container-start", "extra_s", "further time to the first acknowledged record", "s", limit=0.2),
+]
