@@ -2,6 +2,7 @@
 
 import http.client
 import ssl
+from urllib.parse import urljoin
 
 import pytest
 from world import clock
@@ -42,7 +43,9 @@ def test_nothing_is_served_without_a_session(admin, has_cookie):
     stranger = Visitor(admin.node, admin.cookie[:-1] if has_cookie else "")
     for path in [*(screen.path for screen in SCREENS.values()), "/topics/orders/download?partition=0&offset=0"]:
         reply = stranger.get(path)
-        assert (reply.status, reply.body) == (303, "") and reply.headers["location"].startswith("/login"), path
+        assert (reply.status, reply.body) == (303, ""), path
+        assert urljoin(path, reply.headers["location"]).startswith("/login"), path
+    assert stranger.get("/topics/orders/export?format=csv").status == 303
     assert stranger.get("/topics/orders/search").status == 401
     assert {stranger.post(path, **fields).status for path, fields in CHANGES.items()} == {401}
 
@@ -55,7 +58,7 @@ def test_a_failed_login_does_not_tell_whether_the_user_exists(cluster):
 
 def test_a_login_leads_only_to_the_console(admin):
     for target in ("//other.invalid", "https://other.invalid", "/\\other.invalid", "/\t/other.invalid"):
-        assert admin.get("/login", next=target).headers["location"] == "/"
+        assert admin.get("/login", next=target).headers["location"] == "./"
 
 
 def test_a_session_and_its_logout_reach_every_broker(cluster, admin):

@@ -32,6 +32,7 @@ def test_a_stopped_broker_is_reported_and_returns_with_the_sessions(open_page, w
         shows(page, "Not in sync")
         page.goto("/")
         expect(page.locator(".health.bad")).to_contain_text(re.compile("broker 3", re.IGNORECASE))
+        expect(page.locator(".finding a.subject").first).to_have_attribute("href", "/brokers")
         last.restart()
         expect(page.locator("#verdict")).to_contain_text("The cluster is healthy", timeout=PATIENCE * 2000)
         assert staying.is_admitted() and not leaving.is_admitted()

@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import subprocess
 
 import pytest
 from confluent_kafka import Consumer
@@ -13,7 +14,7 @@ from harness.mirror import CLUSTER_ADMIN, metrics_text
 from harness.quotas import set_quota
 from harness.waiting import eventually
 from harness.wire import Closed, call_private
-from support.changes import complete_changes
+from support.changes import CHANGES, complete_changes
 from support.nodes import PASSWORD, PATIENCE
 from support.screens import SCREENS
 from support.shop import READERS, TOPICS
@@ -107,6 +108,25 @@ def test_a_user_who_may_describe_everything_can_change_nothing(admin, user_with)
     assert {path: (reply.status, reply.body) for path, reply in replies.items() if reply.status != 403} == {}
 
 
+def test_a_user_is_offered_only_the_permitted_changes(user_with):
+    user = user_with(Acl(ALTER, TOPIC, "orders"), Acl(DESCRIBE, TOPIC, "*"), Acl(READ, GROUP, "*"), Acl(DESCRIBE))
+    groups = [f"/groups/show?id={group}" for group in ("warehouse-export", "billing", "mailers")]
+    offers = {"/topics/orders": {"/topics/orders/grow"}, "/access": set(), "/access/acls": set()}
+    for path, changes in (offers | {path: {"/groups/reset"} for path in groups}).items():
+        reply = user.get(path)
+        assert reply.status == 200 and set(re.findall('href="([^"?]*)', reply.body)) & set(CHANGES) == changes, path
+    assert "needs Delete on the topic" in user.get("/topics/orders/delete").text
+    assert "needs Delete on the group" in user.post("/groups/delete", id="warehouse-export").text
+
+
+def test_the_cli_suggests_a_login_at_a_listener_that_needs_one(cluster):
+    node = cluster.nodes[0]
+    for command in (["topic", "list"], ["status"]):
+        arguments = [node.binary(), *command, "-b", node.addresses["USERS"]]
+        done = subprocess.run(arguments, capture_output=True, text=True, timeout=PATIENCE)
+        assert done.returncode == 1 and re.search("login.*--command-config", done.stdout + done.stderr), done
+
+
 def test_the_filter_of_a_queue_is_unknown_without_describe_configs(admin, user_with):
     user = user_with(Acl(DESCRIBE, TOPIC, "*"), Acl(DESCRIBE, GROUP, "mailers"))
     assert "Filter None" in admin.get("/groups/show", id="mailers").text
@@ -122,8 +142,8 @@ def test_producing_needs_write(leader, user_with, name):
 def test_records_need_read(leader, admin, user_with, name):
     user = user_with(Acl(DESCRIBE, TOPIC, name))
     assert "ACL" in user.search(name)["error"]
-    for page in ("record", "download", "resend", "produce"):
-        path = f"/topics/{name}/{page}?partition=0&offset=0"
+    for page in ("record", "download", "resend", "produce", "export"):
+        path = f"/topics/{name}/{page}?partition=0&offset=0&format=csv"
         assert "confidential" in admin.get(path).body
         assert user.get(path).status == 403
 

@@ -68,6 +68,30 @@ def test_a_live_tail_keeps_the_newest_matches(page, data, topic):
     expect(page.locator("#rows .value")).to_have_text(["hit 4", "hit 3", "hit 2"])
 
 
+def test_a_live_tail_keeps_the_record_that_is_open(page, data, topic):
+    page.goto(f"/topics/{topic}?from=live&limit=2")
+    shows(page, "No new records yet")
+    data.write(topic, [b"open"])
+    page.locator("#rows summary").click()
+    data.write(topic, [b"1", b"2", b"3"])
+    expect(page.locator("#rows .value")).to_have_text(["3", "2", "open"])
+
+
+def test_unix_seconds_are_understood_and_shown_as_a_date(open_page, node, data, minutes):
+    seconds = NEW_YEAR_2024_MS // 1000 + 117 * 60
+    page = open_page(node, timezone_id="Asia/Tokyo")
+    page.goto(f"/topics/{minutes}?from=time&time={seconds}")
+    assert numbers(page) == [117, 118, 119]
+    shows(page, "From 2024-01-01 01:57:00.000 UTC")
+    page.get_by_label("Local time").check()
+    page.reload()
+    assert found(page, "time")[0] == "2024-01-01 10:57:00.000"
+    data.commit(minutes, minutes, [0])
+    preview = Visitor(node).get("/groups/reset", id=minutes, to="time", time=seconds, preview="on")
+    assert "2024-01-01 01:57:00.000 UTC" in preview.text and "skip 39 records" in preview.text
+    assert sorted(node.ottla("consume", minutes, "--from", f"@{seconds}", "-e").split()) == ["117", "118", "119"]
+
+
 def test_each_kind_of_search(page, data, topic):
     nested = {"user": {"id": 7}, "items": [{"sku": "B2"}, {"sku": "A1"}], "big": 2**53 + 1}
     other = {"user": {"id": "7"}, "items": [{"sku": "A1"}], "big": 2**53}
@@ -93,6 +117,8 @@ def test_each_kind_of_search(page, data, topic):
         f"value.big={2**53 + 1}": "0",
         r"/^\d{4}-/": "2",
         "key:/7$/": "0",
+        "header.source=web OR timeout -key:card": "02",
+        f"big > {2**53}": "0",
         "key:order timeout": "",
     }
     page.goto(f"/topics/{topic}?from=oldest")

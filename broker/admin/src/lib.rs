@@ -1,13 +1,17 @@
 //! The administrative procedures and the wording that the CLI and the console share. They act only through a client.
 
 pub mod access;
+pub mod change;
+pub mod decode;
 pub mod escape;
 pub mod handover;
 pub mod health;
 pub mod lag;
 pub mod mirror;
+pub mod partitioner;
 pub mod replication;
 pub mod reset;
+pub mod rights;
 pub mod text;
 pub mod time;
 pub mod transactions;

@@ -1,8 +1,15 @@
-//! Plans and applies an offset reset of a consumer group or a share group.
+//! Resets and deletes the offsets of a consumer group or a share group.
+//!
+//! A coordinator accepts or refuses each partition on its own. So the user's rights are checked first, and after
+//! any other failure the offsets are read again to tell which of them have changed.
 
-use ottla_client::{Admin, ClientError, Isolation, OffsetSpec};
-use ottla_types::TopicPartition;
-use std::collections::BTreeMap;
+use crate::change::{ChangeError, Outcome};
+use crate::rights;
+use crate::text::abbreviate;
+use ottla_client::{Admin, ApiError, ClientError, Isolation, OffsetSpec};
+use ottla_types::acl::Operation;
+use ottla_types::{ErrorCode, TopicPartition};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 pub type Offsets = BTreeMap<TopicPartition, i64>;
@@ -52,8 +59,10 @@ pub async fn plan(
     }
     let mut at_time = BTreeMap::new();
     for (time, partitions) in by_time {
-        let found =
-            admin.offsets(&partitions, OffsetSpec::Timestamp(time), Isolation::ReadUncommitted).await?;
+        // Negative times have other meanings in the protocol.
+        let found = admin
+            .offsets(&partitions, OffsetSpec::Timestamp(time.max(0)), Isolation::ReadUncommitted)
+            .await?;
         at_time.insert(time, found);
     }
     let mut planned = Offsets::new();
@@ -81,15 +90,72 @@ fn cannot_shift(at: &TopicPartition) -> ClientError {
     ClientError::Misuse(format!("cannot shift {at}: the group has no committed offset"))
 }
 
-/// Fails if the group has members.
+/// Fails if the group has members. `before` has the [`current`] offsets.
 pub async fn apply(
     admin: &Admin,
     group: &str,
     is_share_group: bool,
+    before: &Offsets,
     planned: &Offsets,
-) -> Result<(), ClientError> {
-    match is_share_group {
+) -> Result<(), ChangeError> {
+    check_rights(admin, planned.keys().map(|at| at.topic.as_str()).collect()).await?;
+    let applied = match is_share_group {
         true => admin.alter_share_group_offsets(group, planned).await,
         false => admin.commit_group_offsets(group, planned).await,
+    };
+    let Err(cause) = applied else { return Ok(()) };
+    let wanted = planned.iter().map(|(at, offset)| (at, Some(offset)));
+    Err(ChangeError { cause, outcome: compare(before, wanted, current(admin, group, is_share_group).await) })
+}
+
+/// Deletes those of a consumer group's [`current`] offsets that are in `chosen`.
+pub async fn delete(admin: &Admin, group: &str, chosen: &Offsets) -> Result<(), ChangeError> {
+    check_rights(admin, chosen.keys().map(|at| at.topic.as_str()).collect()).await?;
+    let partitions: Vec<_> = chosen.keys().cloned().collect();
+    let Err(cause) = admin.delete_group_offsets(group, &partitions).await else { return Ok(()) };
+    let wanted = partitions.iter().map(|at| (at, None));
+    Err(ChangeError { cause, outcome: compare(chosen, wanted, current(admin, group, false).await) })
+}
+
+/// Deletes a share group's offsets in one topic after the other.
+pub async fn delete_of_queue(admin: &Admin, group: &str, topics: &[String]) -> Result<(), ChangeError> {
+    check_rights(admin, topics.iter().map(String::as_str).collect()).await?;
+    for (index, topic) in topics.iter().enumerate() {
+        if let Err(cause) = admin.delete_share_group_offsets(group, std::slice::from_ref(topic)).await {
+            let (done, left) = topics.split_at(index);
+            return Err(ChangeError { cause, outcome: Outcome::of_parts(done.to_vec(), left.to_vec()) });
+        }
     }
+    Ok(())
+}
+
+/// With a single topic, the coordinator's own refusal covers the whole change.
+async fn check_rights(admin: &Admin, topics: BTreeSet<&str>) -> Result<(), ChangeError> {
+    if topics.len() <= 1 {
+        return Ok(());
+    }
+    let mut denied = rights::on_topics(admin, topics).await.map_err(ChangeError::untouched)?;
+    denied.retain(|_, rights| rights.lack(Operation::Read));
+    if denied.is_empty() {
+        return Ok(());
+    }
+    let message = format!("not authorized to Read {}", abbreviate(&Vec::from_iter(denied.into_keys())));
+    let error = ApiError { code: ErrorCode::TopicAuthorizationFailed, message: Some(message) };
+    Err(ChangeError::untouched(ClientError::refused("changing offsets", error)))
+}
+
+/// `wanted` has no offset for a deletion.
+fn compare<'a>(
+    before: &Offsets,
+    wanted: impl Iterator<Item = (&'a TopicPartition, Option<&'a i64>)>,
+    after: Result<Offsets, ClientError>,
+) -> Outcome {
+    let Ok(after) = after else { return Outcome::Unknown };
+    let mut done = Vec::new();
+    let mut left = Vec::new();
+    for (at, offset) in wanted.filter(|(at, offset)| before.get(at) != *offset) {
+        let list = if after.get(at) == offset { &mut done } else { &mut left };
+        list.push(at.to_string());
+    }
+    Outcome::of_parts(done, left)
 }

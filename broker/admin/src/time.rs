@@ -15,14 +15,24 @@ pub fn format(timestamp_ms: i64) -> String {
         .map_or_else(|_| timestamp_ms.to_string(), |time| format!("{time:.3}"))
 }
 
-/// Parses Unix milliseconds, or an ISO 8601 date with an optional time. The offset defaults to UTC.
+/// Parses a Unix time, or an ISO 8601 date with an optional time. The offset defaults to UTC.
 pub fn parse(text: &str) -> Result<i64, String> {
-    if let Ok(timestamp_ms @ 0..) = text.parse() {
-        return Ok(timestamp_ms);
+    if let Ok(number @ 0..) = text.parse() {
+        return Ok(unix_time_ms(number));
     }
     let in_utc = |_| Offset::UTC.to_timestamp(text.strip_suffix('Z').unwrap_or(text).parse::<DateTime>()?);
     let time = text.parse::<Timestamp>().or_else(in_utc).map(Timestamp::as_millisecond);
     time.map_err(|_| "must be Unix milliseconds or a time such as 2026-11-22T20:15:00Z".to_owned())
+}
+
+/// A Unix time is in milliseconds, unless only another unit puts it between the years 2001 and 2096.
+const fn unix_time_ms(number: i64) -> i64 {
+    match number {
+        1_000_000_000..4_000_000_000 => number * 1_000,
+        1_000_000_000_000_000..4_000_000_000_000_000 => number / 1_000,
+        1_000_000_000_000_000_000..4_000_000_000_000_000_000 => number / 1_000_000,
+        _ => number,
+    }
 }
 
 /// Parses an ISO 8601 duration, as Kafka's tools do, or a short form such as `90s` or `7d`.
@@ -67,6 +77,14 @@ mod tests {
         for invalid in ["yesterday", "2026-13-01", "2026-02-30", "-1"] {
             assert!(parse(invalid).is_err(), "{invalid}");
         }
+    }
+
+    #[test]
+    fn the_unit_of_a_unix_time_follows_from_its_size() {
+        for zeros in ["", "000", "000000", "000000000"] {
+            assert_eq!(parse(&format!("1795378500{zeros}")), Ok(1_795_378_500_000));
+        }
+        assert_eq!(parse("1234"), Ok(1234));
     }
 
     #[test]

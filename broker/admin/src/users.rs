@@ -1,5 +1,6 @@
 //! Sets and deletes the SCRAM credentials of one user.
 
+use crate::change::{ChangeError, Outcome};
 use ottla_client::{Admin, ClientError, Password, ScramChange};
 use ottla_types::scram::{DEFAULT_ITERATIONS, ScramMechanism};
 
@@ -10,13 +11,29 @@ pub async fn set_password(
     password: &Password,
     mechanisms: &[ScramMechanism],
     iterations: Option<u32>,
-) -> Result<(), ClientError> {
-    let present: Vec<_> = admin.describe_scram_users(&[user]).await?.into_values().flatten().collect();
-    for &mechanism in mechanisms {
+) -> Result<(), ChangeError> {
+    let described = admin.describe_scram_users(&[user]).await.map_err(ChangeError::untouched)?;
+    let present: Vec<_> = described.into_values().flatten().collect();
+    change_each(admin, mechanisms, |mechanism| {
         let before = present.iter().find(|info| info.mechanism == mechanism).map(|info| info.iterations);
         let iterations = iterations.or(before).unwrap_or(DEFAULT_ITERATIONS);
-        apply(admin, ScramChange { iterations, ..ScramChange::set(user, mechanism, password.clone()) })
-            .await?;
+        ScramChange { iterations, ..ScramChange::set(user, mechanism, password.clone()) }
+    })
+    .await
+}
+
+/// Brokers accept only one change of a user in each request.
+pub async fn change_each(
+    admin: &Admin,
+    mechanisms: &[ScramMechanism],
+    change: impl Fn(ScramMechanism) -> ScramChange,
+) -> Result<(), ChangeError> {
+    let names = |part: &[ScramMechanism]| part.iter().map(|name| format!("the {name} credential")).collect();
+    for (index, mechanism) in mechanisms.iter().enumerate() {
+        if let Err(cause) = apply(admin, change(*mechanism)).await {
+            let (done, left) = mechanisms.split_at(index);
+            return Err(ChangeError { cause, outcome: Outcome::of_parts(names(done), names(left)) });
+        }
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Maps a command's result to an error message and an exit code.
 
 use crate::output::note;
+use ottla_admin::change::ChangeError;
 use ottla_client::ClientError;
 use ottla_server::process::signals::StopSignals;
 use std::process::ExitCode;
@@ -32,11 +33,23 @@ pub(crate) fn code_of(done: anyhow::Result<()>) -> ExitCode {
     if error.is::<Usage>() {
         return ExitCode::from(USAGE);
     }
+    // A listener with SASL closes the connection at the first request that needs a login.
+    if matches!(error.downcast_ref(), Some(ClientError::Closed { reason: None, .. })) {
+        note!(
+            "hint: if the listener needs a login, name a file with its sasl.* properties in --command-config"
+        );
+    }
     let unreachable = matches!(
         error.downcast_ref::<ClientError>(),
         Some(ClientError::Connect { .. } | ClientError::Advertised { .. } | ClientError::NoBroker { .. })
     );
     ExitCode::from(if unreachable { UNREACHABLE } else { FAILED })
+}
+
+/// Puts what a failed change has done before its cause, which still decides the exit code.
+pub(crate) fn failed_change(error: ChangeError) -> anyhow::Error {
+    let outcome = error.to_string();
+    anyhow::Error::from(error.cause).context(outcome)
 }
 
 pub(crate) fn is_broken_pipe(error: &anyhow::Error) -> bool {

@@ -1,10 +1,11 @@
 // Connects a page to the scripts that it needs.
 
-import { say } from "./dom.js";
+import { addPrefixToLinks, say, withPrefix } from "./dom.js";
 import { onInput, onSubmit, showApplicableFields } from "./forms.js";
 import { copy, search } from "./records.js";
 import { keepFresh } from "./refresh.js";
 
+addPrefixToLinks(document);
 document.addEventListener("submit", onSubmit);
 document.addEventListener("input", onInput);
 document.addEventListener("visibilitychange", () => keepFresh(0));
@@ -26,7 +27,7 @@ if (done) say(done, sessionStorage.getItem("notice") ?? "");
 sessionStorage.removeItem("notice");
 
 const destination = document.querySelector("[data-continue]")?.getAttribute("data-continue");
-if (destination) location.replace(destination);
+if (destination) location.replace(withPrefix(destination));
 
 showApplicableFields();
 keepFresh();

@@ -2,6 +2,39 @@
 
 export const UNREACHABLE = "The broker does not respond. Check that it is running, and any port forwarding to it.";
 
+// The scripts are in /assets/VERSION, below any prefix of a proxy.
+const PREFIX = new URL("../..", import.meta.url).pathname.replace(/\/$/, "");
+
+/**
+ * @param {string} path A path within the console, such as `/topics`.
+ * @returns {string}
+ */
+export function withPrefix(path) {
+  // Without the origin, a prefix that begins with two slashes would name another host.
+  return location.origin + PREFIX + path;
+}
+
+/** @param {ParentNode} root Markup as it has come from the broker. */
+export function addPrefixToLinks(root) {
+  if (PREFIX === "") return;
+  for (const link of root.querySelectorAll('a[href^="/"]')) {
+    link.setAttribute("href", withPrefix(link.getAttribute("href") ?? ""));
+  }
+}
+
+/**
+ * Explains a response that is not the expected JSON: a refusal of the console, or the page of a proxy.
+ * @param {Response} response
+ * @returns {Promise<string | undefined>}
+ */
+export async function refusalOf(response) {
+  const type = response.headers.get("Content-Type") ?? "";
+  if (type.includes("json")) return undefined;
+  if (type.startsWith("text/plain") && response.status < 500) return (await response.text()).trim();
+  const status = `${response.status} ${response.statusText}`.trim();
+  return `A proxy has answered instead of the broker, with the status ${status}.`;
+}
+
 /**
  * @template {Element} T
  * @param {string} selector
@@ -32,6 +65,7 @@ export function say(element, text) {
 export function parse(html) {
   const template = document.createElement("template");
   template.innerHTML = html;
+  addPrefixToLinks(template.content);
   return template.content;
 }
 

@@ -1,9 +1,10 @@
 // Sends changes, applies filters as they are typed, and shows only the fields that apply.
 
-import { UNREACHABLE, find, say } from "./dom.js";
+import { UNREACHABLE, find, refusalOf, say, withPrefix } from "./dom.js";
 import { refreshAfter } from "./refresh.js";
 
 const TYPING_PAUSE_MS = 120;
+const UNCERTAIN = "The change may have been made.";
 
 /**
  * @param {HTMLFormElement} form
@@ -22,16 +23,20 @@ async function send(form) {
   button.disabled = true;
   say(alert, "");
   /** @type {{location?: string, notice?: string, error?: string}} */
-  const result = await fetch(form.action, {
+  const result = await fetch(withPrefix(form.getAttribute("action") ?? ""), {
     method: "POST",
     headers: { "Content-Type": "application/json", "X-Ottla-Console": "1" },
     body: JSON.stringify(Object.fromEntries(new FormData(form))),
   })
-    .then((response) => response.json())
-    .catch(() => ({ error: `${UNREACHABLE} The change may have been made.` }));
+    .then(async (response) => {
+      const refusal = await refusalOf(response);
+      if (refusal === undefined) return response.json();
+      return { error: response.status >= 500 ? `${refusal} ${UNCERTAIN}` : refusal };
+    })
+    .catch(() => ({ error: `${UNREACHABLE} ${UNCERTAIN}` }));
   if (result.location) {
     sessionStorage.setItem("notice", result.notice ?? "");
-    location.assign(result.location);
+    location.assign(withPrefix(result.location));
     return;
   }
   say(alert, result.error ?? UNREACHABLE);

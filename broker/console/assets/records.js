@@ -1,12 +1,14 @@
 // Shows the rows and the progress of a search as they arrive, and opens a record in its row.
 
-import { UNREACHABLE, fetchMain, find, parse, say, update } from "./dom.js";
+import { UNREACHABLE, fetchMain, find, parse, refusalOf, say, update, withPrefix } from "./dom.js";
+import { offerLocalTime, showTimes } from "./times.js";
 
 /**
  * @typedef {object} Line
  * @property {string} [row] HTML to insert at `place`, in a list of at most `limit` rows.
  * @property {number} [place]
  * @property {number} [limit]
+ * @property {string} [reading] Says how the search was understood.
  * @property {string} [status]
  * @property {string} [delay] Replaces the status while nothing happens.
  * @property {number} [progress]
@@ -27,6 +29,11 @@ const part = (id) => find(`#${id}`, HTMLElement);
  * @returns {AsyncGenerator<Line>}
  */
 async function* linesOf(response) {
+  const error = await refusalOf(response);
+  if (error !== undefined) {
+    yield { error };
+    return;
+  }
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   for (let chunk = await reader?.read(); chunk && !chunk.done; chunk = await reader?.read()) {
@@ -40,14 +47,20 @@ async function* linesOf(response) {
 function show(line) {
   const rows = part("rows");
   if (line.row) {
-    rows.insertBefore(parse(line.row), rows.children[line.place ?? 0] ?? null);
-    rows.children[line.limit ?? Infinity]?.remove();
+    const row = parse(line.row);
+    showTimes(row);
+    rows.insertBefore(row, rows.children[line.place ?? 0] ?? null);
+    // A record that the user is reading stays at the end of the list.
+    for (const extra of [...rows.children].slice(line.limit ?? Infinity)) {
+      if (!extra.hasAttribute("open")) extra.remove();
+    }
   }
+  if (line.reading) say(part("reading"), line.reading);
   const status = line.status ?? line.delay;
   if (status) say(part("status"), status);
   if (line.warnings) say(part("warnings"), line.warnings.join("\n"));
   if (line.progress !== undefined) find("progress", HTMLProgressElement).value = line.progress;
-  if (line.next) Object.assign(part("next"), { href: line.next, hidden: false });
+  if (line.next) Object.assign(part("next"), { href: withPrefix(line.next), hidden: false });
   part("none").hidden = rows.hasChildNodes() || line.progress !== undefined || !line.status || !part("warnings").hidden;
 }
 
@@ -70,7 +83,7 @@ function onClick(event) {
     event.preventDefault();
     void open(row, view.href);
   } else if (row && !row.open) {
-    void open(row, row.dataset.url ?? "");
+    void open(row, withPrefix(row.dataset.url ?? ""));
   }
 }
 
@@ -87,6 +100,7 @@ function onKey(event) {
 
 export async function search() {
   const [results, stop] = [part("results"), new AbortController()];
+  offerLocalTime();
   results.addEventListener("click", onClick);
   addEventListener("keydown", onKey);
   part("stop").addEventListener("click", () => stop.abort());
@@ -95,7 +109,8 @@ export async function search() {
   /** @type {Line} */
   let last = {};
   try {
-    for await (last of linesOf(await fetch(results.dataset.url ?? "", { signal: stop.signal }))) show(last);
+    const response = await fetch(withPrefix(results.dataset.url ?? ""), { signal: stop.signal });
+    for await (last of linesOf(response)) show(last);
   } catch {
     // A broken stream lacks its last line.
   }
@@ -114,7 +129,7 @@ export async function search() {
  */
 export async function copy(button) {
   try {
-    const response = await fetch(button.dataset.copy ?? "", { redirect: "error" });
+    const response = await fetch(withPrefix(button.dataset.copy ?? ""), { redirect: "error" });
     if (!response.ok) throw new Error(response.statusText);
     await navigator.clipboard.writeText(await response.text());
     button.textContent = "Copied";

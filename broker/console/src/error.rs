@@ -1,8 +1,12 @@
 //! A failed request, with what the user can do about it.
 
 use hyper::StatusCode;
+use ottla_admin::change::ChangeError;
 use ottla_client::{ApiError, ClientError};
 use ottla_types::ErrorCode;
+
+/// Ends a denial that does not name the permission.
+pub const ACL_ADVICE: &str = " Ask an administrator for an ACL.";
 
 pub type Result<T> = std::result::Result<T, Error>;
 
@@ -41,12 +45,16 @@ impl Error {
         self.status == StatusCode::FORBIDDEN
     }
 
-    /// Names the permission in a denial.
+    /// Replaces a denial by one that names the operation on the topic.
     pub fn needing(self, operation: &str) -> Self {
-        let denial = format!(
-            "You are not authorized: this needs {operation} on the topic. Ask an administrator for an ACL."
-        );
-        if self.is_denial() { Self::new(self.status, denial) } else { self }
+        let denial = Self::new(self.status, format!("You are not authorized.{ACL_ADVICE}"));
+        if self.is_denial() { denial.naming(&format!("{operation} on the topic")) } else { self }
+    }
+
+    /// Adds the permissions to a denial that does not name any.
+    pub fn naming(self, permissions: &str) -> Self {
+        let advice = format!(" This needs {permissions}, which an administrator can grant with an ACL.");
+        Self { message: self.message.replace(ACL_ADVICE, &advice), ..self }
     }
 
     pub fn title(&self) -> &'static str {
@@ -74,7 +82,7 @@ impl From<ClientError> for Error {
                 | GroupAuthorizationFailed
                 | ClusterAuthorizationFailed
                 | TransactionalIdAuthorizationFailed,
-            ) => (StatusCode::FORBIDDEN, " Ask an administrator for an ACL."),
+            ) => (StatusCode::FORBIDDEN, ACL_ADVICE),
             Some(UnknownTopicOrPartition | GroupIdNotFound | TransactionalIdNotFound | ResourceNotFound) => {
                 (StatusCode::NOT_FOUND, " It may have been deleted.")
             }
@@ -91,6 +99,14 @@ impl From<ClientError> for Error {
             other => other.to_string().replace(". (", " ("),
         };
         Self::new(status, format!("{}.{advice}", crate::view::format::capitalized(&text)))
+    }
+}
+
+impl From<ChangeError> for Error {
+    fn from(error: ChangeError) -> Self {
+        let outcome = crate::view::format::capitalized(&error.to_string());
+        let cause = Self::from(error.cause);
+        Self::new(cause.status, format!("{outcome}. {}", cause.message))
     }
 }
 

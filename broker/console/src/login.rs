@@ -3,6 +3,7 @@
 use crate::error::{Error, Result};
 use crate::http::Connection;
 use crate::http::guard::header;
+use crate::http::location::is_own_path;
 use crate::http::response::{self, Response};
 use crate::params::{Params, url};
 use crate::view::{form, layout};
@@ -57,22 +58,18 @@ fn token<'a>(gateway: &Gateway, request: &'a Parts) -> Option<&'a str> {
 
 /// The page to show after a login, which must be one of this console.
 pub fn destination(params: &Params) -> &str {
-    let is_own = |next: &&str| {
-        next.starts_with('/')
-            && !next.starts_with("//")
-            && next.bytes().all(|it| it.is_ascii_graphic() && it != b'\\')
-    };
-    Some(params.text("next")).filter(is_own).unwrap_or("/")
+    Some(params.text("next")).filter(|next| is_own_path(next)).unwrap_or("/")
 }
 
-pub fn page(logins: &ConsoleLogins, request: &Parts, params: &Params) -> Markup {
+pub fn page(logins: &ConsoleLogins, request: &Parts, root: &str, params: &Params) -> Markup {
     // A browser withholds the cookie from a link on another site, and sends it when this page asks again.
     let retries = header(request, "sec-fetch-site") == "cross-site";
     layout::document(
+        root,
         "Log in",
         html! {
             main.login data-continue=[retries.then(|| destination(params))] {
-                (layout::brand())
+                (layout::brand(root))
                 h1 { "Log in" }
                 @if logins.accepts_passwords() {
                     (password_form(params))
@@ -154,10 +151,9 @@ fn set_cookie(gateway: &Gateway, request: &Parts, token: &str, location: &str) -
     } else {
         ""
     };
-    let cookie = format!(
-        "{}{token}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}",
-        cookie_prefix(gateway)
-    );
+    // Without a path, the cookie gets the folder of /login, which other applications behind a proxy do not share.
+    let cookie =
+        format!("{}{token}; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}", cookie_prefix(gateway));
     response::with_headers(
         response::json(StatusCode::OK, &json!({"location": location})),
         &[("set-cookie", &cookie)],

@@ -1,6 +1,7 @@
 //! The parameters of a URL and the fields of a form.
 
 use crate::error::{Error, Result};
+use ottla_admin::decode::Formats;
 use ottla_admin::time;
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -20,6 +21,10 @@ pub fn url(path: &str, params: &[(&str, &str)]) -> String {
 impl Params {
     pub fn of_query(query: &str) -> Self {
         Self(form_urlencoded::parse(query.as_bytes()).into_owned().collect())
+    }
+
+    pub fn of_one(name: &str, value: String) -> Self {
+        Self([(name.to_owned(), value)].into())
     }
 
     pub fn add_json(&mut self, body: &[u8]) -> Result<()> {
@@ -86,11 +91,19 @@ impl Params {
         self.text(name).lines().filter(|line| !line.trim().is_empty()).map(pair).collect()
     }
 
+    /// The formats in which the user wants to read keys and values.
+    pub fn formats(&self) -> Result<Formats> {
+        Ok(Formats {
+            key: self.optional("key_as")?.unwrap_or_default(),
+            value: self.optional("value_as")?.unwrap_or_default(),
+        })
+    }
+
     /// A time in UTC, or a duration before now.
     pub fn time_ms(&self, name: &str) -> Result<i64> {
         let text = self.text(name).trim();
-        let ago = |_| time::parse_duration(text).map(|ms| (time::now_ms() - ms).max(0));
-        time::parse(text).or_else(ago).map_err(|_| {
+        let ago = |_| time::parse_duration(text).map(|ms| time::now_ms() - ms);
+        time::parse(text).or_else(ago).map(|time_ms| time_ms.max(0)).map_err(|_| {
             Error::invalid("Enter a time in UTC such as 2026-11-22 20:15, or an age such as 30m.")
         })
     }

@@ -2,9 +2,11 @@
 
 use crate::error::{Error, Result};
 use crate::gaps::cut_off_warning;
+use crate::http::location::Location;
 use crate::http::response::{self, Response};
 use crate::http::{Connection, RECEIVE_TIMEOUT, assets, guard};
 use crate::login::{self, Identity};
+use crate::pages::needs;
 use crate::params::{Params, url};
 use crate::view::layout::{self, Page};
 use crate::visit::Visit;
@@ -28,16 +30,30 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub async fn respond(app: &Rc<App>, connection: &Connection, request: Request<Incoming>) -> Response {
     let (request, body) = request.into_parts();
-    if let Err(error) = guard::check(&request, &app.gateway.config.hosts, connection.local) {
-        return response::bytes(error.status, "text/plain; charset=utf-8", error.message + "\n");
+    let refusal =
+        |error: Error| response::bytes(error.status, "text/plain; charset=utf-8", error.message + "\n");
+    let hosts = &app.gateway.config.hosts;
+    if let Err(error) = guard::check_host(&request, hosts, connection.local) {
+        return refusal(error);
+    }
+    let location = Location::of(&request);
+    // The assets are public, and a page needs its script to show why its other requests are refused.
+    if guard::is_read(&request)
+        && let Some(asset) = assets::respond(&request, location.path)
+    {
+        return asset;
+    }
+    if let Err(error) = guard::check_origin(&request, hosts, connection.local) {
+        return refusal(error);
     }
     let params = Params::of_query(request.uri.query().unwrap_or_default());
     let result = match request.method {
-        Method::GET | Method::HEAD => get(app, connection, &request, params).await,
-        Method::POST => post(app, connection, &request, params, body).await,
+        Method::GET | Method::HEAD => get(app, connection, &request, &location, params).await,
+        Method::POST => post(app, connection, &request, &location, params, body).await,
         _ => Err(Error::new(StatusCode::METHOD_NOT_ALLOWED, "Use GET or POST.")),
     };
     result
+        .map_err(|error| needs::explain(location.path, error))
         .unwrap_or_else(|error| response::json(error.status, &json!({"error": escape::line(&error.message)})))
 }
 
@@ -53,36 +69,43 @@ async fn visit(app: &Rc<App>, who: Identity, path: &str, params: Params) -> Resu
         params,
         client,
         missing: Default::default(),
+        rights: Default::default(),
         _turn,
     })
 }
 
-async fn get(app: &Rc<App>, connection: &Connection, request: &Parts, params: Params) -> Result<Response> {
-    if let Some(asset) = assets::respond(request) {
-        return Ok(asset);
-    }
-    let path = request.uri.path();
+async fn get(
+    app: &Rc<App>,
+    connection: &Connection,
+    request: &Parts,
+    location: &Location<'_>,
+    params: Params,
+) -> Result<Response> {
+    let path = location.path;
+    let redirect = |target: &str| Ok(response::redirect(&format!("{}{target}", location.root)));
     let who = match (&pages::segments(path)[..], login::identify(&app.gateway, connection, request).await) {
         (["login"], None) => {
             return Ok(response::html(
                 StatusCode::OK,
-                login::page(&app.gateway.config.logins, request, &params),
+                login::page(&app.gateway.config.logins, request, &location.root, &params),
             ));
         }
-        (["login"], Some(_)) => return Ok(response::redirect(login::destination(&params))),
+        (["login"], Some(_)) => return redirect(login::destination(&params)),
         (["topics", topic, "search"], who) => {
             return Ok(records::stream(app, who.ok_or_else(Error::logged_out)?, topic, params));
         }
-        (_, None) => return Ok(response::redirect(&url("/login", &[("next", &params.url(path, &[]))]))),
+        (_, None) => return redirect(&url("/login", &[("next", &params.url(path, &[]))])),
         (_, Some(who)) => who,
     };
     let render = async {
         let visit = visit(app, who.clone(), path, params).await?;
-        if let ["topics", topic, "download"] = pages::segments(path)[..] {
-            return pages::record::download(&visit, topic).await;
+        match pages::segments(path)[..] {
+            ["topics", topic, "download"] => return pages::record::download(&visit, topic).await,
+            ["topics", topic, "export"] => return records::export::start(&visit, topic).await,
+            _ => {}
         }
         let page = pages::show(&visit).await?.with_warnings(&visit.warnings());
-        Ok(response::html(StatusCode::OK, layout::render(app, &who, path, page)))
+        Ok(response::html(StatusCode::OK, layout::render(app, &who, location, page)))
     };
     let late = |_| {
         Err(Error::unavailable(
@@ -91,8 +114,9 @@ async fn get(app: &Rc<App>, connection: &Connection, request: &Parts, params: Pa
     };
     let rendered = timeout(PAGE_TIMEOUT, render).await.unwrap_or_else(late);
     Ok(rendered.unwrap_or_else(|error| {
+        let error = needs::explain(path, error);
         let page = Page::of_error(&error).with_warnings(cut_off_warning(&app.gateway).as_slice());
-        response::html(error.status, layout::render(app, &who, path, page))
+        response::html(error.status, layout::render(app, &who, location, page))
     }))
 }
 
@@ -100,10 +124,11 @@ async fn post(
     app: &Rc<App>,
     connection: &Connection,
     request: &Parts,
+    location: &Location<'_>,
     mut params: Params,
     body: Incoming,
 ) -> Result<Response> {
-    let (app, path) = (app.clone(), request.uri.path().to_owned());
+    let (app, path) = (app.clone(), location.path.to_owned());
     if path == "/login" {
         params.add_json(&receive(body, MAX_LOGIN_BYTES).await?)?;
         return login::log_in(&app.gateway, connection.peer, request, &params).await;

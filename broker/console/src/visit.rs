@@ -5,12 +5,14 @@ use crate::clients::{REQUEST_TIMEOUT, UserClient};
 use crate::error::{Error, Result, only};
 use crate::gaps::{Absence, MissingBrokers, cut_off_warning};
 use crate::login::Identity;
+use crate::pages::needs;
 use crate::params::Params;
 use crate::view::empty;
 use futures::future::join_all;
 use maud::Markup;
 use ottla_client::activity::{Activity, ManagedKind, ManagedResources, Query};
 use ottla_client::{Admin, ClientError, TopicDescription};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -25,6 +27,7 @@ pub struct Visit {
     pub params: Params,
     pub client: Rc<UserClient>,
     pub missing: MissingBrokers,
+    pub rights: Cell<needs::Known>,
     /// The request's place among those of its user, and among all.
     pub _turn: [Option<tokio::sync::OwnedSemaphorePermit>; 2],
 }

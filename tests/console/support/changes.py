@@ -11,6 +11,7 @@ ROUTES = Path(__file__).parents[3] / "broker/console/src/pages/mod.rs"
 CHANGES = {
     "/new-topic": {"name": "unwanted"},
     "/topics/orders/grow": {"partitions": 7},
+    "/topics/orders/empty": {"confirmation": "orders"},
     "/topics/orders/delete": {"confirmation": "orders"},
     "/topics/orders/setting": {"key": "retention.ms", "value": 1},
     "/topics/orders/produce": {"value": "unwanted"},
@@ -48,4 +49,5 @@ def complete_changes(admin):
     """CHANGES with the parameters that only the forms know."""
     acl, delete = prepared(admin, SCREENS["acl-add"].path), "/topics/orders/delete"
     added = {"/access/acls/add": acl, "/access/acls/remove": acl, delete: prepared(admin, delete)}
+    added["/topics/orders/empty"] = added[delete]
     return {path: fields | added.get(path, {}) for path, fields in CHANGES.items()}

@@ -7,6 +7,7 @@ from playwright.sync_api import expect, sync_playwright
 
 from .nodes import PASSWORD, PATIENCE
 
+ARGUMENTS = ["--disable-gpu", "--no-proxy-server", "--host-resolver-rules=MAP *.test 127.0.0.1"]
 # The colour scheme, the width and the height.
 LOOKS = {"light": ("light", 1360, 860), "dark": ("dark", 1360, 860), "phone": ("light", 375, 740)}
 
@@ -18,7 +19,7 @@ def launch():
     assert program, "chromium is not installed"
     expect.set_options(timeout=PATIENCE * 500)
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=program, args=["--disable-gpu", "--no-proxy-server"])
+        browser = playwright.chromium.launch(executable_path=program, args=ARGUMENTS)
         with contextlib.closing(browser):
             yield browser
 

@@ -34,6 +34,7 @@ SCREENS = {
     "topic-settings": Screen("/topics/orders/settings", "30 days"),
     "topic-setting": Screen("/topics/orders/setting?key=retention.ms&value=86400000&preview=on", "1 day"),
     "topic-grow": Screen("/topics/orders/grow", "6 partitions"),
+    "topic-empty": Screen("/topics/orders/empty", "cannot be undone"),
     "topic-delete": Screen("/topics/orders/delete", "billing"),
     "groups": Screen("/groups", "warehouse-export"),
     "group": Screen("/groups/show?id=analytics", "page-views"),

@@ -48,7 +48,7 @@ class Visitor:
         return Visitor(node, self.cookie, self.source, self.tls)
 
     @contextlib.contextmanager
-    def _send(self, method, path, body=None, headers=None):
+    def send(self, method, path, body=None, headers=None):
         kind = http.client.HTTPSConnection if self.tls else http.client.HTTPConnection
         options = {"timeout": PATIENCE, "source_address": (self.source, 0)}
         options |= {"context": self.tls} if self.tls else {}
@@ -57,7 +57,7 @@ class Visitor:
             yield connection.getresponse()
 
     def request(self, method, path, body=None, headers=None):
-        with self._send(method, path, body, headers) as response:
+        with self.send(method, path, body, headers) as response:
             return Reply(response.status, response.headers, response.read().decode(errors="replace"))
 
     def get(self, path, /, **query):
@@ -81,7 +81,7 @@ class Visitor:
     @contextlib.contextmanager
     def stream(self, topic, query):
         """Yields the lines of a search."""
-        with self._send("GET", f"/topics/{topic}/search?{urlencode(query)}") as response:
+        with self.send("GET", f"/topics/{topic}/search?{urlencode(query)}") as response:
             yield map(json.loads, response)
 
     @contextlib.contextmanager

@@ -1,6 +1,6 @@
 //! Finds the groups that are stuck, behind or not watched.
 
-use super::{Findings, Problem, problem};
+use super::{Findings, Problem, Subject, all_about, problem};
 use crate::text::{count, shell_word};
 use ottla_client::{AwaitedMember, BrokerReport, GroupReport};
 use ottla_core::diagnostics::{Examples, quote};
@@ -62,10 +62,10 @@ impl Findings {
             }
             self.lagging_groups.push(group.group.clone());
         }
-        self.notices.extend(stopped_consumers(&stopped));
+        self.notices.extend(all_about(stopped_consumers(&stopped), Subject::Groups));
         self.notices.extend(reports.iter().filter_map(|(id, report)| left_out(*id, report)));
         if limit.is_explicit() {
-            self.notices.extend(unknown_lag(reports));
+            self.notices.extend(all_about(unknown_lag(reports), Subject::Groups));
         }
     }
 }
@@ -86,6 +86,7 @@ fn stuck_rebalance(members: &[AwaitedMember]) -> Problem {
             shell_word(group, "GROUP")
         ),
     )
+    .about(Subject::Group(group.clone()))
 }
 
 fn failing_dead_letters(broker: i32, group: &str, cause: &str) -> Problem {
@@ -94,6 +95,7 @@ fn failing_dead_letters(broker: i32, group: &str, cause: &str) -> Problem {
         cause,
         "repair that topic; see docs/alerts.md#ottladeadlettersfail",
     )
+    .about(Subject::Group(group.to_owned()))
 }
 
 fn blocked_queue(broker: i32, group: &str, cause: &str) -> Problem {
@@ -106,6 +108,7 @@ fn blocked_queue(broker: i32, group: &str, cause: &str) -> Problem {
             shell_word(group, "GROUP")
         ),
     )
+    .about(Subject::Group(group.to_owned()))
 }
 
 fn lagging(group: &GroupReport) -> Problem {
@@ -115,6 +118,7 @@ fn lagging(group: &GroupReport) -> Problem {
         format!("{records}{} s behind, with {}", seconds_behind(group), count(group.members, "member")),
         format!("`ottla group describe {}`", shell_word(&group.group, "GROUP")),
     )
+    .about(Subject::Group(group.group.clone()))
 }
 
 fn stopped_consumers(groups: &[&GroupReport]) -> Option<Problem> {

@@ -33,10 +33,33 @@ pub struct Problem {
     pub summary: String,
     pub detail: String,
     pub next: String,
+    pub subject: Subject,
+}
+
+/// The part of the cluster that shows more about a finding.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Subject {
+    Brokers,
+    Broker(i32),
+    Topics,
+    Groups,
+    Group(String),
+    Mirror(String),
+    Transactions,
+}
+
+impl Problem {
+    fn about(self, subject: Subject) -> Self {
+        Self { subject, ..self }
+    }
+}
+
+fn all_about(problems: impl IntoIterator<Item = Problem>, subject: Subject) -> impl Iterator<Item = Problem> {
+    problems.into_iter().map(move |problem| problem.about(subject.clone()))
 }
 
 fn problem(summary: impl Into<String>, detail: impl Into<String>, next: impl Into<String>) -> Problem {
-    Problem { summary: summary.into(), detail: detail.into(), next: next.into() }
+    Problem { summary: summary.into(), detail: detail.into(), next: next.into(), subject: Subject::Brokers }
 }
 
 /// The result of one check.
@@ -69,6 +92,13 @@ fn failed_check(error: &ClientError) -> Problem {
     if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) {
         let next = "repeat the check as a user with the permission Describe on the cluster";
         return problem("the cluster cannot be checked", error.to_string(), next);
+    }
+    if matches!(
+        error,
+        ClientError::Closed { .. } | ClientError::Tls { .. } | ClientError::Authentication { .. }
+    ) {
+        let next = "check the TLS settings and the login in --command-config, and the logs of the brokers";
+        return problem("the cluster does not respond", error.to_string(), next);
     }
     let next = "check --bootstrap, and the processes and logs of the brokers; after lost disks, see \
                 docs/troubleshoot/recovery.md";
@@ -115,7 +145,11 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
             }
         }
     }
-    problems.extend(reports.iter().flat_map(|(id, report)| storage::problems(*id, report)));
+    problems.extend(
+        reports
+            .iter()
+            .flat_map(|(id, report)| all_about(storage::problems(*id, report), Subject::Broker(*id))),
+    );
     problems.extend(
         reports
             .iter()
@@ -123,14 +157,18 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
     );
     problems.extend(reports.iter().find_map(|(id, report)| rival_cluster(*id, report)));
     problems.extend(security::problems(&status, &reports));
-    problems.extend(partitions(&status));
+    problems.extend(all_about(partitions(&status), Subject::Topics));
     problems.extend(reports.iter().flat_map(|(id, report)| unserved(*id, report, &status)));
     problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));
-    problems.extend(reports.values().flat_map(|report| &report.late_transactions).map(late_transaction));
+    let late = reports.values().flat_map(|report| &report.late_transactions);
+    problems.extend(all_about(late.map(late_transaction), Subject::Transactions));
     match admin.mirrors().await {
         Ok(all) => {
-            problems.extend(all.iter().flat_map(mirrors::problems));
-            unchecked.extend(all.iter().flat_map(mirrors::notices));
+            for mirror in &all {
+                let subject = Subject::Mirror(mirror.name.clone());
+                problems.extend(all_about(mirrors::problems(mirror), subject.clone()));
+                unchecked.extend(all_about(mirrors::notices(mirror), subject));
+            }
         }
         // An older broker does not know the request.
         Err(error)
@@ -143,7 +181,7 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
     if status.partitions.offline == 0
         && reports.len() == status.brokers.iter().filter(|it| !it.fenced).count()
     {
-        problems.extend(hanging_transactions(&admin, &reports).await);
+        problems.extend(all_about(hanging_transactions(&admin, &reports).await, Subject::Transactions));
     }
     let notices = unchecked.into_iter().chain(notices(&reports)).collect();
     let mut findings = Findings { problems, notices, ..Findings::default() };

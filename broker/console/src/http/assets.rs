@@ -21,7 +21,8 @@ const ASSETS: &[(&str, &[u8])] = assets![
     "dom.js",
     "forms.js",
     "records.js",
-    "refresh.js"
+    "refresh.js",
+    "times.js"
 ];
 
 /// Changes with any of the files, so that browsers may keep what they load from it.
@@ -33,8 +34,8 @@ pub static DIRECTORY: LazyLock<String> = LazyLock::new(|| {
 });
 
 /// Returns `None` if the path is not that of a file.
-pub fn respond(request: &Parts) -> Option<Response> {
-    let path = Some(request.uri.path()).filter(|path| *path != "/favicon.ico").unwrap_or("/assets/icon.svg");
+pub fn respond(request: &Parts, path: &str) -> Option<Response> {
+    let path = Some(path).filter(|path| *path != "/favicon.ico").unwrap_or("/assets/icon.svg");
     // During an upgrade, another broker may have rendered the page.
     let (directory, file) = path.rsplit_once('/').filter(|_| path.starts_with("/assets/"))?;
     let caching = if directory == *DIRECTORY { "max-age=31536000, immutable" } else { "no-cache" };

@@ -14,23 +14,46 @@ pub fn header<'a>(request: &'a Parts, name: &str) -> &'a str {
     request.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
+pub fn is_read(request: &Parts) -> bool {
+    [Method::GET, Method::HEAD].contains(&request.method)
+}
+
 /// `local` is the address that the client has connected to. Any port is accepted, because ports are forwarded.
-pub fn check(request: &Parts, hosts: &[String], local: IpAddr) -> Result<()> {
+pub fn check_host(request: &Parts, hosts: &[String], local: IpAddr) -> Result<()> {
     let authority = header(request, "host");
-    if !is_own_host(authority, hosts, local) {
-        let message = "The console does not answer to this host name. Add the name to ottla.console.hosts.";
-        return Err(Error::new(StatusCode::MISDIRECTED_REQUEST, message));
+    if is_own_host(authority, hosts, local) {
+        return Ok(());
     }
-    let forbidden = |message| Err(Error::new(StatusCode::FORBIDDEN, message));
-    let is_read = [Method::GET, Method::HEAD].contains(&request.method);
-    let has_own_origin =
-        header(request, "origin").split_once("://").is_some_and(|(_, it)| it.eq_ignore_ascii_case(authority));
+    Err(Error::new(StatusCode::MISDIRECTED_REQUEST, unknown_host(authority)))
+}
+
+fn unknown_host(authority: &str) -> String {
+    let name = host_of(authority).unwrap_or_default();
+    format!(
+        "The console does not answer to the host name \"{name:.253}\". Add the name to ottla.console.hosts."
+    )
+}
+
+pub fn check_origin(request: &Parts, hosts: &[String], local: IpAddr) -> Result<()> {
+    const FROM_ELSEWHERE: &str = "The console refuses requests that a page of another site sends.";
+    let forbidden = |message: &str| Err(Error::new(StatusCode::FORBIDDEN, message));
+    let is_read = is_read(request);
+    let site = header(request, "sec-fetch-site");
     let is_link = is_read && header(request, "sec-fetch-dest") == "document";
-    let is_from_elsewhere = ["cross-site", "same-site"].contains(&header(request, "sec-fetch-site"));
-    if request.headers.contains_key("origin") && !has_own_origin || is_from_elsewhere && !is_link {
-        return forbidden(
-            "The console refuses requests from other origins. A proxy must keep the Host header.",
-        );
+    if ["cross-site", "same-site"].contains(&site) && !is_link {
+        return forbidden(FROM_ELSEWHERE);
+    }
+    let (_, origin) = header(request, "origin").split_once("://").unwrap_or_default();
+    // A proxy may have replaced the Host header, or dropped its port. The origin must then be known by itself.
+    if request.headers.contains_key("origin") && !origin.eq_ignore_ascii_case(header(request, "host")) {
+        if !is_own_host(origin, hosts, local) {
+            return forbidden(&unknown_host(origin));
+        }
+        // Browsers vouch for the origin on localhost and over HTTPS. Elsewhere, only `CHANGE_HEADER` tells the
+        // console's pages from those on another port of its host.
+        if site != "same-origin" && host_of(origin).is_some_and(|host| is_loopback(&host)) {
+            return forbidden(FROM_ELSEWHERE);
+        }
     }
     if !(is_read
         || request.headers.contains_key(CHANGE_HEADER)
@@ -41,14 +64,18 @@ pub fn check(request: &Parts, hosts: &[String], local: IpAddr) -> Result<()> {
     Ok(())
 }
 
+fn host_of(authority: &str) -> Option<String> {
+    let parsed = authority.parse::<Authority>().ok().filter(|_| !authority.contains('@'))?;
+    Some(parsed.host().trim_matches(['[', ']']).trim_end_matches('.').to_ascii_lowercase())
+}
+
+fn is_loopback(host: &str) -> bool {
+    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+}
+
 fn is_own_host(authority: &str, hosts: &[String], local: IpAddr) -> bool {
-    let Some(parsed) = authority.parse::<Authority>().ok().filter(|_| !authority.contains('@')) else {
-        return false;
-    };
-    let host = parsed.host().trim_matches(['[', ']']).trim_end_matches('.').to_ascii_lowercase();
-    host == "localhost"
-        || hosts.contains(&host)
-        || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback() || ip == local)
+    host_of(authority)
+        .is_some_and(|host| is_loopback(&host) || hosts.contains(&host) || host.parse() == Ok(local))
 }
 
 #[cfg(test)]

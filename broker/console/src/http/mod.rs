@@ -2,6 +2,7 @@
 
 pub mod assets;
 pub mod guard;
+pub mod location;
 pub mod response;
 
 use crate::{App, router};

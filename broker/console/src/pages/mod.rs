@@ -4,6 +4,7 @@ mod access;
 mod brokers;
 mod groups;
 mod mirrors;
+pub mod needs;
 mod overview;
 mod produce;
 pub mod record;
@@ -36,7 +37,13 @@ pub fn refuse_if_read_only(app: &App) -> Result<()> {
     if app.gateway.config.is_read_only { Err(refusal()) } else { Ok(()) }
 }
 
-pub fn show(visit: &Visit) -> Handler<'_, Page> {
+pub async fn show(visit: &Visit) -> Result<Page> {
+    needs::look_up(visit).await;
+    let page = page(visit).await?;
+    if needs::is_denied(visit, &visit.path) { Err(needs::denial()) } else { Ok(page) }
+}
+
+fn page(visit: &Visit) -> Handler<'_, Page> {
     match segments(&visit.path)[..] {
         [] => overview::page(visit).boxed_local(),
         ["topics"] => topics::list::page(visit).boxed_local(),
@@ -81,6 +88,7 @@ fn form(visit: &Visit) -> Result<(Handler<'_, Page>, Handler<'_, Done>)> {
     match segments(&visit.path)[..] {
         ["new-topic"] => both!(lifecycle::create_form, lifecycle::create),
         ["topics", topic, "grow"] => both!(lifecycle::grow_form, lifecycle::grow, topic),
+        ["topics", topic, "empty"] => both!(lifecycle::empty_form, lifecycle::empty, topic),
         ["topics", topic, "delete"] => both!(lifecycle::delete_form, lifecycle::delete, topic),
         ["topics", topic, "setting"] => both!(settings::change_form, settings::change, topic),
         ["topics", topic, "produce"] => both!(produce::produce_form, produce::produce, topic),

@@ -3,6 +3,7 @@
 use super::{groups, topics};
 use crate::error::Result;
 use crate::gaps::Absence;
+use crate::params::url;
 use crate::view::format::{capitalized, number};
 use crate::view::layout::Page;
 use crate::view::{
@@ -10,7 +11,7 @@ use crate::view::{
 };
 use crate::visit::Visit;
 use maud::{Markup, html};
-use ottla_admin::health::{self, Findings};
+use ottla_admin::health::{self, Findings, Subject};
 use ottla_admin::text;
 use ottla_client::activity::{GroupActivity, Query};
 use std::cmp::Reverse;
@@ -93,7 +94,7 @@ async fn check(visit: &Visit) -> Markup {
         // The verdict has the summary of the first problem, and its first step.
         @if let Some(first) = problems.first() {
             div.finding {
-                p { (prose(&first.detail)) }
+                p { (prose(&first.detail)) " " (link_to(&first.subject)) }
                 @if let Some((_, further)) = first.next.split_once("; ") {
                     p.muted { "Also: " (prose(further)) }
                 }
@@ -101,7 +102,10 @@ async fn check(visit: &Visit) -> Markup {
         }
         @for problem in problems.iter().skip(1).chain(&notices).chain(&limits).take(MAX_FINDINGS - 1) {
             div.finding {
-                p { b { (capitalized(&problem.summary)) } ": " (prose(&problem.detail)) }
+                p {
+                    b { (capitalized(&problem.summary)) } ": " (prose(&problem.detail))
+                    " " (link_to(&problem.subject))
+                }
                 p.muted { "Next: " (prose(&problem.next)) }
             }
         }
@@ -135,6 +139,19 @@ async fn check(visit: &Visit) -> Markup {
         (None, None) if !limits.is_empty() => verdict(Tone::Good, "The cluster is healthy.", list),
         (None, None) => verdict(Tone::Good, "The cluster is healthy, and there is nothing to do.", list),
     }
+}
+
+fn link_to(subject: &Subject) -> Markup {
+    let (noun, href) = match subject {
+        Subject::Brokers => ("brokers", "/brokers".to_owned()),
+        Subject::Broker(id) => ("broker", format!("/brokers/{id}")),
+        Subject::Topics => ("topics", "/topics".to_owned()),
+        Subject::Groups => ("groups", "/groups".to_owned()),
+        Subject::Group(id) => ("group", url("/groups/show", &[("id", id)])),
+        Subject::Mirror(id) => ("mirror", url("/mirrors/show", &[("id", id)])),
+        Subject::Transactions => ("transactions", "/transactions".to_owned()),
+    };
+    html! { a.subject href=(href) { "Show the " (noun) } }
 }
 
 fn verdict(tone: Tone, sentence: &str, details: Markup) -> Markup {

@@ -1,20 +1,29 @@
 //! Produces a new record, an edited one, or an exact copy.
 
 use super::record::{self, SHOWN_BYTES, Stored};
-use crate::clients::DELIVERY_TIMEOUT;
+use crate::clients::{DELIVERY_TIMEOUT, REQUEST_TIMEOUT};
 use crate::error::{Error, Result};
-use crate::params::Params;
-use crate::records::json;
-use crate::records::view::{as_text, editable, hex, prefix, record_url};
+use crate::params::{Params, url};
+use crate::records::view::{as_text, editable, hex, record_url};
+use crate::view::format::capitalized;
 use crate::view::layout::Page;
 use crate::view::{Tone, form, notice};
 use crate::visit::{Done, Visit, describe_topic};
 use bytes::Bytes;
 use maud::{Markup, html};
+use ottla_admin::decode::{self, Decoded, Format, json};
+use ottla_admin::partitioner::Partitioner;
 use ottla_client::{OutgoingRecord, Producer, ProducerOptions};
 
-const FORMATS: [(&str, &str); 4] =
-    [("text", "Text"), ("json", "JSON, checked"), ("hex", "Hex"), ("null", "Null")];
+const FORMATS: [(&str, &str); 7] = [
+    ("text", "Text"),
+    ("json", "JSON, checked"),
+    ("Integer", "Integer, 4 bytes"),
+    ("Long", "Long, 8 bytes"),
+    ("Double", "Double, 8 bytes"),
+    ("hex", "Hex"),
+    ("null", "Null"),
+];
 
 pub async fn produce_form(visit: &Visit, topic: &str) -> Result<Page> {
     describe_topic(visit.admin(), topic).await?;
@@ -26,6 +35,14 @@ pub async fn produce_form(visit: &Visit, topic: &str) -> Result<Page> {
             .then(|| format!("{name}={value}\n"))
     };
     let headers: Vec<_> = original.iter().flat_map(|it| &it.headers).map(as_line).collect();
+    let (action, partition_hint) = match original {
+        Some(Stored { partition, key, .. }) => {
+            let origin =
+                [("original_partition", &*partition.to_string()), ("original_key", &*digest(key.as_deref()))];
+            (url(&visit.path, &origin), format!("{partition}, unless you change the key"))
+        }
+        None => (visit.path.clone(), "Chosen by the key".to_owned()),
+    };
     let fields = html! {
         (field("Key", "key", original.map(|it| it.key.as_deref()), "Empty for no key")?)
         (field("Value", "value", original.map(|it| it.value.as_deref()), "")?)
@@ -38,13 +55,18 @@ pub async fn produce_form(visit: &Visit, topic: &str) -> Result<Page> {
         @if headers.contains(&None) {
             (notice(Tone::Warning, "Headers that are not plain text are left out. Resend keeps them."))
         }
-        (form::input("Partition", "partition", "", "Chosen by the key"))
+        (form::input("Partition", "partition", "", &partition_hint))
         div data-when="value_format=null" {
             (notice(Tone::Warning, "In a compacted topic, a null value deletes its key."))
         }
     };
-    Ok(Page::new("Produce a record", form::change(&visit.path, fields, form::submit("Send", &back)))
+    Ok(Page::new("Produce a record", form::change(&action, fields, form::submit("Send", &back)))
         .under(topic, &back))
+}
+
+/// Tells whether a key was edited. The original itself may be compacted while its form is open.
+fn digest(key: Option<&[u8]>) -> String {
+    key.map_or_else(|| "null".to_owned(), |key| format!("{}-{:08x}", key.len(), ottla_records::crc32c(key)))
 }
 
 /// `original` is `None` for a new record.
@@ -55,9 +77,11 @@ fn field(label: &str, name: &str, original: Option<Option<&[u8]>>, hint: &str) -
         Some(Some(bytes)) if bytes.len() > SHOWN_BYTES => {
             return Err(Error::invalid("The record is too large to edit here. Resend or download it."));
         }
-        Some(Some(bytes)) => editable(bytes)
-            .filter(|it| !it.is_empty())
-            .map_or_else(|| ("hex", hex(bytes)), |text| ("text", text.to_owned())),
+        Some(Some(bytes)) => match (editable(bytes), decode::decode(bytes, Format::Auto)) {
+            (_, Decoded::Number { digits, type_name }) => (type_name, digits),
+            (Some(text), _) if !text.is_empty() => ("text", text.to_owned()),
+            _ => ("hex", hex(bytes)),
+        },
     };
     Ok(html! {
         div.encoded {
@@ -67,43 +91,41 @@ fn field(label: &str, name: &str, original: Option<Option<&[u8]>>, hint: &str) -
     })
 }
 
-fn decode(params: &Params, name: &str) -> Result<Option<Bytes>> {
-    let (text, format) = (params.text(name), format!("{name}_format"));
-    match params.text(&format) {
+fn encode(params: &Params, name: &str) -> Result<Option<Bytes>> {
+    let text = params.text(name);
+    let format = format!("{name}_format");
+    let bytes: Vec<u8> = match params.text(&format) {
         "null" if !text.is_empty() => {
             return Err(Error::invalid(format!("Clear the {name}, or choose another format than Null.")));
         }
         "null" => return Ok(None),
-        "hex" => {
-            return from_hex(text).map(Some).ok_or_else(|| {
-                Error::invalid(format!("Write the {name} as pairs of hex digits, such as 00 ff."))
-            });
-        }
         "" | "text" if name == "key" && text.is_empty() => return Ok(None),
-        "" | "text" => {}
-        "json" => json::validate(text.as_bytes())
-            .map_err(|error| Error::invalid(format!("The {name} is not JSON: {error}.")))?,
+        "" | "text" => text.into(),
+        "json" => {
+            json::validate(text.as_bytes())
+                .map_err(|error| Error::invalid(format!("The {name} is not JSON: {error}.")))?;
+            text.into()
+        }
+        "Integer" => params.required::<i32>(name)?.to_be_bytes().into(),
+        "Long" => params.required::<i64>(name)?.to_be_bytes().into(),
+        "Double" => params.required::<f64>(name)?.to_be_bytes().into(),
+        "hex" => decode::hex::parse(text).ok_or_else(|| {
+            Error::invalid(format!("Write the {name} as pairs of hex digits, such as 00 ff."))
+        })?,
         _ => return Err(params.invalid(&format)),
-    }
-    Ok(Some(text.to_owned().into()))
-}
-
-fn from_hex(text: &str) -> Option<Bytes> {
-    let digits: Vec<u8> = text
-        .chars()
-        .filter(|it| !it.is_whitespace())
-        .map(|it| Some(it.to_digit(16)? as u8))
-        .collect::<Option<_>>()?;
-    let (pairs, rest) = digits.as_chunks();
-    rest.is_empty().then(|| pairs.iter().map(|[high, low]| high << 4 | low).collect())
+    };
+    Ok(Some(bytes.into()))
 }
 
 pub async fn produce(visit: &Visit, topic: &str) -> Result<Done> {
     let params = &visit.params;
     let headers =
         params.pairs("headers")?.into_iter().map(|(name, value)| (name, Some(value.into()))).collect();
-    let (partition, key, value) =
-        (params.optional("partition")?, decode(params, "key")?, decode(params, "value")?);
+    let key = encode(params, "key")?;
+    let value = encode(params, "value")?;
+    let has_same_key = params.text("original_key") == digest(key.as_deref());
+    let kept_partition = params.optional("original_partition")?.filter(|_| has_same_key);
+    let partition = params.optional("partition")?.or(kept_partition);
     send(visit, OutgoingRecord { topic: topic.to_owned(), partition, key, value, headers, timestamp: None })
         .await
 }
@@ -131,7 +153,10 @@ pub async fn resend_form(visit: &Visit, topic: &str) -> Result<Page> {
         @if label.is_some() {
             (notice(Tone::Warning, "The original is not committed, but the copy will be."))
         }
-        @if let Some(value) = &value { pre { (as_text(prefix(value, 2_000))) } }
+        @if let Some(value) = &value {
+            pre { (as_text(&decode::decode(value, Format::Auto).beginning(2_000))) }
+        }
+        (form::input("Or send it to another topic, where its key selects the partition", "to", "", topic))
     };
     let body = form::change(
         &visit.url(&[]),
@@ -143,23 +168,23 @@ pub async fn resend_form(visit: &Visit, topic: &str) -> Result<Page> {
 
 pub async fn resend(visit: &Visit, topic: &str) -> Result<Done> {
     let Stored { partition, key, value, headers, .. } = original(visit, topic).await?;
-    send(
-        visit,
-        OutgoingRecord {
-            topic: topic.to_owned(),
-            partition: Some(partition),
-            key,
-            value,
-            headers,
-            timestamp: None,
-        },
-    )
-    .await
+    let destination = visit.params.optional("to")?.unwrap_or_else(|| topic.to_owned());
+    let partition = (destination == topic).then_some(partition);
+    send(visit, OutgoingRecord { topic: destination, partition, key, value, headers, timestamp: None }).await
 }
 
-async fn send(visit: &Visit, record: OutgoingRecord) -> Result<Done> {
+async fn send(visit: &Visit, mut record: OutgoingRecord) -> Result<Done> {
     // This refreshes the number of partitions, on which that of a key depends.
-    let topic = describe_topic(visit.admin(), &record.topic).await?.name;
+    let topic = describe_topic(visit.admin(), &record.topic).await.map_err(|error| error.needing("Write"))?;
+    let mut explanation = String::new();
+    if let (Some(key), None, 2..) = (&record.key, record.partition, topic.partitions.len()) {
+        // A fetch that a quota delays must not hold up the record on its connection.
+        let sampler = visit.app.connect(&visit.who, REQUEST_TIMEOUT).await?;
+        let max_bytes = visit.app.gateway.memory().console_decompressed_bytes();
+        let (partition, basis) = Partitioner::learn(&sampler, &topic, max_bytes).await.partition_of(key);
+        record.partition = Some(partition);
+        explanation = format!(" {}.", capitalized(&basis.to_string()));
+    }
     let options = ProducerOptions {
         create_topics: false,
         delivery_timeout: DELIVERY_TIMEOUT,
@@ -171,7 +196,10 @@ async fn send(visit: &Visit, record: OutgoingRecord) -> Result<Done> {
     };
     let stored = sent.await.map_err(|error| Error::from(error).needing("Write"))?;
     Ok(Done::new(
-        format!("/topics/{topic}"),
-        format!("Stored the record in partition {} at offset {}.", stored.partition, stored.offset),
+        format!("/topics/{}", topic.name),
+        format!(
+            "Stored the record in partition {} at offset {}.{explanation}",
+            stored.partition, stored.offset
+        ),
     ))
 }

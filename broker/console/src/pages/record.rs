@@ -2,7 +2,6 @@
 
 use crate::error::{Error, Result};
 use crate::http::response::{self, Response};
-use crate::records::json;
 use crate::records::reader::{Reader, Seen};
 use crate::records::view::{self, nullable, prefix, record_url};
 use crate::view::format::count;
@@ -12,13 +11,15 @@ use crate::visit::Visit;
 use bytes::Bytes;
 use hyper::StatusCode;
 use maud::{Markup, html};
+use ottla_admin::decode::{Decoded, Format, decode, json, text_prefix};
 use ottla_admin::text;
 use ottla_records::BatchHeader;
 use std::ops::ControlFlow;
 
 pub const SHOWN_BYTES: usize = 64 << 10;
 const SHOWN_HEADERS: usize = 100;
-const SHOWN_HEADER_BYTES: usize = 2 << 10;
+/// The longer headers share this much.
+const SHOWN_BYTES_OF_HEADERS: usize = 200 << 10;
 /// A header can take two bytes in a record, and many more in memory.
 const MAX_HEADERS: usize = 10_000;
 
@@ -74,9 +75,12 @@ pub async fn read(visit: &Visit, topic: &str) -> Result<Stored> {
 pub async fn page(visit: &Visit, topic: &str) -> Result<Page> {
     let record = read(visit, topic).await?;
     let link = |page| record_url(topic, page, record.partition, record.offset);
+    let formats = visit.params.formats()?;
     let chosen = Some(visit.params.text("view")).filter(|view| ["json", "text", "hex"].contains(view));
-    let current = chosen.unwrap_or_else(|| best_view(record.value.as_deref().unwrap_or_default()));
-    let views = [("JSON", "json"), ("Text", "text"), ("Hex", "hex")]
+    let value = decode(record.value.as_deref().unwrap_or_default(), formats.value);
+    let current = chosen.unwrap_or_else(|| best_view(&value));
+    let first_title = if matches!(value, Decoded::Number { .. }) { "Number" } else { "JSON" };
+    let views = [(first_title, "json"), ("Text", "text"), ("Hex", "hex")]
         .map(|(title, view)| (title, visit.url(&[("view", view)]), view == current));
     let body = html! { div #record {
         div.heading {
@@ -92,11 +96,12 @@ pub async fn page(visit: &Visit, topic: &str) -> Result<Page> {
         (part(
             "Key",
             record.key.as_deref(),
+            formats.key,
             chosen.filter(|view| *view != "json"),
             &(link("download") + "&part=key"),
         ))
-        (part("Value", record.value.as_deref(), Some(current), &link("download")))
-        (headers(&record))
+        (part("Value", record.value.as_deref(), formats.value, Some(current), &link("download")))
+        (headers(&record, &link("download")))
         p.summary {
             @if let Some(label) = record.label { (badge(Tone::Warning, label)) }
             span {
@@ -116,44 +121,83 @@ pub async fn page(visit: &Visit, topic: &str) -> Result<Page> {
         .under(topic, &format!("/topics/{topic}")))
 }
 
-fn best_view(bytes: &[u8]) -> &'static str {
-    match str::from_utf8(bytes) {
-        Ok(_) if bytes.len() <= SHOWN_BYTES && json::validate(bytes).is_ok() => "json",
-        Ok(text) if !text.contains('\0') => "text",
-        _ => "hex",
+fn best_view(decoded: &Decoded<'_>) -> &'static str {
+    match decoded {
+        Decoded::Number { .. } => "json",
+        Decoded::Json { text, .. } if json::validate(text).is_ok() => "json",
+        Decoded::Json { .. } | Decoded::Text(_) => "text",
+        Decoded::Bytes { .. } => "hex",
     }
 }
 
-fn part(title: &str, bytes: Option<&[u8]>, view: Option<&str>, download: &str) -> Markup {
+/// The view `json` shows what the bytes mean, and the other views show the bytes themselves.
+fn part(title: &str, bytes: Option<&[u8]>, format: Format, view: Option<&str>, download: &str) -> Markup {
     let Some(bytes) = bytes else { return html! { div.part { h2 { (title) } (nullable(None)) } } };
-    let shown = prefix(bytes, SHOWN_BYTES);
+    let decoded = decode(bytes, format);
     html! {
         div.part {
             h2 { (title) } span.muted { (text::bytes(bytes.len() as u64)) }
+            @match &decoded {
+                Decoded::Json { schema_id: Some(id), .. } => span.muted { "Schema " (id) },
+                Decoded::Number { type_name, .. } => span.muted { "Read as " (type_name) },
+                _ => {},
+            }
             @if str::from_utf8(bytes).is_ok() { button.link data-copy=(download) { "Copy" } }
             a href=(download) download { "Download" }
         }
-        @match (view.unwrap_or_else(|| best_view(bytes)), json::validate(bytes)) {
-            ("json", Ok(())) => pre { (view::as_json(shown)) },
-            ("json", Err(error)) => {
-                (notice(Tone::Neutral, &format!("This is not JSON: {error}."))) pre { (view::as_text(shown)) }
-            },
-            ("hex", _) => pre.hex { (view::as_hex(shown)) },
-            _ => pre { (view::as_text(shown)) },
+        @if let Some(reason) = decoded.failure() {
+            (notice(Tone::Neutral, &format!("This is shown as bytes, because {reason}.")))
         }
-        @if shown.len() < bytes.len() {
+        @match (view.unwrap_or_else(|| best_view(&decoded)), &decoded) {
+            ("json", Decoded::Number { digits, .. }) => pre { span.literal { (digits) } },
+            ("json", Decoded::Json { text, .. } | Decoded::Text(text)) => (formatted(text)),
+            ("text", _) => pre { (view::as_text(text_prefix(bytes, SHOWN_BYTES))) },
+            _ => pre.hex { (view::as_hex(prefix(bytes, SHOWN_BYTES))) },
+        }
+        @if bytes.len() > SHOWN_BYTES {
             (notice(Tone::Neutral, "Only the first 64 KiB are shown. The download has all."))
         }
     }
 }
 
-fn headers(record: &Stored) -> Markup {
-    let rows = html! { @for (key, value) in record.headers.iter().take(SHOWN_HEADERS) { tr {
-        td { (name(key)) }
-        td.wrap {
-            (nullable(value.as_deref().map(|it| prefix(it, SHOWN_HEADER_BYTES))))
-            @if value.as_ref().is_some_and(|it| it.len() > SHOWN_HEADER_BYTES) { "…" }
+fn formatted(text: &[u8]) -> Markup {
+    let shown = text_prefix(text, SHOWN_BYTES);
+    html! {
+        @match json::validate(text) {
+            // Indenting would drop a string that is cut off.
+            Ok(()) if shown.len() < text.len() => pre { (view::as_text(&json::readable(shown))) },
+            Ok(()) => pre { (view::as_json(&json::readable(shown))) },
+            Err(error) => {
+                (notice(Tone::Neutral, &format!("This is not JSON: {error}."))) pre { (view::as_text(shown)) }
+            },
         }
+    }
+}
+
+fn header_value(bytes: &[u8], max_bytes: usize, download: &str) -> Markup {
+    let decoded = decode(bytes, Format::Auto);
+    let shown = decoded.beginning(max_bytes);
+    let has_lines = shown.contains(&b'\n');
+    let is_cut = bytes.len() > max_bytes;
+    html! {
+        @if has_lines { pre { (view::as_text(&shown)) } } @else { (nullable(Some(&shown))) }
+        @if is_cut { "…" }
+        @if let Decoded::Number { type_name, .. } = &decoded { span.muted { " (" (type_name) ")" } }
+        @if has_lines || is_cut { " " a href=(download) download { "Download" } }
+    }
+}
+
+fn headers(record: &Stored, download: &str) -> Markup {
+    let shown = record.headers.iter().take(SHOWN_HEADERS);
+    let sizes = shown.clone().filter_map(|(_, value)| value.as_ref().map(Bytes::len));
+    let long_count = sizes.filter(|size| *size > SHOWN_BYTES_OF_HEADERS / SHOWN_HEADERS).count();
+    let max_bytes = (SHOWN_BYTES_OF_HEADERS / long_count.max(1)).min(SHOWN_BYTES);
+    let rows = html! { @for (index, (key, value)) in shown.enumerate() { tr {
+        td { (name(key)) }
+        td.wrap { @match value {
+            Some(bytes) => (header_value(bytes, max_bytes, &format!("{download}&part=header&index={index}"))),
+            None => (nullable(None)),
+        } }
     } } };
     html! {
         @if record.header_count > 0 { (table(&["Header", "Value"], rows)) }
@@ -164,12 +208,17 @@ fn headers(record: &Stored) -> Markup {
 }
 
 pub async fn download(visit: &Visit, topic: &str) -> Result<Response> {
-    let Stored { partition, offset, key, value, .. } = read(visit, topic).await?;
-    let (part, bytes) = if visit.params.text("part") == "key" { ("key", key) } else { ("value", value) };
+    let Stored { partition, offset, key, value, headers, .. } = read(visit, topic).await?;
+    let (part, bytes) = match visit.params.text("part") {
+        "" | "value" => ("value", value),
+        "key" => ("key", key),
+        "header" => {
+            let header = headers.into_iter().nth(visit.params.required("index")?);
+            ("header", header.ok_or_else(|| visit.params.invalid("index"))?.1)
+        }
+        _ => return Err(visit.params.invalid("part")),
+    };
     let bytes = bytes.ok_or_else(|| Error::not_found(format!("The {part} of this record is null.")))?;
-    let disposition = format!("attachment; filename=\"{topic}-{partition}-{offset}-{part}.bin\"");
-    Ok(response::with_headers(
-        response::bytes(StatusCode::OK, "application/octet-stream", bytes),
-        &[("content-disposition", &disposition)],
-    ))
+    let file = response::bytes(StatusCode::OK, "application/octet-stream", bytes);
+    Ok(response::attachment(file, &format!("{topic}-{partition}-{offset}-{part}.bin")))
 }

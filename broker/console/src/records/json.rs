@@ -1,6 +1,6 @@
 //! Reads JSON as tokens, so that numbers, escapes and the order of fields stay as they were written.
 
-use std::borrow::Cow;
+use ottla_admin::decode::json::unescaped;
 
 /// Deeper values are neither searched nor indented further.
 const MAX_DEPTH: usize = 32;
@@ -39,21 +39,25 @@ fn string_length(text: &[u8]) -> Option<usize> {
     }
 }
 
-/// The contents of a string, or else the token itself.
-fn unquoted(token: &[u8]) -> Cow<'_, [u8]> {
+/// The contents of a string with their escapes, or else the token itself.
+pub fn without_quotes(token: &[u8]) -> &[u8] {
     match token {
-        [b'"', inner @ .., b'"'] if !inner.contains(&b'\\') => inner.into(),
-        [b'"', ..] => {
-            serde_json::from_slice(token).map_or(token.into(), |text: String| text.into_bytes().into())
-        }
-        _ => token.into(),
+        [b'"', inner @ .., b'"'] => inner,
+        _ => token,
     }
 }
 
-/// Whether a scalar at `path` passes the test. An array without an index in the path stands for each of its elements.
+/// Whether a value at `path` passes the test, which gets it as it is written. An array without an index in the path
+/// stands for each of its elements.
 pub fn any_field(json: &[u8], path: &[String], test: &dyn Fn(&[u8]) -> bool) -> bool {
     let mut tokens = Tokens(json);
-    tokens.next().is_some_and(|first| tokens.search(first, path, test, 0))
+    tokens.next().is_some_and(|first| tokens.search(first, path, &Probe { json, test }, 0))
+}
+
+struct Probe<'a> {
+    /// The whole text, of which the tokens hold the unread end.
+    json: &'a [u8],
+    test: &'a dyn Fn(&[u8]) -> bool,
 }
 
 /// The rest of a path that begins with `key`, which may itself contain dots.
@@ -82,18 +86,30 @@ impl<'a> Tokens<'a> {
     }
 
     /// Consumes the value that begins with `first`, unless it matches.
-    fn search(&mut self, first: &[u8], path: &[String], test: &dyn Fn(&[u8]) -> bool, depth: usize) -> bool {
+    fn search(&mut self, first: &[u8], path: &[String], probe: &Probe<'_>, depth: usize) -> bool {
         match (first, path) {
             (b"{", [_, ..]) if depth < MAX_DEPTH => {
                 while let Some(key) = self.member()
                     && let Some(value) = self.member()
                 {
-                    match after_key(path, &unquoted(key)) {
-                        Some(rest) if self.search(value, rest, test, depth + 1) => return true,
+                    let name = without_quotes(key);
+                    let name = if name.contains(&b'\\') { unescaped(name) } else { name.into() };
+                    match after_key(path, &name) {
+                        Some(rest) if self.search(value, rest, probe, depth + 1) => return true,
                         Some(_) => {}
                         None => self.skip_value(value),
                     }
                 }
+            }
+            (b"{", []) => {
+                let start = probe.json.len() - self.0.len() - first.len();
+                self.skip_value(first);
+                let object = probe.json.get(start..probe.json.len() - self.0.len()).unwrap_or_default();
+                return object.ends_with(b"}") && (probe.test)(object);
+            }
+            (b"[", []) if self.0.trim_ascii_start().starts_with(b"]") => {
+                self.skip_value(first);
+                return (probe.test)(b"[]");
             }
             (b"[", _) if depth < MAX_DEPTH => {
                 let indexed =
@@ -102,20 +118,16 @@ impl<'a> Tokens<'a> {
                     let Some(value) = self.member() else { break };
                     if indexed.is_some_and(|(wanted, _)| wanted != index) {
                         self.skip_value(value);
-                    } else if self.search(value, indexed.map_or(path, |(_, rest)| rest), test, depth + 1) {
+                    } else if self.search(value, indexed.map_or(path, |(_, rest)| rest), probe, depth + 1) {
                         return true;
                     }
                 }
             }
             (b"{" | b"[", _) => self.skip_value(first),
-            _ => return path.is_empty() && test(&unquoted(first)),
+            _ => return path.is_empty() && (probe.test)(first),
         }
         false
     }
-}
-
-pub fn validate(bytes: &[u8]) -> Result<(), serde_json::Error> {
-    serde_json::from_slice::<serde::de::IgnoredAny>(bytes).map(drop)
 }
 
 /// Yields each token with the white space before it, and whether it is a key.
@@ -140,6 +152,7 @@ pub fn indented(json: &[u8]) -> impl Iterator<Item = (String, &[u8], bool)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ottla_admin::decode::json::validate;
 
     #[test]
     fn indenting_keeps_every_token() {

@@ -2,8 +2,10 @@
 //!
 //! A search ends with its connection, and with the session or the permission of its user.
 
+mod csv;
+pub mod export;
 pub mod filter;
-pub mod json;
+mod json;
 mod pace;
 mod query;
 pub mod reader;
@@ -96,6 +98,9 @@ pub fn stream(app: &Rc<App>, who: Identity, topic: &str, params: Params) -> Resp
             let _slot = app.searches.take(who.clone(), app.gateway.memory().console_searches())?;
             params.check_lengths(&topic)?;
             let query = Query::parse(params)?;
+            if let Some(reading) = query.reading() {
+                output.send(json!({"reading": ottla_admin::escape::line(&reading)})).await?;
+            }
             Search {
                 reader: Reader::open(&app, &who, &topic, query.partition).await?,
                 query,

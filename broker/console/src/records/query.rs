@@ -1,9 +1,14 @@
-//! The parameters of a search.
+//! The parameters of a search, and the records that they select.
 
 use super::filter::Filter;
+use super::reader::{Bounds, Reader, Seen};
 use crate::error::{Error, Result};
 use crate::params::Params;
+use crate::view::format::timestamp;
+use ottla_admin::decode::Formats;
+use ottla_client::{Isolation, OffsetSpec};
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 const DEFAULT_LIMIT: usize = 50;
 const MAX_LIMIT: usize = 500;
@@ -22,12 +27,13 @@ pub struct Query {
     pub start: Start,
     pub partition: Option<i32>,
     pub filter: Filter,
+    pub formats: Formats,
     pub limit: usize,
     /// Includes aborted records, open transactions and markers.
     pub shows_uncommitted: bool,
     /// The positions at which the previous page ended.
     pub cursor: BTreeMap<i32, i64>,
-    params: Params,
+    pub params: Params,
 }
 
 impl Query {
@@ -55,11 +61,54 @@ impl Query {
             start,
             partition: params.optional("partition")?,
             filter: Filter::parse(params.text("q")).map_err(Error::invalid)?,
+            formats: params.formats()?,
             limit,
             shows_uncommitted: params.is_on("uncommitted"),
             cursor: cursor.ok_or_else(|| params.invalid("cursor"))?,
             params,
         })
+    }
+
+    /// Says how the time and the terms were understood, if there are any.
+    pub fn reading(&self) -> Option<String> {
+        let mut sentences = Vec::from_iter(self.filter.reading());
+        if let Start::Time(time_ms) = self.start {
+            sentences.insert(0, format!("From {} UTC.", timestamp(time_ms)));
+        }
+        (!sentences.is_empty()).then(|| sentences.join(" "))
+    }
+
+    pub fn selects(&self, seen: &Seen<'_>) -> bool {
+        (seen.label.is_none() || self.shows_uncommitted) && self.filter.matches(&seen.record, self.formats)
+    }
+
+    pub fn visible(&self, bounds: &Bounds) -> Range<i64> {
+        bounds.start..if self.shows_uncommitted { bounds.end } else { bounds.stable }
+    }
+
+    /// The offsets to search in each partition that the reader can reach.
+    pub async fn ranges(&self, reader: &mut Reader) -> Vec<(i32, Range<i64>)> {
+        let bounds = reader.bounds.clone();
+        let at_time = match self.start {
+            Start::Time(time) => {
+                reader.offsets(bounds.keys(), OffsetSpec::Timestamp(time), Isolation::ReadUncommitted).await
+            }
+            _ => BTreeMap::new(),
+        };
+        let ranges = bounds.iter().filter_map(|(index, bounds)| {
+            let first = match self.start {
+                Start::Newest | Start::Live => i64::MAX,
+                Start::Oldest => 0,
+                Start::Offset(offset) => offset,
+                Start::Time(_) => {
+                    Some(*at_time.get(index)?).filter(|offset| *offset >= 0).unwrap_or(i64::MAX)
+                }
+            };
+            let all = self.visible(bounds);
+            let position = self.cursor.get(index).copied().unwrap_or(first).max(all.start).min(all.end);
+            Some((*index, if self.start == Start::Newest { all.start..position } else { position..all.end }))
+        });
+        ranges.collect()
     }
 
     pub fn next_page(&self, topic: &str, cursor: &BTreeMap<i32, i64>) -> String {

@@ -2,7 +2,7 @@
 
 use super::Output;
 use super::query::{Query, Start};
-use super::reader::{Bounds, Reader, Seen};
+use super::reader::{Reader, Seen};
 use super::selection::{Direction, Selection};
 use super::view::Row;
 use crate::error::{Error, Result};
@@ -49,13 +49,9 @@ impl Search<'_> {
             .await
     }
 
-    fn visible(&self, bounds: &Bounds) -> Range<i64> {
-        bounds.start..if self.query.shows_uncommitted { bounds.end } else { bounds.stable }
-    }
-
     fn warnings(&self) -> Vec<String> {
         let hidden: i128 =
-            self.reader.bounds.values().map(|it| i128::from(it.end - self.visible(it).end)).sum();
+            self.reader.bounds.values().map(|it| i128::from(it.end - self.query.visible(it).end)).sum();
         let open = (hidden > 0 && self.query.start != Start::Live).then(|| {
             format!(
                 "An open transaction holds back {}. Select \"Uncommitted\" to see them.",
@@ -66,33 +62,9 @@ impl Search<'_> {
     }
 
     async fn selection(&mut self) -> Selection {
-        let (bounds, start) = (self.reader.bounds.clone(), self.query.start);
-        let at_time = match start {
-            Start::Time(time) => {
-                self.reader
-                    .offsets(bounds.keys(), OffsetSpec::Timestamp(time), Isolation::ReadUncommitted)
-                    .await
-            }
-            _ => BTreeMap::new(),
-        };
-        let ranges = bounds.iter().filter_map(|(index, bounds)| {
-            let first = match start {
-                Start::Newest | Start::Live => i64::MAX,
-                Start::Oldest => 0,
-                Start::Offset(offset) => offset,
-                Start::Time(_) => {
-                    Some(*at_time.get(index)?).filter(|offset| *offset >= 0).unwrap_or(i64::MAX)
-                }
-            };
-            let all = self.visible(bounds);
-            let position = self.query.cursor.get(index).copied().unwrap_or(first).max(all.start).min(all.end);
-            Some((*index, if start == Start::Newest { all.start..position } else { position..all.end }))
-        });
-        Selection::new(
-            if start == Start::Newest { Direction::Backward } else { Direction::Forward },
-            self.query.limit,
-            ranges,
-        )
+        let direction =
+            if self.query.start == Start::Newest { Direction::Backward } else { Direction::Forward };
+        Selection::new(direction, self.query.limit, self.query.ranges(&mut self.reader).await.into_iter())
     }
 
     /// Each round sends the newest matches since the round before, which the browser puts on top.
@@ -103,7 +75,7 @@ impl Search<'_> {
         loop {
             let ranges =
                 self.reader.bounds.iter().map(|(index, bounds)| {
-                    let all = self.visible(bounds);
+                    let all = self.query.visible(bounds);
                     let position = positions
                         .insert(*index, all.end)
                         .unwrap_or(if Some(*index) <= last_index { all.end } else { 0 });
@@ -146,7 +118,7 @@ impl Search<'_> {
                     .send(json!({
                         "place": place,
                         "limit": selection.limit,
-                        "row": row.render(&self.reader.topic).0,
+                        "row": row.render(&self.reader.topic, &self.query.params).0,
                     }))
                     .await?;
             }
@@ -197,8 +169,8 @@ impl Search<'_> {
             if !seen.batch.is_control() && (is_forward || furthest_ms.is_none()) {
                 furthest_ms = Some(seen.time_ms);
             }
-            if (seen.label.is_none() || query.shows_uncommitted) && query.filter.matches(&seen.record) {
-                rows.insert(if is_forward { rows.len() } else { 0 }, Row::of(index, &seen));
+            if query.selects(&seen) {
+                rows.insert(if is_forward { rows.len() } else { 0 }, Row::of(index, &seen, query.formats));
                 rows.truncate(query.limit);
             }
             if is_forward && rows.len() == query.limit {

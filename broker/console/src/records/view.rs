@@ -2,12 +2,52 @@
 
 use super::json;
 use super::reader::Seen;
+use crate::params::{Params, url};
 use crate::view::{Tone, badge, format};
 use maud::{Markup, html};
+use ottla_admin::decode::{Decoded, Formats, Reason, decode, text_prefix};
 use ottla_admin::escape;
 use ottla_types::share::{DEAD_LETTER_HEADER_PREFIX, RANGE_COUNT_HEADER, RANGE_LAST_OFFSET_HEADER};
 
 const PREVIEW_BYTES: usize = 240;
+/// A row shows longer binary data by its letters, because names and other strings are often among them.
+const HEX_BYTES: usize = 32;
+
+/// The beginning of a decoded key or value.
+struct Preview {
+    text: Vec<u8>,
+    failure: Option<Reason>,
+}
+
+pub fn is_shown_as_hex(bytes: &[u8], reason: Reason) -> bool {
+    reason == Reason::Requested || bytes.len() <= HEX_BYTES
+}
+
+impl Preview {
+    fn of(decoded: &Decoded<'_>) -> Self {
+        let text = match decoded {
+            Decoded::Bytes { bytes, reason } if !is_shown_as_hex(bytes, *reason) => {
+                let is_binary = |letter: char| letter.is_control() || letter == char::REPLACEMENT_CHARACTER;
+                String::from_utf8_lossy(prefix(bytes, PREVIEW_BYTES)).replace(is_binary, "·").into_bytes()
+            }
+            // An escape has up to six bytes for one character.
+            Decoded::Json { .. } => {
+                text_prefix(&decoded.beginning(6 * PREVIEW_BYTES), PREVIEW_BYTES).to_vec()
+            }
+            _ => decoded.beginning(PREVIEW_BYTES).into_owned(),
+        };
+        Self { text, failure: decoded.failure() }
+    }
+
+    fn render(preview: Option<&Self>) -> Markup {
+        html! {
+            @if let Some(Reason::UnknownSchema(id)) = preview.and_then(|preview| preview.failure) {
+                (badge(Tone::Neutral, &format!("Schema {id}"))) " "
+            }
+            (nullable(preview.map(|preview| preview.text.as_slice())))
+        }
+    }
+}
 
 /// The beginning of a record.
 pub struct Row {
@@ -15,8 +55,8 @@ pub struct Row {
     pub offset: i64,
     pub time_ms: i64,
     label: Option<&'static str>,
-    key: Option<Vec<u8>>,
-    value: Option<Vec<u8>>,
+    key: Option<Preview>,
+    value: Option<Preview>,
     /// The reason in a dead letter.
     cause: Option<Vec<u8>>,
     /// The removed records that a dead letter without a value stands for.
@@ -54,15 +94,17 @@ fn removed_range(header: impl Fn(&str) -> Option<Vec<u8>>) -> Option<String> {
 }
 
 impl Row {
-    pub fn of(partition: i32, seen: &Seen<'_>) -> Self {
+    pub fn of(partition: i32, seen: &Seen<'_>, formats: Formats) -> Self {
         let Seen { offset, time_ms, label, record, batch } = *seen;
-        let preview =
-            |bytes: &[u8]| prefix(bytes, if batch.is_control() { 0 } else { PREVIEW_BYTES }).to_vec();
+        let preview = |bytes: Option<&[u8]>, format| {
+            let decoded = if batch.is_control() { Decoded::Text(&[]) } else { decode(bytes?, format) };
+            Some(Preview::of(&decoded))
+        };
         let letter_header = |wanted: &str| {
             let named = record.headers().filter(|(name, _)| {
                 name.strip_prefix(DEAD_LETTER_HEADER_PREFIX.as_bytes()) == Some(wanted.as_bytes())
             });
-            named.last().and_then(|(_, value)| value).map(preview)
+            named.last().and_then(|(_, value)| value).map(|text| text_prefix(text, PREVIEW_BYTES).to_vec())
         };
         let cause = letter_header("message");
         let range = if record.value.is_none() { removed_range(letter_header) } else { None };
@@ -71,29 +113,33 @@ impl Row {
             offset,
             time_ms,
             label,
-            key: record.key.map(preview),
-            value: record.value.map(preview),
+            key: preview(record.key, formats.key),
+            value: preview(record.value, formats.value),
             cause,
             range,
         }
     }
 
-    pub fn render(&self, topic: &str) -> Markup {
+    /// The opened record keeps the formats in `params`.
+    pub fn render(&self, topic: &str, params: &Params) -> Markup {
+        let fields = [
+            ("partition", &*self.partition.to_string()),
+            ("offset", &*self.offset.to_string()),
+            ("key_as", params.text("key_as")),
+            ("value_as", params.text("value_as")),
+        ];
         html! {
-            details.record data-url=(record_url(topic, "record", self.partition, self.offset)) {
+            details.record data-url=(url(&format!("/topics/{topic}/record"), &fields)) {
                 summary {
-                    span.time { (format::timestamp(self.time_ms)) }
+                    span.time data-ms=(self.time_ms) { (format::timestamp(self.time_ms)) }
                     span.partition { (self.partition) }
                     span.offset { (self.offset) }
-                    span.key { @match self.key.as_deref() {
-                        Some(binary) if binary.contains(&0) => { "0x" (hex(binary).replace(' ', "")) },
-                        key => (nullable(key)),
-                    } }
+                    span.key { (Preview::render(self.key.as_ref())) }
                     span.value {
                         @if let Some(label) = self.label { (badge(Tone::Warning, label)) " " }
                         @if let Some(cause) = &self.cause { (badge(Tone::Bad, &line(cause))) " " }
                         @if let Some(range) = &self.range { bdi.range { (range) } }
-                        @else { (nullable(self.value.as_deref())) }
+                        @else { (Preview::render(self.value.as_ref())) }
                     }
                 }
                 div.detail { p.muted { "Loading the record…" } }
@@ -102,10 +148,13 @@ impl Row {
     }
 }
 
-/// The place that a script fills with the results of the search at `url`.
-pub fn results(url: &str, if_empty: Markup) -> Markup {
+/// The place that a script fills with the results of a search.
+pub fn results(topic: &str, search: &Params, if_empty: Markup) -> Markup {
+    let export =
+        |format| search.url(&format!("/topics/{topic}/export"), &[("format", format), ("cursor", "")]);
     html! {
-        div #results data-url=(url) {
+        div #results data-url=(search.url(&format!("/topics/{topic}/search"), &[])) {
+            p #reading .muted hidden {}
             div.status {
                 progress aria-label="Progress" {}
                 span #status role="status" { "Reading…" }
@@ -116,7 +165,7 @@ pub fn results(url: &str, if_empty: Markup) -> Markup {
             noscript { p.notice.warning { "Enable JavaScript to see records." } }
             div.records {
                 div.columns aria-hidden="true" {
-                    span { "Time (UTC)" }
+                    span #zone { "Time (UTC)" }
                     span.partition { "Partition" }
                     span.offset { "Offset" }
                     span { "Key" }
@@ -126,6 +175,13 @@ pub fn results(url: &str, if_empty: Markup) -> Markup {
             }
             div #none hidden { (if_empty) }
             nav.pages aria-label="Pages" { a #next .button hidden { "Next page" } }
+            div #tools .buttons {
+                @if search.text("from") != "live" {
+                    a.button href=(export("csv")) { "Export all as CSV" }
+                    a.button href=(export("jsonl")) { "Export all as JSON" }
+                }
+                label.check { input #local type="checkbox"; "Local time" }
+            }
         }
     }
 }

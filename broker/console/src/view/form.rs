@@ -1,5 +1,6 @@
 //! Forms and their fields. A script sends the forms that change something, as JSON.
 
+use crate::pages::needs;
 use crate::params::Params;
 use crate::visit::Visit;
 use maud::{Markup, html};
@@ -40,9 +41,10 @@ pub fn destroy(label: &str, back: &str) -> Markup {
     html! { button.danger { (label) } a.button href=(back) { "Cancel" } }
 }
 
-/// A link to the form of a change, unless the console is read-only.
+/// A link to the form of a change, unless the console is read-only or the user lacks the permission.
 pub fn link(visit: &Visit, label: &str, href: &str) -> Markup {
-    html! { @if visit.may_change() { a.button href=(href) { (label) } } }
+    let is_offered = visit.may_change() && !needs::is_denied(visit, href);
+    html! { @if is_offered { a.button href=(href) { (label) } } }
 }
 
 pub fn input(label: &str, name: &str, value: &str, hint: &str) -> Markup {

@@ -4,6 +4,7 @@ use super::{Tone, badge, empty, name, notice};
 use crate::App;
 use crate::error::Error;
 use crate::http::assets::DIRECTORY;
+use crate::http::location::Location;
 use crate::login::Identity;
 use maud::{DOCTYPE, Markup, html};
 use ottla_admin::escape;
@@ -67,11 +68,13 @@ impl Page {
     }
 }
 
-pub fn brand() -> Markup {
-    html! { a.brand href="/" { img src={ (*DIRECTORY) "/icon.svg" } alt="" width="26" height="26"; "Ottla" } }
+pub fn brand(root: &str) -> Markup {
+    html! {
+        a.brand href="/" { img src={ (root) (*DIRECTORY) "/icon.svg" } alt="" width="26" height="26"; "Ottla" }
+    }
 }
 
-pub fn document(title: &str, body: Markup) -> Markup {
+pub fn document(root: &str, title: &str, body: Markup) -> Markup {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -79,25 +82,26 @@ pub fn document(title: &str, body: Markup) -> Markup {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { (escape::line(title)) " · Ottla" }
-                link rel="icon" href={ (*DIRECTORY) "/icon.svg" };
-                link rel="stylesheet" href={ (*DIRECTORY) "/base.css" };
-                link rel="stylesheet" href={ (*DIRECTORY) "/data.css" };
-                script type="module" src={ (*DIRECTORY) "/console.js" } {}
+                link rel="icon" href={ (root) (*DIRECTORY) "/icon.svg" };
+                link rel="stylesheet" href={ (root) (*DIRECTORY) "/base.css" };
+                link rel="stylesheet" href={ (root) (*DIRECTORY) "/data.css" };
+                script type="module" src={ (root) (*DIRECTORY) "/console.js" } {}
             }
             body { (body) }
         }
     }
 }
 
-pub fn render(app: &App, who: &Identity, path: &str, page: Page) -> Markup {
-    let path = if path == "/new-topic" { "/topics" } else { path };
+pub fn render(app: &App, who: &Identity, location: &Location<'_>, page: Page) -> Markup {
+    let path = if location.path == "/new-topic" { "/topics" } else { location.path };
     let is_current = |href: &str| if href == "/" { path == href } else { path.starts_with(href) };
     document(
+        &location.root,
         &page.title,
         html! {
             a.skip href="#main" { "Skip to the content" }
             header.sidebar {
-                (brand())
+                (brand(&location.root))
                 nav aria-label="Sections" {
                     @for (title, href, icon) in SECTIONS {
                         a href=(href) aria-current=[is_current(href).then_some("page")] {

@@ -78,13 +78,13 @@ fn print(found: &Findings, args: &HealthArgs) -> std::io::Result<()> {
     if args.watch {
         output::line(&format!("--- {time}"))?;
     }
-    for Problem { summary, detail, next } in notices {
+    for Problem { summary, detail, next, .. } in notices {
         note!("note: {summary}: {detail}\n  next: {next}");
     }
     if problems.is_empty() {
         return output::line("healthy");
     }
-    problems.iter().try_for_each(|Problem { summary, detail, next }| {
+    problems.iter().try_for_each(|Problem { summary, detail, next, .. }| {
         output::line(&format!("{summary}: {detail}"))?;
         output::line(&format!("  next: {next}"))
     })

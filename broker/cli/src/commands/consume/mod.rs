@@ -11,6 +11,7 @@ use crate::time;
 use anyhow::{Context, bail};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use ottla_admin::decode::{self, Formats};
 use ottla_client::{Admin, Client, Consumer, ConsumerOptions, Isolation, OffsetSpec, Start};
 use ottla_types::TopicPartition;
 use render::Renderer;
@@ -27,6 +28,7 @@ Examples:
   ottla consume orders --from @2026-11-22T20:00:00Z  records since that time
   ottla consume orders --keys --headers --offsets
   ottla consume orders --format json | jq .value
+  ottla consume orders --keys --decode               binary numbers and escaped JSON as text
   ottla consume orders --format '%p:%o %k=%v\\n'
   ottla consume orders --queue packers               share the records with other consumers
 
@@ -48,7 +50,7 @@ pub(crate) struct ConsumeArgs {
     #[arg(short, long, value_delimiter = ',')]
     partition: Vec<i32>,
     /// Start position: `beginning`, `end`, an offset, -N for the last N offsets of each partition (transaction
-    /// markers count too), or @TIME (Unix milliseconds or 2026-11-22T20:15:00Z).
+    /// markers count too), or @TIME (a Unix time or 2026-11-22T20:15:00Z).
     #[arg(long, value_name = "POSITION", default_value = "end", value_parser = from, allow_hyphen_values = true)]
     from: StartPosition,
     /// Start at the earliest available offset.
@@ -81,6 +83,16 @@ pub(crate) struct ConsumeArgs {
     /// Placeholder for a null key or value. Also applies to templates.
     #[arg(long, default_value = "null", help_heading = "Text")]
     null: String,
+    /// Print keys, values and headers as the console shows them: JSON without escapes, binary numbers as digits,
+    /// and other binary data as hex.
+    #[arg(long, conflicts_with = "exec", help_heading = "Decoding")]
+    decode: bool,
+    /// Decode keys as auto, text, integer, float or hex. Implies --decode.
+    #[arg(long, value_name = "FORMAT", conflicts_with = "exec", help_heading = "Decoding")]
+    key_as: Option<decode::Format>,
+    /// Decode values as auto, text, integer, float or hex. Implies --decode.
+    #[arg(long, value_name = "FORMAT", conflicts_with = "exec", help_heading = "Decoding")]
+    value_as: Option<decode::Format>,
     /// Skip aborted and open transactions (isolation.level=read_committed).
     #[arg(long)]
     committed: bool,
@@ -107,7 +119,11 @@ impl ConsumeArgs {
     }
 
     fn renderer(&self) -> Renderer {
+        let decodes = self.decode || self.key_as.is_some() || self.value_as.is_some();
+        let formats =
+            Formats { key: self.key_as.unwrap_or_default(), value: self.value_as.unwrap_or_default() };
         Renderer {
+            decoding: decodes.then_some(formats),
             format: self.format.clone(),
             keys: self.keys,
             headers: self.headers,
@@ -128,7 +144,7 @@ enum StartPosition {
 fn from(text: &str) -> Result<StartPosition, String> {
     let wrong = || "must be beginning, end, an offset, -N or @TIME".to_owned();
     if let Some(time) = text.strip_prefix('@') {
-        let ms = time.parse().ok().or_else(|| time::parse(time).ok()).ok_or_else(wrong)?;
+        let ms = time::parse(time).map(|ms| ms.max(0)).or_else(|_| time.parse()).map_err(|_| wrong())?;
         return Ok(StartPosition::At(Start::Timestamp(ms)));
     }
     match (text, text.parse::<i64>()) {
@@ -148,6 +164,9 @@ fn seconds(text: &str) -> Result<Duration, &'static str> {
 pub(crate) async fn run(args: Box<ConsumeArgs>) -> anyhow::Result<()> {
     if let Some(group) = &args.queue {
         return queue::run(&args, group).await;
+    }
+    if let (StartPosition::At(Start::Timestamp(time_ms)), false) = (args.from, args.quiet) {
+        note!("reading from {}", time::format(time_ms));
     }
     let client = args.connect.connect().await?;
     let isolation = if args.committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };

@@ -1,12 +1,16 @@
 //! Formats records as text, as JSON or with a template.
 
+use crate::output::note;
 use crate::{escape, time};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use ottla_admin::decode::record::Readable;
+use ottla_admin::decode::{self, Formats, decode};
 use ottla_client::{AcquiredRecord, FetchedRecord};
 use serde_json::{Map, Value, json};
 use std::io::{self, Write};
+use std::sync::Once;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Format {
@@ -99,6 +103,8 @@ fn piece(name: char) -> Result<Piece, String> {
 
 pub(super) struct Renderer {
     pub(super) format: Format,
+    /// `None` prints the stored bytes.
+    pub(super) decoding: Option<Formats>,
     pub(super) keys: bool,
     pub(super) headers: bool,
     pub(super) offsets: bool,
@@ -118,7 +124,7 @@ impl Renderer {
     ) -> io::Result<()> {
         match &self.format {
             Format::Text => self.text(out, partition, record),
-            Format::Json => self.json(out, &as_json(topic, partition, record)),
+            Format::Json => self.json(out, topic, partition, record, None),
             Format::Template(pieces) => {
                 pieces.iter().try_for_each(|piece| self.piece(out, piece, topic, partition, record))
             }
@@ -130,13 +136,33 @@ impl Renderer {
         if self.format != Format::Json {
             return self.write(out, topic, *partition, record);
         }
-        let mut object = as_json(topic, *partition, record);
-        object["delivery_count"] = json!(delivery_count);
-        self.json(out, &object)
+        self.json(out, topic, *partition, record, Some(json!(delivery_count)))
     }
 
-    fn json(&self, out: &mut impl Write, object: &Value) -> io::Result<()> {
-        self.content(out, &serde_json::to_vec(object)?)?;
+    fn json(
+        &self,
+        out: &mut impl Write,
+        topic: &str,
+        partition: i32,
+        record: &FetchedRecord,
+        delivery_count: Option<Value>,
+    ) -> io::Result<()> {
+        let mut object = Map::new();
+        object.insert("topic".to_owned(), topic.into());
+        object.insert("partition".to_owned(), partition.into());
+        object.insert("offset".to_owned(), record.offset.into());
+        object.insert("timestamp".to_owned(), record.timestamp.into());
+        object.extend(delivery_count.map(|count| ("delivery_count".to_owned(), count)));
+        let line = match self.decoding {
+            Some(formats) => {
+                let headers = record.headers.iter().map(|(name, value)| (name.as_bytes(), value.as_deref()));
+                let readable =
+                    Readable::new(record.key.as_deref(), record.value.as_deref(), headers, formats);
+                readable.to_json(&object).into_bytes()
+            }
+            None => serde_json::to_vec(&with_contents(object, record))?,
+        };
+        self.content(out, &line)?;
         out.write_all(b"\n")
     }
 
@@ -152,10 +178,10 @@ impl Renderer {
             out.write_all(b"\t")?;
         }
         if self.keys {
-            self.bytes(out, record.key.as_ref())?;
+            self.bytes(out, record.key.as_ref(), |formats| formats.key)?;
             out.write_all(b"\t")?;
         }
-        self.bytes(out, record.value.as_ref())?;
+        self.bytes(out, record.value.as_ref(), |formats| formats.value)?;
         out.write_all(b"\n")
     }
 
@@ -173,8 +199,8 @@ impl Renderer {
             Piece::Topic => self.content(out, topic.as_bytes()),
             Piece::Partition => write!(out, "{partition}"),
             Piece::Offset => write!(out, "{}", record.offset),
-            Piece::Key => self.bytes(out, record.key.as_ref()),
-            Piece::Value => self.bytes(out, record.value.as_ref()),
+            Piece::Key => self.bytes(out, record.key.as_ref(), |formats| formats.key),
+            Piece::Value => self.bytes(out, record.value.as_ref(), |formats| formats.value),
             Piece::Headers => self.headers(out, record),
             Piece::Timestamp => write!(out, "{}", record.timestamp),
             Piece::Date => out.write_all(time::format(record.timestamp).as_bytes()),
@@ -183,8 +209,20 @@ impl Renderer {
         }
     }
 
-    fn bytes(&self, out: &mut impl Write, bytes: Option<&Bytes>) -> io::Result<()> {
-        self.content(out, bytes.map_or(self.null.as_bytes(), |bytes| bytes))
+    fn bytes(
+        &self,
+        out: &mut impl Write,
+        bytes: Option<&Bytes>,
+        format: fn(Formats) -> decode::Format,
+    ) -> io::Result<()> {
+        static FIRST_FAILURE: Once = Once::new();
+        let Some(bytes) = bytes else { return self.content(out, self.null.as_bytes()) };
+        let Some(formats) = self.decoding else { return self.content(out, bytes) };
+        let decoded = decode(bytes, format(formats));
+        if let Some(reason) = decoded.failure() {
+            FIRST_FAILURE.call_once(|| note!("warning: a record is printed as hex, because {reason}"));
+        }
+        self.content(out, &decoded.text())
     }
 
     fn content(&self, out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
@@ -195,18 +233,13 @@ impl Renderer {
         for (index, (name, value)) in record.headers.iter().enumerate() {
             let comma = if index == 0 { "" } else { "," };
             self.content(out, format!("{comma}{name}=").as_bytes())?;
-            self.bytes(out, value.as_ref())?;
+            self.bytes(out, value.as_ref(), |_| decode::Format::Auto)?;
         }
         Ok(())
     }
 }
 
-fn as_json(topic: &str, partition: i32, record: &FetchedRecord) -> Value {
-    let mut object = Map::new();
-    object.insert("topic".to_owned(), topic.into());
-    object.insert("partition".to_owned(), partition.into());
-    object.insert("offset".to_owned(), record.offset.into());
-    object.insert("timestamp".to_owned(), record.timestamp.into());
+fn with_contents(mut object: Map<String, Value>, record: &FetchedRecord) -> Value {
     insert(&mut object, "key", record.key.as_ref());
     insert(&mut object, "value", record.value.as_ref());
     let header = |(name, value): &(String, Option<Bytes>)| {
@@ -248,6 +281,7 @@ mod tests {
     fn rendered(text: &str) -> String {
         let renderer = Renderer {
             format: format(text).unwrap(),
+            decoding: None,
             keys: true,
             headers: false,
             offsets: true,

@@ -9,12 +9,12 @@ pub(crate) mod share;
 pub(crate) mod share_summary;
 
 use crate::args::{ConnectArgs, OutputArgs};
+use crate::exit::failed_change;
 use crate::output::{self, Table, note};
 use anyhow::bail;
 use clap::{Args, Subcommand};
 use ottla_admin::health::reports_of;
 use ottla_client::Admin;
-use ottla_types::TopicPartition;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -168,16 +168,15 @@ async fn delete_offsets(args: DeleteOffsetsArgs) -> anyhow::Result<()> {
     if admin.is_share_group(&args.group).await? {
         return share::delete_offsets(&admin, &args).await;
     }
-    let committed = admin.group_offsets(&args.group).await?;
-    let chosen = |at: &&TopicPartition| args.topics.iter().any(|selection| selection.has(at));
-    let partitions: Vec<TopicPartition> = committed.keys().filter(chosen).cloned().collect();
-    if partitions.is_empty() {
+    let mut chosen = ottla_admin::reset::current(&admin, &args.group, false).await?;
+    chosen.retain(|at, _| args.topics.iter().any(|selection| selection.has(at)));
+    if chosen.is_empty() {
         bail!(
             "group {:?} has no offsets for these partitions; see `ottla group describe {}`",
             args.group,
             output::shell_word(&args.group, "GROUP")
         );
     }
-    admin.delete_group_offsets(&args.group, &partitions).await?;
-    Ok(output::line(&format!("{}: {} deleted", args.group, output::count(partitions.len(), "offset")))?)
+    ottla_admin::reset::delete(&admin, &args.group, &chosen).await.map_err(failed_change)?;
+    Ok(output::line(&format!("{}: {} deleted", args.group, output::count(chosen.len(), "offset")))?)
 }

@@ -3,6 +3,7 @@
 use super::offsets_file;
 use super::selection::{self, Selection};
 use crate::args::{ConnectArgs, OutputArgs};
+use crate::exit::failed_change;
 use crate::output::{self, Table, note};
 use crate::{input, time};
 use anyhow::{Context, bail};
@@ -87,7 +88,7 @@ pub(super) async fn run(args: ResetArgs) -> anyhow::Result<()> {
     let current = reset::current(&admin, &args.group, is_share_group).await?;
     let planned = reset::plan(&admin, wanted(&admin, &args, &current).await?, &current).await?;
     if args.execute {
-        reset::apply(&admin, &args.group, is_share_group, &planned).await?;
+        reset::apply(&admin, &args.group, is_share_group, &current, &planned).await.map_err(failed_change)?;
     }
     print(&args, &current, &planned)?;
     if !args.execute && !args.export {
@@ -132,6 +133,9 @@ async fn wanted(
         return Ok(offsets.into_iter().map(|(at, offset)| (at, Target::Offset(offset))).collect());
     }
     let target = args.target();
+    if let Target::Time(time_ms) = target {
+        note!("the target is the first record at or after {}", time::format(time_ms));
+    }
     if args.topics.is_empty() && !args.all_topics {
         bail!("select partitions with --topic TOPIC, --topic TOPIC:0,1 or --all-topics");
     }

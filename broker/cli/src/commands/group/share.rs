@@ -139,9 +139,9 @@ pub(super) async fn delete_offsets(admin: &Admin, args: &DeleteOffsetsArgs) -> a
         "the offsets of a share group can only be deleted for whole topics"
     );
     let topics: Vec<_> = args.topics.iter().map(|selection| selection.topic.clone()).collect();
-    admin
-        .delete_share_group_offsets(&args.group, &topics)
-        .await
-        .map_err(|error| explain_deletion(&args.group, error))?;
+    ottla_admin::reset::delete_of_queue(admin, &args.group, &topics).await.map_err(|error| {
+        let outcome = error.to_string();
+        explain_deletion(&args.group, error.cause).context(outcome)
+    })?;
     Ok(output::line(&format!("{}: offsets of {} deleted", args.group, output::count(topics.len(), "topic")))?)
 }

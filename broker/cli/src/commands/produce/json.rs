@@ -101,6 +101,10 @@ impl<'a> Fields<'a> {
         let mut fields = BTreeMap::new();
         for (name, raw) in Deserializer::from_str(object.text).deserialize_map(Entries)? {
             let Some(name) = known.iter().find(|known| **known == name) else {
+                ensure!(
+                    name != "decoded",
+                    "a decoded record lacks the stored bytes, so consume it without --decode"
+                );
                 bail!("unknown field {} (the fields are {})", quote(&name), known.join(", "));
             };
             let value = Json::parse(raw.get())?;

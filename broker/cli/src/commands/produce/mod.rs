@@ -3,6 +3,7 @@
 mod deliveries;
 mod input;
 mod json;
+mod placement;
 
 use crate::args::ConnectArgs;
 use crate::exit::Usage;
@@ -16,6 +17,7 @@ use deliveries::{Deliveries, Sent};
 use input::{Format, LineReader};
 use ottla_client::{Acks, ClientError, OutgoingRecord, Producer, ProducerOptions};
 use ottla_records::Compression;
+use placement::{PartitionerArg, Placement};
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -71,10 +73,13 @@ pub(crate) struct ProduceArgs {
     /// Write to this partition [default: chosen by key].
     #[arg(short, long)]
     partition: Option<i32>,
+    /// How a key selects its partition [default: auto with --tombstone or --null, and otherwise murmur2].
+    #[arg(long, value_enum, conflicts_with = "partition")]
+    partitioner: Option<PartitionerArg>,
     /// Ignore the partition field of JSON lines, as for a copy to a topic with fewer partitions.
     #[arg(long)]
     repartition: bool,
-    /// Record timestamp, in Unix milliseconds or as 2026-11-22T20:15:00Z [default: now].
+    /// Record timestamp, as a Unix time or as 2026-11-22T20:15:00Z [default: now].
     #[arg(long, value_parser = time::parse)]
     timestamp: Option<i64>,
     /// Format of each input line.
@@ -124,6 +129,10 @@ fn compression(text: &str) -> Result<Compression, String> {
 pub(crate) async fn run(args: ProduceArgs) -> anyhow::Result<()> {
     check_usage(&args)?;
     let client = args.connect.connect().await?;
+    let placement = Placement::choose(&client, &args).await?;
+    if let Some(timestamp_ms) = args.timestamp.filter(|_| !args.quiet) {
+        note!("the records get the timestamp {}", time::format(timestamp_ms));
+    }
     let options = ProducerOptions {
         acks: match args.acks {
             AcksArg::All => Acks::All,
@@ -145,7 +154,7 @@ pub(crate) async fn run(args: ProduceArgs) -> anyhow::Result<()> {
         note!("enter one record per line; press Ctrl-D to finish");
     }
     let mut deliveries = Deliveries::new(args.quiet || is_typed);
-    let sending = async { Ok(Sender { args: &args, producer, sent }.run().await) };
+    let sending = async { Ok(Sender { args: &args, placement, producer, sent }.run().await) };
     let (input, ()) = tokio::try_join!(sending, deliveries.collect(in_flight))?;
     let summary = deliveries.finish(input, &args.topic)?;
     if !args.quiet {
@@ -179,6 +188,7 @@ fn check_usage(args: &ProduceArgs) -> anyhow::Result<()> {
 /// Passes the input to the producer, and each pending result to [`Deliveries`].
 struct Sender<'a> {
     args: &'a ProduceArgs,
+    placement: Option<Placement>,
     producer: Producer,
     sent: mpsc::Sender<Sent>,
 }
@@ -232,9 +242,12 @@ impl Sender<'_> {
         Ok(())
     }
 
-    async fn send(&self, record: OutgoingRecord, line: Option<u64>) -> anyhow::Result<()> {
+    async fn send(&self, mut record: OutgoingRecord, line: Option<u64>) -> anyhow::Result<()> {
         let slot = self.sent.reserve().await?;
         let names_partition = record.partition != self.args.partition;
+        if let Some(placement) = &self.placement {
+            placement.place(&mut record);
+        }
         match self.producer.send(record).await {
             Err(ClientError::Misuse(reason)) if names_partition && reason.contains("partition") => {
                 bail!("{reason}; add --repartition to choose partitions by key")

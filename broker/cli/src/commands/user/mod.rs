@@ -3,6 +3,7 @@
 mod disconnect;
 
 use crate::args::{ConnectArgs, OutputArgs};
+use crate::exit::failed_change;
 use crate::output::{self, Table, note};
 use anyhow::{anyhow, bail, ensure};
 use clap::{Args, Subcommand};
@@ -122,7 +123,9 @@ async fn store_password(
     let password = args.password_file.as_deref().map_or_else(|| Ok(Password::generate()), read_password)?;
     let present = mechanisms_of(admin, &args.user).await?;
     let mechanisms = args.mechanism.map_or(default, |only| vec![only]);
-    users::set_password(admin, &args.user, &password, &mechanisms, args.iterations).await?;
+    users::set_password(admin, &args.user, &password, &mechanisms, args.iterations)
+        .await
+        .map_err(failed_change)?;
     for other in present.iter().filter(|other| !mechanisms.contains(other)) {
         note!("warning: the old password stays valid for {other}");
     }

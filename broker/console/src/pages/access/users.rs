@@ -148,8 +148,6 @@ pub async fn delete_form(visit: &Visit) -> Result<Page> {
 
 pub async fn delete(visit: &Visit) -> Result<Done> {
     let (user, mechanisms) = existing(visit).await?;
-    for mechanism in mechanisms {
-        users::apply(visit.admin(), ScramChange::delete(user, mechanism)).await?;
-    }
+    users::change_each(visit.admin(), &mechanisms, |mechanism| ScramChange::delete(user, mechanism)).await?;
     Ok(Done::new(LIST, format!("Deleted the user {user}.")))
 }

@@ -3,7 +3,7 @@
 use super::page_url;
 use crate::clients::DELIVERY_TIMEOUT;
 use crate::error::{Error, Result};
-use crate::params::url;
+use crate::params::Params;
 use crate::records::filter::quoted;
 use crate::records::view::results;
 use crate::view::format::count;
@@ -40,7 +40,8 @@ pub async fn page(visit: &Visit) -> Result<Page> {
                 (form::link(visit, "Redrive", &page_url(visit, "redrive")))
             }
             (results(
-                &url(&format!("/topics/{topic}/search"), &[("q", &search)]),
+                &topic,
+                &Params::of_one("q", search),
                 empty(
                     "No dead letters",
                     "A record comes here when it is rejected, expires, runs out of deliveries or is removed.",

@@ -123,7 +123,9 @@ pub async fn list(visit: &Visit) -> Result<Page> {
 }
 
 async fn describe(visit: &Visit) -> Result<GroupDescription> {
-    Ok(visit.admin().describe_group(visit.params.text("id")).await?)
+    let group = visit.admin().describe_group(visit.params.text("id")).await?;
+    super::needs::look_up_group(visit, &group).await;
+    Ok(group)
 }
 
 fn is_queue(group: &GroupDescription) -> bool {

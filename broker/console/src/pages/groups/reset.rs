@@ -2,7 +2,7 @@
 
 use super::{describe, is_queue, members_warning, page_url};
 use crate::error::{Error, Result};
-use crate::view::format::{count, or_dash};
+use crate::view::format::{count, or_dash, timestamp};
 use crate::view::layout::Page;
 use crate::view::{Tone, form, name, notice, number_cell, table};
 use crate::visit::{Done, Visit, describe_topic};
@@ -38,9 +38,9 @@ pub async fn reset_form(visit: &Visit) -> Result<Page> {
     let body = html! {
         (form::preview(params, &["id"], fields, "Preview"))
         @if params.has("preview") { @match plan(visit, &current).await {
-            Ok(steps) => (form::change(
+            Ok((target, steps)) => (form::change(
                 &page_url(visit, "reset"),
-                effect(&steps, is_queue(&group)),
+                effect(target, &steps, is_queue(&group)),
                 form::destroy("Reset offsets", &back),
             )),
             Err(error) => (notice(Tone::Bad, &error.message)),
@@ -49,7 +49,7 @@ pub async fn reset_form(visit: &Visit) -> Result<Page> {
     Ok(Page::new("Reset offsets", body).under(&group.id, &back))
 }
 
-async fn plan(visit: &Visit, current: &Offsets) -> Result<Vec<Step>> {
+async fn plan(visit: &Visit, current: &Offsets) -> Result<(Target, Vec<Step>)> {
     let params = &visit.params;
     let target = match params.text("to") {
         "earliest" => Target::Earliest,
@@ -80,18 +80,19 @@ async fn plan(visit: &Visit, current: &Offsets) -> Result<Vec<Step>> {
         ));
     }
     let planned = reset::plan(visit.admin(), wanted, current).await?;
-    Ok(planned
+    let steps = planned
         .into_iter()
-        .map(|(at, after)| (at.topic.clone(), at.partition, current.get(&at).copied(), after))
-        .collect())
+        .map(|(at, after)| (at.topic.clone(), at.partition, current.get(&at).copied(), after));
+    Ok((target, steps.collect()))
 }
 
-fn effect(steps: &[Step], is_queue: bool) -> Markup {
+fn effect(target: Target, steps: &[Step], is_queue: bool) -> Markup {
     let shift = |(_, _, before, after): &Step| before.map(|before| i128::from(*after) - i128::from(before));
     let [repeated, skipped] =
         [-1, 1].map(|sign| steps.iter().filter_map(shift).map(|it| (it * sign).max(0)).sum::<i128>());
     html! {
         p {
+            @if let Target::Time(time_ms) = target { "The target is " b { (timestamp(time_ms)) " UTC" } ". " }
             "The group will read "
             b { (count(repeated, "record")) }
             " again, and skip "
@@ -136,7 +137,7 @@ pub async fn reset(visit: &Visit) -> Result<Done> {
         }
         planned.insert(at, after);
     }
-    reset::apply(visit.admin(), &group.id, is_queue(&group), &planned).await?;
+    reset::apply(visit.admin(), &group.id, is_queue(&group), &current, &planned).await?;
     Ok(Done::new(
         page_url(visit, "show"),
         format!("Reset the offsets of {}.", count(planned.len(), "partition")),

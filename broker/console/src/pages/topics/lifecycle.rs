@@ -1,4 +1,4 @@
-//! Creates, extends and deletes topics.
+//! Creates, extends, empties and deletes topics.
 
 use super::Topic;
 use crate::error::{Error, Result, only};
@@ -8,10 +8,13 @@ use crate::view::format::count;
 use crate::view::layout::Page;
 use crate::view::{Tone, form, format, notice};
 use crate::visit::{Done, Visit};
-use maud::html;
+use maud::{Markup, html};
+use ottla_admin::change::{ChangeError, Outcome};
 use ottla_admin::text;
-use ottla_client::NewTopic;
-use ottla_client::activity::ManagedKind;
+use ottla_client::activity::{ManagedKind, TopicActivity};
+use ottla_client::{NewTopic, TopicDescription};
+
+const INTERNAL: &str = "The brokers manage this internal topic.";
 
 pub async fn create_form(visit: &Visit) -> Result<Page> {
     let fields = html! {
@@ -45,8 +48,7 @@ pub async fn create(visit: &Visit) -> Result<Done> {
 
 async fn editable(visit: &Visit, name: &str) -> Result<Topic> {
     let topic = Topic::read(visit, name).await?;
-    let refusal =
-        || Error::conflict(topic.managed.as_deref().unwrap_or("The brokers manage this internal topic."));
+    let refusal = || Error::conflict(topic.managed.as_deref().unwrap_or(INTERNAL));
     if topic.is_editable() { Ok(topic) } else { Err(refusal()) }
 }
 
@@ -73,18 +75,71 @@ pub async fn grow(visit: &Visit, name: &str) -> Result<Done> {
     Ok(Done::new(format!("/topics/{name}/partitions"), format!("The topic now has {total} partitions.")))
 }
 
-pub async fn delete_form(visit: &Visit, name: &str) -> Result<Page> {
-    let (Topic { description, activity, .. }, back) =
-        (editable(visit, name).await?, format!("/topics/{name}"));
-    let readers = groups::reading(visit, name).await?;
-    let (offsets, partitions) =
-        (count(activity.offsets, "record"), count(description.partitions.len(), "partition"));
-    let extent = match super::is_measured(visit, &description) {
+fn loss(visit: &Visit, topic: &TopicDescription, activity: &TopicActivity) -> Markup {
+    let offsets = count(activity.offsets, "record");
+    let partitions = count(topic.partitions.len(), "partition");
+    let extent = match super::is_measured(visit, topic) {
         true => format!("up to {offsets} ({}) in {partitions}", text::bytes(activity.bytes)),
         false => format!("all records in {partitions}. Their number is unknown, because a leader is missing"),
     };
+    notice(Tone::Bad, &format!("This deletes {extent}. It cannot be undone."))
+}
+
+fn check_confirmation(visit: &Visit, topic: &TopicDescription) -> Result<()> {
+    if topic.id.to_string() != visit.params.text("id") {
+        return Err(Error::conflict("This is not the topic that the page showed. Reload the page."));
+    }
+    if visit.params.text("confirmation").trim() != topic.name {
+        return Err(Error::invalid(format!("Type {} to confirm.", topic.name)));
+    }
+    Ok(())
+}
+
+/// The records of a topic that the operator manages may be changed.
+async fn with_own_records(visit: &Visit, name: &str) -> Result<Topic> {
+    let topic = Topic::read(visit, name).await?;
+    if topic.description.is_internal { Err(Error::conflict(INTERNAL)) } else { Ok(topic) }
+}
+
+pub async fn empty_form(visit: &Visit, name: &str) -> Result<Page> {
+    let Topic { description, activity, .. } = &with_own_records(visit, name).await?;
+    let back = format!("/topics/{name}");
     let fields = html! {
-        (notice(Tone::Bad, &format!("This deletes {extent}. It cannot be undone.")))
+        (loss(visit, description, activity))
+        p {
+            "Records that arrive before you confirm are deleted too, even if no group has read them. The topic \
+             and its settings stay."
+        }
+        (form::input("Type the topic's name to confirm", "confirmation", "", ""))
+    };
+    let action = url(&visit.path, &[("id", &description.id.to_string())]);
+    Ok(Page::new("Empty the topic", form::change(&action, fields, form::destroy("Empty", &back)))
+        .under(name, &back))
+}
+
+pub async fn empty(visit: &Visit, name: &str) -> Result<Done> {
+    /// In DeleteRecords, this offset stands for the high watermark.
+    const END: i64 = -1;
+    let topic = with_own_records(visit, name).await?.description;
+    check_confirmation(visit, &topic)?;
+    let partitions: Vec<_> = topic.partitions.iter().map(|partition| partition.index).collect();
+    let results = visit.admin().delete_records_of(name, &partitions, END).await;
+    let Some(cause) = results.values().find_map(|result| result.clone().err()) else {
+        return Ok(Done::new(format!("/topics/{name}"), format!("Deleted all records of {name}.")));
+    };
+    let names = |is_done: bool| {
+        let chosen = results.iter().filter(|(_, result)| result.is_ok() == is_done);
+        chosen.map(|(partition, _)| format!("{name}-{partition}")).collect()
+    };
+    Err(ChangeError { cause, outcome: Outcome::of_parts(names(true), names(false)) }.into())
+}
+
+pub async fn delete_form(visit: &Visit, name: &str) -> Result<Page> {
+    let Topic { description, activity, .. } = &editable(visit, name).await?;
+    let back = format!("/topics/{name}");
+    let readers = groups::reading(visit, name).await?;
+    let fields = html! {
+        (loss(visit, description, activity))
         @if let Some([rate @ (1..), _]) = activity.traffic {
             p { "Producers are still writing " (format::rate(rate)) "." }
         }
@@ -100,12 +155,7 @@ pub async fn delete_form(visit: &Visit, name: &str) -> Result<Page> {
 }
 
 pub async fn delete(visit: &Visit, name: &str) -> Result<Done> {
-    if editable(visit, name).await?.description.id.to_string() != visit.params.text("id") {
-        return Err(Error::conflict("This is not the topic that the page showed. Reload the page."));
-    }
-    if visit.params.text("confirmation").trim() != name {
-        return Err(Error::invalid(format!("Type {name} to confirm.")));
-    }
+    check_confirmation(visit, &editable(visit, name).await?.description)?;
     only(
         "the topic was not deleted",
         visit.admin().delete_topics(&[name.to_owned()]).await?.into_iter().map(|it| it.1),

@@ -23,6 +23,9 @@ use std::collections::BTreeMap;
 const STARTS: [(&str, &str); 5] =
     [("", "Newest"), ("oldest", "Oldest"), ("offset", "Offset"), ("time", "Time"), ("live", "Live")];
 
+const FORMATS: [(&str, &str); 5] =
+    [("", "Auto"), ("text", "Text"), ("integer", "Integer"), ("float", "Float"), ("hex", "Hex")];
+
 struct Topic {
     description: TopicDescription,
     activity: TopicActivity,
@@ -112,7 +115,10 @@ impl Topic {
             (body)
         };
         let actions = html! {
-            @if !is_internal { (form::link(visit, "Produce", &path("/produce"))) }
+            @if !is_internal {
+                (form::link(visit, "Produce", &path("/produce")))
+                (form::link(visit, "Empty", &path("/empty")))
+            }
             @if self.is_editable() {
                 (form::link(visit, "Add partitions", &path("/grow")))
                 (form::link(visit, "Delete", &path("/delete")))
@@ -129,10 +135,7 @@ pub async fn records(visit: &Visit, name: &str) -> Result<Page> {
         ("live", _) => {
             empty("No new records yet", "While the tail runs, records appear here as they are written.")
         }
-        (_, true) => empty(
-            "No record matches",
-            "Every term must match. Use `:` instead of `=` to match a part, in any case.",
-        ),
+        (_, true) => empty("No record matches", "Use `:` instead of `=` to match a part, in any case."),
         ("offset" | "time", _) => empty("No records from there on", "Choose an earlier start."),
         _ => empty("No records here", "Send one with Produce, or with any Kafka client."),
     };
@@ -140,18 +143,20 @@ pub async fn records(visit: &Visit, name: &str) -> Result<Page> {
         form.search role="search" {
             label.wide {
                 "Search" input type="search" name="q" value=(params.text("q"))
-                    placeholder="text   key=order-17   header.source:web   value.user.id=7   /regex/"
+                    placeholder="text   key=order-17   value.total>200   a OR b   NOT c"
                     aria-keyshortcuts="/" spellcheck="false" autocapitalize="none";
             }
             (form::select("From", "from", params.text("from"), STARTS))
             div data-when="from=offset" { (field("Offset", "offset", "0")) }
             div data-when="from=time" { (field("Time (UTC) or age", "time", "2026-11-22 20:15, or 30m")) }
             div.narrow { (field("Partition", "partition", "All")) }
+            (form::select("Keys as", "key_as", params.text("key_as"), FORMATS))
+            (form::select("Values as", "value_as", params.text("value_as"), FORMATS))
             (form::checkbox("Uncommitted", "uncommitted", params.is_on("uncommitted")))
             (form::hidden(params, &["limit"]))
             button.primary { "Search" }
         }
-        (results(&params.url(&format!("/topics/{name}/search"), &[]), none))
+        (results(name, params, none))
     };
     Ok(topic.frame(visit, body))
 }

@@ -1,0 +1,66 @@
+//! Chooses the partition of a key as the topic's other producers do.
+
+use super::{MAX_RECORD_BYTES, ProduceArgs};
+use crate::output::note;
+use anyhow::{Context, bail};
+use clap::ValueEnum;
+use ottla_admin::partitioner::{Basis, KeyHash, Partitioner};
+use ottla_client::{Admin, Client, OutgoingRecord};
+use ottla_types::ErrorCode;
+use std::sync::Once;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum PartitionerArg {
+    /// Follow the newest records of the topic.
+    Auto,
+    /// The hash of Kafka's Java client.
+    Murmur2,
+    /// The hash of librdkafka.
+    Crc32,
+    /// The hash of Sarama.
+    Fnv1a,
+}
+
+pub(super) struct Placement {
+    partitioner: Partitioner,
+    first_guess: Once,
+}
+
+impl Placement {
+    /// Returns `None` if the producer's own choice is the right one.
+    pub(super) async fn choose(client: &Client, args: &ProduceArgs) -> anyhow::Result<Option<Self>> {
+        let deletes_keys = (args.tombstone || args.null.is_some()) && args.partition.is_none();
+        let hash = match args.partitioner {
+            Some(PartitionerArg::Crc32) => Some(KeyHash::Crc32),
+            Some(PartitionerArg::Fnv1a) => Some(KeyHash::Fnv1a),
+            Some(PartitionerArg::Auto) => None,
+            None if deletes_keys => None,
+            None | Some(PartitionerArg::Murmur2) => return Ok(None),
+        };
+        let admin = Admin::new(client.clone());
+        let described = admin.describe_topics(std::slice::from_ref(&args.topic)).await?.pop();
+        let topic = match described.context("the broker did not describe the topic")? {
+            (_, Ok(topic)) if topic.partitions.len() == 1 => return Ok(None),
+            (_, Ok(topic)) => topic,
+            // The producer may create the topic, which then has no keys to follow.
+            (_, Err(error)) if hash.is_none() && error.code == ErrorCode::UnknownTopicOrPartition => {
+                return Ok(None);
+            }
+            (name, Err(error)) => bail!("{name}: {error}"),
+        };
+        let partitioner = match hash {
+            Some(_) => Partitioner::new(topic.partitions.len(), hash),
+            None => Partitioner::learn(&admin, &topic, MAX_RECORD_BYTES).await,
+        };
+        Ok(Some(Self { partitioner, first_guess: Once::new() }))
+    }
+
+    pub(super) fn place(&self, record: &mut OutgoingRecord) {
+        let (Some(key), None) = (&record.key, record.partition) else { return };
+        let (partition, basis) = self.partitioner.partition_of(key);
+        if basis == Basis::Default {
+            self.first_guess.call_once(|| note!("warning: {basis}; see --partitioner and --partition"));
+        }
+        record.partition = Some(partition);
+    }
+}
