@@ -90,7 +90,7 @@ def test_csv_has_no_formula_and_tells_null_from_empty(node, data, topic):
     body = Visitor(node).get(f"/topics/{topic}/export", format="csv").body
     assert body.startswith("\ufeff")
     cells = [(row["key"], row["value"]) for row in csv.DictReader(io.StringIO(body[1:]))]
-    assert cells == [("'007", "'=1+1"), ("'", ""), ("order-1", '{"a":"東,\\"京"}\\n')]
+    assert cells == [("'007", "'=1+1"), ("'", ""), ("order-1", '{"a":"東,\\"京"}')]
 
 
 def test_an_export_has_each_match_once_and_names_what_it_leaves_out(node, data, name):

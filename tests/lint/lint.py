@@ -69,7 +69,8 @@ def commands(files: dict[str | None, list[Path]], scratch: str) -> Iterator[Comm
     if scripts := files.get("javascript"):
         tools = Path(os.environ["NODE_PATH"], ".bin")
         yield [tools / "eslint", "--max-warnings", "0", "--config", HERE / "eslint.config.cjs", *scripts]
-        yield [tools / "tsc", "--checkJs", "--strict", "--noEmit", "--skipLibCheck", "--target", "es2022", *scripts]
+        edition = ["--target", "es2022", "--module", "es2022"]
+        yield [tools / "tsc", "--checkJs", "--strict", "--noEmit", "--skipLibCheck", *edition, *scripts]
     if programs := files.get("node"):
         eslint = Path(os.environ["NODE_PATH"], ".bin/eslint")
         yield [eslint, "--max-warnings", "0", "--config", HERE / "eslint.config.cjs", *programs]

@@ -20,6 +20,11 @@ pub fn parse(text: &str) -> Result<i64, String> {
     if let Ok(number @ 0..) = text.parse() {
         return Ok(unix_time_ms(number));
     }
+    if let Ok(seconds @ 1e9..4e9) = text.parse::<f64>() {
+        return Ok((seconds * 1e3).round() as i64);
+    }
+    // The console, Git and Go put a blank before the zone.
+    let text = &text.strip_suffix(" UTC").unwrap_or(text).replace(" +", "+").replace(" -", "-");
     let in_utc = |_| Offset::UTC.to_timestamp(text.strip_suffix('Z').unwrap_or(text).parse::<DateTime>()?);
     let time = text.parse::<Timestamp>().or_else(in_utc).map(Timestamp::as_millisecond);
     time.map_err(|_| "must be Unix milliseconds or a time such as 2026-11-22T20:15:00Z".to_owned())
@@ -74,6 +79,9 @@ mod tests {
         assert_eq!(parse("2000-02-29"), Ok(951_782_400_000));
         assert_eq!(parse("2026-11-22 20:15"), Ok(1_795_378_500_000));
         assert_eq!(parse("2026-11-22T21:15+01:00"), Ok(1_795_378_500_000));
+        for text in ["2026-11-22 20:15:00.000 UTC", "2026-11-22 21:15:00 +0100", "2026-11-22 15:15 -05:00"] {
+            assert_eq!(parse(text), Ok(1_795_378_500_000), "{text}");
+        }
         for invalid in ["yesterday", "2026-13-01", "2026-02-30", "-1"] {
             assert!(parse(invalid).is_err(), "{invalid}");
         }
@@ -84,6 +92,7 @@ mod tests {
         for zeros in ["", "000", "000000", "000000000"] {
             assert_eq!(parse(&format!("1795378500{zeros}")), Ok(1_795_378_500_000));
         }
+        assert_eq!(parse("1795378500.929"), Ok(1_795_378_500_929));
         assert_eq!(parse("1234"), Ok(1234));
     }
 

@@ -10,6 +10,7 @@ use crate::error::{Error, Result};
 use crate::http::response::{self, Response};
 use crate::visit::Visit;
 use bytes::Bytes;
+use ottla_admin::decode::json::validate;
 use ottla_admin::decode::record::Readable;
 use ottla_admin::decode::{Decoded, Formats};
 use ottla_admin::time;
@@ -135,14 +136,21 @@ impl FileType {
     }
 }
 
+/// Indented JSON stays JSON, which it would not with escaped line breaks.
+fn csv_cell(part: &Decoded<'_>) -> String {
+    match part {
+        Decoded::Json { text, .. } if validate(text).is_ok() => csv::cell(part.to_json().trim().as_bytes()),
+        _ => csv::cell(&part.text()),
+    }
+}
+
 fn csv_line(
     partition: i32,
     seen: &Seen<'_>,
     contents: Option<Readable<'_>>,
     mut notes: Vec<String>,
 ) -> String {
-    let cell =
-        |part: &Option<Decoded<'_>>| part.as_ref().map(|part| csv::cell(&part.text())).unwrap_or_default();
+    let cell = |part: &Option<Decoded<'_>>| part.as_ref().map(csv_cell).unwrap_or_default();
     let mut cells: [String; 3] = Default::default();
     if let Some(contents) = contents {
         cells =

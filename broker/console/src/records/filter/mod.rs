@@ -1,6 +1,8 @@
 //! The language of a search (see `docs/develop/records.md`). It executes nothing, and matches in linear time.
 
 mod decimal;
+mod hints;
+mod pasted;
 mod syntax;
 mod term;
 #[cfg(test)]
@@ -17,7 +19,7 @@ pub struct Filter {
     /// `None` matches every record.
     expression: Option<Expression>,
     /// Advice on words that the user has probably meant in another way.
-    hints: BTreeSet<&'static str>,
+    hints: BTreeSet<String>,
 }
 
 /// The parser limits the depth, and so the recursion of the methods.
@@ -45,7 +47,7 @@ impl Filter {
     /// Sentences that say how the search was understood.
     pub fn reading(&self) -> impl Iterator<Item = String> {
         let meaning = self.expression.iter().map(|expression| format!("Read as: {expression}."));
-        meaning.chain(self.hints.iter().map(ToString::to_string))
+        meaning.chain(self.hints.iter().cloned())
     }
 }
 

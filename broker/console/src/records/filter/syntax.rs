@@ -8,8 +8,10 @@
 //!
 //! People paste log lines and pieces of JSON, so a word that fits no other rule is a text to find.
 
-use super::term::{Field, Relation, Term};
-use super::{Expression, Filter};
+use super::decimal::Decimal;
+use super::pasted::{split_at_mark, split_json};
+use super::term::{Field, Relation, Term, date_ms};
+use super::{Expression, Filter, hints};
 use ottla_admin::decode::json::unescaped;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -41,7 +43,9 @@ pub fn parse(text: &str) -> Parsed<Filter> {
 }
 
 fn too_long() -> String {
-    format!("A search may have {MAX_TERMS} terms and {MAX_BYTES} bytes. Put a phrase in quotes.")
+    format!(
+        "A search may have {MAX_TERMS} terms and {MAX_BYTES} bytes. Put a phrase in single or double quotes."
+    )
 }
 
 fn refusal(reason: &str) -> String {
@@ -53,7 +57,7 @@ struct Parser<'a> {
     rest: &'a str,
     terms: usize,
     open_groups: usize,
-    hints: BTreeSet<&'static str>,
+    hints: BTreeSet<String>,
 }
 
 enum Operand {
@@ -87,6 +91,8 @@ impl Parser<'_> {
             return Err(refusal("A term is missing beside AND, OR, NOT or a parenthesis"));
         }
         if self.take_keyword(&["NOT", "!"]) || self.take_negation_sign() {
+            let negated = self.rest.split_whitespace().next().unwrap_or_default();
+            self.hint(hints::of_negated(negated));
             return Ok(Expression::Not(self.unary(depth + 1)?.into()));
         }
         let Some(inside) = self.rest.strip_prefix('(') else { return self.term() };
@@ -96,6 +102,10 @@ impl Parser<'_> {
         self.rest = self.rest.strip_prefix(')').ok_or_else(|| refusal("A parenthesis is not closed"))?;
         self.open_groups -= 1;
         Ok(group)
+    }
+
+    fn hint(&mut self, advice: Option<impl Into<String>>) {
+        self.hints.extend(advice.map(Into::into));
     }
 
     /// Skips blanks.
@@ -128,6 +138,9 @@ impl Parser<'_> {
         if self.terms > MAX_TERMS {
             return Err(too_long());
         }
+        if split_json(self.rest).is_some() {
+            return self.condition(Field::Any, Relation::Contains);
+        }
         let start = self.rest;
         let (name, after_name) =
             split_before(start, |next| next == ':' || next.is_whitespace() || is_sign(next));
@@ -136,6 +149,8 @@ impl Parser<'_> {
         if !is_attached && relation_of(signs).is_none() {
             return self.text();
         }
+        // JSONPath and jq begin a path with `$.` and `.`.
+        let name = name.strip_prefix("$.").or(name.strip_prefix('.')).unwrap_or(name);
         if let Some(field) = field(name)? {
             self.rest = after_name.trim_start();
             return self.comparison(field);
@@ -152,20 +167,27 @@ impl Parser<'_> {
     fn unqualified_comparison(&mut self, name: &str) -> Option<Expression> {
         let is_path = name.starts_with(|first: char| first.is_alphabetic() || "_@$.".contains(first))
             && name.chars().all(|letter| letter.is_alphanumeric() || "_@$-.[]*".contains(letter));
-        // `Error: timeout`, `https://host` and Base64 with its padding are texts.
+        // `https://host` and Base64 with its padding are texts.
         let operand = self.rest.trim_start_matches(|next| next == ':' || is_sign(next));
-        let is_prose = self.rest.starts_with(':')
-            && operand.starts_with(|next: char| next.is_whitespace() || next == '/');
-        if !is_path || is_prose || operand.trim().is_empty() {
+        if !is_path || self.rest.starts_with(":/") || operand.trim().is_empty() {
             return None;
         }
-        if ["offset", "partition", "time", "timestamp"].contains(&name) {
-            self.hints
-                .insert("To select by a record's own offset, time or partition, use From and Partition.");
-        }
-        // JSONPath and jq begin a path with `$.` and `.`.
-        let name = name.strip_prefix("$.").or(name.strip_prefix('.')).unwrap_or(name);
+        self.hint(hints::of_name(name));
         self.comparison(Field::Value(path(&format!(".{name}")).ok()?)).ok()
+    }
+
+    /// `status: NEW` has an operand, but in `status: key=7` the first term asks whether the field exists.
+    fn skip_blanks_before_operand(&mut self) {
+        let mut ahead = self.clone();
+        if !ahead.has_term() || ahead.take_keyword(&["NOT"]) || ahead.take_negation_sign() {
+            return;
+        }
+        let (word, _) = ahead.split_word();
+        let is_comparison =
+            word.starts_with(char::is_alphabetic) && word.contains(|next| next == ':' || is_sign(next));
+        if !is_comparison && !word.starts_with('(') {
+            self.rest = ahead.rest;
+        }
     }
 
     /// Parses an operator and its operand.
@@ -177,6 +199,7 @@ impl Parser<'_> {
                 limit.starts_with(|first: char| first.is_ascii_digit() || "=-".contains(first))
             });
             if !is_range {
+                self.skip_blanks_before_operand();
                 return self.condition(field, Relation::Contains);
             }
         }
@@ -199,27 +222,48 @@ impl Parser<'_> {
                 "{word} is not understood here; a comparison looks like value.total>=200"
             )));
         }
-        if ["or", "and", "not"].iter().any(|keyword| word.eq_ignore_ascii_case(keyword)) {
-            self.hints.insert("AND, OR and NOT are operators only in capitals.");
-        }
-        if word.contains('.') && matches!(field(word), Ok(Some(_))) {
-            self.hints.insert("A field needs one of the operators : = != < <= > >=.");
+        if matches!(self.clone().operand(true)?, Operand::Word(_)) {
+            let is_field = word.contains('.') && matches!(field(word), Ok(Some(_)));
+            self.hint(hints::of_text(word).or(is_field.then(|| hints::OPERATORS.to_owned())));
         }
         self.condition(Field::Any, Relation::Contains)
     }
 
     fn condition(&mut self, field: Field, relation: Relation) -> Parsed<Expression> {
+        let is_order = matches!(relation, Relation::Compares { .. });
+        if let Some((piece, after)) = split_json(self.rest).filter(|_| !is_order) {
+            self.rest = after;
+            let relation = Relation::HasJson { is_whole: relation == Relation::Equals };
+            return Ok(Expression::Term(Term::new(field, relation, piece)?.into()));
+        }
         let term = match self.operand(relation == Relation::Contains)? {
             Operand::Regex(source) => Term::new(field, Relation::MatchesRegex, source),
             Operand::Quoted(text) => Term::new(field, relation, text),
+            Operand::Word(word) if is_order => Term::new(field, relation, self.limit(word)?),
             Operand::Word(word) => {
-                if word.contains('*') {
-                    self.hints.insert("* is no wildcard. Use a regular expression, as in key:/^order-/.");
-                }
+                self.hint(hints::of_operand(&word));
                 Term::new(field, relation, word)
             }
         };
         Ok(Expression::Term(term?.into()))
+    }
+
+    /// Completes a date with the time of day after it. A mistyped number is not compared as text.
+    fn limit(&mut self, mut word: String) -> Parsed<String> {
+        loop {
+            let (next, after) = Self { rest: self.rest.trim_start(), ..self.clone() }.split_word();
+            let longer = format!("{word} {next}");
+            if !(next.contains(':') || next == "UTC") || date_ms(&longer).is_none() {
+                break;
+            }
+            word = longer;
+            self.rest = after;
+        }
+        let is_understood = Decimal::parse(word.as_bytes()).is_some() || date_ms(&word).is_some();
+        if is_understood || word.starts_with(char::is_alphabetic) {
+            return Ok(word);
+        }
+        Err(format!("{word} is neither a number nor a date. To compare it as text, put it in quotes."))
     }
 
     fn operand(&mut self, may_be_regex: bool) -> Parsed<Operand> {
@@ -274,16 +318,6 @@ fn split_before(text: &str, is_end: impl FnMut(char) -> bool) -> (&str, &str) {
     text.find(is_end).and_then(|at| text.split_at_checked(at)).unwrap_or((text, ""))
 }
 
-/// Splits at the first mark that no backslash escapes.
-fn split_at_mark(text: &str, mark: char) -> Option<(&str, &str)> {
-    let mut is_escaped = false;
-    text.split_once(|next| {
-        let is_end = !is_escaped && next == mark;
-        is_escaped = !is_escaped && next == '\\';
-        is_end
-    })
-}
-
 fn closing_quote(opening: char) -> Option<char> {
     QUOTES.iter().find(|pair| pair.0 == opening).map(|pair| pair.1)
 }
@@ -319,8 +353,8 @@ fn path(steps: &str) -> Parsed<Vec<String>> {
     let dotted = steps.replace("[*]", "").replace("[]", "").replace('[', ".").replace(']', "");
     let names: Vec<_> =
         dotted.split('.').skip(1).map(|name| name.trim_matches(['"', '\'']).to_owned()).collect();
-    if names.iter().any(|name| name.is_empty() || name == "*") {
-        return Err(refusal(&format!("Each step of the path {steps} needs a name or an index")));
+    if names.iter().any(|name| name.is_empty() || name == "*") || steps.contains("[-") {
+        return Err(refusal(&format!("Each step of the path {steps} needs a name, or an index from 0 up")));
     }
     Ok(names)
 }

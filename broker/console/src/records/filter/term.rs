@@ -1,16 +1,18 @@
 //! One condition of a search, which tests the stored bytes and what the decoder makes of them.
 
 use super::decimal::Decimal;
-use super::quoted;
+use super::{pasted, quoted};
 use crate::records::{json, view};
 use ottla_admin::decode::json::unescaped;
 use ottla_admin::decode::{Decoded, Format, Formats, decode, hex};
+use ottla_admin::time;
 use ottla_records::RecordRef;
 use regex::bytes::{Regex, RegexBuilder};
 use std::cmp::Ordering;
 use std::fmt;
 
 const MAX_REGEX_BYTES: usize = 128 << 10;
+const MAX_TIME_BYTES: usize = 100;
 /// Hex digits take twice the memory of their bytes. An operand with `0x` needs none, and is found anywhere.
 const MAX_HEX_BYTES: usize = 64 << 10;
 
@@ -28,7 +30,14 @@ pub enum Relation {
     Contains,
     MatchesRegex,
     Equals,
-    Compares { order: Ordering, or_equal: bool },
+    /// The operand is a piece of JSON, whose spacing does not matter.
+    HasJson {
+        is_whole: bool,
+    },
+    Compares {
+        order: Ordering,
+        or_equal: bool,
+    },
 }
 
 #[derive(Debug)]
@@ -40,6 +49,8 @@ pub struct Term {
     pattern: Regex,
     /// The operand's value, if it is a number.
     number: Option<Decimal>,
+    /// The operand's time, if it begins with a date.
+    time_ms: Option<i64>,
     /// The operand's bytes, if it has the form `0x00ff`.
     bytes: Option<Vec<u8>>,
     /// JSON without escapes can have the field only if it matches this, which is much faster to find out.
@@ -78,10 +89,18 @@ fn is_plain_integer(text: &str) -> bool {
     text.parse::<i128>().is_ok_and(|number| number != 0 && number.to_string() == text)
 }
 
+/// Takes no number for a time.
+pub fn date_ms(text: &str) -> Option<i64> {
+    time::parse(text).ok().filter(|_| text.contains('-'))
+}
+
 impl Term {
     pub fn new(field: Field, relation: Relation, operand: String) -> Result<Self, String> {
-        let source =
-            if relation == Relation::MatchesRegex { operand.clone() } else { literal_pattern(&operand) };
+        let source = match relation {
+            Relation::MatchesRegex => operand.clone(),
+            Relation::HasJson { is_whole } => pasted::pattern(&operand, is_whole, literal_pattern),
+            _ => literal_pattern(&operand),
+        };
         let compile = |source: &str| {
             let mut builder = RegexBuilder::new(source);
             builder.case_insensitive(relation == Relation::Contains).unicode(!source.is_ascii());
@@ -99,7 +118,7 @@ impl Term {
         let outline =
             name.and_then(|name| compile(&format!(r#"(?-i:{name})"\s*:\s*(?:{value_outline})"#)).ok());
         let bytes = hex::parse(&operand).filter(|bytes| operand.starts_with("0x") && !bytes.is_empty());
-        Ok(Self { field, relation, operand, pattern, number, bytes, outline })
+        Ok(Self { field, relation, time_ms: date_ms(&operand), operand, pattern, number, bytes, outline })
     }
 
     pub fn matches(&self, record: &RecordRef<'_>, formats: Formats) -> bool {
@@ -173,7 +192,7 @@ impl Term {
     /// Tests JSON with its quotes and escapes, where those differ from what [`Self::test_json`] sees.
     fn test_shown_json(&self, text: &[u8], decoded: &Decoded<'_>) -> bool {
         match self.relation {
-            Relation::Compares { .. } => false,
+            Relation::Compares { .. } | Relation::HasJson { .. } => false,
             Relation::Contains => text.starts_with(b"\"") && self.test_text(&decoded.text()),
             Relation::Equals | Relation::MatchesRegex => self.test_text(&decoded.text()),
         }
@@ -193,7 +212,7 @@ impl Term {
         match (self.relation, &self.number) {
             // A string such as "007" equals only the same text, but the number 7.0 equals 7.
             (Relation::Equals, Some(number)) if !is_string => Decimal::parse(value).as_ref() == Some(number),
-            (Relation::Compares { .. }, None) if !is_string => false,
+            (Relation::Compares { .. }, None) if !is_string && self.time_ms.is_none() => false,
             _ if is_string => self.test_text(&unescaped(json::without_quotes(value))),
             // Text in brackets can be mistaken for JSON, and its backslashes are then no escapes.
             _ => self.test_with_and_without_escapes(value),
@@ -206,12 +225,18 @@ impl Term {
 
     fn test_text(&self, text: &[u8]) -> bool {
         match self.relation {
-            Relation::Contains | Relation::MatchesRegex => self.pattern.is_match(text),
+            Relation::Contains | Relation::MatchesRegex | Relation::HasJson { .. } => {
+                self.pattern.is_match(text)
+            }
             Relation::Equals => self.operand.as_bytes() == text,
             Relation::Compares { order, or_equal } => {
-                let found = match &self.number {
-                    Some(limit) => Decimal::parse(text).map(|number| number.compare(limit)),
-                    None => Some(text.cmp(self.operand.as_bytes())),
+                let found = match (&self.number, self.time_ms) {
+                    (Some(limit), _) => Decimal::parse(text).map(|number| number.compare(limit)),
+                    (None, Some(limit_ms)) => {
+                        let short = str::from_utf8(text).ok().filter(|text| text.len() <= MAX_TIME_BYTES);
+                        short.and_then(|text| time::parse(text).ok()).map(|time_ms| time_ms.cmp(&limit_ms))
+                    }
+                    (None, None) => Some(text.cmp(self.operand.as_bytes())),
                 };
                 found.is_some_and(|found| found == order || or_equal && found.is_eq())
             }
@@ -235,12 +260,19 @@ impl fmt::Display for Term {
             Relation::Contains if self.asks_for_presence() => write!(out, " exists"),
             Relation::Contains => write!(out, " contains {operand}"),
             Relation::MatchesRegex => write!(out, " matches /{}/", self.operand),
+            Relation::HasJson { is_whole: true } => write!(out, " is the JSON {}", self.operand),
+            Relation::HasJson { is_whole: false } => write!(out, " contains the JSON {}", self.operand),
             Relation::Equals => write!(out, " is {operand}"),
             Relation::Compares { order, or_equal } => {
                 let sign = if order.is_lt() { "<" } else { ">" };
                 let equal = if or_equal { "=" } else { "" };
-                let manner = if self.number.is_some() { "a number" } else { "text" };
-                write!(out, " {sign}{equal} {operand} as {manner}")
+                match (&self.number, self.time_ms) {
+                    (Some(_), _) => write!(out, " {sign}{equal} {operand} as a number"),
+                    (None, Some(time_ms)) => {
+                        write!(out, " {sign}{equal} {} as a time", time::format(time_ms))
+                    }
+                    (None, None) => write!(out, " {sign}{equal} {operand} as text"),
+                }
             }
         }
     }

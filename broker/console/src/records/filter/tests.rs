@@ -54,6 +54,49 @@ fn numbers_are_compared_by_value_and_strings_as_text() {
 }
 
 #[test]
+fn pasted_json_is_one_term_in_any_spacing() {
+    assert_selects(
+        matches,
+        r#""id": 70,; "name": "Zoë K",; {"sku":"b"}; "user": {; "id": 1 order; ("id":2 OR "id":1); value.skip={"id": 1};
+        {"skip": {"id": 1}, "user": {"id": 70, "name": "Zoë K"}, "tags": [1, 2], "total": 250.0, "zi; "url": "/x/y""#,
+        r#""id": 7,; "id": 2,; "sku": "007"; value={"id":1}; key:"id":1; -"id": 1"#,
+    );
+}
+
+#[test]
+fn a_blank_may_follow_a_colon() {
+    assert_selects(
+        matches,
+        "zip: 007; value.zip: 007; value.zip: key=Order-17; value.zip: -none; value.none: OR abc; .value.zip=007",
+        "zip: order; value.zip: order; .key==a",
+    );
+}
+
+#[test]
+fn dates_are_compared_as_times() {
+    for value in
+        [r#"{"at":"2026-11-22T21:15:00+01:00"}"#, r#"{"at":1795378500000}"#, r#"{"at":1795378500.0}"#]
+    {
+        assert_selects(
+            |search| matches_value(search, value.as_bytes()),
+            "value.at>2026-11-22; value.at>=2026-11-22 20:15; at<'2026-11-22 20:16'; at>2026-11-22 20:00 UTC order",
+            "value.at>2026-11-22 20:15; value.at>2026-11-22T21:00Z; value.at<2026-11-22",
+        );
+    }
+}
+
+#[test]
+fn the_habits_of_other_languages_get_a_hint() {
+    let habits = r#"a:(b OR c); a:[1 TO 9]; +a; _exists_:a; a IN ('b'); a is null; /a/i; a=True; a=>1; 1<a<3; a>1,000;
+        "a b"=c; a[-1].b=c; 404 NOT FOUND"#;
+    assert_selects(
+        |search| !Filter::parse(search).unwrap().hints.is_empty(),
+        habits,
+        "a b; a=1; 'a=1'; NOT a",
+    );
+}
+
+#[test]
 fn and_binds_more_tightly_than_or() {
     assert_selects(
         matches,
@@ -93,7 +136,7 @@ fn text_is_found_in_data_that_is_shown_in_another_way() {
 fn a_search_tells_how_it_was_read() {
     let reading = |search| Vec::from_iter(Filter::parse(search).unwrap().reading()).join(" ");
     assert_eq!(
-        reading("key!=a value.n>2 OR value.n>1,000"),
+        reading("key!=a value.n>2 OR value.n>'1,000'"),
         r#"Read as: (NOT (the key is "a") AND value.n > 2 as a number) OR value.n > "1,000" as text."#
     );
     assert_eq!(reading("id=7"), r#"Read as: value.id is 7 OR the record contains "id=7"."#);
@@ -107,7 +150,7 @@ fn a_search_tells_how_it_was_read() {
 #[test]
 fn costly_and_malformed_searches_are_refused() {
     let malformed = r#"/(/; /(a{1000}){1000}/; a b c d e f g h i; a OR; OR a; NOT; (a; a ); (); "a; key=; key=>1;
-        key =~ a; > 5; value..a=1; a AND OR b; a | b"#;
+        key =~ a; > 5; value..a=1; a AND OR b; a | b; value.n>1,000; value.n>2026-13-01; value.items[-1]=a"#;
     let long = ["x".repeat(1_001), "(".repeat(999), "NOT ".repeat(200)];
     for search in malformed.split(';').chain(long.iter().map(String::as_str)) {
         assert!(Filter::parse(search).is_err(), "{search}");
