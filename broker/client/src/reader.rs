@@ -7,10 +7,8 @@ use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{BrokerId, FetchRequest, TopicName};
-use ottla_records::{BatchError, BatchHeader, Record, RecordBatch, RecordIter, Split, split};
+use ottla_records::{AbortedFilter, BatchError, BatchHeader, Record, RecordBatch, RecordIter, Split, split};
 use ottla_types::{ErrorCode, Offset, TopicPartition, limits};
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -93,10 +91,8 @@ pub struct Batches<'a> {
     isolation: Isolation,
     fetch_bytes: i32,
     fetched: Split,
-    /// The first offsets and producers of the aborted transactions in `fetched`, the earliest last.
-    aborted: Vec<(Offset, i64)>,
-    /// The producers that are within an aborted transaction.
-    hidden: BTreeSet<i64>,
+    /// Knows the aborted transactions in `fetched`.
+    aborted: AbortedFilter,
 }
 
 impl<'a> Batches<'a> {
@@ -110,16 +106,7 @@ impl<'a> Batches<'a> {
     ) -> Self {
         let (client, fetched) = (admin.client(), split(Bytes::new()));
         let fetch_bytes = if is_short(&unread) { SMALL_FETCH_BYTES } else { FETCH_BYTES };
-        Self {
-            client,
-            at,
-            unread,
-            isolation,
-            fetch_bytes,
-            fetched,
-            aborted: Vec::new(),
-            hidden: BTreeSet::new(),
-        }
+        Self { client, at, unread, isolation, fetch_bytes, fetched, aborted: AbortedFilter::default() }
     }
 
     /// Limits the following fetches. A larger batch is still returned whole.
@@ -161,7 +148,7 @@ impl<'a> Batches<'a> {
                 Some(Ok(batch)) => {
                     (self.unread.start, fetches) = (batch.header.next_offset(), 0);
                     if batch.header.base_offset < self.unread.end {
-                        let is_aborted = self.is_aborted(&batch.header);
+                        let is_aborted = self.aborted.is_aborted(&batch.header);
                         return Ok(Some((batch, is_aborted)));
                     }
                 }
@@ -182,22 +169,10 @@ impl<'a> Batches<'a> {
 
     async fn refill(&mut self) -> Result<(), ClientError> {
         let data = fetch(self.client, self.at, &self.unread, self.isolation, self.fetch_bytes).await?;
-        self.aborted =
-            data.aborted_transactions.iter().flatten().map(|it| (it.first_offset, *it.producer_id)).collect();
-        self.aborted.sort_by_key(|transaction| Reverse(*transaction));
-        self.hidden.clear();
+        let aborted = data.aborted_transactions.iter().flatten();
+        self.aborted = AbortedFilter::new(aborted.map(|it| (*it.producer_id, it.first_offset)));
         self.fetched = split(data.records.unwrap_or_default());
         Ok(())
-    }
-
-    fn is_aborted(&mut self, header: &BatchHeader) -> bool {
-        while let Some((_, producer_id)) = self.aborted.pop_if(|(first, _)| *first <= header.last_offset()) {
-            self.hidden.insert(producer_id);
-        }
-        if header.is_control() {
-            self.hidden.remove(&header.producer_id);
-        }
-        header.is_transactional() && self.hidden.contains(&header.producer_id)
     }
 }
 

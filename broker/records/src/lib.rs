@@ -6,6 +6,7 @@
 //! The crate does no I/O, reads no clock and never panics on untrusted input. Callers bound all
 //! decompression.
 
+mod aborted;
 mod batch;
 mod builder;
 pub mod compression;
@@ -21,6 +22,7 @@ mod summary;
 pub mod validate;
 mod varint;
 
+pub use aborted::AbortedFilter;
 pub use batch::{RecordBatch, Split, split};
 pub use builder::{BuilderOptions, RecordBatchBuilder};
 pub use compression::{Compression, CompressionError};

@@ -2,8 +2,7 @@
 
 use super::FetchedRecord;
 use bytes::Bytes;
-use ottla_records::{BatchError, HEADER_BYTES, Record, RecordBatch, split};
-use std::collections::BTreeSet;
+use ottla_records::{AbortedFilter, BatchError, HEADER_BYTES, Record, RecordBatch, split};
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Decoded {
@@ -16,11 +15,10 @@ pub(crate) struct Decoded {
 pub(crate) fn records(
     bytes: Bytes,
     offset: i64,
-    mut aborted: Vec<(i64, i64)>,
+    aborted: Vec<(i64, i64)>,
     max_decompressed_bytes: usize,
 ) -> Result<Decoded, BatchError> {
-    aborted.sort_by_key(|(_, first_offset)| std::cmp::Reverse(*first_offset));
-    let mut open: BTreeSet<i64> = BTreeSet::new();
+    let mut filter = AbortedFilter::new(aborted);
     let mut decoded = Decoded { records: Vec::new(), next_offset: offset };
     let fetched_bytes = bytes.len();
     for batch in split(bytes) {
@@ -31,12 +29,8 @@ pub(crate) fn records(
             Err(error) => return Err(error),
         };
         let header = batch.header;
-        while aborted.last().is_some_and(|(_, first_offset)| *first_offset <= header.last_offset()) {
-            open.extend(aborted.pop().map(|(producer_id, _)| producer_id));
-        }
-        if header.is_control() {
-            open.remove(&header.producer_id);
-        } else if !(header.is_transactional() && open.contains(&header.producer_id)) {
+        let is_aborted = filter.is_aborted(&header);
+        if !is_aborted && !header.is_control() {
             decode_batch(&batch, offset, max_decompressed_bytes, &mut decoded.records)?;
         }
         decoded.next_offset = decoded.next_offset.max(header.next_offset());

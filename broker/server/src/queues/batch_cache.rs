@@ -6,9 +6,9 @@ use crate::replicas::read::{ReadRequest, ReadResult, Reader};
 use crate::replicas::residency::ReadBudget;
 use ottla_core::fail_point;
 use ottla_core::share::{Charge, Config, Log, LogBatch, Lookup, Selector};
-use ottla_records::split;
+use ottla_records::{AbortedFilter, split};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -123,17 +123,11 @@ impl BatchCache {
     /// Stops at a damaged batch. ShareFetch has no list of aborted transactions, so their batches are marked here.
     fn intact_batches(&self, result: &ReadResult) -> Option<Vec<Arc<LogBatch>>> {
         let bytes = result.records.clone().or_else(|| Some(result.slice.as_ref()?.read().ok()?.into()))?;
-        let (mut upcoming, mut aborted) = (result.aborted.iter().peekable(), BTreeSet::new());
+        let mut filter =
+            AbortedFilter::new(result.aborted.iter().map(|it| (it.producer_id.0, it.first_offset)));
         let intact = split(bytes).map_while(|batch| batch.ok().filter(|batch| batch.verify_crc().is_ok()));
         let batches = intact.map(|batch| {
-            let header = batch.header;
-            while let Some(begun) = upcoming.next_if(|it| it.first_offset <= header.last_offset()) {
-                aborted.insert(begun.producer_id.0);
-            }
-            if header.is_control() {
-                aborted.remove(&header.producer_id);
-            }
-            let is_aborted = header.is_transactional() && aborted.contains(&header.producer_id);
+            let is_aborted = filter.is_aborted(&batch.header);
             fail_point!("share-aborted-records", let is_aborted = false);
             LogBatch::new(batch, is_aborted, self.selector.clone(), self.memory.decompressed_bytes())
         });
