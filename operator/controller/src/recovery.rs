@@ -5,10 +5,10 @@
 //! it was accepted.
 
 use anyhow::{Context, ensure};
+use ottla_core::recovery::report::{Outcome, Report, Source};
 use ottla_operator_core::cluster::VolumeReport;
 use ottla_operator_core::names;
 use ottla_operator_core::objects::RecoveryTask;
-use serde::Deserialize;
 use std::io::Write;
 use std::process::Command;
 use std::time::Duration;
@@ -35,43 +35,27 @@ pub struct PodTask {
     pub node_id: i32,
 }
 
-/// The fields that the operator uses of the output of `ottla recover`.
-#[derive(Debug, Default, Deserialize)]
-struct Output {
-    outcome: String,
-    cluster_id: Option<String>,
-    source: String,
-    generation: i64,
-    metadata_epoch: i64,
-    metadata_offset: i64,
-    logs: i64,
-    partitions_without_copy: i64,
-    partitions_out_of_sync: i64,
-    without_copy: Vec<String>,
-    out_of_sync: Vec<String>,
-}
-
-impl Output {
-    fn into_report(self, broker: i32) -> VolumeReport {
-        let mut bytes = 0;
-        let at_risk = self.without_copy.into_iter().chain(self.out_of_sync).take_while(|name| {
-            bytes += name.len() + r#""","#.len();
-            bytes <= MAX_TEXT_BYTES
-        });
-        VolumeReport {
-            broker,
-            cluster_id: self.cluster_id,
-            source: Some(self.source).filter(|source| source != "none"),
-            generation: self.generation,
-            metadata_epoch: self.metadata_epoch,
-            metadata_offset: self.metadata_offset,
-            logs: self.logs,
-            partitions_without_copy: self.partitions_without_copy,
-            partitions_out_of_sync: self.partitions_out_of_sync,
-            partitions_at_risk: at_risk.collect(),
-            error: None,
-        }
-    }
+/// The part of a report that fits into the status of a pod.
+fn summarize(report: Report, broker: i32) -> anyhow::Result<VolumeReport> {
+    let mut bytes = 0;
+    let at_risk = report.without_copy.into_iter().chain(report.out_of_sync).take_while(|name| {
+        bytes += name.len() + r#""","#.len();
+        bytes <= MAX_TEXT_BYTES
+    });
+    let source = serde_json::to_value(report.source)?;
+    Ok(VolumeReport {
+        broker,
+        cluster_id: report.cluster_id,
+        source: source.as_str().filter(|_| report.source != Source::None).map(str::to_owned),
+        generation: report.generation.try_into()?,
+        metadata_epoch: report.metadata_epoch.try_into()?,
+        metadata_offset: report.metadata_offset.try_into()?,
+        logs: report.logs.try_into()?,
+        partitions_without_copy: report.partitions_without_copy.try_into()?,
+        partitions_out_of_sync: report.partitions_out_of_sync.try_into()?,
+        partitions_at_risk: at_risk.collect(),
+        error: None,
+    })
 }
 
 impl PodTask {
@@ -107,12 +91,12 @@ impl PodTask {
 
     fn perform(
         &self,
-        mut recover: impl FnMut(&[&str]) -> anyhow::Result<Output>,
+        mut recover: impl FnMut(&[&str]) -> anyhow::Result<Report>,
     ) -> anyhow::Result<VolumeReport> {
         let mut report = VolumeReport { broker: self.node_id, ..VolumeReport::default() };
         match &self.task {
             RecoveryTask::Inspect { backup, .. } => match recover(&source(backup.as_deref())) {
-                Ok(output) => report = output.into_report(self.node_id),
+                Ok(output) => report = summarize(output, self.node_id)?,
                 Err(error) => {
                     let mut text = format!("{error:#}");
                     text.truncate(text.floor_char_boundary(MAX_TEXT_BYTES));
@@ -123,9 +107,9 @@ impl PodTask {
                 let mut args = source(backup.as_deref());
                 args.extend(["--once", plan]);
                 let found = recover(&args)?;
-                if found.outcome != "already-done" {
+                if found.outcome != Outcome::AlreadyDone {
                     ensure!(
-                        found.into_report(*broker).fingerprint() == *fingerprint,
+                        summarize(found, *broker)?.fingerprint() == *fingerprint,
                         "the volume has changed since {plan} was made; remove spec.recovery.acceptPlan to get a \
                          new plan"
                     );
@@ -142,7 +126,7 @@ impl PodTask {
     }
 
     /// Runs `ottla recover`, and copies its whole output to the container's log.
-    fn recover(&self, args: &[&str]) -> anyhow::Result<Output> {
+    fn recover(&self, args: &[&str]) -> anyhow::Result<Report> {
         let mut command = Command::new(names::BINARY);
         command.args(["recover", "--config", &self.config, "-o", "json"]).args(args);
         let output = command.output().context(names::BINARY)?;
@@ -163,13 +147,13 @@ fn source(backup: Option<&str>) -> Vec<&str> {
 mod tests {
     use super::*;
 
-    fn output(outcome: &str, metadata_offset: i64) -> Output {
-        Output { outcome: outcome.to_owned(), metadata_offset, ..Output::default() }
+    fn output(outcome: Outcome, metadata_offset: u64) -> Report {
+        Report { outcome, metadata_offset, ..Report::default() }
     }
 
     /// Whether a plan for offset 7 of broker 1 is executed on this volume, or `None` if the container fails.
-    fn executes(node_id: i32, outcome: &str, metadata_offset: i64) -> Option<bool> {
-        let fingerprint = output("planned", 7).into_report(1).fingerprint();
+    fn executes(node_id: i32, outcome: Outcome, metadata_offset: u64) -> Option<bool> {
+        let fingerprint = summarize(output(Outcome::Planned, 7), 1).unwrap().fingerprint();
         let (plan, address) = ("p".to_owned(), String::new());
         let task = RecoveryTask::NewQuorum {
             plan,
@@ -189,17 +173,18 @@ mod tests {
 
     #[test]
     fn a_plan_is_executed_once_and_only_on_the_inspected_volume() {
-        assert_eq!(executes(1, "planned", 7), Some(true));
-        assert_eq!(executes(0, "planned", 7), Some(false));
-        assert_eq!(executes(1, "already-done", 99), Some(false));
-        assert_eq!(executes(1, "planned", 6), None);
+        assert_eq!(executes(1, Outcome::Planned, 7), Some(true));
+        assert_eq!(executes(0, Outcome::Planned, 7), Some(false));
+        assert_eq!(executes(1, Outcome::AlreadyDone, 99), Some(false));
+        assert_eq!(executes(1, Outcome::Planned, 6), None);
     }
 
     #[test]
     fn a_report_of_many_partitions_fits_in_a_termination_message() {
         for name in ["t-0".to_owned(), "t".repeat(255)] {
             let report =
-                Output { without_copy: vec![name; 10_000], ..output("planned", i64::MAX) }.into_report(0);
+                Report { without_copy: vec![name; 10_000], ..output(Outcome::Planned, i64::MAX as u64) };
+            let report = summarize(report, 0).unwrap();
             assert!(!report.partitions_at_risk.is_empty());
             assert!(serde_json::to_vec(&report).unwrap().len() < 800);
         }

@@ -7,6 +7,7 @@
 mod generation;
 mod image;
 mod peers;
+pub mod report;
 
 pub use generation::{Generation, producer_id_after};
 pub use image::{BackupError, Replayed, decode_backup, encode_backup, next_image, pause_cleanup, replay};
