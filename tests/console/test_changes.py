@@ -92,6 +92,8 @@ def test_a_reset_that_one_topic_denies_changes_nothing(shop, cluster, name):
     reply = Visitor(cluster.nodes[0]).log_in(name).post("/groups/reset", id=name, plan=plan)
     assert reply.status == 403 and "Nothing was changed" in reply.body and f"Read {topics[1]}" in reply.body
     assert committed(cluster.nodes[0], name) == [f"{topic},0,0" for topic in topics]
+    entries = (str(entry) for node in cluster.nodes for entry in node.audit())
+    assert any(topics[1] in entry and "Read" in entry and f"User:{name}" in entry for entry in entries)
 
 
 def test_a_reset_that_fails_in_one_partition_names_those_that_changed(node, data, topic):

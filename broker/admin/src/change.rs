@@ -30,6 +30,22 @@ impl Outcome {
     }
 }
 
+/// Changes one part after the other, and stops at the first failure.
+pub(crate) async fn one_by_one<T>(
+    parts: &[T],
+    name: impl Fn(&T) -> String,
+    change: impl AsyncFn(&T) -> Result<(), ClientError>,
+) -> Result<(), ChangeError> {
+    let names = |parts: &[T]| parts.iter().map(&name).collect();
+    for (index, part) in parts.iter().enumerate() {
+        if let Err(cause) = change(part).await {
+            let (done, left) = parts.split_at(index);
+            return Err(ChangeError { cause, outcome: Outcome::of_parts(names(done), names(left)) });
+        }
+    }
+    Ok(())
+}
+
 impl ChangeError {
     /// A failure before the first request that could change something.
     #[must_use]

@@ -3,14 +3,17 @@
 //! A coordinator accepts or refuses each partition on its own. So the user's rights are checked first, and after
 //! any other failure the offsets are read again to tell which of them have changed.
 
-use crate::change::{ChangeError, Outcome};
+use crate::change::{ChangeError, Outcome, one_by_one};
 use crate::rights;
 use crate::text::abbreviate;
-use ottla_client::{Admin, ApiError, ClientError, Isolation, OffsetSpec};
+use ottla_client::{Admin, ApiError, Batches, ClientError, Isolation, OffsetSpec};
 use ottla_types::acl::Operation;
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
+
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub type Offsets = BTreeMap<TopicPartition, i64>;
 
@@ -104,8 +107,22 @@ pub async fn apply(
         false => admin.commit_group_offsets(group, planned).await,
     };
     let Err(cause) = applied else { return Ok(()) };
+    // A queue forgets its acknowledgements even where the start offset stays, which the offsets do not show.
+    let keeps_a_start = is_share_group && planned.iter().any(|(at, offset)| before.get(at) == Some(offset));
+    if keeps_a_start && !refuses_all_partitions(&cause) {
+        return Err(ChangeError { cause, outcome: Outcome::Unknown });
+    }
     let wanted = planned.iter().map(|(at, offset)| (at, Some(offset)));
     Err(ChangeError { cause, outcome: compare(before, wanted, current(admin, group, is_share_group).await) })
+}
+
+/// After [`check_rights`], a denied topic is the only one of the request.
+fn refuses_all_partitions(cause: &ClientError) -> bool {
+    use ErrorCode::{GroupAuthorizationFailed, GroupIdNotFound, NonEmptyGroup, TopicAuthorizationFailed};
+    matches!(
+        cause.code(),
+        Some(GroupAuthorizationFailed | GroupIdNotFound | NonEmptyGroup | TopicAuthorizationFailed)
+    )
 }
 
 /// Deletes those of a consumer group's [`current`] offsets that are in `chosen`.
@@ -120,13 +137,9 @@ pub async fn delete(admin: &Admin, group: &str, chosen: &Offsets) -> Result<(), 
 /// Deletes a share group's offsets in one topic after the other.
 pub async fn delete_of_queue(admin: &Admin, group: &str, topics: &[String]) -> Result<(), ChangeError> {
     check_rights(admin, topics.iter().map(String::as_str).collect()).await?;
-    for (index, topic) in topics.iter().enumerate() {
-        if let Err(cause) = admin.delete_share_group_offsets(group, std::slice::from_ref(topic)).await {
-            let (done, left) = topics.split_at(index);
-            return Err(ChangeError { cause, outcome: Outcome::of_parts(done.to_vec(), left.to_vec()) });
-        }
-    }
-    Ok(())
+    let delete =
+        async |topic: &String| admin.delete_share_group_offsets(group, std::slice::from_ref(topic)).await;
+    one_by_one(topics, String::clone, delete).await
 }
 
 /// With a single topic, the coordinator's own refusal covers the whole change.
@@ -136,9 +149,11 @@ async fn check_rights(admin: &Admin, topics: BTreeSet<&str>) -> Result<(), Chang
     }
     let mut denied = rights::on_topics(admin, topics).await.map_err(ChangeError::untouched)?;
     denied.retain(|_, rights| rights.lack(Operation::Read));
-    if denied.is_empty() {
-        return Ok(());
-    }
+    let Some(first) = denied.keys().next() else { return Ok(()) };
+    // A question about rights leaves no entry in the audit log, but a refused read does.
+    let probed = TopicPartition::new(first, 0);
+    let mut probe = Batches::new(admin, &probed, 0..0, Isolation::ReadUncommitted);
+    _ = tokio::time::timeout(PROBE_TIMEOUT, probe.check_access()).await;
     let message = format!("not authorized to Read {}", abbreviate(&Vec::from_iter(denied.into_keys())));
     let error = ApiError { code: ErrorCode::TopicAuthorizationFailed, message: Some(message) };
     Err(ChangeError::untouched(ClientError::refused("changing offsets", error)))

@@ -1,6 +1,6 @@
 //! Sets and deletes the SCRAM credentials of one user.
 
-use crate::change::{ChangeError, Outcome};
+use crate::change::{ChangeError, one_by_one};
 use ottla_client::{Admin, ClientError, Password, ScramChange};
 use ottla_types::scram::{DEFAULT_ITERATIONS, ScramMechanism};
 
@@ -28,14 +28,8 @@ pub async fn change_each(
     mechanisms: &[ScramMechanism],
     change: impl Fn(ScramMechanism) -> ScramChange,
 ) -> Result<(), ChangeError> {
-    let names = |part: &[ScramMechanism]| part.iter().map(|name| format!("the {name} credential")).collect();
-    for (index, mechanism) in mechanisms.iter().enumerate() {
-        if let Err(cause) = apply(admin, change(*mechanism)).await {
-            let (done, left) = mechanisms.split_at(index);
-            return Err(ChangeError { cause, outcome: Outcome::of_parts(names(done), names(left)) });
-        }
-    }
-    Ok(())
+    let name = |mechanism: &ScramMechanism| format!("the {mechanism} credential");
+    one_by_one(mechanisms, name, async |mechanism| apply(admin, change(*mechanism)).await).await
 }
 
 pub async fn mechanisms_of(admin: &Admin, user: &str) -> Result<Vec<ScramMechanism>, ClientError> {
