@@ -29,7 +29,7 @@ prerequisites_of() { # step
     chaos | chaos-tls) echo "$clients go" ;;
     chaos-all | alerts) echo "$clients go prometheus" ;;
     kubernetes* | image) echo "$clients busybox go prometheus" ;;
-    release) echo "$clients bash-static busybox go prometheus" ;;
+    release) echo "$clients bash-static busybox chromium go prometheus" ;;
     containers) echo "$clients bash-static busybox go node openssl" ;;
     registry) echo "$clients busybox go mariadb openssl prometheus" ;;
     cluster) echo "$clients go jq kcat mkfs.xfs openssl" ;;

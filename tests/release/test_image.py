@@ -3,6 +3,7 @@
 import contextlib
 import os
 import platform
+import shutil
 
 import pytest
 
@@ -57,11 +58,23 @@ def test_a_container_serves_without_a_volume(image, flags):
         assert_record(*ottla)
 
 
+def test_the_banner_says_how_to_reach_the_console(image):
+    with container(image, "--name", NAME):
+        assert "OTTLA_CONSOLE_LISTENER=:9480" in run("docker", "logs", NAME)
+
+
 def test_the_image_for_tests_serves_a_record():
     loaded = run("docker", "load", "--quiet", "--input", artifact("*.test-image.tar.gz"))
     with container(loaded.split()[-1]) as ottla:
         write_record(*ottla)
         assert_record(*ottla)
+
+
+def rendered(url):
+    """The page in Chromium, once its scripts have loaded the records."""
+    chromium = shutil.which("chromium-headless-shell") or "chromium"
+    options = ["--headless", "--no-sandbox", "--no-proxy-server", "--virtual-time-budget=3000"]
+    return run(chromium, *options, "--dump-dom", url)
 
 
 def test_the_compose_example_stops_without_waiting_and_keeps_a_record(image, ottla, monkeypatch):
@@ -70,7 +83,7 @@ def test_the_compose_example_stops_without_waiting_and_keeps_a_record(image, ott
     try:
         run(*compose, "up", "--wait", "--wait-timeout", 60)
         write_record(ottla, env={"OTTLA_BOOTSTRAP": "localhost:29092"})
-        assert "good morning" in run("curl", "-sf", "--noproxy", "*", "http://localhost:9480/topics/greetings/search")
+        assert "good morning" in rendered("http://localhost:9480/topics/greetings")
         # A broker that waits for a permit is killed after Docker's default of ten seconds.
         run(*compose, "stop", "--timeout", 10)
         assert run(*compose, "ps", "--all", "--format", "{{.ExitCode}}").split() == ["0"] * 3

@@ -36,6 +36,12 @@ pub fn banner(banner: &Banner<'_>) -> String {
     }
     if let Some(url) = banner.console {
         row("console", url);
+        // The image listens on all addresses, but a published port cannot reach the console's default.
+        let has_default_address = config.console.as_ref().is_some_and(|console| !console.is_explicit);
+        let is_exposed = banner.http.is_some_and(|http| http.ip().is_unspecified());
+        if has_default_address && is_exposed {
+            row("", "(local only; for Docker, set OTTLA_CONSOLE_LISTENER=:9480 and OTTLA_CONSOLE_OPEN=true)");
+        }
     }
     if let Some(http) = banner.http {
         row("http", &format!("http://{http}  (/metrics, /livez, /readyz)"));
