@@ -26,7 +26,7 @@ SHOWN = {
 
 def offsets(node, topic, search, **query):
     reply = Visitor(node).get(f"/topics/{topic}/export", format="jsonl", q=search, **query)
-    return [json.loads(line)["offset"] for line in reply.body.splitlines()]
+    return [line["offset"] for line in map(json.loads, reply.body.splitlines()) if "offset" in line]
 
 
 def test_whatever_is_shown_is_found(page, node, data, topic):
@@ -39,14 +39,15 @@ def test_whatever_is_shown_is_found(page, node, data, topic):
     for offset, search in enumerate(["москва", "r&d", f"value.id>{2**53}", "value<0", "value>0", "oslo"]):
         assert offsets(node, topic, search) == [offset], search
     page.locator("#rows summary").last.click()
-    shows(page, "This is shown as bytes, because it begins like Avro or Protobuf with schema 7")
+    shows(page, "This is shown as bytes, because it seems to have schema 7, but no schema registry is set")
 
 
 def test_the_export_and_the_cli_print_the_same_json(node, data, topic):
     data.write(topic, [(raw, raw, [(b"h", raw)]) for raw in SHOWN] + [(None, None)])
     printed = node.ottla("consume", topic, "--from-beginning", "-e", "--decode", "-f", "json").splitlines()
     exported = Visitor(node).get(f"/topics/{topic}/export", format="jsonl").body.splitlines()
-    records = [json.loads(line) | {"topic": topic} for line in exported]
+    *records, key_note, value_note = map(json.loads, exported)
+    assert "one key is shown" in key_note["note"] and "one value is shown" in value_note["note"]
     assert records == [json.loads(line) for line in printed]
     assert records[2]["value"] == {"id": 2**53 + 1} and records[3]["headers"] == [{"name": "h", "value": -1017}]
     assert "schema 7" in records[5]["key_error"] and records[6]["value"] is None
@@ -110,3 +111,10 @@ def test_an_export_that_cannot_be_completed_breaks_off(node, data, topic):
         node.ottla("topic", "trim", topic, "--before", "end")
         with pytest.raises(http.client.IncompleteRead):
             response.read()
+
+
+def test_an_export_names_what_an_open_transaction_holds_back(node, data, topic):
+    data.hang(topic)
+    data.write(topic, [b"later"])
+    body = Visitor(node).get(f"/topics/{topic}/export", format="jsonl").body
+    assert "An open transaction holds back 2 offsets" in json.loads(body)["note"]

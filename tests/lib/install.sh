@@ -3,6 +3,7 @@
 source "$(dirname "${BASH_SOURCE[0]}")/prerequisites.sh"
 
 ACTIONLINT_VERSION=1.7.12
+APICURIO_VERSION=2.3.1.Final
 CARGO_DENY_VERSION=0.19.0
 HELM_VERSION=3.19.0
 KAFKA_SOURCE_VERSIONS=(2.8.2 3.9.1)
@@ -76,6 +77,18 @@ install_node_packages() { # manifest
     (cd "$folder" && retry npm install --loglevel=error --ignore-scripts --no-audit --no-fund && touch done) || return
   fi
   export NODE_PATH=$folder/node_modules
+}
+
+# A schema registry that runs in memory; sets OTTLA_TEST_REGISTRY to its jar.
+install_schema_registry() {
+  local folder=$CACHE/tools/apicurio-$APICURIO_VERSION
+  export OTTLA_TEST_REGISTRY=$folder/apicurio-registry-app-$APICURIO_VERSION-runner.jar
+  [ ! -d "$folder" ] || return 0
+  need jdk mvn || return
+  rm -rf "$folder.part"
+  retry mvn -q -B dependency:copy -DoutputDirectory="$folder.part" \
+    -Dartifact="io.apicurio:apicurio-registry-app:$APICURIO_VERSION:tar.gz:all" &&
+    (cd "$folder.part" && tar xzf ./*.tar.gz && rm ./*.tar.gz) && mv "$folder.part" "$folder"
 }
 
 # The driver of the browser; sets PYTHON.

@@ -102,7 +102,7 @@ step_cluster() { run_clients $(cd tests/clients && echo test_cluster*.py) ${WITH
 step_console() {
   local PYTEST_WRAPPER=(unshare --net sh -c 'ip link set lo up && exec "$@"' sh)
   "${PYTEST_WRAPPER[@]}" true 2>/dev/null || PYTEST_WRAPPER=()
-  install_console && select_broker && pytest_in console -n 2
+  install_console && install_schema_registry && select_broker && pytest_in console -n 2
 }
 
 # A cluster with data for every screen of the console, which runs until it is interrupted.

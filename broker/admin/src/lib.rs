@@ -2,7 +2,6 @@
 
 pub mod access;
 pub mod change;
-pub mod decode;
 pub mod escape;
 pub mod handover;
 pub mod health;

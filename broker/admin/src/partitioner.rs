@@ -5,9 +5,10 @@
 
 use crate::rights;
 use ottla_client::{Admin, Batches, ClientError, Isolation, TopicDescription, murmur2};
+use ottla_decode::SchemaId;
 use ottla_types::TopicPartition;
 use ottla_types::acl::Operation;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::hash::Hasher;
 use std::num::NonZeroU32;
@@ -19,6 +20,7 @@ const SAMPLED_OFFSETS: i64 = 200;
 const SAMPLE_TIME: Duration = Duration::from_secs(3);
 /// A hash is recognized only if so many keys would agree with it by chance less than once in this many topics.
 const MIN_ODDS: u64 = 10_000;
+const MAX_KEY_SCHEMAS: usize = 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyHash {
@@ -84,6 +86,18 @@ impl fmt::Display for Basis {
     }
 }
 
+/// The id of a schema is part of a key's bytes, so the same fields under another id are another key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OtherSchema(SchemaId);
+
+impl fmt::Display for OtherSchema {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(id) = self;
+        write!(out, "the topic has keys with schema {id}, which this key neither replaces nor deletes; ")?;
+        write!(out, "name the key's schema as id:{id}")
+    }
+}
+
 /// The last sampled record of a key in one partition.
 #[derive(Debug, Clone, Copy)]
 struct Sighting {
@@ -99,6 +113,8 @@ pub struct Partitioner {
     sightings: BTreeMap<(u64, i32), Sighting>,
     /// For each of [`KeyHash::ALL`], the number of sightings that it explains.
     votes: [u32; 3],
+    /// The ids in the prefixes of the keys that have a value, and `None` for keys without a prefix.
+    key_schemas: BTreeSet<Option<SchemaId>>,
 }
 
 fn digest(key: &[u8]) -> u64 {
@@ -111,16 +127,13 @@ impl Partitioner {
     #[must_use]
     pub fn new(partitions: usize, hash: Option<KeyHash>) -> Self {
         let partitions = u32::try_from(partitions).ok().and_then(NonZeroU32::new).unwrap_or(NonZeroU32::MIN);
-        Self { partitions, hash, sightings: BTreeMap::new(), votes: [0; 3] }
+        Self { partitions, hash, sightings: BTreeMap::new(), votes: [0; 3], key_schemas: BTreeSet::new() }
     }
 
     /// Reads the newest records. Those that cannot be read in time are no evidence, which [`Basis`] tells.
     pub async fn learn(admin: &Admin, topic: &TopicDescription, max_decompressed_bytes: usize) -> Self {
         let mut partitioner = Self::new(topic.partitions.len(), None);
-        if topic.partitions.len() > 1 {
-            _ = tokio::time::timeout(SAMPLE_TIME, partitioner.sample(admin, topic, max_decompressed_bytes))
-                .await;
-        }
+        _ = tokio::time::timeout(SAMPLE_TIME, partitioner.sample(admin, topic, max_decompressed_bytes)).await;
         partitioner.hash = partitioner.recognized_hash();
         partitioner
     }
@@ -160,6 +173,9 @@ impl Partitioner {
     }
 
     fn observe(&mut self, key: &[u8], partition: i32, sighting: Sighting) {
+        if sighting.has_value && self.key_schemas.len() < MAX_KEY_SCHEMAS {
+            self.key_schemas.insert(SchemaId::of_prefix(key).map(|(id, _)| id));
+        }
         if self.sightings.insert((digest(key), partition), sighting).is_none() {
             let agreements = KeyHash::ALL.map(|hash| self.by_hash(hash, key) == partition);
             for (votes, agrees) in self.votes.iter_mut().zip(agreements) {
@@ -178,6 +194,20 @@ impl Partitioner {
 
     fn by_hash(&self, hash: KeyHash, key: &[u8]) -> i32 {
         (hash.of(key) % self.partitions).cast_signed()
+    }
+
+    /// The schema with which the topic seems to have `key`, if that is not the key's own.
+    #[must_use]
+    pub fn other_schema_of(&self, key: &[u8]) -> Option<OtherSchema> {
+        let has_value = |key: &[u8]| self.partition_of(key).1 == Basis::SameKey;
+        if has_value(key) {
+            return None;
+        }
+        let (own_id, contents) = SchemaId::of_prefix(key).map_or((None, key), |(id, rest)| (Some(id), rest));
+        let ids = || self.key_schemas.iter().flatten().copied();
+        let with_same_contents = ids().find(|id| has_value(&[&id.to_bytes(), contents].concat()));
+        let instead_of_own = ids().next_back().filter(|_| !self.key_schemas.contains(&own_id));
+        with_same_contents.or(instead_of_own).map(OtherSchema)
     }
 
     #[must_use]
@@ -224,6 +254,19 @@ mod tests {
             assert_eq!(recognized(2, |key| hash.of(key)), None);
         }
         assert_eq!(recognized(100, |_| 3), None);
+    }
+
+    #[test]
+    fn a_key_under_another_schema_is_noticed() {
+        let key = |id: u8, contents: u8| [0, 0, 0, 0, id, contents];
+        let other = |id| Some(OtherSchema(SchemaId::Number(id)));
+        let mut partitioner = Partitioner::new(1, None);
+        partitioner.observe(&key(1, 7), 0, LIVE);
+        partitioner.observe(&key(2, 8), 0, LIVE);
+        let verdicts =
+            [key(1, 7), key(2, 9), key(2, 7), key(3, 9)].map(|key| partitioner.other_schema_of(&key));
+        assert_eq!(verdicts, [None, None, other(1), other(2)]);
+        assert_eq!(partitioner.other_schema_of(b"text"), other(2));
     }
 
     #[test]

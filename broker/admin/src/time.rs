@@ -1,8 +1,10 @@
 //! Parses and formats times and durations. Values are in milliseconds, like Kafka's timestamps.
 
 use jiff::civil::DateTime;
-use jiff::tz::Offset;
 use jiff::{Span, SpanRelativeTo, Timestamp};
+
+const NANOS_PER_MILLI: i128 = 1_000_000;
+const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 
 pub fn now_ms() -> i64 {
     Timestamp::now().as_millisecond()
@@ -15,28 +17,46 @@ pub fn format(timestamp_ms: i64) -> String {
         .map_or_else(|_| timestamp_ms.to_string(), |time| format!("{time:.3}"))
 }
 
+/// Like [`format()`], with the further digits that the time needs.
+pub fn format_ns(time_ns: i128) -> String {
+    let time_ms = (time_ns / NANOS_PER_MILLI) as i64;
+    match time_ns % NANOS_PER_MILLI {
+        rest_ns @ 1.. => format(time_ms).replace('Z', &format!("{rest_ns:06}Z")),
+        _ => format(time_ms),
+    }
+}
+
 /// Parses a Unix time, or an ISO 8601 date with an optional time. The offset defaults to UTC.
 pub fn parse(text: &str) -> Result<i64, String> {
+    parse_ns(text).map(|time_ns| (time_ns / NANOS_PER_MILLI) as i64)
+}
+
+/// Like [`parse`], but in nanoseconds.
+pub fn parse_ns(text: &str) -> Result<i128, String> {
     if let Ok(number @ 0..) = text.parse() {
-        return Ok(unix_time_ms(number));
+        return Ok(i128::from(number) * unit_ns(number));
     }
     if let Ok(seconds @ 1e9..4e9) = text.parse::<f64>() {
-        return Ok((seconds * 1e3).round() as i64);
+        return Ok((seconds * 1e3).round() as i128 * NANOS_PER_MILLI);
     }
     // The console, Git and Go put a blank before the zone.
     let text = &text.strip_suffix(" UTC").unwrap_or(text).replace(" +", "+").replace(" -", "-");
-    let in_utc = |_| Offset::UTC.to_timestamp(text.strip_suffix('Z').unwrap_or(text).parse::<DateTime>()?);
-    let time = text.parse::<Timestamp>().or_else(in_utc).map(Timestamp::as_millisecond);
+    // The last day of the year 9999, which often stands for "never", is beyond the range of a `Timestamp`.
+    let in_utc = |_| {
+        let time = text.strip_suffix('Z').unwrap_or(text).parse::<DateTime>();
+        time.map(|time| time.duration_since(EPOCH).as_nanos())
+    };
+    let time = text.parse::<Timestamp>().map(Timestamp::as_nanosecond).or_else(in_utc);
     time.map_err(|_| "must be Unix milliseconds or a time such as 2026-11-22T20:15:00Z".to_owned())
 }
 
 /// A Unix time is in milliseconds, unless only another unit puts it between the years 2001 and 2096.
-const fn unix_time_ms(number: i64) -> i64 {
+const fn unit_ns(number: i64) -> i128 {
     match number {
-        1_000_000_000..4_000_000_000 => number * 1_000,
-        1_000_000_000_000_000..4_000_000_000_000_000 => number / 1_000,
-        1_000_000_000_000_000_000..4_000_000_000_000_000_000 => number / 1_000_000,
-        _ => number,
+        1_000_000_000..4_000_000_000 => 1_000_000_000,
+        1_000_000_000_000_000..4_000_000_000_000_000 => 1_000,
+        1_000_000_000_000_000_000..4_000_000_000_000_000_000 => 1,
+        _ => NANOS_PER_MILLI,
     }
 }
 

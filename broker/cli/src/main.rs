@@ -9,6 +9,7 @@ mod exit;
 mod input;
 mod output;
 mod progress;
+mod schemas;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use ottla_admin::{escape, time};
@@ -87,6 +88,9 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    if let Some(code) = ottla_schemas::worker::serve_if_called() {
+        return code;
+    }
     #[cfg(feature = "operator")]
     if is_called_as_operator() {
         return ottla_operator::program::main(ottla_commit::commit!());

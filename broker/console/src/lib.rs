@@ -21,6 +21,7 @@ mod pages;
 mod params;
 mod records;
 mod router;
+mod schemas;
 mod view;
 mod visit;
 
@@ -35,6 +36,7 @@ const CONCURRENT_REQUESTS: usize = 10;
 struct App {
     gateway: Arc<Gateway>,
     clients: clients::Clients,
+    schemas: schemas::Schemas,
     searches: records::Slots,
     requests: Arc<Semaphore>,
     redriving: Mutex<()>,
@@ -49,6 +51,7 @@ pub fn start(listener: std::net::TcpListener, gateway: Arc<Gateway>) -> std::io:
             tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(4).build()?;
         let (clients, searches, redriving) = Default::default();
         let app = Rc::new(App {
+            schemas: schemas::Schemas::new(gateway.clone()),
             gateway,
             clients,
             searches,

@@ -1,8 +1,8 @@
 //! The parameters of a URL and the fields of a form.
 
 use crate::error::{Error, Result};
-use ottla_admin::decode::Formats;
 use ottla_admin::time;
+use ottla_decode::Formats;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 

@@ -14,6 +14,7 @@ pub mod move_plan;
 mod permit;
 pub mod quota;
 pub mod random;
+pub mod schema_registry;
 pub mod scram;
 pub mod security;
 pub mod settings;

@@ -8,6 +8,7 @@ pub mod needs;
 mod overview;
 mod produce;
 pub mod record;
+mod record_fields;
 mod tolerance;
 mod topics;
 mod transactions;

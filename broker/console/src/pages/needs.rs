@@ -51,6 +51,14 @@ fn in_words(path: &str) -> Option<String> {
         ["groups", "dead-letters"] => "Describe and DescribeConfigs on the group, and Describe on its topics",
         ["groups", "reset"] => "Read on the group and on its topics",
         ["groups", "filter"] => "AlterConfigs on the group and, for a declared queue, Read on its topics",
+        ["groups", "redrive"] => {
+            "DescribeConfigs on the group, Read on GROUP.redrive and on the dead-letter topic, and Read, Write and \
+             DescribeConfigs on the original topics"
+        }
+        ["transactions", "abort"] => {
+            "Alter on the cluster, Read on the topic, and Describe on __transaction_state and \
+             on all transactional ids"
+        }
         ["transactions", "terminate"] => "Write on the transactional id",
         ["brokers" | "mirrors" | "access"] | ["access", "acls"] => "Describe on the cluster",
         ["access", "quotas"] => "DescribeConfigs on the cluster",

@@ -1,40 +1,45 @@
 //! Produces a new record, an edited one, or an exact copy.
 
-use super::record::{self, SHOWN_BYTES, Stored};
+use super::record::{self, Stored};
+use super::record_fields::{Draft, digest, encode, has_subject};
 use crate::clients::{DELIVERY_TIMEOUT, REQUEST_TIMEOUT};
 use crate::error::{Error, Result};
-use crate::params::{Params, url};
-use crate::records::view::{as_text, editable, hex, record_url};
+use crate::params::url;
+use crate::records::view::{as_text, editable, record_url};
 use crate::view::format::capitalized;
 use crate::view::layout::Page;
 use crate::view::{Tone, form, notice};
 use crate::visit::{Done, Visit, describe_topic};
 use bytes::Bytes;
-use maud::{Markup, html};
-use ottla_admin::decode::{self, Decoded, Format, json};
+use maud::html;
 use ottla_admin::partitioner::Partitioner;
 use ottla_client::{OutgoingRecord, Producer, ProducerOptions};
-
-const FORMATS: [(&str, &str); 7] = [
-    ("text", "Text"),
-    ("json", "JSON, checked"),
-    ("Integer", "Integer, 4 bytes"),
-    ("Long", "Long, 8 bytes"),
-    ("Double", "Double, 8 bytes"),
-    ("hex", "Hex"),
-    ("null", "Null"),
-];
+use ottla_decode::Side;
+use ottla_schemas::Reading;
 
 pub async fn produce_form(visit: &Visit, topic: &str) -> Result<Page> {
     describe_topic(visit.admin(), topic).await?;
     let original = if visit.params.has("offset") { Some(original(visit, topic).await?) } else { None };
-    let (original, back) = (original.as_ref(), format!("/topics/{topic}"));
+    let draft = async |side| match &original {
+        Some((stored, reading)) => Draft::of(side, stored.part(side, reading), reading.has_registry()),
+        None => Ok(Draft::new(visit, topic, side).await),
+    };
+    let drafts = [(Side::Key, draft(Side::Key).await?), (Side::Value, draft(Side::Value).await?)];
+    let original = original.as_ref().map(|(stored, _)| stored);
+    let back = format!("/topics/{topic}");
+    let is_written_again =
+        |name: &str| drafts.iter().any(|(side, draft)| draft.has_schema() && name == side.schema_header());
     let as_line = |(name, value): &(String, Option<Bytes>)| {
         let (name, value) = (editable(name.as_bytes())?, editable(value.as_ref()?)?);
         ([name, value].iter().all(|it| it.trim() == *it && !it.contains('\n')) && !name.contains('='))
             .then(|| format!("{name}={value}\n"))
     };
-    let headers: Vec<_> = original.iter().flat_map(|it| &it.headers).map(as_line).collect();
+    let headers: Vec<_> = original
+        .iter()
+        .flat_map(|it| &it.headers)
+        .filter(|(name, _)| !is_written_again(name))
+        .map(as_line)
+        .collect();
     let (action, partition_hint) = match original {
         Some(Stored { partition, key, .. }) => {
             let origin =
@@ -44,8 +49,7 @@ pub async fn produce_form(visit: &Visit, topic: &str) -> Result<Page> {
         None => (visit.path.clone(), "Chosen by the key".to_owned()),
     };
     let fields = html! {
-        (field("Key", "key", original.map(|it| it.key.as_deref()), "Empty for no key")?)
-        (field("Value", "value", original.map(|it| it.value.as_deref()), "")?)
+        @for (side, draft) in &drafts { (draft.render(visit, topic, *side)) }
         (form::textarea(
             "Headers, one on each line",
             "headers",
@@ -64,65 +68,14 @@ pub async fn produce_form(visit: &Visit, topic: &str) -> Result<Page> {
         .under(topic, &back))
 }
 
-/// Tells whether a key was edited. The original itself may be compacted while its form is open.
-fn digest(key: Option<&[u8]>) -> String {
-    key.map_or_else(|| "null".to_owned(), |key| format!("{}-{:08x}", key.len(), ottla_records::crc32c(key)))
-}
-
-/// `original` is `None` for a new record.
-fn field(label: &str, name: &str, original: Option<Option<&[u8]>>, hint: &str) -> Result<Markup> {
-    let (format, text) = match original {
-        None => ("text", String::new()),
-        Some(None) => (if name == "key" { "text" } else { "null" }, String::new()),
-        Some(Some(bytes)) if bytes.len() > SHOWN_BYTES => {
-            return Err(Error::invalid("The record is too large to edit here. Resend or download it."));
-        }
-        Some(Some(bytes)) => match (editable(bytes), decode::decode(bytes, Format::Auto)) {
-            (_, Decoded::Number { digits, type_name }) => (type_name, digits),
-            (Some(text), _) if !text.is_empty() => ("text", text.to_owned()),
-            _ => ("hex", hex(bytes)),
-        },
-    };
-    Ok(html! {
-        div.encoded {
-            (form::textarea(label, name, &text, hint))
-            (form::select(&format!("{label} format"), &format!("{name}_format"), format, FORMATS))
-        }
-    })
-}
-
-fn encode(params: &Params, name: &str) -> Result<Option<Bytes>> {
-    let text = params.text(name);
-    let format = format!("{name}_format");
-    let bytes: Vec<u8> = match params.text(&format) {
-        "null" if !text.is_empty() => {
-            return Err(Error::invalid(format!("Clear the {name}, or choose another format than Null.")));
-        }
-        "null" => return Ok(None),
-        "" | "text" if name == "key" && text.is_empty() => return Ok(None),
-        "" | "text" => text.into(),
-        "json" => {
-            json::validate(text.as_bytes())
-                .map_err(|error| Error::invalid(format!("The {name} is not JSON: {error}.")))?;
-            text.into()
-        }
-        "Integer" => params.required::<i32>(name)?.to_be_bytes().into(),
-        "Long" => params.required::<i64>(name)?.to_be_bytes().into(),
-        "Double" => params.required::<f64>(name)?.to_be_bytes().into(),
-        "hex" => decode::hex::parse(text).ok_or_else(|| {
-            Error::invalid(format!("Write the {name} as pairs of hex digits, such as 00 ff."))
-        })?,
-        _ => return Err(params.invalid(&format)),
-    };
-    Ok(Some(bytes.into()))
-}
-
 pub async fn produce(visit: &Visit, topic: &str) -> Result<Done> {
     let params = &visit.params;
-    let headers =
+    // A user who may not see the topic must not learn its schema from an error.
+    describe_topic(visit.admin(), topic).await.map_err(|error| error.needing("Write"))?;
+    let mut headers =
         params.pairs("headers")?.into_iter().map(|(name, value)| (name, Some(value.into()))).collect();
-    let key = encode(params, "key")?;
-    let value = encode(params, "value")?;
+    let key = encode(visit, topic, Side::Key, &mut headers).await?;
+    let value = encode(visit, topic, Side::Value, &mut headers).await?;
     let has_same_key = params.text("original_key") == digest(key.as_deref());
     let kept_partition = params.optional("original_partition")?.filter(|_| has_same_key);
     let partition = params.optional("partition")?.or(kept_partition);
@@ -130,20 +83,21 @@ pub async fn produce(visit: &Visit, topic: &str) -> Result<Done> {
         .await
 }
 
-async fn original(visit: &Visit, topic: &str) -> Result<Stored> {
+async fn original(visit: &Visit, topic: &str) -> Result<(Stored, Reading)> {
     match record::read(visit, topic).await? {
-        stored if stored.batch.is_control() => {
+        (stored, _) if stored.batch.is_control() => {
             Err(Error::invalid("A transaction marker cannot be sent again."))
         }
-        stored if stored.headers.len() < stored.header_count => {
+        (stored, _) if stored.headers.len() < stored.header_count => {
             Err(Error::invalid("The record has too many headers for the console."))
         }
-        stored => Ok(stored),
+        found => Ok(found),
     }
 }
 
 pub async fn resend_form(visit: &Visit, topic: &str) -> Result<Page> {
-    let Stored { partition, offset, value, label, .. } = original(visit, topic).await?;
+    let (stored, reading) = original(visit, topic).await?;
+    let Stored { partition, offset, label, .. } = stored;
     let fields = html! {
         p {
             "This appends the key, value and headers of offset " (offset) " to partition " (partition)
@@ -153,8 +107,8 @@ pub async fn resend_form(visit: &Visit, topic: &str) -> Result<Page> {
         @if label.is_some() {
             (notice(Tone::Warning, "The original is not committed, but the copy will be."))
         }
-        @if let Some(value) = &value {
-            pre { (as_text(&decode::decode(value, Format::Auto).beginning(2_000))) }
+        @if let Some(value) = stored.part(Side::Value, &reading) {
+            pre { (as_text(&value.decode().beginning(2_000))) }
         }
         (form::input("Or send it to another topic, where its key selects the partition", "to", "", topic))
     };
@@ -167,7 +121,7 @@ pub async fn resend_form(visit: &Visit, topic: &str) -> Result<Page> {
 }
 
 pub async fn resend(visit: &Visit, topic: &str) -> Result<Done> {
-    let Stored { partition, key, value, headers, .. } = original(visit, topic).await?;
+    let (Stored { partition, key, value, headers, .. }, _) = original(visit, topic).await?;
     let destination = visit.params.optional("to")?.unwrap_or_else(|| topic.to_owned());
     let partition = (destination == topic).then_some(partition);
     send(visit, OutgoingRecord { topic: destination, partition, key, value, headers, timestamp: None }).await
@@ -177,13 +131,28 @@ async fn send(visit: &Visit, mut record: OutgoingRecord) -> Result<Done> {
     // This refreshes the number of partitions, on which that of a key depends.
     let topic = describe_topic(visit.admin(), &record.topic).await.map_err(|error| error.needing("Write"))?;
     let mut explanation = String::new();
-    if let (Some(key), None, 2..) = (&record.key, record.partition, topic.partitions.len()) {
+    let needs_partition = record.partition.is_none() && topic.partitions.len() > 1;
+    let has_key_subject = has_subject(&visit.params, Side::Key);
+    if let Some(key) = record.key.as_ref().filter(|_| needs_partition || has_key_subject) {
         // A fetch that a quota delays must not hold up the record on its connection.
         let sampler = visit.app.connect(&visit.who, REQUEST_TIMEOUT).await?;
         let max_bytes = visit.app.gateway.memory().console_decompressed_bytes();
-        let (partition, basis) = Partitioner::learn(&sampler, &topic, max_bytes).await.partition_of(key);
-        record.partition = Some(partition);
-        explanation = format!(" {}.", capitalized(&basis.to_string()));
+        let partitioner = Partitioner::learn(&sampler, &topic, max_bytes).await;
+        if needs_partition {
+            let (partition, basis) = partitioner.partition_of(key);
+            record.partition = Some(partition);
+            explanation = format!(" {}.", capitalized(&basis.to_string()));
+        }
+        // A Long can look like a key with a schema.
+        let other =
+            partitioner.other_schema_of(key).filter(|_| has_key_subject || key.len() != size_of::<i64>());
+        match other.map(|other| capitalized(&format!("{other}."))) {
+            Some(warning) if has_key_subject && record.value.is_none() => {
+                return Err(Error::conflict(warning));
+            }
+            Some(warning) => explanation += &format!(" {warning}"),
+            None => {}
+        }
     }
     let options = ProducerOptions {
         create_topics: false,

@@ -2,7 +2,8 @@
 
 use crate::error::{Error, Result};
 use crate::http::response::{self, Response};
-use crate::records::reader::{Reader, Seen};
+use crate::records::reader::Reader;
+use crate::records::scan::Seen;
 use crate::records::view::{self, nullable, prefix, record_url};
 use crate::view::format::count;
 use crate::view::layout::Page;
@@ -11,9 +12,10 @@ use crate::visit::Visit;
 use bytes::Bytes;
 use hyper::StatusCode;
 use maud::{Markup, html};
-use ottla_admin::decode::{Decoded, Format, decode, json, text_prefix};
 use ottla_admin::text;
+use ottla_decode::{Decoded, Format, Part, Side, decode, json, text_prefix};
 use ottla_records::BatchHeader;
+use ottla_schemas::Reading;
 use std::ops::ControlFlow;
 
 pub const SHOWN_BYTES: usize = 64 << 10;
@@ -35,10 +37,28 @@ pub struct Stored {
     pub label: Option<&'static str>,
 }
 
-/// Reads the record that the parameters `partition` and `offset` name.
-pub async fn read(visit: &Visit, topic: &str) -> Result<Stored> {
+impl Stored {
+    /// Returns `None` for null.
+    pub fn part<'a>(&'a self, side: Side, reading: &'a Reading) -> Option<Part<'a>> {
+        let bytes = match side {
+            Side::Key => self.key.as_deref()?,
+            Side::Value => self.value.as_deref()?,
+        };
+        let is_marker = self.batch.is_control();
+        Some(if is_marker {
+            Part::plain(bytes, Format::Hex)
+        } else {
+            reading.part(side, bytes, &self.headers)
+        })
+    }
+}
+
+/// Reads the record that the parameters `partition` and `offset` name, and loads its schemas.
+pub async fn read(visit: &Visit, topic: &str) -> Result<(Stored, Reading)> {
     let (partition, offset) = (visit.params.required("partition")?, visit.params.required::<i64>("offset")?);
-    let (mut reader, mut found) = (Reader::open(&visit.app, &visit.who, topic, Some(partition)).await?, None);
+    let mut reader =
+        Reader::open(&visit.app, &visit.who, topic, Some(partition), visit.params.formats()?).await?;
+    let mut found = None;
     let mut keep = |Seen { time_ms, record, batch, label, .. }: Seen<'_>| {
         let own = |bytes: Option<&[u8]>| bytes.map(Bytes::copy_from_slice);
         let headers = record
@@ -69,17 +89,18 @@ pub async fn read(visit: &Visit, topic: &str) -> Result<Stored> {
              written yet."
         ))
     };
-    found.ok_or_else(|| reader.warnings().next().map_or_else(gone, Error::unavailable))
+    let stored = found.ok_or_else(|| reader.warnings().next().map_or_else(gone, Error::unavailable))?;
+    Ok((stored, reader.reading))
 }
 
 pub async fn page(visit: &Visit, topic: &str) -> Result<Page> {
-    let record = read(visit, topic).await?;
+    let (record, reading) = read(visit, topic).await?;
     let link = |page| record_url(topic, page, record.partition, record.offset);
-    let formats = visit.params.formats()?;
     let chosen = Some(visit.params.text("view")).filter(|view| ["json", "text", "hex"].contains(view));
-    let value = decode(record.value.as_deref().unwrap_or_default(), formats.value);
-    let current = chosen.unwrap_or_else(|| best_view(&value));
-    let first_title = if matches!(value, Decoded::Number { .. }) { "Number" } else { "JSON" };
+    let [key, value] = [Side::Key, Side::Value]
+        .map(|side| record.part(side, &reading).map(|part| (part.bytes, part.decode())));
+    let current = chosen.unwrap_or_else(|| value.as_ref().map_or("text", |(_, decoded)| best_view(decoded)));
+    let first_title = if matches!(value, Some((_, Decoded::Number { .. }))) { "Number" } else { "JSON" };
     let views = [(first_title, "json"), ("Text", "text"), ("Hex", "hex")]
         .map(|(title, view)| (title, visit.url(&[("view", view)]), view == current));
     let body = html! { div #record {
@@ -93,14 +114,8 @@ pub async fn page(visit: &Visit, topic: &str) -> Result<Page> {
                     } }
             }
         }
-        (part(
-            "Key",
-            record.key.as_deref(),
-            formats.key,
-            chosen.filter(|view| *view != "json"),
-            &(link("download") + "&part=key"),
-        ))
-        (part("Value", record.value.as_deref(), formats.value, Some(current), &link("download")))
+        (part("Key", key, chosen.filter(|view| *view != "json"), &(link("download") + "&part=key")))
+        (part("Value", value, Some(current), &link("download")))
         (headers(&record, &link("download")))
         p.summary {
             @if let Some(label) = record.label { (badge(Tone::Warning, label)) }
@@ -131,30 +146,41 @@ fn best_view(decoded: &Decoded<'_>) -> &'static str {
 }
 
 /// The view `json` shows what the bytes mean, and the other views show the bytes themselves.
-fn part(title: &str, bytes: Option<&[u8]>, format: Format, view: Option<&str>, download: &str) -> Markup {
-    let Some(bytes) = bytes else { return html! { div.part { h2 { (title) } (nullable(None)) } } };
-    let decoded = decode(bytes, format);
+fn part(title: &str, contents: Option<(&[u8], Decoded<'_>)>, view: Option<&str>, download: &str) -> Markup {
+    let Some((bytes, decoded)) = contents else {
+        return html! { div.part { h2 { (title) } (nullable(None)) } };
+    };
+    let view = view.unwrap_or_else(|| best_view(&decoded));
+    let (full_bytes, has_schema) = match &decoded {
+        Decoded::Json { text, origin } if view == "json" => (text.len(), origin.is_some()),
+        _ => (bytes.len(), false),
+    };
+    let as_json = format!("{download}&decoded=true");
     html! {
         div.part {
             h2 { (title) } span.muted { (text::bytes(bytes.len() as u64)) }
             @match &decoded {
-                Decoded::Json { schema_id: Some(id), .. } => span.muted { "Schema " (id) },
+                Decoded::Json { origin: Some(origin), .. } => span.muted { (origin) },
                 Decoded::Number { type_name, .. } => span.muted { "Read as " (type_name) },
                 _ => {},
             }
-            @if str::from_utf8(bytes).is_ok() { button.link data-copy=(download) { "Copy" } }
+            @if has_schema {
+                button.link data-copy=(as_json) { "Copy" }
+                a href=(as_json) download { "Save as JSON" }
+            } @else if str::from_utf8(bytes).is_ok() { button.link data-copy=(download) { "Copy" } }
             a href=(download) download { "Download" }
         }
         @if let Some(reason) = decoded.failure() {
             (notice(Tone::Neutral, &format!("This is shown as bytes, because {reason}.")))
         }
-        @match (view.unwrap_or_else(|| best_view(&decoded)), &decoded) {
+        @match (view, &decoded) {
             ("json", Decoded::Number { digits, .. }) => pre { span.literal { (digits) } },
-            ("json", Decoded::Json { text, .. } | Decoded::Text(text)) => (formatted(text)),
+            ("json", Decoded::Json { text, .. }) => (formatted(text)),
+            ("json", Decoded::Text(text)) => (formatted(text)),
             ("text", _) => pre { (view::as_text(text_prefix(bytes, SHOWN_BYTES))) },
             _ => pre.hex { (view::as_hex(prefix(bytes, SHOWN_BYTES))) },
         }
-        @if bytes.len() > SHOWN_BYTES {
+        @if full_bytes > SHOWN_BYTES {
             (notice(Tone::Neutral, "Only the first 64 KiB are shown. The download has all."))
         }
     }
@@ -208,17 +234,27 @@ fn headers(record: &Stored, download: &str) -> Markup {
 }
 
 pub async fn download(visit: &Visit, topic: &str) -> Result<Response> {
-    let Stored { partition, offset, key, value, headers, .. } = read(visit, topic).await?;
-    let (part, bytes) = match visit.params.text("part") {
-        "" | "value" => ("value", value),
-        "key" => ("key", key),
+    let (record, reading) = read(visit, topic).await?;
+    let (name, part) = match visit.params.text("part") {
+        "" | "value" => ("value", record.part(Side::Value, &reading)),
+        "key" => ("key", record.part(Side::Key, &reading)),
         "header" => {
-            let header = headers.into_iter().nth(visit.params.required("index")?);
-            ("header", header.ok_or_else(|| visit.params.invalid("index"))?.1)
+            let header = record.headers.get(visit.params.required::<usize>("index")?);
+            let (_, value) = header.ok_or_else(|| visit.params.invalid("index"))?;
+            ("header", value.as_deref().map(|bytes| Part::plain(bytes, Format::Auto)))
         }
         _ => return Err(visit.params.invalid("part")),
     };
-    let bytes = bytes.ok_or_else(|| Error::not_found(format!("The {part} of this record is null.")))?;
+    let part = part.ok_or_else(|| Error::not_found(format!("The {name} of this record is null.")))?;
+    let (bytes, extension) = if visit.params.is_on("decoded") {
+        let json = part.decode().valid_json();
+        (json.ok_or_else(|| Error::conflict(format!("The {name} cannot be read as JSON.")))?.into(), "json")
+    } else {
+        (Bytes::copy_from_slice(part.bytes), "bin")
+    };
     let file = response::bytes(StatusCode::OK, "application/octet-stream", bytes);
-    Ok(response::attachment(file, &format!("{topic}-{partition}-{offset}-{part}.bin")))
+    Ok(response::attachment(
+        file,
+        &format!("{topic}-{}-{}-{name}.{extension}", record.partition, record.offset),
+    ))
 }

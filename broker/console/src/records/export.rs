@@ -4,16 +4,16 @@
 //! browser reports a failed download instead of keeping a part.
 
 use super::query::{Query, Start};
-use super::reader::{Reader, Seen};
+use super::reader::Reader;
+use super::scan::Seen;
 use super::{SEND_TIMEOUT, csv, session_ended};
 use crate::error::{Error, Result};
 use crate::http::response::{self, Response};
 use crate::visit::Visit;
 use bytes::Bytes;
-use ottla_admin::decode::json::validate;
-use ottla_admin::decode::record::Readable;
-use ottla_admin::decode::{Decoded, Formats};
 use ottla_admin::time;
+use ottla_decode::Decoded;
+use ottla_decode::record::Readable;
 use serde_json::{Map, Value, json};
 use std::ops::{ControlFlow, Range};
 use tokio::sync::mpsc;
@@ -54,18 +54,21 @@ pub async fn start(visit: &Visit, topic: &str) -> Result<Response> {
     }
     let app = visit.app.clone();
     let slot = app.searches.take(visit.who.clone(), app.gateway.memory().console_searches())?;
-    let mut reader = Reader::open(&app, &visit.who, topic, query.partition).await?;
+    let mut reader = Reader::open(&app, &visit.who, topic, query.partition, query.formats).await?;
     let ranges = query.ranges(&mut reader).await;
     if let Some(gap) = reader.warnings().next() {
         return Err(Error::unavailable(format!("The export would be incomplete. {gap}")));
     }
     let (chunks, receiver) = mpsc::channel(1);
     let export = Export { reader, query, file_type, chunks: chunks.clone() };
+    let name = topic.to_owned();
     tokio::task::spawn_local(async move {
         tokio::select! {
             () = chunks.closed() => {}
             () = session_ended(&app, &slot) => {}
-            _ = export.run(ranges) => {}
+            ended = export.run(ranges) => if let Err(error) = ended {
+                tracing::warn!(topic = name, error = error.message, "an export of records broke off");
+            },
         }
     });
     Ok(response::attachment(response::chunks(content_type, receiver), &format!("{topic}.{extension}")))
@@ -82,7 +85,8 @@ impl Export {
                 self.send(Some(chunk.into())).await?;
             }
         }
-        let gaps: String = self.reader.warnings().map(|gap| self.file_type.note(&gap)).collect();
+        let gaps: String =
+            self.query.warnings(&self.reader).iter().map(|gap| self.file_type.note(gap)).collect();
         self.send(Some(gaps.into())).await?;
         self.send(None).await
     }
@@ -91,9 +95,10 @@ impl Export {
     async fn read_chunk(&mut self, partition: i32, unread: &mut Range<i64>) -> Result<String> {
         let mut chunk = String::new();
         let mut next_offset = unread.end;
+        let topic = self.reader.topic.clone();
         let mut append = |seen: Seen<'_>| {
             if self.query.selects(&seen) {
-                chunk += &self.file_type.line(partition, &seen, self.query.formats);
+                chunk += &self.file_type.line(&topic, partition, &seen);
             }
             if chunk.len() < CHUNK_BYTES {
                 return ControlFlow::Continue(());
@@ -113,17 +118,17 @@ impl Export {
 }
 
 impl FileType {
-    fn line(self, partition: i32, seen: &Seen<'_>, formats: Formats) -> String {
+    fn line(self, topic: &str, partition: i32, seen: &Seen<'_>) -> String {
         let record = &seen.record;
         let header_bytes = HEADER_BYTES.saturating_mul(record.header_count as usize);
         let fits = record.encoded.len().saturating_add(header_bytes) <= MAX_RECORD_BYTES;
         let has_contents = fits && !seen.batch.is_control();
         let contents =
-            has_contents.then(|| Readable::new(record.key, record.value, record.headers(), formats));
+            has_contents.then(|| Readable::new(record.key, record.value, record.headers(), seen.decoder));
         let notes = seen.label.into_iter().chain((!fits).then_some(TOO_LARGE)).map(str::to_owned).collect();
         match self {
             Self::Csv => csv_line(partition, seen, contents, notes),
-            Self::JsonLines => json_line(partition, seen, contents, notes),
+            Self::JsonLines => json_line(topic, partition, seen, contents, notes),
         }
     }
 
@@ -138,10 +143,7 @@ impl FileType {
 
 /// Indented JSON stays JSON, which it would not with escaped line breaks.
 fn csv_cell(part: &Decoded<'_>) -> String {
-    match part {
-        Decoded::Json { text, .. } if validate(text).is_ok() => csv::cell(part.to_json().trim().as_bytes()),
-        _ => csv::cell(&part.text()),
-    }
+    part.valid_json().map_or_else(|| csv::cell(&part.text()), |json| csv::cell(json.trim().as_bytes()))
 }
 
 fn csv_line(
@@ -162,8 +164,15 @@ fn csv_line(
     format!("{},{partition},{},{},{note}\r\n", time::format(seen.time_ms), seen.offset, cells.join(","))
 }
 
-fn json_line(partition: i32, seen: &Seen<'_>, contents: Option<Readable<'_>>, notes: Vec<String>) -> String {
+fn json_line(
+    topic: &str,
+    partition: i32,
+    seen: &Seen<'_>,
+    contents: Option<Readable<'_>>,
+    notes: Vec<String>,
+) -> String {
     let mut position = Map::new();
+    position.insert("topic".to_owned(), topic.into());
     position.insert("partition".to_owned(), partition.into());
     position.insert("offset".to_owned(), seen.offset.into());
     position.insert("timestamp".to_owned(), seen.time_ms.into());

@@ -1,6 +1,6 @@
 //! Reads JSON as tokens, so that numbers, escapes and the order of fields stay as they were written.
 
-use ottla_admin::decode::json::unescaped;
+use ottla_decode::json::unescaped;
 
 /// Deeper values are neither searched nor indented further.
 const MAX_DEPTH: usize = 32;
@@ -152,7 +152,7 @@ pub fn indented(json: &[u8]) -> impl Iterator<Item = (String, &[u8], bool)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_admin::decode::json::validate;
+    use ottla_decode::json::validate;
 
     #[test]
     fn indenting_keeps_every_token() {

@@ -9,6 +9,7 @@ mod json;
 mod pace;
 mod query;
 pub mod reader;
+pub mod scan;
 mod search;
 mod selection;
 pub mod view;
@@ -102,7 +103,7 @@ pub fn stream(app: &Rc<App>, who: Identity, topic: &str, params: Params) -> Resp
                 output.send(json!({"reading": ottla_admin::escape::line(&reading)})).await?;
             }
             Search {
-                reader: Reader::open(&app, &who, &topic, query.partition).await?,
+                reader: Reader::open(&app, &who, &topic, query.partition, query.formats).await?,
                 query,
                 output: &output,
             }

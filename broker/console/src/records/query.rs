@@ -1,12 +1,13 @@
 //! The parameters of a search, and the records that they select.
 
 use super::filter::Filter;
-use super::reader::{Bounds, Reader, Seen};
+use super::reader::{Bounds, Reader};
+use super::scan::Seen;
 use crate::error::{Error, Result};
 use crate::params::Params;
-use crate::view::format::timestamp;
-use ottla_admin::decode::Formats;
+use crate::view::format::{count, timestamp};
 use ottla_client::{Isolation, OffsetSpec};
+use ottla_decode::Formats;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -79,11 +80,26 @@ impl Query {
     }
 
     pub fn selects(&self, seen: &Seen<'_>) -> bool {
-        (seen.label.is_none() || self.shows_uncommitted) && self.filter.matches(&seen.record, self.formats)
+        (seen.label.is_none() || self.shows_uncommitted) && self.filter.matches(&seen.record, seen.decoder)
     }
 
     pub fn visible(&self, bounds: &Bounds) -> Range<i64> {
         bounds.start..if self.shows_uncommitted { bounds.end } else { bounds.stable }
+    }
+
+    /// Says what the results may lack.
+    pub fn warnings(&self, reader: &Reader) -> Vec<String> {
+        let hidden: i128 = reader.bounds.values().map(|it| i128::from(it.end - self.visible(it).end)).sum();
+        let open = (hidden > 0 && self.start != Start::Live).then(|| {
+            format!(
+                "An open transaction holds back {}. Select \"Uncommitted\" to see them.",
+                count(hidden, "offset")
+            )
+        });
+        let undecoded = reader.reading.decoder.failures().map(|(side, reason)| {
+            format!("At least one {} is shown and searched as bytes, because {reason}.", side.name())
+        });
+        reader.warnings().chain(open).chain(undecoded).collect()
     }
 
     /// The offsets to search in each partition that the reader can reach.

@@ -1,6 +1,7 @@
 //! Reads ranges of one topic, and notes what it cannot read instead of failing as a whole.
 
 use super::pace;
+use super::scan::{Scan, Visitor};
 use crate::App;
 use crate::clients::UserClient;
 use crate::error::{Error, Result};
@@ -9,8 +10,8 @@ use crate::login::Identity;
 use crate::visit::describe_topic;
 use ottla_admin::text::abbreviate;
 use ottla_client::{Admin, Batches, Isolation, OffsetSpec};
-use ottla_records::control::{self, ControlRecord, Marker};
-use ottla_records::{BatchError, BatchHeader, RecordBatch, RecordRef};
+use ottla_decode::Formats;
+use ottla_schemas::Reading;
 use ottla_server::console::Gateway;
 use ottla_types::{ErrorCode, TopicId, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +24,6 @@ use std::time::{Duration, Instant};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The probe only makes a denial prompt, because every fetch is authorized.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
-const RECORDS_PER_CHECK: usize = 32;
 const MAX_WARNINGS: usize = 5;
 /// A search lets other requests run after this long.
 const TURN: Duration = Duration::from_millis(2);
@@ -40,15 +40,6 @@ pub struct Bounds {
     pub end: i64,
 }
 
-pub struct Seen<'a> {
-    pub offset: i64,
-    pub time_ms: i64,
-    pub record: RecordRef<'a>,
-    pub batch: &'a BatchHeader,
-    /// The reason why a `read_committed` consumer does not get the record.
-    pub label: Option<&'static str>,
-}
-
 pub struct Reader {
     admin: Admin,
     /// Looks up offsets with a short timeout, so that a hung broker does not hold up the other partitions.
@@ -60,11 +51,18 @@ pub struct Reader {
     /// The partitions that have no bounds, and why.
     pub unreachable: BTreeMap<i32, ErrorCode>,
     gaps: BTreeSet<String>,
+    pub reading: Reading,
 }
 
 impl Reader {
     /// Uses connections of its own, so that the user's pages do not wait behind its fetches.
-    pub async fn open(app: &Rc<App>, who: &Identity, topic: &str, partition: Option<i32>) -> Result<Self> {
+    pub async fn open(
+        app: &Rc<App>,
+        who: &Identity,
+        topic: &str,
+        partition: Option<i32>,
+        formats: Formats,
+    ) -> Result<Self> {
         let (admin, gateway) = (app.connect(who, REQUEST_TIMEOUT).await?, app.gateway.clone());
         let (id, bounds, unreachable, gaps) = Default::default();
         let mut reader = Self {
@@ -76,6 +74,7 @@ impl Reader {
             bounds,
             unreachable,
             gaps,
+            reading: app.schemas.reading(topic, formats).await,
         };
         reader.refresh(partition).await?;
         Ok(reader)
@@ -167,12 +166,7 @@ impl Reader {
     }
 
     /// Shows every record and marker in `range` to `visit`, by ascending offset.
-    pub async fn read(
-        &mut self,
-        index: i32,
-        range: &Range<i64>,
-        visit: &mut dyn FnMut(Seen<'_>) -> ControlFlow<()>,
-    ) -> Result<()> {
+    pub async fn read(&mut self, index: i32, range: &Range<i64>, visit: Visitor<'_>) -> Result<()> {
         let (admin, at, mut turn) =
             (self.admin.clone(), TopicPartition::new(&self.topic, index), Instant::now());
         let stable = self.bounds.get(&index).map_or(0, |it| it.stable).max(range.start).min(range.end);
@@ -191,7 +185,8 @@ impl Reader {
                 let label = is_aborted
                     .then_some("Aborted")
                     .or((isolation == Isolation::ReadUncommitted).then_some("Not stable"));
-                match self.decode(&batch, &part, label, visit) {
+                let scan = Scan { batch: &batch, range: &part, label, gateway: &self.gateway };
+                match scan.run(&mut self.reading, visit).await {
                     Ok(ControlFlow::Break(())) => return Ok(()),
                     Ok(ControlFlow::Continue(())) => {}
                     Err(error) => self.warn(format!(
@@ -213,47 +208,5 @@ impl Reader {
             }
         }
         Ok(())
-    }
-
-    fn decode(
-        &self,
-        batch: &RecordBatch,
-        range: &Range<i64>,
-        label: Option<&'static str>,
-        visit: &mut dyn FnMut(Seen<'_>) -> ControlFlow<()>,
-    ) -> std::result::Result<ControlFlow<()>, BatchError> {
-        if batch.header.record_count == 0 {
-            return Ok(ControlFlow::Continue(()));
-        }
-        batch.verify_crc()?;
-        let (records, batch) =
-            (batch.records(self.gateway.memory().console_decompressed_bytes())?, &batch.header);
-        let marker =
-            batch.is_control().then(|| match records.clone().next().map(|record| control::parse(&record?)) {
-                Some(Ok(ControlRecord::EndTransaction { marker: Marker::Commit, .. })) => "Commit marker",
-                Some(Ok(ControlRecord::EndTransaction { marker: Marker::Abort, .. })) => "Abort marker",
-                _ => "Control record",
-            });
-        let is_paced = self.gateway.has_producers();
-        for (index, record) in records.refs().enumerate() {
-            if is_paced && index % RECORDS_PER_CHECK == 0 {
-                pace::rest_if_due();
-            }
-            let record = record?;
-            let offset = batch.base_offset.saturating_add(record.offset_delta.into());
-            if range.contains(&offset)
-                && visit(Seen {
-                    offset,
-                    time_ms: record.timestamp(batch),
-                    record,
-                    batch,
-                    label: marker.or(label),
-                })
-                .is_break()
-            {
-                return Ok(ControlFlow::Break(()));
-            }
-        }
-        Ok(ControlFlow::Continue(()))
     }
 }

@@ -2,7 +2,8 @@
 
 use super::Output;
 use super::query::{Query, Start};
-use super::reader::{Reader, Seen};
+use super::reader::Reader;
+use super::scan::Seen;
 use super::selection::{Direction, Selection};
 use super::view::Row;
 use crate::error::{Error, Result};
@@ -50,15 +51,7 @@ impl Search<'_> {
     }
 
     fn warnings(&self) -> Vec<String> {
-        let hidden: i128 =
-            self.reader.bounds.values().map(|it| i128::from(it.end - self.query.visible(it).end)).sum();
-        let open = (hidden > 0 && self.query.start != Start::Live).then(|| {
-            format!(
-                "An open transaction holds back {}. Select \"Uncommitted\" to see them.",
-                count(hidden, "offset")
-            )
-        });
-        self.reader.warnings().chain(open).collect()
+        self.query.warnings(&self.reader)
     }
 
     async fn selection(&mut self) -> Selection {
@@ -170,7 +163,7 @@ impl Search<'_> {
                 furthest_ms = Some(seen.time_ms);
             }
             if query.selects(&seen) {
-                rows.insert(if is_forward { rows.len() } else { 0 }, Row::of(index, &seen, query.formats));
+                rows.insert(if is_forward { rows.len() } else { 0 }, Row::of(index, &seen));
                 rows.truncate(query.limit);
             }
             if is_forward && rows.len() == query.limit {

@@ -1,12 +1,12 @@
 //! Shows the bytes of records: in a row, and as JSON, text or hex.
 
 use super::json;
-use super::reader::Seen;
+use super::scan::{Seen, part_of};
 use crate::params::{Params, url};
 use crate::view::{Tone, badge, format};
 use maud::{Markup, html};
-use ottla_admin::decode::{Decoded, Formats, Reason, decode, text_prefix};
 use ottla_admin::escape;
+use ottla_decode::{Decoded, Reason, SchemaId, Side, text_prefix};
 use ottla_types::share::{DEAD_LETTER_HEADER_PREFIX, RANGE_COUNT_HEADER, RANGE_LAST_OFFSET_HEADER};
 
 const PREVIEW_BYTES: usize = 240;
@@ -16,10 +16,11 @@ const HEX_BYTES: usize = 32;
 /// The beginning of a decoded key or value.
 struct Preview {
     text: Vec<u8>,
-    failure: Option<Reason>,
+    /// The schema that undecoded bytes name.
+    schema: Option<SchemaId>,
 }
 
-pub fn is_shown_as_hex(bytes: &[u8], reason: Reason) -> bool {
+pub fn is_shown_as_hex(bytes: &[u8], reason: Reason<'_>) -> bool {
     reason == Reason::Requested || bytes.len() <= HEX_BYTES
 }
 
@@ -36,12 +37,17 @@ impl Preview {
             }
             _ => decoded.beginning(PREVIEW_BYTES).into_owned(),
         };
-        Self { text, failure: decoded.failure() }
+        let schema = match decoded.failure() {
+            Some(Reason::UnknownSchema { id, .. }) => Some(id),
+            Some(Reason::Unreadable { id, .. }) => id,
+            _ => None,
+        };
+        Self { text, schema }
     }
 
     fn render(preview: Option<&Self>) -> Markup {
         html! {
-            @if let Some(Reason::UnknownSchema(id)) = preview.and_then(|preview| preview.failure) {
+            @if let Some(id) = preview.and_then(|preview| preview.schema) {
                 (badge(Tone::Neutral, &format!("Schema {id}"))) " "
             }
             (nullable(preview.map(|preview| preview.text.as_slice())))
@@ -94,10 +100,14 @@ fn removed_range(header: impl Fn(&str) -> Option<Vec<u8>>) -> Option<String> {
 }
 
 impl Row {
-    pub fn of(partition: i32, seen: &Seen<'_>, formats: Formats) -> Self {
-        let Seen { offset, time_ms, label, record, batch } = *seen;
-        let preview = |bytes: Option<&[u8]>, format| {
-            let decoded = if batch.is_control() { Decoded::Text(&[]) } else { decode(bytes?, format) };
+    pub fn of(partition: i32, seen: &Seen<'_>) -> Self {
+        let Seen { offset, time_ms, label, record, batch, decoder } = *seen;
+        let preview = |side| {
+            let decoded = if batch.is_control() {
+                Decoded::Text(&[])
+            } else {
+                part_of(&record, side, decoder)?.decode()
+            };
             Some(Preview::of(&decoded))
         };
         let letter_header = |wanted: &str| {
@@ -113,8 +123,8 @@ impl Row {
             offset,
             time_ms,
             label,
-            key: preview(record.key, formats.key),
-            value: preview(record.value, formats.value),
+            key: preview(Side::Key),
+            value: preview(Side::Value),
             cause,
             range,
         }

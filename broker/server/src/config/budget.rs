@@ -142,6 +142,16 @@ impl MemoryBudget {
         free_bytes.max(2 * MIB).min(self.decompressed_bytes())
     }
 
+    /// The size up to which the console decodes a record with a schema.
+    pub fn console_decoded_bytes(&self) -> usize {
+        (self.limit_bytes() / 128).clamp(MIB, 8 * MIB)
+    }
+
+    /// The memory of the one process in which the console compiles a schema.
+    pub fn console_worker_bytes(&self) -> usize {
+        (self.limit_bytes() / 16).clamp(12 * MIB, 128 * MIB)
+    }
+
     /// The largest metadata snapshot that the broker receives. A snapshot is stored state, and a broker that refused
     /// it could not join its cluster.
     pub fn snapshot_bytes(&self) -> u64 {

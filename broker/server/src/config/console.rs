@@ -2,7 +2,7 @@
 
 use super::broker::http_endpoint;
 use super::console_logins::{ConsoleLogins, Exposure};
-use super::{BrokerConfig, ConfigError, Endpoint, NodeRole, Origin};
+use super::{BrokerConfig, ConfigError, Endpoint, NodeRole, Origin, SchemaConfig};
 use ottla_types::broker_key;
 use std::net::IpAddr;
 
@@ -20,6 +20,7 @@ pub struct ConsoleConfig {
     pub is_read_only: bool,
     /// The accepted host names besides localhost, in lower case and without a port.
     pub hosts: Vec<String>,
+    pub schemas: SchemaConfig,
 }
 
 impl ConsoleConfig {
@@ -50,6 +51,7 @@ impl ConsoleConfig {
         };
         Ok(Some(Self {
             hosts: hosts.into_iter().filter(|host| !host.is_empty()).map(str::to_ascii_lowercase).collect(),
+            schemas: SchemaConfig::parse(settings)?,
             endpoint,
             is_explicit,
             uses_tls,

@@ -36,6 +36,7 @@ mod quorum;
 mod sasl;
 #[cfg(test)]
 mod sasl_tests;
+mod schemas;
 pub(crate) mod seeds;
 mod settings;
 #[cfg(test)]
@@ -63,6 +64,7 @@ pub use oauth::{JwksEndpoint, OAuthConfig};
 pub use properties::parse_properties;
 pub use providers::Providers;
 pub use sasl::{SaslConfig, SaslListenerConfig};
+pub use schemas::SchemaConfig;
 pub use settings::{RawSettings, Sources};
 pub use text_file::read_text;
 pub(crate) use threads::default_threads;

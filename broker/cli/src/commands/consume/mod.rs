@@ -7,16 +7,19 @@ mod render;
 use crate::args::ConnectArgs;
 use crate::output::{self, note};
 use crate::progress::Progress;
+use crate::schemas::{SchemaArgs, WORKER};
 use crate::time;
 use anyhow::{Context, bail};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use ottla_admin::decode::{self, Formats};
 use ottla_client::{Admin, Client, Consumer, ConsumerOptions, Isolation, OffsetSpec, Start};
+use ottla_decode::{self as decode, Formats, Side};
+use ottla_schemas::Reading;
 use ottla_types::TopicPartition;
 use render::Renderer;
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write};
+use std::sync::Arc;
 use std::time::Duration;
 
 const EXAMPLES: &str = "\
@@ -29,6 +32,7 @@ Examples:
   ottla consume orders --keys --headers --offsets
   ottla consume orders --format json | jq .value
   ottla consume orders --keys --decode               binary numbers and escaped JSON as text
+  ottla consume orders --schema-registry http://localhost:8081
   ottla consume orders --format '%p:%o %k=%v\\n'
   ottla consume orders --queue packers               share the records with other consumers
 
@@ -37,6 +41,8 @@ Placeholders: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %
 
 On a terminal, control characters in records are escaped. A pipe or a file gets the exact bytes.";
 
+/// A key or a value with a schema stays bytes if its JSON would be larger.
+const MAX_JSON_BYTES: usize = 256 << 20;
 /// A share group decides these for all of its members.
 const POSITION_OPTIONS: [&str; 5] = ["partition", "from", "from_beginning", "until_end", "committed"];
 
@@ -83,15 +89,27 @@ pub(crate) struct ConsumeArgs {
     /// Placeholder for a null key or value. Also applies to templates.
     #[arg(long, default_value = "null", help_heading = "Text")]
     null: String,
-    /// Print keys, values and headers as the console shows them: JSON without escapes, binary numbers as digits,
-    /// and other binary data as hex.
+    /// Print keys, values and headers as the console shows them: Avro and Protobuf as JSON, binary numbers as
+    /// digits, and other binary data as hex. The options for schemas imply this.
     #[arg(long, conflicts_with = "exec", help_heading = "Decoding")]
     decode: bool,
     /// Decode keys as auto, text, integer, float or hex. Implies --decode.
-    #[arg(long, value_name = "FORMAT", conflicts_with = "exec", help_heading = "Decoding")]
+    #[arg(
+        long,
+        value_name = "FORMAT",
+        conflicts_with = "exec",
+        conflicts_with = "key_source",
+        help_heading = "Decoding"
+    )]
     key_as: Option<decode::Format>,
     /// Decode values as auto, text, integer, float or hex. Implies --decode.
-    #[arg(long, value_name = "FORMAT", conflicts_with = "exec", help_heading = "Decoding")]
+    #[arg(
+        long,
+        value_name = "FORMAT",
+        conflicts_with = "exec",
+        conflicts_with = "value_source",
+        help_heading = "Decoding"
+    )]
     value_as: Option<decode::Format>,
     /// Skip aborted and open transactions (isolation.level=read_committed).
     #[arg(long)]
@@ -104,11 +122,14 @@ pub(crate) struct ConsumeArgs {
     /// rejects it, and others release it for a retry.
     #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new(), help_heading = "Queue",
         requires = "queue", conflicts_with_all = POSITION_OPTIONS,
-        conflicts_with_all = ["format", "keys", "headers", "offsets", "timestamps", "null"])]
+        conflicts_with_all = ["format", "keys", "headers", "offsets", "timestamps", "null"],
+        conflicts_with_all = ["schema_registry", "value_source", "key_source"])]
     exec: Option<String>,
     /// Suppress progress and summary messages.
     #[arg(short, long)]
     quiet: bool,
+    #[command(flatten)]
+    schemas: SchemaArgs,
     #[command(flatten)]
     connect: ConnectArgs,
 }
@@ -118,12 +139,26 @@ impl ConsumeArgs {
         self.queue.is_some()
     }
 
-    fn renderer(&self) -> Renderer {
-        let decodes = self.decode || self.key_as.is_some() || self.value_as.is_some();
+    async fn reading(&self) -> anyhow::Result<Reading> {
         let formats =
             Formats { key: self.key_as.unwrap_or_default(), value: self.value_as.unwrap_or_default() };
-        Renderer {
-            decoding: decodes.then_some(formats),
+        let registry = self.schemas.registry(&self.connect)?.map(Arc::new);
+        let mut reading = Reading::new(formats, registry, MAX_JSON_BYTES);
+        for side in [Side::Key, Side::Value] {
+            if let Some(file) = self.schemas.file(side) {
+                let compiled = file.compile(WORKER).await.map_err(anyhow::Error::msg)?;
+                reading.decoder.use_file(side, Ok(compiled));
+            }
+        }
+        Ok(reading)
+    }
+
+    async fn renderer(&self) -> anyhow::Result<Renderer> {
+        let decodes =
+            self.decode || self.key_as.is_some() || self.value_as.is_some() || self.schemas.is_any_set();
+        Ok(Renderer {
+            reading: if decodes { Some(self.reading().await?) } else { None },
+            warned: Default::default(),
             format: self.format.clone(),
             keys: self.keys,
             headers: self.headers,
@@ -131,7 +166,7 @@ impl ConsumeArgs {
             timestamps: self.timestamps,
             null: self.null.clone(),
             escapes: std::io::stdout().is_terminal(),
-        }
+        })
     }
 }
 
@@ -162,8 +197,9 @@ fn seconds(text: &str) -> Result<Duration, &'static str> {
 }
 
 pub(crate) async fn run(args: Box<ConsumeArgs>) -> anyhow::Result<()> {
+    let mut renderer = args.renderer().await?;
     if let Some(group) = &args.queue {
-        return queue::run(&args, group).await;
+        return queue::run(&args, group, renderer).await;
     }
     if let (StartPosition::At(Start::Timestamp(time_ms)), false) = (args.from, args.quiet) {
         note!("reading from {}", time::format(time_ms));
@@ -178,9 +214,8 @@ pub(crate) async fn run(args: Box<ConsumeArgs>) -> anyhow::Result<()> {
         progress: Progress::beside_output(args.quiet),
     };
     reader.assign(&client, &args, isolation).await?;
-    let renderer = args.renderer();
     let read = tokio::select! {
-        read = reader.read(&args, &renderer) => read,
+        read = reader.read(&args, &mut renderer) => read,
         _ = tokio::signal::ctrl_c() => Ok(()),
         () = output::closed() => return Ok(()),
     };
@@ -257,7 +292,7 @@ impl Reader {
         }
     }
 
-    async fn read(&mut self, args: &ConsumeArgs, renderer: &Renderer) -> anyhow::Result<()> {
+    async fn read(&mut self, args: &ConsumeArgs, renderer: &mut Renderer) -> anyhow::Result<()> {
         let mut out = std::io::BufWriter::with_capacity(1 << 16, std::io::stdout());
         while !(args.until_end && self.consumer.is_idle()) {
             if args.max_messages.is_some_and(|max| self.seen >= max) {
@@ -277,6 +312,7 @@ impl Reader {
                 {
                     break;
                 }
+                renderer.prepare(record).await;
                 renderer.write(&mut out, &fetched.topic, fetched.partition, record)?;
                 self.seen += 1;
             }

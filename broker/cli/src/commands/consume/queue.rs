@@ -3,6 +3,7 @@
 //! A record is accepted only after it was flushed to stdout, or after its command succeeded. The first signal
 //! lets the current records finish, and the second abandons them. The consumer is closed in either case.
 
+use super::render::Renderer;
 use super::{ConsumeArgs, exec};
 use crate::commands::group::share::hint_before_joining;
 use crate::exit::unless_stopped;
@@ -18,11 +19,11 @@ use std::time::Duration;
 
 const MAX_POLL_RECORDS: u64 = 500;
 
-pub(super) async fn run(args: &ConsumeArgs, group: &str) -> anyhow::Result<()> {
+pub(super) async fn run(args: &ConsumeArgs, group: &str, mut renderer: Renderer) -> anyhow::Result<()> {
     let mut signals = StopSignals::install()?;
     let Ok(consumer) = unless_stopped(&mut signals, join(args, group)).await else { return Ok(()) };
     let mut worker = Worker { args, consumer: consumer?, signals, is_stopping: false, seen: 0 };
-    let worked = worker.work().await;
+    let worked = worker.work(&mut renderer).await;
     worker.consumer.close().await;
     if worked.is_ok() && !args.quiet {
         note!("{}", output::count(worker.seen, "record"));
@@ -50,7 +51,7 @@ struct Worker<'a> {
 }
 
 impl Worker<'_> {
-    async fn work(&mut self) -> anyhow::Result<()> {
+    async fn work(&mut self, renderer: &mut Renderer) -> anyhow::Result<()> {
         let mut progress = Progress::beside_output(self.args.quiet || self.args.exec.is_some());
         while let Some(records) = self.acquire().await? {
             match &self.args.exec {
@@ -59,7 +60,7 @@ impl Worker<'_> {
                         self.execute(command, record).await?;
                     }
                 }
-                None => self.print(&records).await?,
+                None => self.print(renderer, &records).await?,
             }
             progress.show(|| output::count(self.seen, "record"));
         }
@@ -88,9 +89,19 @@ impl Worker<'_> {
         }
     }
 
-    async fn print(&mut self, records: &[AcquiredRecord]) -> anyhow::Result<()> {
-        let (renderer, mut bytes) = (self.args.renderer(), Vec::new());
-        records.iter().try_for_each(|record| renderer.write_acquired(&mut bytes, record))?;
+    async fn print(&mut self, renderer: &mut Renderer, records: &[AcquiredRecord]) -> anyhow::Result<()> {
+        let mut bytes = Vec::new();
+        let rendered = async {
+            for acquired in records {
+                renderer.prepare(&acquired.record).await;
+                if let Some(cause) = renderer.reading.as_ref().and_then(|reading| reading.trouble.as_ref()) {
+                    bail!("cannot load a schema, so the records stay in the queue: {cause}");
+                }
+                renderer.write_acquired(&mut bytes, acquired)?;
+            }
+            anyhow::Ok(())
+        };
+        self.while_locked(records, rendered).await??;
         // A slow reader must not block heartbeats and renewals.
         let written = tokio::task::spawn_blocking(move || {
             let mut out = std::io::stdout().lock();

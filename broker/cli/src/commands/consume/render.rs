@@ -5,12 +5,16 @@ use crate::{escape, time};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use ottla_admin::decode::record::Readable;
-use ottla_admin::decode::{self, Formats, decode};
 use ottla_client::{AcquiredRecord, FetchedRecord};
+use ottla_decode::record::Readable;
+use ottla_decode::{self as decode, Part, Side};
+use ottla_schemas::Reading;
 use serde_json::{Map, Value, json};
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::io::{self, Write};
-use std::sync::Once;
+
+const MAX_WARNINGS: usize = 10;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Format {
@@ -104,7 +108,9 @@ fn piece(name: char) -> Result<Piece, String> {
 pub(super) struct Renderer {
     pub(super) format: Format,
     /// `None` prints the stored bytes.
-    pub(super) decoding: Option<Formats>,
+    pub(super) reading: Option<Reading>,
+    /// The reasons for hex that were printed.
+    pub(super) warned: RefCell<BTreeSet<String>>,
     pub(super) keys: bool,
     pub(super) headers: bool,
     pub(super) offsets: bool,
@@ -115,6 +121,13 @@ pub(super) struct Renderer {
 }
 
 impl Renderer {
+    /// Loads the schemas of the record that is written next.
+    pub(super) async fn prepare(&mut self, record: &FetchedRecord) {
+        if let Some(reading) = &mut self.reading {
+            reading.prepare(record.key.as_deref(), record.value.as_deref(), &record.headers).await;
+        }
+    }
+
     pub(super) fn write(
         &self,
         out: &mut impl Write,
@@ -153,11 +166,11 @@ impl Renderer {
         object.insert("offset".to_owned(), record.offset.into());
         object.insert("timestamp".to_owned(), record.timestamp.into());
         object.extend(delivery_count.map(|count| ("delivery_count".to_owned(), count)));
-        let line = match self.decoding {
-            Some(formats) => {
+        let line = match &self.reading {
+            Some(reading) => {
                 let headers = record.headers.iter().map(|(name, value)| (name.as_bytes(), value.as_deref()));
                 let readable =
-                    Readable::new(record.key.as_deref(), record.value.as_deref(), headers, formats);
+                    Readable::new(record.key.as_deref(), record.value.as_deref(), headers, &reading.decoder);
                 readable.to_json(&object).into_bytes()
             }
             None => serde_json::to_vec(&with_contents(object, record))?,
@@ -178,10 +191,10 @@ impl Renderer {
             out.write_all(b"\t")?;
         }
         if self.keys {
-            self.bytes(out, record.key.as_ref(), |formats| formats.key)?;
+            self.side(out, record, Side::Key)?;
             out.write_all(b"\t")?;
         }
-        self.bytes(out, record.value.as_ref(), |formats| formats.value)?;
+        self.side(out, record, Side::Value)?;
         out.write_all(b"\n")
     }
 
@@ -199,8 +212,8 @@ impl Renderer {
             Piece::Topic => self.content(out, topic.as_bytes()),
             Piece::Partition => write!(out, "{partition}"),
             Piece::Offset => write!(out, "{}", record.offset),
-            Piece::Key => self.bytes(out, record.key.as_ref(), |formats| formats.key),
-            Piece::Value => self.bytes(out, record.value.as_ref(), |formats| formats.value),
+            Piece::Key => self.side(out, record, Side::Key),
+            Piece::Value => self.side(out, record, Side::Value),
             Piece::Headers => self.headers(out, record),
             Piece::Timestamp => write!(out, "{}", record.timestamp),
             Piece::Date => out.write_all(time::format(record.timestamp).as_bytes()),
@@ -209,18 +222,27 @@ impl Renderer {
         }
     }
 
-    fn bytes(
-        &self,
-        out: &mut impl Write,
-        bytes: Option<&Bytes>,
-        format: fn(Formats) -> decode::Format,
-    ) -> io::Result<()> {
-        static FIRST_FAILURE: Once = Once::new();
-        let Some(bytes) = bytes else { return self.content(out, self.null.as_bytes()) };
-        let Some(formats) = self.decoding else { return self.content(out, bytes) };
-        let decoded = decode(bytes, format(formats));
-        if let Some(reason) = decoded.failure() {
-            FIRST_FAILURE.call_once(|| note!("warning: a record is printed as hex, because {reason}"));
+    fn side(&self, out: &mut impl Write, record: &FetchedRecord, side: Side) -> io::Result<()> {
+        let bytes = if side == Side::Key { &record.key } else { &record.value };
+        let part = bytes.as_deref().map(|bytes| match &self.reading {
+            Some(reading) => reading.part(side, bytes, &record.headers),
+            None => Part::plain(bytes, decode::Format::Auto),
+        });
+        self.part(out, part)
+    }
+
+    fn part(&self, out: &mut impl Write, part: Option<Part<'_>>) -> io::Result<()> {
+        let Some(part) = part else { return self.content(out, self.null.as_bytes()) };
+        if self.reading.is_none() {
+            return self.content(out, part.bytes);
+        }
+        let decoded = part.decode();
+        let mut warned = self.warned.borrow_mut();
+        if let Some(reason) = decoded.failure()
+            && warned.len() < MAX_WARNINGS
+            && warned.insert(reason.to_string())
+        {
+            note!("warning: a record is printed as hex, because {reason}");
         }
         self.content(out, &decoded.text())
     }
@@ -233,7 +255,7 @@ impl Renderer {
         for (index, (name, value)) in record.headers.iter().enumerate() {
             let comma = if index == 0 { "" } else { "," };
             self.content(out, format!("{comma}{name}=").as_bytes())?;
-            self.bytes(out, value.as_ref(), |_| decode::Format::Auto)?;
+            self.part(out, value.as_deref().map(|bytes| Part::plain(bytes, decode::Format::Auto)))?;
         }
         Ok(())
     }
@@ -281,7 +303,8 @@ mod tests {
     fn rendered(text: &str) -> String {
         let renderer = Renderer {
             format: format(text).unwrap(),
-            decoding: None,
+            reading: None,
+            warned: RefCell::default(),
             keys: true,
             headers: false,
             offsets: true,

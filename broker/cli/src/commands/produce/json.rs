@@ -6,12 +6,10 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use ottla_client::OutgoingRecord;
 use ottla_core::diagnostics::quote;
-use serde::Deserializer as _;
-use serde::de::{MapAccess, Visitor};
+use ottla_decode::json::members;
+use serde_json::Value;
 use serde_json::value::RawValue;
-use serde_json::{Deserializer, Value};
 use std::collections::BTreeMap;
-use std::fmt;
 
 /// The last three describe the record's source in the output of `ottla consume`, and are not stored.
 const RECORD_FIELDS: &[&str] = &[
@@ -78,28 +76,13 @@ impl<'a> Json<'a> {
     }
 }
 
-/// Collects the entries of an object. A map would hide that a name appears twice.
-struct Entries;
-
-impl<'a> Visitor<'a> for Entries {
-    type Value = Vec<(String, &'a RawValue)>;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'a>>(self, mut object: A) -> Result<Self::Value, A::Error> {
-        std::iter::from_fn(|| object.next_entry().transpose()).collect()
-    }
-}
-
 struct Fields<'a>(BTreeMap<&'static str, Json<'a>>);
 
 impl<'a> Fields<'a> {
     fn of(object: &Json<'a>, known: &[&'static str]) -> anyhow::Result<Self> {
         ensure!(object.value.is_object(), "not a JSON object");
         let mut fields = BTreeMap::new();
-        for (name, raw) in Deserializer::from_str(object.text).deserialize_map(Entries)? {
+        for (name, raw) in members(object.text)? {
             let Some(name) = known.iter().find(|known| **known == name) else {
                 ensure!(
                     name != "decoded",

@@ -1,6 +1,7 @@
 //! `ottla produce` sends records from arguments, stdin or a file.
 
 mod deliveries;
+mod encoding;
 mod input;
 mod json;
 mod placement;
@@ -9,11 +10,13 @@ use crate::args::ConnectArgs;
 use crate::exit::Usage;
 use crate::input::{StdinLines, read_bytes};
 use crate::output::note;
+use crate::schemas::SchemaArgs;
 use crate::time;
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use deliveries::{Deliveries, Sent};
+use encoding::Encoding;
 use input::{Format, LineReader};
 use ottla_client::{Acks, ClientError, OutgoingRecord, Producer, ProducerOptions};
 use ottla_records::Compression;
@@ -31,6 +34,7 @@ Examples:
   ottla produce orders --key-separator : <<< 'customer-7:hello'
   ottla produce orders --file picture.png -k picture  the whole file is one record
   ottla produce users -k 7 --tombstone                deletes key 7 of a compacted topic
+  ottla produce orders --schema orders-value < orders.jsonl
   ottla consume a --from-beginning -e --committed -f json | ottla produce b -f json --repartition
 
 With --format json, each line is an object as printed by `ottla consume --format json`. The fields \
@@ -73,7 +77,8 @@ pub(crate) struct ProduceArgs {
     /// Write to this partition [default: chosen by key].
     #[arg(short, long)]
     partition: Option<i32>,
-    /// How a key selects its partition [default: auto with --tombstone or --null, and otherwise murmur2].
+    /// How a key selects its partition [default: auto with --tombstone, --null or --key-schema, and otherwise
+    /// murmur2].
     #[arg(long, value_enum, conflicts_with = "partition")]
     partitioner: Option<PartitionerArg>,
     /// Ignore the partition field of JSON lines, as for a copy to a topic with fewer partitions.
@@ -118,6 +123,14 @@ pub(crate) struct ProduceArgs {
     /// Suppress progress and summary messages.
     #[arg(short, long)]
     quiet: bool,
+    /// Encode each value from JSON with the latest schema of this subject, or with the schema id:NUMBER.
+    #[arg(long, value_name = "SUBJECT", group = "value_source", help_heading = "Schemas")]
+    schema: Option<String>,
+    /// Encode each key in the same way.
+    #[arg(long, value_name = "SUBJECT", group = "key_source", help_heading = "Schemas")]
+    key_schema: Option<String>,
+    #[command(flatten)]
+    schemas: SchemaArgs,
     #[command(flatten)]
     connect: ConnectArgs,
 }
@@ -128,6 +141,7 @@ fn compression(text: &str) -> Result<Compression, String> {
 
 pub(crate) async fn run(args: ProduceArgs) -> anyhow::Result<()> {
     check_usage(&args)?;
+    let encoding = Encoding::load(&args).await?;
     let client = args.connect.connect().await?;
     let placement = Placement::choose(&client, &args).await?;
     if let Some(timestamp_ms) = args.timestamp.filter(|_| !args.quiet) {
@@ -154,7 +168,7 @@ pub(crate) async fn run(args: ProduceArgs) -> anyhow::Result<()> {
         note!("enter one record per line; press Ctrl-D to finish");
     }
     let mut deliveries = Deliveries::new(args.quiet || is_typed);
-    let sending = async { Ok(Sender { args: &args, placement, producer, sent }.run().await) };
+    let sending = async { Ok(Sender { args: &args, encoding, placement, producer, sent }.run().await) };
     let (input, ()) = tokio::try_join!(sending, deliveries.collect(in_flight))?;
     let summary = deliveries.finish(input, &args.topic)?;
     if !args.quiet {
@@ -188,6 +202,7 @@ fn check_usage(args: &ProduceArgs) -> anyhow::Result<()> {
 /// Passes the input to the producer, and each pending result to [`Deliveries`].
 struct Sender<'a> {
     args: &'a ProduceArgs,
+    encoding: Encoding,
     placement: Option<Placement>,
     producer: Producer,
     sent: mpsc::Sender<Sent>,
@@ -219,9 +234,10 @@ impl Sender<'_> {
         }
         if args.values.is_empty() {
             let value = args.file.as_deref().map(|path| read_bytes(path, MAX_RECORD_BYTES)).transpose()?;
-            return self.send(OutgoingRecord { value, ..reader.template }, None).await;
+            return self.send(self.encoding.apply(OutgoingRecord { value, ..reader.template })?, None).await;
         }
-        let records = args.values.iter().map(|value| reader.record(value.clone().into()));
+        let records =
+            args.values.iter().map(|value| self.encoding.apply(reader.record(value.clone().into())?));
         for record in records.collect::<Result<Vec<_>, _>>()? {
             self.send(record, None).await?;
         }
@@ -234,9 +250,8 @@ impl Sender<'_> {
             let place = || format!("line {number}");
             let Some(line) = lines.next().await.with_context(place)? else { break };
             if !reader.skips(&line) {
-                self.send(reader.record(line).with_context(place)?, Some(number))
-                    .await
-                    .with_context(place)?;
+                let record = reader.record(line).and_then(|record| self.encoding.apply(record));
+                self.send(record.with_context(place)?, Some(number)).await.with_context(place)?;
             }
         }
         Ok(())
@@ -246,7 +261,7 @@ impl Sender<'_> {
         let slot = self.sent.reserve().await?;
         let names_partition = record.partition != self.args.partition;
         if let Some(placement) = &self.placement {
-            placement.place(&mut record);
+            placement.place(&mut record)?;
         }
         match self.producer.send(record).await {
             Err(ClientError::Misuse(reason)) if names_partition && reason.contains("partition") => {

@@ -6,6 +6,7 @@ use anyhow::{Context, bail};
 use clap::ValueEnum;
 use ottla_admin::partitioner::{Basis, KeyHash, Partitioner};
 use ottla_client::{Admin, Client, OutgoingRecord};
+use ottla_schemas::ID_MARK;
 use ottla_types::ErrorCode;
 use std::sync::Once;
 
@@ -23,7 +24,11 @@ pub(super) enum PartitionerArg {
 
 pub(super) struct Placement {
     partitioner: Partitioner,
+    /// The latest version of a subject may not be the one that the topic's keys have.
+    has_key_subject: bool,
+    has_one_partition: bool,
     first_guess: Once,
+    first_other_schema: Once,
 }
 
 impl Placement {
@@ -34,13 +39,12 @@ impl Placement {
             Some(PartitionerArg::Crc32) => Some(KeyHash::Crc32),
             Some(PartitionerArg::Fnv1a) => Some(KeyHash::Fnv1a),
             Some(PartitionerArg::Auto) => None,
-            None if deletes_keys => None,
+            None if deletes_keys || args.key_schema.is_some() => None,
             None | Some(PartitionerArg::Murmur2) => return Ok(None),
         };
         let admin = Admin::new(client.clone());
         let described = admin.describe_topics(std::slice::from_ref(&args.topic)).await?.pop();
         let topic = match described.context("the broker did not describe the topic")? {
-            (_, Ok(topic)) if topic.partitions.len() == 1 => return Ok(None),
             (_, Ok(topic)) => topic,
             // The producer may create the topic, which then has no keys to follow.
             (_, Err(error)) if hash.is_none() && error.code == ErrorCode::UnknownTopicOrPartition => {
@@ -52,15 +56,31 @@ impl Placement {
             Some(_) => Partitioner::new(topic.partitions.len(), hash),
             None => Partitioner::learn(&admin, &topic, MAX_RECORD_BYTES).await,
         };
-        Ok(Some(Self { partitioner, first_guess: Once::new() }))
+        Ok(Some(Self {
+            partitioner,
+            has_key_subject: args.key_schema.as_ref().is_some_and(|name| !name.starts_with(ID_MARK)),
+            has_one_partition: topic.partitions.len() == 1,
+            first_guess: Once::new(),
+            first_other_schema: Once::new(),
+        }))
     }
 
-    pub(super) fn place(&self, record: &mut OutgoingRecord) {
-        let (Some(key), None) = (&record.key, record.partition) else { return };
+    pub(super) fn place(&self, record: &mut OutgoingRecord) -> anyhow::Result<()> {
+        let Some(key) = &record.key else { return Ok(()) };
+        if let Some(other) = self.partitioner.other_schema_of(key) {
+            if self.has_key_subject && record.value.is_none() {
+                bail!("{other}");
+            }
+            self.first_other_schema.call_once(|| note!("warning: {other}"));
+        }
+        if record.partition.is_some() || self.has_one_partition {
+            return Ok(());
+        }
         let (partition, basis) = self.partitioner.partition_of(key);
         if basis == Basis::Default {
             self.first_guess.call_once(|| note!("warning: {basis}; see --partitioner and --partition"));
         }
         record.partition = Some(partition);
+        Ok(())
     }
 }

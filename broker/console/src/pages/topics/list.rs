@@ -58,7 +58,8 @@ pub async fn rows(visit: &Visit) -> Result<Vec<Row>> {
 }
 
 pub fn none(visit: &Visit) -> Markup {
-    empty("No topics yet", &visit.with_acl_hint("Create one with New topic, or with `ottla topic create`."))
+    let button = if visit.may_change() { "New topic, or with " } else { "" };
+    empty("No topics yet", &visit.with_acl_hint(&format!("Create one with {button}`ottla topic create`.")))
 }
 
 pub async fn page(visit: &Visit) -> Result<Page> {

@@ -8,7 +8,7 @@ mod term;
 #[cfg(test)]
 mod tests;
 
-use ottla_admin::decode::Formats;
+use ottla_decode::Decoder;
 use ottla_records::RecordRef;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -40,8 +40,8 @@ impl Filter {
         self.expression.is_none()
     }
 
-    pub fn matches(&self, record: &RecordRef<'_>, formats: Formats) -> bool {
-        self.expression.as_ref().is_none_or(|expression| expression.matches(record, formats))
+    pub fn matches(&self, record: &RecordRef<'_>, decoder: &Decoder) -> bool {
+        self.expression.as_ref().is_none_or(|expression| expression.matches(record, decoder))
     }
 
     /// Sentences that say how the search was understood.
@@ -57,12 +57,12 @@ pub fn quoted(text: &str) -> String {
 }
 
 impl Expression {
-    fn matches(&self, record: &RecordRef<'_>, formats: Formats) -> bool {
+    fn matches(&self, record: &RecordRef<'_>, decoder: &Decoder) -> bool {
         match self {
-            Self::Term(term) => term.matches(record, formats),
-            Self::Not(inner) => !inner.matches(record, formats),
-            Self::All(parts) => parts.iter().all(|part| part.matches(record, formats)),
-            Self::Any(parts) => parts.iter().any(|part| part.matches(record, formats)),
+            Self::Term(term) => term.matches(record, decoder),
+            Self::Not(inner) => !inner.matches(record, decoder),
+            Self::All(parts) => parts.iter().all(|part| part.matches(record, decoder)),
+            Self::Any(parts) => parts.iter().any(|part| part.matches(record, decoder)),
         }
     }
 }

@@ -12,7 +12,7 @@ use super::decimal::Decimal;
 use super::pasted::{split_at_mark, split_json};
 use super::term::{Field, Relation, Term, date_ms};
 use super::{Expression, Filter, hints};
-use ottla_admin::decode::json::unescaped;
+use ottla_decode::json::unescaped;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 

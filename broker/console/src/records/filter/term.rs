@@ -2,16 +2,19 @@
 
 use super::decimal::Decimal;
 use super::{pasted, quoted};
+use crate::records::scan::part_of;
 use crate::records::{json, view};
-use ottla_admin::decode::json::unescaped;
-use ottla_admin::decode::{Decoded, Format, Formats, decode, hex};
 use ottla_admin::time;
+use ottla_decode::json::unescaped;
+use ottla_decode::{Decoded, Decoder, Format, Part, Side, hex};
 use ottla_records::RecordRef;
 use regex::bytes::{Regex, RegexBuilder};
 use std::cmp::Ordering;
 use std::fmt;
 
 const MAX_REGEX_BYTES: usize = 128 << 10;
+/// Both a date and a time in Unix seconds have this length.
+const MIN_TIME_BYTES: usize = 10;
 const MAX_TIME_BYTES: usize = 100;
 /// Hex digits take twice the memory of their bytes. An operand with `0x` needs none, and is found anywhere.
 const MAX_HEX_BYTES: usize = 64 << 10;
@@ -49,8 +52,8 @@ pub struct Term {
     pattern: Regex,
     /// The operand's value, if it is a number.
     number: Option<Decimal>,
-    /// The operand's time, if it begins with a date.
-    time_ms: Option<i64>,
+    /// The operand's time, if it begins with a date or is long enough for a Unix time.
+    time_ns: Option<i128>,
     /// The operand's bytes, if it has the form `0x00ff`.
     bytes: Option<Vec<u8>>,
     /// JSON without escapes can have the field only if it matches this, which is much faster to find out.
@@ -118,23 +121,24 @@ impl Term {
         let outline =
             name.and_then(|name| compile(&format!(r#"(?-i:{name})"\s*:\s*(?:{value_outline})"#)).ok());
         let bytes = hex::parse(&operand).filter(|bytes| operand.starts_with("0x") && !bytes.is_empty());
-        Ok(Self { field, relation, time_ms: date_ms(&operand), operand, pattern, number, bytes, outline })
+        let time_ns = time::parse_ns(&operand).ok().filter(|_| operand.len() >= MIN_TIME_BYTES);
+        Ok(Self { field, relation, time_ns, operand, pattern, number, bytes, outline })
     }
 
-    pub fn matches(&self, record: &RecordRef<'_>, formats: Formats) -> bool {
+    pub fn matches(&self, record: &RecordRef<'_>, decoder: &Decoder) -> bool {
+        let test = |side, path: &[String]| self.test_part(part_of(record, side, decoder), path);
+        let test_header =
+            |value: Option<&[u8]>| self.test_part(value.map(|bytes| Part::plain(bytes, Format::Auto)), &[]);
         match &self.field {
-            Field::Key(path) => self.test_part(record.key, formats.key, path),
-            Field::Value(path) => self.test_part(record.value, formats.value, path),
+            Field::Key(path) => test(Side::Key, path),
+            Field::Value(path) => test(Side::Value, path),
             Field::Header(wanted) => record.headers().any(|(name, value)| {
-                name == wanted.as_bytes()
-                    && (self.asks_for_presence() || self.test_part(value, Format::Auto, &[]))
+                name == wanted.as_bytes() && (self.asks_for_presence() || test_header(value))
             }),
             Field::Any => {
-                self.test_part(record.key, formats.key, &[])
-                    || self.test_part(record.value, formats.value, &[])
-                    || record
-                        .headers()
-                        .any(|(name, value)| self.test_text(name) || self.test_part(value, Format::Auto, &[]))
+                test(Side::Key, &[])
+                    || test(Side::Value, &[])
+                    || record.headers().any(|(name, value)| self.test_text(name) || test_header(value))
             }
         }
     }
@@ -143,29 +147,31 @@ impl Term {
         self.relation == Relation::Contains && self.operand.is_empty()
     }
 
-    fn test_part(&self, bytes: Option<&[u8]>, format: Format, path: &[String]) -> bool {
-        let Some(bytes) = bytes else {
+    fn test_part(&self, part: Option<Part<'_>>, path: &[String]) -> bool {
+        let Some(part) = part else {
             return path.is_empty() && self.operand == "null" && self.test_text(b"null");
         };
         if path.is_empty() {
-            return self.test_whole(bytes, format);
+            return self.test_whole(part);
         }
-        let may_match = self.outline.as_ref().is_none_or(|outline| outline.is_match(bytes))
-            || memchr::memchr(b'\\', bytes).is_some();
+        let may_match = !part.is_literal()
+            || self.outline.as_ref().is_none_or(|outline| outline.is_match(part.bytes))
+            || memchr::memchr(b'\\', part.bytes).is_some();
+        let has_field = |text: &[u8]| json::any_field(text, path, &|value| self.test_json(value));
         may_match
-            && match decode(bytes, format) {
-                Decoded::Json { text, .. } | Decoded::Text(text) => {
-                    json::any_field(text, path, &|value| self.test_json(value))
-                }
+            && match part.decode_field(path) {
+                Decoded::Json { text, .. } => has_field(&text),
+                Decoded::Text(text) => has_field(text),
                 Decoded::Number { .. } | Decoded::Bytes { .. } => false,
             }
     }
 
-    fn test_whole(&self, bytes: &[u8], format: Format) -> bool {
+    fn test_whole(&self, part: Part<'_>) -> bool {
+        let bytes = part.bytes;
         if self.test_hex(bytes) {
             return true;
         }
-        let decoded = decode(bytes, format);
+        let decoded = part.decode();
         match &decoded {
             // A log line can have JSON within it.
             Decoded::Text(text) if self.relation == Relation::Contains => {
@@ -194,7 +200,11 @@ impl Term {
         match self.relation {
             Relation::Compares { .. } | Relation::HasJson { .. } => false,
             Relation::Contains => text.starts_with(b"\"") && self.test_text(&decoded.text()),
-            Relation::Equals | Relation::MatchesRegex => self.test_text(&decoded.text()),
+            Relation::Equals | Relation::MatchesRegex => {
+                let is_as_tested =
+                    matches!(text, [b'{' | b'[', .., b'}' | b']']) && memchr::memchr(b'\\', text).is_none();
+                !is_as_tested && self.test_text(&decoded.text())
+            }
         }
     }
 
@@ -212,7 +222,7 @@ impl Term {
         match (self.relation, &self.number) {
             // A string such as "007" equals only the same text, but the number 7.0 equals 7.
             (Relation::Equals, Some(number)) if !is_string => Decimal::parse(value).as_ref() == Some(number),
-            (Relation::Compares { .. }, None) if !is_string && self.time_ms.is_none() => false,
+            (Relation::Compares { .. }, None) if !is_string && self.time_ns.is_none() => false,
             _ if is_string => self.test_text(&unescaped(json::without_quotes(value))),
             // Text in brackets can be mistaken for JSON, and its backslashes are then no escapes.
             _ => self.test_with_and_without_escapes(value),
@@ -230,12 +240,16 @@ impl Term {
             }
             Relation::Equals => self.operand.as_bytes() == text,
             Relation::Compares { order, or_equal } => {
-                let found = match (&self.number, self.time_ms) {
-                    (Some(limit), _) => Decimal::parse(text).map(|number| number.compare(limit)),
-                    (None, Some(limit_ms)) => {
-                        let short = str::from_utf8(text).ok().filter(|text| text.len() <= MAX_TIME_BYTES);
-                        short.and_then(|text| time::parse(text).ok()).map(|time_ms| time_ms.cmp(&limit_ms))
+                let short = || str::from_utf8(text).ok().filter(|text| text.len() <= MAX_TIME_BYTES);
+                let as_time = || {
+                    let limit_ns = self.time_ns?;
+                    Some(time::parse_ns(short()?).ok()?.cmp(&limit_ns))
+                };
+                let found = match (&self.number, self.time_ns) {
+                    (Some(limit), _) => {
+                        Decimal::parse(text).map(|number| number.compare(limit)).or_else(as_time)
                     }
+                    (None, Some(_)) => as_time(),
                     (None, None) => Some(text.cmp(self.operand.as_bytes())),
                 };
                 found.is_some_and(|found| found == order || or_equal && found.is_eq())
@@ -266,10 +280,10 @@ impl fmt::Display for Term {
             Relation::Compares { order, or_equal } => {
                 let sign = if order.is_lt() { "<" } else { ">" };
                 let equal = if or_equal { "=" } else { "" };
-                match (&self.number, self.time_ms) {
+                match (&self.number, self.time_ns) {
                     (Some(_), _) => write!(out, " {sign}{equal} {operand} as a number"),
-                    (None, Some(time_ms)) => {
-                        write!(out, " {sign}{equal} {} as a time", time::format(time_ms))
+                    (None, Some(time_ns)) => {
+                        write!(out, " {sign}{equal} {} as a time", time::format_ns(time_ns))
                     }
                     (None, None) => write!(out, " {sign}{equal} {operand} as text"),
                 }

@@ -18,7 +18,7 @@ fn matches_value(search: &str, value: &[u8]) -> bool {
     builder.append(0, Some(b"Order-17"), Some(value), &[("trace.id", Some(&b"abc"[..]))]).unwrap();
     let records = RecordBatch::new(&builder.build()).unwrap().records(1 << 20).unwrap();
     let filter = Filter::parse(search).unwrap_or_else(|error| panic!("{search}: {error}"));
-    filter.matches(&records.refs().next().unwrap().unwrap(), Formats::default())
+    filter.matches(&records.refs().next().unwrap().unwrap(), &Decoder::default())
 }
 
 /// Each list has searches with semicolons between them.
@@ -169,5 +169,16 @@ fn every_short_search_is_parsed_or_refused() {
             Ok(filter) => assert_eq!(filter.is_empty(), search.trim().is_empty(), "{search}"),
             Err(reason) => assert!(reason.ends_with('.'), "{search}: {reason}"),
         }
+    }
+}
+
+#[test]
+fn times_are_compared_with_all_their_digits() {
+    for value in [r#"{"at":"2026-11-22T20:15:00.000028Z"}"#, r#"{"at":1795378500000028}"#] {
+        assert_selects(
+            |search| matches_value(search, value.as_bytes()),
+            "value.at>2026-11-22T20:15:00.000027Z; value.at>1795378500000027; value.at<9999-12-31",
+            "value.at>=2026-11-22T20:15:00.000029Z; value.at>1795378500000028",
+        );
     }
 }

@@ -128,6 +128,12 @@ pub const ROWS: &[Setting] = &[
         .applied("Whether PLAIN also accepts the SCRAM users."),
     row("ottla.sasl.require.current.metadata", Kind::Boolean, "false", ANY, Medium, ReadOnly)
         .applied("Whether a broker that is cut off from the controller refuses the logins of SCRAM users."),
+    row("ottla.schema.dir", Kind::String, "", ANY, Medium, ReadOnly)
+        .applied("Directory with schema files for the console, such as orders-value.avsc."),
+    row("ottla.schema.registry.credentials.dir", Kind::String, "", ANY, Medium, ReadOnly)
+        .applied("Directory with the files username, password, token, ca.crt, tls.crt or tls.key for the schema registry."),
+    row("ottla.schema.registry.url", Kind::List, "", ANY, Medium, ReadOnly)
+        .applied("Addresses of a schema registry with Confluent's API, with which the console reads and writes records."),
     row("ottla.scram.bootstrap.users.file", Kind::String, "", ANY, Medium, ReadOnly)
         .applied("File of user=password lines, stored as SCRAM users if the cluster has never had any."),
     row("ottla.scrub.bytes.per.second", Kind::Long, "8388608", at_least(1024), Medium, ReadOnly)

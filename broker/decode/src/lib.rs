@@ -1,7 +1,10 @@
 //! Turns the bytes of a key, a value or a header into what they mean.
 //!
 //! The console's rows, views, searches and exports and `ottla consume --decode` all read records through
-//! [`decode`], so that whatever one of them shows, the others show and find too.
+//! a [`Decoder`], so that whatever one of them shows, the others show and find too.
+//!
+//! The crate does no I/O. It reads Avro and Protobuf with the layouts that `ottla-schemas` compiles, within limits on
+//! depth, size and work that hold for any layout and any record.
 
 // The console runs this in a broker, which a panic would abort.
 #![cfg_attr(
@@ -9,9 +12,22 @@
     deny(clippy::indexing_slicing, clippy::string_slice, clippy::expect_used, clippy::panic)
 )]
 
+pub mod avro;
+mod decoder;
+mod frame;
 pub mod hex;
+mod input;
 pub mod json;
+mod output;
+mod part;
+pub mod protobuf;
 pub mod record;
+mod schema;
+
+pub use decoder::{Decoder, Lookup, Side};
+pub use frame::SchemaId;
+pub use part::Part;
+pub use schema::{Origin, Schema, SchemaFile};
 
 use std::borrow::Cow;
 use std::fmt;
@@ -57,8 +73,8 @@ impl FromStr for Format {
 pub enum Decoded<'a> {
     /// Text that begins and ends like JSON. It may still be invalid, because a search has no time to check.
     Json {
-        text: &'a [u8],
-        schema_id: Option<u32>,
+        text: Cow<'a, [u8]>,
+        origin: Option<Origin<'a>>,
     },
     /// Only [`Format::Text`] yields text that is not UTF-8.
     Text(&'a [u8]),
@@ -69,27 +85,39 @@ pub enum Decoded<'a> {
     },
     Bytes {
         bytes: &'a [u8],
-        reason: Reason,
+        reason: Reason<'a>,
     },
 }
 
 /// Why bytes are shown as they are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reason {
+pub enum Reason<'a> {
     Requested,
-    /// The bytes begin with the prefix of Confluent's serializers, which names this schema.
-    UnknownSchema(u32),
+    /// The record names a schema that cannot be loaded.
+    UnknownSchema {
+        id: SchemaId,
+        cause: &'a str,
+    },
+    /// The id is `None` for a schema file.
+    Unreadable {
+        id: Option<SchemaId>,
+        cause: &'a str,
+    },
     NoInteger,
     NoFloat,
     Unrecognized,
 }
 
-impl fmt::Display for Reason {
+impl fmt::Display for Reason<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Requested => write!(out, "hex was chosen"),
-            Self::UnknownSchema(id) => {
-                write!(out, "it begins like Avro or Protobuf with schema {id}, which Ottla cannot decode")
+            Self::UnknownSchema { id, cause } => write!(out, "it seems to have schema {id}, but {cause}"),
+            Self::Unreadable { id: Some(id), cause } => {
+                write!(out, "it cannot be read with schema {id}: {cause}")
+            }
+            Self::Unreadable { id: None, cause } => {
+                write!(out, "it cannot be read with the schema file: {cause}")
             }
             Self::NoInteger => write!(out, "an integer has 1, 2, 4 or 8 bytes"),
             Self::NoFloat => write!(out, "a float has 4 or 8 bytes"),
@@ -98,6 +126,7 @@ impl fmt::Display for Reason {
     }
 }
 
+/// Decodes without a schema.
 #[must_use]
 pub fn decode(bytes: &[u8], format: Format) -> Decoded<'_> {
     let undecoded = |reason| Decoded::Bytes { bytes, reason };
@@ -117,16 +146,13 @@ fn recognize(bytes: &[u8]) -> Decoded<'_> {
     {
         return number;
     }
-    if let Some((id, payload)) = split_schema_id(bytes) {
-        if json::is_enclosed(payload) && json::validate(payload).is_ok() {
-            return Decoded::Json { text: payload, schema_id: Some(id) };
-        }
-        return Decoded::Bytes { bytes, reason: Reason::UnknownSchema(id) };
+    if let Some(frame) = frame::Frame::of_prefix(bytes) {
+        return part::without_schema(bytes, frame, "no schema registry is set");
     }
     // .NET's encoders can begin with a byte order mark.
     let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
     if json::is_enclosed(text) {
-        Decoded::Json { text, schema_id: None }
+        Decoded::Json { text: text.into(), origin: None }
     } else if memchr::memchr(0, bytes).is_none() && str::from_utf8(bytes).is_ok() {
         Decoded::Text(bytes)
     } else {
@@ -137,14 +163,6 @@ fn recognize(bytes: &[u8]) -> Decoded<'_> {
 fn is_printable(bytes: &[u8]) -> bool {
     let is_hidden = |letter: char| letter.is_control() && !matches!(letter, '\t' | '\n' | '\r');
     str::from_utf8(bytes).is_ok_and(|text| !text.contains(is_hidden))
-}
-
-/// Confluent's serializers write a zero, and then the id of the schema. Registries count their ids from 1, so
-/// a very large id is more likely the beginning of other binary data.
-fn split_schema_id(bytes: &[u8]) -> Option<(u32, &[u8])> {
-    let (id, payload) = bytes.strip_prefix(&[0])?.split_first_chunk()?;
-    let id = u32::from_be_bytes(*id);
-    (1..1 << 24).contains(&id).then_some((id, payload))
 }
 
 fn integer(bytes: &[u8]) -> Option<Decoded<'static>> {
@@ -192,19 +210,25 @@ impl Decoded<'_> {
     /// One line of JSON: JSON and numbers with their exact digits, and anything else as a string.
     #[must_use]
     pub fn to_json(&self) -> String {
-        let text = self.text();
-        let Ok(text) = str::from_utf8(&text) else { return format!("\"{}\"", hex::format(&text)) };
-        if matches!(self, Self::Json { .. } | Self::Number { .. }) && json::validate(text.as_bytes()).is_ok()
-        {
-            // In valid JSON, a line break is never part of a string.
-            return text.replace(['\n', '\r', '\t'], " ");
-        }
-        serde_json::Value::from(text).to_string()
+        self.valid_json().unwrap_or_else(|| {
+            let text = self.text();
+            let string = str::from_utf8(&text).map_or_else(|_| hex::format(&text), str::to_owned);
+            serde_json::Value::from(string).to_string()
+        })
+    }
+
+    /// The text in one line, if it is JSON or a number.
+    #[must_use]
+    pub fn valid_json(&self) -> Option<String> {
+        let text = matches!(self, Self::Json { .. } | Self::Number { .. }).then(|| self.text())?;
+        json::validate(&text).ok()?;
+        // In valid JSON, a line break is never part of a string.
+        Some(str::from_utf8(&text).ok()?.replace(['\n', '\r', '\t'], " "))
     }
 
     /// Why the bytes could not be decoded.
     #[must_use]
-    pub fn failure(&self) -> Option<Reason> {
+    pub fn failure(&self) -> Option<Reason<'_>> {
         match self {
             Self::Bytes { reason, .. } if *reason != Reason::Requested => Some(*reason),
             _ => None,
@@ -253,7 +277,8 @@ mod tests {
         assert_eq!(decode(&f64::NAN.to_be_bytes(), Format::Float).to_json(), r#""NaN""#);
         assert_eq!(decode(b"abc", Format::Float).failure(), Some(Reason::NoFloat));
         assert_eq!(decode(b"abc", Format::Hex).failure(), None);
-        assert_eq!(decode(b"\0\0\0\0\x07{\x02\x04}", Format::Auto).failure(), Some(Reason::UnknownSchema(7)));
+        let reason = decode(b"\0\0\0\0\x07{\x02\x04}", Format::Auto).failure().unwrap().to_string();
+        assert_eq!(reason, "it seems to have schema 7, but no schema registry is set");
     }
 
     #[test]

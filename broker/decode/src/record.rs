@@ -1,6 +1,6 @@
 //! A whole decoded record, and its form as a line of JSON.
 
-use super::{Decoded, Format, Formats, decode};
+use super::{Decoded, Decoder, Format, Side, decode};
 use serde_json::{Map, Value};
 
 #[derive(Debug)]
@@ -19,13 +19,12 @@ impl<'a> Readable<'a> {
         key: Option<&'a [u8]>,
         value: Option<&'a [u8]>,
         headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
-        formats: Formats,
+        decoder: &'a Decoder,
     ) -> Self {
-        Self {
-            key: key.map(|bytes| decode(bytes, formats.key)),
-            value: value.map(|bytes| decode(bytes, formats.value)),
-            headers: headers.collect(),
-        }
+        let headers = Vec::from_iter(headers);
+        let decoded =
+            |side, bytes: Option<_>| Some(decoder.part(side, bytes?, headers.iter().copied()).decode());
+        Self { key: decoded(Side::Key, key), value: decoded(Side::Value, value), headers }
     }
 
     /// The parts that are shown as bytes, each with its name.

@@ -1,9 +1,32 @@
-//! Resolves the escapes of JSON in place, so that numbers and the order of fields stay as they were written.
+//! Reads JSON in place, so that numbers and the order of fields stay as they were written.
 
+use serde::Deserializer;
+use serde::de::{MapAccess, Visitor};
+use serde_json::value::RawValue;
 use std::borrow::Cow;
+use std::fmt;
 
 pub fn validate(bytes: &[u8]) -> Result<(), serde_json::Error> {
     serde_json::from_slice::<serde::de::IgnoredAny>(bytes).map(drop)
+}
+
+/// The names and values of an object. A map would hide that a name appears twice.
+pub fn members(object: &str) -> Result<Vec<(String, &RawValue)>, serde_json::Error> {
+    serde_json::Deserializer::from_str(object).deserialize_map(Members)
+}
+
+struct Members;
+
+impl<'a> Visitor<'a> for Members {
+    type Value = Vec<(String, &'a RawValue)>;
+
+    fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(self, mut object: A) -> Result<Self::Value, A::Error> {
+        std::iter::from_fn(|| object.next_entry().transpose()).collect()
+    }
 }
 
 /// Whether the text begins and ends like an object, an array or a string.

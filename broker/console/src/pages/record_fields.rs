@@ -1,0 +1,182 @@
+//! The fields of a form for the key and the value of a record, and the bytes that they stand for.
+
+use super::record::SHOWN_BYTES;
+use crate::error::{Error, Result};
+use crate::params::Params;
+use crate::records::view::{self, editable};
+use crate::schemas::Selection;
+use crate::view::form;
+use crate::view::format::capitalized;
+use crate::visit::Visit;
+use bytes::Bytes;
+use maud::{Markup, html};
+use ottla_decode::{Decoded, Origin, Part, SchemaId, Side, hex, json};
+use ottla_schemas::ID_MARK;
+
+/// In hex, a longer key would exceed the limit for a field.
+const MAX_KEPT_KEY_BYTES: usize = 16_000;
+const WITH_SCHEMA: &str = "schema";
+const FORMATS: [(&str, &str); 7] = [
+    ("text", "Text"),
+    ("json", "JSON, checked"),
+    ("Integer", "Integer, 4 bytes"),
+    ("Long", "Long, 8 bytes"),
+    ("Double", "Double, 8 bytes"),
+    ("hex", "Hex"),
+    ("null", "Null"),
+];
+
+/// Tells whether a key was edited. The original itself may be compacted while its form is open.
+pub fn digest(key: Option<&[u8]>) -> String {
+    key.map_or_else(|| "null".to_owned(), |key| format!("{}-{:08x}", key.len(), ottla_records::crc32c(key)))
+}
+
+/// What the fields of a key or a value hold at first.
+#[derive(Default)]
+pub struct Draft {
+    format: &'static str,
+    text: String,
+    schema: String,
+    message: String,
+    /// The stored bytes of a key with a schema. Encoding it again could give other bytes, and so another key.
+    kept: Option<String>,
+}
+
+/// Whether the encoder would name the schema in the place where the record has it.
+const fn can_write_again(origin: &Origin<'_>) -> bool {
+    origin.is_in_header == matches!(origin.id, Some(SchemaId::Guid(_)))
+}
+
+fn digest_of_fields(text: &str, schema: &str, message: &str) -> String {
+    digest(Some([text, schema, message].join("\n").as_bytes()))
+}
+
+impl Draft {
+    fn plain(format: &'static str, text: String) -> Self {
+        Self { format, text, ..Self::default() }
+    }
+
+    /// For a new record. Text would be unreadable to the consumers of a topic that has a schema.
+    pub async fn new(visit: &Visit, topic: &str, side: Side) -> Self {
+        let has_schema = visit.app.schemas.has_default(topic, side).await;
+        Self::plain(if has_schema { WITH_SCHEMA } else { "text" }, String::new())
+    }
+
+    /// `part` is `None` for null.
+    pub fn of(side: Side, part: Option<Part<'_>>, has_registry: bool) -> Result<Self> {
+        let Some(part) = part else {
+            return Ok(Self::plain(if side == Side::Key { "text" } else { "null" }, String::new()));
+        };
+        let bytes = part.bytes;
+        if bytes.len() > SHOWN_BYTES {
+            return Err(Error::invalid("The record is too large to edit here. Resend or download it."));
+        }
+        let can_edit = |origin: &Origin<'_>| {
+            let can_load = has_registry || origin.id.is_none();
+            can_load && can_write_again(origin) && (side == Side::Value || bytes.len() <= MAX_KEPT_KEY_BYTES)
+        };
+        Ok(match (editable(bytes), part.decode()) {
+            (_, ref decoded @ Decoded::Json { origin: Some(origin), .. }) if can_edit(&origin) => Self {
+                format: WITH_SCHEMA,
+                text: decoded.to_json(),
+                schema: origin.id.map(|id| format!("{ID_MARK}{id}")).unwrap_or_default(),
+                message: origin.message.unwrap_or_default().to_owned(),
+                kept: (side == Side::Key).then(|| hex::format(bytes)),
+            },
+            (_, Decoded::Number { digits, type_name }) => Self::plain(type_name, digits),
+            (Some(text), _) if !text.is_empty() => Self::plain("text", text.to_owned()),
+            _ => Self::plain("hex", view::hex(bytes)),
+        })
+    }
+
+    pub fn has_schema(&self) -> bool {
+        self.format == WITH_SCHEMA
+    }
+
+    pub fn render(&self, visit: &Visit, topic: &str, side: Side) -> Markup {
+        let name = side.name();
+        let label = capitalized(name);
+        let hint = if side == Side::Key { "Empty for no key" } else { "" };
+        let with_schema = visit.app.schemas.are_configured().then_some((WITH_SCHEMA, "JSON, with a schema"));
+        let formats = FORMATS.into_iter().chain(with_schema);
+        let input = |title: &str, field: &str, value: &str, hint: &str| {
+            let input =
+                form::input(&format!("{title} of the {name}"), &format!("{name}_{field}"), value, hint);
+            html! { div data-when=(format!("{name}_format={WITH_SCHEMA}")) { (input) } }
+        };
+        let shown = digest_of_fields(&self.text, &self.schema, &self.message);
+        html! {
+            div.encoded {
+                (form::textarea(&label, name, &self.text, hint))
+                (form::select(&format!("{label} format"), &format!("{name}_format"), self.format, formats))
+            }
+            @if with_schema.is_some() {
+                (input("Subject", "schema", &self.schema, &visit.app.schemas.default_name(topic, side)))
+                (input("Protobuf message", "message", &self.message, "The first in the schema"))
+            }
+            @if let Some(kept) = &self.kept {
+                input type="hidden" name=(format!("{name}_kept")) value=(kept);
+                input type="hidden" name=(format!("{name}_shown")) value=(shown);
+            }
+        }
+    }
+}
+
+/// Whether the form asks for a schema without naming its id.
+pub fn has_subject(params: &Params, side: Side) -> bool {
+    let field = |suffix: &str| params.text(&format!("{}_{suffix}", side.name()));
+    field("format") == WITH_SCHEMA && !field("schema").trim().starts_with(ID_MARK)
+}
+
+/// Returns `None` for null. Adds the header that names the schema, if one does.
+pub async fn encode(
+    visit: &Visit,
+    topic: &str,
+    side: Side,
+    headers: &mut Vec<(String, Option<Bytes>)>,
+) -> Result<Option<Bytes>> {
+    let name = side.name();
+    let field = |suffix: &str| visit.params.text(&format!("{name}_{suffix}"));
+    if field("format") != WITH_SCHEMA {
+        return encode_plain(&visit.params, name);
+    }
+    let text = visit.params.text(name);
+    if side == Side::Key && text.is_empty() {
+        return Ok(None);
+    }
+    let optional = |suffix: &str| visit.params.optional(&format!("{name}_{suffix}"));
+    let selection = Selection { topic, side, name: optional("schema")?, message: optional("message")? };
+    let encoded = visit.app.schemas.encode(selection, text).await;
+    let encoded = encoded
+        .map_err(|error| Error::invalid(format!("The {name} cannot be written with its schema: {error}.")))?;
+    headers.extend(encoded.header.map(|header| (side.schema_header().to_owned(), Some(header.into()))));
+    let is_unedited = field("shown") == digest_of_fields(text, field("schema"), field("message"));
+    let kept = hex::parse(field("kept")).filter(|_| is_unedited);
+    Ok(Some(kept.unwrap_or(encoded.bytes).into()))
+}
+
+fn encode_plain(params: &Params, name: &str) -> Result<Option<Bytes>> {
+    let text = params.text(name);
+    let format = format!("{name}_format");
+    let bytes: Vec<u8> = match params.text(&format) {
+        "null" if !text.is_empty() => {
+            return Err(Error::invalid(format!("Clear the {name}, or choose another format than Null.")));
+        }
+        "null" => return Ok(None),
+        "" | "text" if name == "key" && text.is_empty() => return Ok(None),
+        "" | "text" => text.into(),
+        "json" => {
+            json::validate(text.as_bytes())
+                .map_err(|error| Error::invalid(format!("The {name} is not JSON: {error}.")))?;
+            text.into()
+        }
+        "Integer" => params.required::<i32>(name)?.to_be_bytes().into(),
+        "Long" => params.required::<i64>(name)?.to_be_bytes().into(),
+        "Double" => params.required::<f64>(name)?.to_be_bytes().into(),
+        "hex" => hex::parse(text).ok_or_else(|| {
+            Error::invalid(format!("Write the {name} as pairs of hex digits, such as 00 ff."))
+        })?,
+        _ => return Err(params.invalid(&format)),
+    };
+    Ok(Some(bytes.into()))
+}

@@ -1,0 +1,67 @@
+//! Remembers compiled schemas, and briefly also failures.
+
+use ottla_decode::{Lookup, Schema, SchemaId};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// An id changes its meaning only if the registry is emptied, as one for development often is.
+const SCHEMA_LIFETIME: Duration = Duration::from_secs(60);
+const FAILURE_LIFETIME: Duration = Duration::from_secs(5);
+const MAX_BYTES: usize = 4 << 20;
+/// Covers the text of a failure, and bounds the number of entries.
+const ENTRY_BYTES: usize = 2 << 10;
+
+struct Entry {
+    id: SchemaId,
+    lookup: Lookup,
+    bytes: usize,
+    expires_at: Instant,
+}
+
+/// The oldest entry is first.
+#[derive(Default)]
+pub(super) struct Cache(VecDeque<Entry>);
+
+impl Cache {
+    pub fn fresh(&self, id: SchemaId, now: Instant) -> Option<Lookup> {
+        self.0.iter().find(|entry| entry.id == id && now < entry.expires_at).map(|entry| entry.lookup.clone())
+    }
+
+    /// Serves while the registry is down.
+    pub fn last_known(&self, id: SchemaId) -> Option<Arc<Schema>> {
+        self.0.iter().find(|entry| entry.id == id)?.lookup.clone().ok()
+    }
+
+    pub fn insert(&mut self, id: SchemaId, lookup: Lookup, now: Instant) {
+        self.0.retain(|entry| entry.id != id && (entry.lookup.is_ok() || now < entry.expires_at));
+        let bytes = ENTRY_BYTES + lookup.as_ref().map_or(0, |schema| schema.bytes());
+        let expires_at = now + if lookup.is_ok() { SCHEMA_LIFETIME } else { FAILURE_LIFETIME };
+        self.0.push_back(Entry { id, lookup, bytes, expires_at });
+        while self.0.iter().map(|entry| entry.bytes).sum::<usize>() > MAX_BYTES {
+            self.0.pop_front();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entries_expire_and_are_bounded() {
+        let now = Instant::now();
+        let [known, unknown] = [1, 2].map(SchemaId::Number);
+        let mut cache = Cache::default();
+        cache.insert(known, Ok(Arc::new(Schema::Json)), now);
+        cache.insert(unknown, Err("no".into()), now);
+        let is_fresh = |age| [known, unknown].map(|id| cache.fresh(id, now + age).is_some());
+        assert_eq!(
+            [Duration::ZERO, FAILURE_LIFETIME, SCHEMA_LIFETIME].map(is_fresh),
+            [[true; 2], [true, false], [false; 2]]
+        );
+        assert!(cache.last_known(known).is_some());
+        (3..3000).for_each(|id| cache.insert(SchemaId::Number(id), Err("no".into()), now));
+        assert_eq!(cache.0.len(), MAX_BYTES / ENTRY_BYTES);
+    }
+}
