@@ -14,7 +14,8 @@ from pathlib import Path
 
 from harness import schema
 
-from . import (acl_scenarios, clusters, console_idle, console_lists, console_search, container_start, count_scenarios,
+from . import (acl_scenarios, clusters, console_idle, console_lists, console_schemas, console_search, container_start,
+               count_scenarios,
                disk_scenarios, failover_scenarios, far_partition, group_scenarios, job_scenarios, mirror_copy, mirror_promote, mirror_steady,
                move_scenarios, queue_scenarios, rabbitmq, report, restart_scenarios, scenarios, sharing, steady_scenarios,
                tls_scenarios, transaction_scenarios, transaction_throughput)
@@ -31,7 +32,8 @@ CLUSTER_SCENARIOS = {**clusters.SCENARIOS, **transaction_scenarios.CLUSTER_SCENA
 PRODUCTION_SCENARIOS = {**steady_scenarios.SCENARIOS, **disk_scenarios.SCENARIOS, **failover_scenarios.SCENARIOS}
 ALL = {**SCENARIOS, **CLUSTER_SCENARIOS, **move_scenarios.SCENARIOS, **PRODUCTION_SCENARIOS, **queue_scenarios.SCENARIOS}
 ALL |= {"mirror-copy": mirror_copy.run, "mirror-steady": mirror_steady.run, "mirror-promote": mirror_promote.run}
-CONSOLE_SCENARIOS = {"console-lists": console_lists.run, "console-search": console_search.run, "console-idle": console_idle.run}
+CONSOLE_SCENARIOS = {"console-lists": console_lists.run, "console-search": console_search.run, "console-idle": console_idle.run,
+                     "console-schemas": console_schemas.run}
 ALL |= CONSOLE_SCENARIOS | restart_scenarios.SCENARIOS | job_scenarios.SCENARIOS
 WORK_SCENARIOS = {**count_scenarios.SCENARIOS, "sharing": sharing.run, "far-partition": far_partition.run}
 ALL |= WORK_SCENARIOS | {"container-start": container_start.run}

@@ -41,9 +41,10 @@ class Console:
 
 
 @contextlib.contextmanager
-def running(folder: Path, *, enabled: bool = True) -> Iterator[Console]:
+def running(folder: Path, *, enabled: bool = True, registry: str = "") -> Iterator[Console]:
     address = f"127.0.0.1:{free_ports(1)[0]}" if enabled else ""
-    with systems.BenchOttla({"ottla.console.listener": address}, folder=folder) as broker:
+    settings = {"ottla.console.listener": address} | ({"ottla.schema.registry.url": registry} if registry else {})
+    with systems.BenchOttla(settings, folder=folder) as broker:
         yield Console(broker, address)
 
 

@@ -2,6 +2,7 @@
 
 import json
 import random
+from collections.abc import Callable
 
 from confluent_kafka import Producer
 
@@ -60,17 +61,24 @@ def _template(rng: random.Random) -> str:
     return text.replace('"note":""', f'"note":"{words(missing)[:missing]}"')
 
 
-def fill(broker: Ottla, count: int, wanted: int) -> None:
-    make_topic(broker, TOPIC, PARTITIONS)
+def fill(
+    broker: Ottla, count: int, wanted: int, topic: str = TOPIC, encode: Callable[[list[bytes]], list[bytes]] = list
+) -> None:
+    """`encode` converts a few orders from JSON. All others are copies with another key and token of the same length."""
+    make_topic(broker, topic, PARTITIONS)
     templates = [_template(random.Random(seed)) for seed in range(TEMPLATES)]
+    drafts = [(template, 1) for template in templates] + [(templates[wanted % TEMPLATES], WANTED_ATTEMPTS)]
+    *samples, of_wanted = encode([(template % (key(1), _token(1), attempts)).encode() for template, attempts in drafts])
+    sample_key, sample_token = key(1).encode(), _token(1).encode()
     producer = Producer({"bootstrap.servers": broker.bootstrap, "linger.ms": 20, "batch.size": 128 << 10})
     for number in range(count):
         name, token = key(number), _token(number)
-        value = templates[number % TEMPLATES] % (name, token, WANTED_ATTEMPTS if number == wanted else 1)
-        producer.produce(TOPIC, value, name, number % PARTITIONS, headers=[("source", "web"), ("trace-id", token)])
+        sample = of_wanted if number == wanted else samples[number % TEMPLATES]
+        value = sample.replace(sample_key, name.encode()).replace(sample_token, token.encode())
+        producer.produce(topic, value, name, number % PARTITIONS, headers=[("source", "web"), ("trace-id", token)])
         if number % 50_000 == 0:
             producer.flush(60)
     producer.flush(60)
     with broker.wire() as wire:
-        stored = sum(wait_leaders(wire, TOPIC, PARTITIONS).values())
+        stored = sum(wait_leaders(wire, topic, PARTITIONS).values())
     assert stored == count, f"{stored} of {count} orders were stored"

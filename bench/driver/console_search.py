@@ -32,11 +32,12 @@ class Search:
     records: int
     query: str
     wanted: int
+    topic: str = TOPIC
 
     def steps(self) -> Iterator[tuple[float, bool]]:
         """Yields for each line the share of the topic that was searched, and whether a row has arrived."""
         rows, share, line = [], 0.0, {}
-        with self.console.get(f"/topics/{TOPIC}/search?{urlencode({'q': self.query})}") as response:
+        with self.console.get(f"/topics/{self.topic}/search?{urlencode({'q': self.query})}") as response:
             for line in map(json.loads, response):
                 if "error" in line or line.get("warnings"):
                     raise RuntimeError(f"{self.query}: {line}")
@@ -102,10 +103,10 @@ def _beside_live(console: Console, searches: list[Search], options: argparse.Nam
     return out | {"p99_ratio": out["beside_ack_p99_ms"] / out["alone_ack_p99_ms"]}
 
 
-def _write_back(console: Console) -> None:
+def write_back(console: Console, topic: str) -> None:
     """The kernel would otherwise write the segments during a measurement."""
     for partition in range(PARTITIONS):
-        for segment in console.broker.segments(TOPIC, partition):
+        for segment in console.broker.segments(topic, partition):
             with segment.open("rb") as file:
                 os.fsync(file.fileno())
 
@@ -116,7 +117,7 @@ def run(system: str, options: argparse.Namespace) -> Numbers:
     out: Numbers = {"records": records}
     with console_broker.running(Path(systems.new_folder(system))) as console:
         console_orders.fill(console.broker, records, recent)
-        _write_back(console)
+        write_back(console, TOPIC)
         pid = console.broker.pid
         before_mb = proc.reset_peak_memory(pid)
         out["oldest_scan_s"] = Search(console, records, console_orders.queries(0)["key"], 0).measure()["scan_s"]

@@ -383,6 +383,13 @@ CONSOLE_VIEWS = {
     "topic": "a topic's page",
 }
 CONSOLE_SEARCHES = {"key": "key", "header": "header", "field": "JSON field", "digit": "JSON field of one digit", "text": "text"}
+SCHEMA_FIELD_SEARCHES = {
+    "avro_field": "Avro field",
+    "avro_digit": "Avro field of one digit",
+    "protobuf_field": "Protobuf field",
+    "protobuf_digit": "Protobuf field of one digit",
+}
+SCHEMA_TEXT_SEARCHES = {"avro_text": "text in Avro", "protobuf_text": "text in Protobuf"}
 CONSOLE_SETUPS = {"empty": "empty broker", "full": "many topics and groups"}
 
 
@@ -401,6 +408,8 @@ CONSOLE = [
     production_target("console-search", "alone_ack_p99_ms", "live ack p99 alone", "ms"),
     production_target("console-search", "beside_ack_p99_ms", "live ack p99 beside four searches", "ms"),
     production_target("console-search", "p99_ratio", "live ack p99 to that alone", limit=2),
+    *console_targets("console-schemas", SCHEMA_FIELD_SEARCHES, "ratio", "by {}, time to that for JSON", "", limit=3),
+    *console_targets("console-schemas", SCHEMA_FIELD_SEARCHES | SCHEMA_TEXT_SEARCHES, "scan_s", "by {}, full scan", "s"),
     *console_targets("console-idle", CONSOLE_SETUPS, "extra_mb", "extra memory, {}", "MB", limit=2),
     *console_targets("console-idle", CONSOLE_SETUPS, "extra_anonymous_mb", "extra anonymous memory, {}", "MB"),
     *console_targets("console-idle", CONSOLE_SETUPS, "extra_cpu_pct", "extra CPU, {}", "% of a core", limit=0.1),
