@@ -3615,6 +3615,30 @@ spec:
                     description: Whether existing partitions are rebalanced onto new brokers after a scale-up.
                     type: boolean
                 type: object
+              schemaRegistry:
+                description: The registry with which the console, and the CLI in a broker's pod, read and write Avro, Protobuf and JSON Schema. A change causes a rolling restart, but a change within its Secrets needs none.
+                nullable: true
+                properties:
+                  caSecretName:
+                    description: A Secret whose `ca.crt` verifies the registry. HTTPS needs it, because the image has no CAs.
+                    maxLength: 253
+                    nullable: true
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                    type: string
+                  secretName:
+                    description: A Secret with `username` and `password`, with `token`, or with `tls.crt` and `tls.key`.
+                    maxLength: 253
+                    nullable: true
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                    type: string
+                  url:
+                    description: The address, such as `http://registry:8081`, or several addresses with commas between them.
+                    maxLength: 2000
+                    pattern: ^https?://[^@]+$
+                    type: string
+                required:
+                - url
+                type: object
               services:
                 default:
                   bootstrap: {}

@@ -9,6 +9,7 @@ mod rebalance;
 mod recovery;
 mod references;
 mod rollout;
+mod schema_registry;
 mod security;
 mod services;
 mod status;
@@ -27,6 +28,7 @@ pub use rebalance::{Rebalance, RebalancePhase, RebalanceState, RebalanceStatus};
 pub use recovery::{Recovery, RecoveryAction, RecoveryPhase, RecoveryPlan, RecoveryStatus, VolumeReport};
 pub use references::{ReferenceKind, References};
 pub use rollout::{RestartUnit, Rollout, SingleReplica};
+pub use schema_registry::SchemaRegistry;
 pub use security::{Authorization, CaSpec, IssuerRef, Tls};
 pub use services::{IpFamily, IpFamilyPolicy, ServiceTemplate, Services};
 pub use status::{
@@ -165,6 +167,11 @@ pub struct ClusterSpec {
     /// `kubectl port-forward` reaches it. A change causes a rolling restart, and the image must have a console.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub console: Option<Console>,
+
+    /// The registry with which the console, and the CLI in a broker's pod, read and write Avro, Protobuf and JSON
+    /// Schema. A change causes a rolling restart, but a change within its Secrets needs none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema_registry: Option<SchemaRegistry>,
 
     /// Other namespaces whose resources may refer to this Cluster. Removing an entry revokes the access
     /// of its Users and keeps its topics.

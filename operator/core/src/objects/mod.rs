@@ -14,6 +14,7 @@ mod pod;
 mod pull_secrets;
 mod recovery;
 mod scheduling_check;
+mod schema_registry;
 mod start_check;
 mod stateful_set;
 #[cfg(test)]

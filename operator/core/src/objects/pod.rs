@@ -1,7 +1,7 @@
 //! Builds the broker pod template and its restart hash.
 
-use super::{ManagedMetadata, RecoveryTask, StatefulSetShape};
-use crate::cluster::{Cluster, ClusterSpec, PodTemplate, Rack, TlsMode};
+use super::{ManagedMetadata, RecoveryTask, StatefulSetShape, schema_registry};
+use crate::cluster::{Cluster, ClusterSpec, PodTemplate, Rack, SchemaRegistry, TlsMode};
 use crate::config::{ClusterConfig, Properties};
 use crate::listeners::{self, InterBroker, SecretMount};
 use crate::names;
@@ -37,6 +37,8 @@ struct RestartInputs<'a> {
     cluster_domain: Option<&'a str>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     secrets: &'a [SecretMount],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schema_registry: Option<&'a SchemaRegistry>,
 }
 
 /// Hashes the parts of the spec that take effect only after a broker restart.
@@ -50,6 +52,7 @@ pub fn restart_hash(spec: &ClusterSpec, image: &str, config: &ClusterConfig) -> 
         resources: &spec.resources,
         cluster_domain: spec.cluster_domain.as_deref(),
         secrets: &config.secrets,
+        schema_registry: spec.schema_registry.as_ref(),
     };
     super::stable_hash(&serde_json::to_vec(&inputs).unwrap_or_default())
 }
@@ -66,8 +69,11 @@ pub(super) fn template(cluster: &Cluster, shape: &StatefulSetShape) -> PodTempla
         .or_insert(names::CONTAINER.to_owned());
     annotations.insert(names::RESTART_HASH.to_owned(), shape.hash.clone());
     annotations.extend(shape.inter_broker.annotation().map(|value| (names::INTER_BROKER.to_owned(), value)));
-    let (secret_volumes, secret_mounts) = secret_volumes(cluster, shape.inter_broker.mode);
-    let broker = container(cluster, shape, secret_mounts);
+    let (mut secret_volumes, secret_mounts) = secret_volumes(cluster, shape.inter_broker.mode);
+    let mut broker = container(cluster, shape, secret_mounts);
+    if let Some(registry) = &cluster.spec.schema_registry {
+        secret_volumes.extend(schema_registry::add_to(&mut broker, registry));
+    }
     let mut init_containers: Vec<Container> = extra.init_containers.iter().map(additional).collect();
     if let Some(task) = &shape.recovery {
         annotations.insert(names::RECOVERY_TASK.to_owned(), task.to_json());
@@ -140,7 +146,7 @@ fn ports(cluster: &Cluster) -> Vec<ContainerPort> {
     ports
 }
 
-fn mount(volume: &str, path: &str, read_only: bool) -> VolumeMount {
+pub(super) fn mount(volume: &str, path: &str, read_only: bool) -> VolumeMount {
     VolumeMount {
         name: volume.to_owned(),
         mount_path: path.to_owned(),

@@ -45,6 +45,7 @@ fn only_changes_that_need_a_restart_change_the_hash() {
         json!({"resources": {"limits": {"memory": "1Gi"}}}),
         json!({"rack": {}}),
         json!({"clusterDomain": "corp.example"}),
+        json!({"schemaRegistry": {"url": "http://registry"}}),
         json!({"podTemplate": {"securityContext": {}}}),
     ] {
         assert_ne!(hash(restarting.clone()), before, "{restarting}");

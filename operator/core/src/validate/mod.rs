@@ -5,6 +5,7 @@ mod console;
 mod listeners;
 mod metadata;
 mod pod_template;
+mod schema_registry;
 mod text;
 
 use crate::cluster::{Cluster, ClusterSpec, RestartUnit};
@@ -45,6 +46,7 @@ pub fn cluster(cluster: &Cluster) -> Vec<FieldError> {
     }));
     invalid.extend(listeners::check(spec));
     invalid.extend(console::check(spec));
+    invalid.extend(schema_registry::check(spec));
     invalid.extend(metadata::check(spec));
     invalid.extend(authorities::check(cluster));
     invalid.extend(text::check(spec));
