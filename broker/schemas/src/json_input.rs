@@ -5,6 +5,7 @@ use bigdecimal::BigDecimal;
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::collections::BTreeSet;
+use std::str::FromStr;
 
 /// Bounds the digits and the exponent of a decimal.
 pub(crate) const MAX_DIGITS: u64 = 1000;
@@ -43,4 +44,12 @@ pub(crate) fn decimal(json: &str) -> Result<BigDecimal> {
     let number = digits.and_then(|digits| digits.parse::<BigDecimal>().ok());
     let number = number.filter(|number| number.fractional_digit_count().unsigned_abs() <= MAX_DIGITS);
     number.ok_or_else(|| expected("a decimal", json))
+}
+
+/// Refuses a number that would become infinite.
+pub(crate) fn float<T: FromStr + Into<f64> + Copy>(what: &str, json: &str) -> Result<T> {
+    let digits = json.trim_matches('"');
+    let is_special = matches!(digits, "NaN" | "Infinity" | "-Infinity");
+    let number = digits.parse().ok().filter(|number: &T| is_special || (*number).into().is_finite());
+    number.ok_or_else(|| expected(what, json))
 }

@@ -114,11 +114,11 @@ fn what_would_be_lost_or_guessed_is_refused() {
         (Codec::avro(ROW), r#"{"a":"x","a":"y"}"#, "twice"),
         (Codec::avro(&ROW.replace("[]}", "[{},{}]}")), "{}", "no usable default"),
         (Codec::protobuf("int32 a_b = 1;"), r#"{"a_b":1,"aB":2}"#, "twice"),
-        (Codec::protobuf("int64 a = 1;"), r#"{"a":9007199254740993.0}"#, "a: invalid digit"),
+        (Codec::protobuf("int64 a = 1;"), r#"{"a":9007199254740993.5}"#, "a: expected an integer"),
         (Codec::avro(&logical("int", "time-millis")), "86400000", "whole millis"),
         (Codec::avro(&logical("string", "uuid")), r#""nope""#, "a UUID"),
         (Codec::protobuf("UInt64Value a = 1;"), r#"{"a":18446744073709551616}"#, "too large"),
-        (Codec::protobuf("int32 a = 1;"), r#"{"a":1.0000000000000000001}"#, "invalid digit"),
+        (Codec::protobuf("int32 a = 1;"), r#"{"a":1.0000000000000000001}"#, "an integer"),
         (Codec::protobuf("float a = 1;"), r#"{"a":1e39}"#, "a float"),
         (Codec::protobuf("Duration a = 1;"), r#"{"a":"0.0000000001s"}"#, "whole nanoseconds"),
         (Codec::of(required, None), "{}", "required"),
@@ -240,4 +240,13 @@ fn a_price_is_a_multiple_of_a_cent() {
         ["[19.99,0.07]", "[19.99,0.075]", "[20.01]"].map(|json| codec.write(json).is_ok()),
         [true, false, false]
     );
+}
+
+#[test]
+fn numbers_stay_exact_within_any() {
+    let codec = Codec::protobuf("Any a = 1; repeated int64 b = 2; repeated float c = 3;");
+    let around = |fields| format!(r#"{{"a":{{"@type":"x/google.protobuf.test.M",{fields}}},"b":[],"c":[]}}"#);
+    let shown = codec.again(&around(r#""b":[9007199254740993.0,"1e3",0],"c":["NaN",0.1]"#));
+    assert_eq!(shown, around(r#""b":[9007199254740993,1000,0],"c":["NaN",0.1]"#));
+    assert!(codec.write(&around(r#""c":["1e39"]"#)).unwrap_err().contains("a float"));
 }

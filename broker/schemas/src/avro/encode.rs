@@ -2,7 +2,7 @@
 
 use crate::Result;
 use crate::encoder::write_zigzag;
-use crate::json_input::{self, MAX_DIGITS, decimal, elements, expected, members, string};
+use crate::json_input::{self, MAX_DIGITS, decimal, elements, expected, float, members, string};
 use bigdecimal::num_bigint::Sign;
 use ottla_decode::avro::{Clock, Layout, Meaning, Member, Node, Unit};
 use ottla_decode::hex;
@@ -178,13 +178,6 @@ impl Writer<'_> {
 
 fn literal<T: FromStr>(what: &str, json: &str) -> Result<T> {
     json.parse().map_err(|_| expected(what, json))
-}
-
-fn float<T: FromStr + Into<f64> + Copy>(what: &str, json: &str) -> Result<T> {
-    if matches!(json, r#""NaN""# | r#""Infinity""# | r#""-Infinity""#) {
-        return literal(what, json.trim_matches('"'));
-    }
-    json.parse().ok().filter(|number: &T| (*number).into().is_finite()).ok_or_else(|| expected(what, json))
 }
 
 fn hex_string(json: &str) -> Result<Vec<u8>> {

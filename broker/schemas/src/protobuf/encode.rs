@@ -2,13 +2,16 @@
 
 use super::{MAIN_FILE, find_message};
 use crate::encoder::write_zigzag;
-use crate::json_input::{self, decimal, elements, expected, members};
+use crate::json_input::{self, decimal, elements, expected, float, members};
 use crate::{Result, brief};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use bigdecimal::BigDecimal;
 use ottla_decode::protobuf::WellKnown;
 use prost::Message;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
-use prost_reflect::{Cardinality, DynamicMessage, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{
+    Cardinality, DescriptorPool, DynamicMessage, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor,
+};
 use serde_json::{Map, Value, json};
 
 pub(crate) fn choose(file: &FileDescriptor, name: Option<&str>) -> Result<MessageDescriptor> {
@@ -88,14 +91,36 @@ fn standardize(message: &MessageDescriptor, json: &str) -> Result<Value> {
         Some(WellKnown::Timestamp | WellKnown::Duration) if decimal_places(json) > 9 => {
             Err(expected("whole nanoseconds", json))
         }
+        Some(WellKnown::Any) => standardize_any(message.parent_pool(), json),
         Some(_) => json_input::parse(json),
-        None => standardize_fields(message, json),
+        None => standardize_fields(message, members(json)?).map(Value::Object),
     }
 }
 
-fn standardize_fields(message: &MessageDescriptor, json: &str) -> Result<Value> {
+fn standardize_any(pool: &DescriptorPool, json: &str) -> Result<Value> {
+    const TYPE: &str = "@type";
+    let mut fields = members(json)?;
+    let (_, url) =
+        fields.extract_if(.., |(name, _)| name == TYPE).next().ok_or("an Any needs the field @type")?;
+    let url = json_input::string(url)?;
+    let inner = url.rsplit('/').next().and_then(|name| pool.get_message_by_name(name));
+    let inner = inner.ok_or_else(|| format!("the schema lacks the type {url}"))?;
+    let mut object = match (WellKnown::of(inner.full_name()), fields.as_slice()) {
+        (Some(_), [(name, value)]) if name == "value" => {
+            Map::from_iter([(name.clone(), standardize(&inner, value)?)])
+        }
+        _ => standardize_fields(&inner, fields)?,
+    };
+    object.insert(TYPE.to_owned(), url.into());
+    Ok(object.into())
+}
+
+fn standardize_fields(
+    message: &MessageDescriptor,
+    fields: Vec<(String, &str)>,
+) -> Result<Map<String, Value>> {
     let mut object = Map::new();
-    for (name, value) in members(json)? {
+    for (name, value) in fields {
         let field = message.get_field_by_name(&name).or_else(|| message.get_field_by_json_name(&name));
         let field = field.ok_or_else(|| format!("{} has no field {name:?}", message.full_name()))?;
         let value = standardize_field(&field, value).map_err(|error| format!("{name}: {error}"))?;
@@ -106,7 +131,7 @@ fn standardize_fields(message: &MessageDescriptor, json: &str) -> Result<Value> 
     let mut required = message.fields().filter(|field| field.cardinality() == Cardinality::Required);
     match required.find(|field| object.get(field.name()).is_none_or(Value::is_null)) {
         Some(field) => Err(format!("the required field {:?} is missing", field.name())),
-        None => Ok(object.into()),
+        None => Ok(object),
     }
 }
 
@@ -127,14 +152,19 @@ fn standardize_field(field: &FieldDescriptor, json: &str) -> Result<Value> {
     }
 }
 
+/// Every number becomes a string, because the library reads only those exactly.
 fn standardize_value(kind: &Kind, json: &str) -> Result<Value> {
-    let is_number = json.starts_with(|first: char| first == '-' || first.is_ascii_digit());
     match kind {
         Kind::Message(message) => standardize(message, json),
         Kind::Bool | Kind::String | Kind::Bytes | Kind::Enum(_) => json_input::parse(json),
-        Kind::Float if json.parse().is_ok_and(f32::is_infinite) => Err(expected("a float", json)),
-        // The library reads a string exactly, but a number by way of a double.
-        _ if is_number => Ok(json.into()),
-        _ => json_input::parse(json),
+        Kind::Float => float::<f32>("a float", json).map(|_| json.trim_matches('"').into()),
+        Kind::Double => float::<f64>("a double", json).map(|_| json.trim_matches('"').into()),
+        _ => {
+            let whole = decimal(json)
+                .ok()
+                .filter(BigDecimal::is_integer)
+                .ok_or_else(|| expected("an integer", json))?;
+            Ok(whole.with_scale(0).to_plain_string().into())
+        }
     }
 }

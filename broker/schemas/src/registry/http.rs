@@ -170,7 +170,10 @@ fn root_cause(error: &(dyn Error + 'static)) -> String {
         return root_cause(inner);
     }
     match (error.downcast_ref().map(ottla_security::tls::explain), error.source()) {
-        (Some(of_tls), _) => brief(of_tls),
+        (Some(of_tls), _) => brief(of_tls).replace(
+            "ssl.truststore.location",
+            "schema.registry.ssl.truststore.location, or a broker's ca.crt",
+        ),
         (None, Some(cause)) => root_cause(cause),
         (None, None) => brief(error),
     }
