@@ -111,17 +111,20 @@ impl Term {
         };
         let pattern = compile(&source).map_err(|error| unusable(&operand, relation, &error))?;
         let number = Decimal::parse(operand.as_bytes());
+        let time_ns = time::parse_ns(&operand).ok().filter(|_| operand.len() >= MIN_TIME_BYTES);
+        let or_date = if time_ns.is_some() { r#"|"[0-9]{4}-"# } else { "" };
         let value_outline = match relation {
             Relation::Contains => format!(r#"[\[{{]|"?(?-u:[^"])*(?:{source})"#),
-            Relation::Equals if number.is_none() => format!(r#"[\[{{]|"?(?:{source})"#),
-            Relation::Equals if is_plain_integer(&operand) => format!(r#"\[|"?{source}|-?[0-9]+[.eE]"#),
+            Relation::Equals if number.is_none() && time_ns.is_none() => format!(r#"[\[{{]|"?(?:{source})"#),
+            Relation::Equals if is_plain_integer(&operand) => {
+                format!(r#"\[|"?{source}|-?[0-9]+[.eE]{or_date}"#)
+            }
             _ => String::new(),
         };
         let name = field.last_name().map(|name| regex::escape(name));
         let outline =
             name.and_then(|name| compile(&format!(r#"(?-i:{name})"\s*:\s*(?:{value_outline})"#)).ok());
         let bytes = hex::parse(&operand).filter(|bytes| operand.starts_with("0x") && !bytes.is_empty());
-        let time_ns = time::parse_ns(&operand).ok().filter(|_| operand.len() >= MIN_TIME_BYTES);
         Ok(Self { field, relation, time_ns, operand, pattern, number, bytes, outline })
     }
 
@@ -233,18 +236,24 @@ impl Term {
         self.test_text(text) || memchr::memchr(b'\\', text).is_some() && self.test_text(&unescaped(text))
     }
 
+    fn compare_as_time(&self, text: &[u8]) -> Option<Ordering> {
+        let limit_ns = self.time_ns.filter(|_| text.len() <= MAX_TIME_BYTES)?;
+        Some(time::parse_ns(str::from_utf8(text).ok()?).ok()?.cmp(&limit_ns))
+    }
+
     fn test_text(&self, text: &[u8]) -> bool {
         match self.relation {
             Relation::Contains | Relation::MatchesRegex | Relation::HasJson { .. } => {
                 self.pattern.is_match(text)
             }
-            Relation::Equals => self.operand.as_bytes() == text,
+            Relation::Equals => {
+                // Two numbers are the same time in different units only by accident.
+                let has_date = || self.number.is_none() || text.contains(&b'-');
+                self.operand.as_bytes() == text
+                    || self.compare_as_time(text).is_some_and(Ordering::is_eq) && has_date()
+            }
             Relation::Compares { order, or_equal } => {
-                let short = || str::from_utf8(text).ok().filter(|text| text.len() <= MAX_TIME_BYTES);
-                let as_time = || {
-                    let limit_ns = self.time_ns?;
-                    Some(time::parse_ns(short()?).ok()?.cmp(&limit_ns))
-                };
+                let as_time = || self.compare_as_time(text);
                 let found = match (&self.number, self.time_ns) {
                     (Some(limit), _) => {
                         Decimal::parse(text).map(|number| number.compare(limit)).or_else(as_time)

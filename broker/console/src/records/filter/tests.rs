@@ -177,8 +177,9 @@ fn times_are_compared_with_all_their_digits() {
     for value in [r#"{"at":"2026-11-22T20:15:00.000028Z"}"#, r#"{"at":1795378500000028}"#] {
         assert_selects(
             |search| matches_value(search, value.as_bytes()),
-            "value.at>2026-11-22T20:15:00.000027Z; value.at>1795378500000027; value.at<9999-12-31",
-            "value.at>=2026-11-22T20:15:00.000029Z; value.at>1795378500000028",
+            "value.at>2026-11-22T20:15:00.000027Z; value.at>1795378500000027; value.at<9999-12-31;
+            value.at=2026-11-22T21:15:00.000028000+01:00; value.at=1795378500000028",
+            "value.at>=2026-11-22T20:15:00.000029Z; value.at>1795378500000028; value.at=2026-11-22T20:15Z",
         );
     }
 }
