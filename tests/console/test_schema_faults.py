@@ -182,6 +182,14 @@ def test_a_tombstone_that_would_miss_its_key_is_refused(node, data, topic, regis
     assert data.records(topic)[1:] == [(old + OSLO, None)]
 
 
+def test_a_tombstone_for_unseen_bytes_gets_a_warning(node, data, topic, registry):
+    schema = registry.add({}, "JSON")
+    data.write(topic, [(schema + b'{"id": 1}', b"value")])
+    form = {"key_format": "schema", "key_schema": f"id:{int.from_bytes(schema)}", "value_format": "null"}
+    replies = [Visitor(node).post(f"/topics/{topic}/produce", key=key, **form) for key in ('{"id":1}', '{"id": 1}')]
+    assert [(reply.status, "may delete nothing" in reply.body) for reply in replies] == [(200, True), (200, False)]
+
+
 def test_jobs_stay_in_their_queue_while_the_registry_is_down(node, data, topic, registry):
     queues.configure(data.wire, topic, {"share.auto.offset.reset": "earliest"})
     data.write(topic, [registry.add(STRING) + OSLO])

@@ -86,16 +86,22 @@ impl fmt::Display for Basis {
     }
 }
 
-/// The id of a schema is part of a key's bytes, so the same fields under another id are another key.
+/// Where the bytes of a key come from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct OtherSchema(SchemaId);
+pub enum KeySource {
+    /// They were given as they are.
+    Bytes,
+    /// They were encoded with a schema that the user has named exactly.
+    Schema,
+    /// They were encoded with the latest schema of a subject, which older keys do not have.
+    Subject,
+}
 
-impl fmt::Display for OtherSchema {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self(id) = self;
-        write!(out, "the topic has keys with schema {id}, which this key neither replaces nor deletes; ")?;
-        write!(out, "name the key's schema as id:{id}")
-    }
+/// Why a record may neither replace nor delete the key that the user means.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Doubt {
+    Warning(String),
+    Refusal(String),
 }
 
 /// The last sampled record of a key in one partition.
@@ -196,18 +202,41 @@ impl Partitioner {
         (hash.of(key) % self.partitions).cast_signed()
     }
 
-    /// The schema with which the topic seems to have `key`, if that is not the key's own.
+    /// The id of a schema is part of a key's bytes, and serializers write the same fields in different ways. So only
+    /// the same bytes among the sampled records show that a tombstone will work.
     #[must_use]
-    pub fn other_schema_of(&self, key: &[u8]) -> Option<OtherSchema> {
-        let has_value = |key: &[u8]| self.partition_of(key).1 == Basis::SameKey;
-        if has_value(key) {
-            return None;
-        }
+    pub fn doubt(&self, key: &[u8], source: KeySource, is_tombstone: bool) -> Option<Doubt> {
+        const UNSEEN: &str = "none of the newest records has exactly the bytes of this key, so the tombstone may \
+            delete nothing; \"Edit and send\" in the console keeps the bytes of a stored key";
+        let is_encoded = source != KeySource::Bytes;
+        let may_be_long = !is_encoded && key.len() == size_of::<i64>();
+        let Some(id) = self.other_schema_of(key).filter(|_| !may_be_long) else {
+            return (is_encoded && is_tombstone && !self.has_value(key))
+                .then(|| Doubt::Warning(UNSEEN.to_owned()));
+        };
+        let text = format!(
+            "the topic has keys with schema {id}, which this key neither replaces nor deletes; name the key's \
+             schema as id:{id}"
+        );
+        Some(if is_tombstone && source == KeySource::Subject {
+            Doubt::Refusal(text)
+        } else {
+            Doubt::Warning(text)
+        })
+    }
+
+    /// Whether a value was seen under exactly these bytes.
+    fn has_value(&self, key: &[u8]) -> bool {
+        matches!(self.partition_of(key), (_, Basis::SameKey))
+    }
+
+    /// A schema other than the key's own, with which the topic seems to have that key.
+    fn other_schema_of(&self, key: &[u8]) -> Option<SchemaId> {
         let (own_id, contents) = SchemaId::of_prefix(key).map_or((None, key), |(id, rest)| (Some(id), rest));
-        let ids = || self.key_schemas.iter().flatten().copied();
-        let with_same_contents = ids().find(|id| has_value(&[&id.to_bytes(), contents].concat()));
-        let instead_of_own = ids().next_back().filter(|_| !self.key_schemas.contains(&own_id));
-        with_same_contents.or(instead_of_own).map(OtherSchema)
+        let other_ids = || self.key_schemas.iter().flatten().copied().filter(|id| Some(*id) != own_id);
+        let with_same_contents = other_ids().find(|id| self.has_value(&[&id.to_bytes(), contents].concat()));
+        let instead_of_own = other_ids().next_back().filter(|_| !self.key_schemas.contains(&own_id));
+        with_same_contents.or(instead_of_own)
     }
 
     #[must_use]
@@ -259,7 +288,7 @@ mod tests {
     #[test]
     fn a_key_under_another_schema_is_noticed() {
         let key = |id: u8, contents: u8| [0, 0, 0, 0, id, contents];
-        let other = |id| Some(OtherSchema(SchemaId::Number(id)));
+        let other = |id| Some(SchemaId::Number(id));
         let mut partitioner = Partitioner::new(1, None);
         partitioner.observe(&key(1, 7), 0, LIVE);
         partitioner.observe(&key(2, 8), 0, LIVE);
@@ -267,6 +296,8 @@ mod tests {
             [key(1, 7), key(2, 9), key(2, 7), key(3, 9)].map(|key| partitioner.other_schema_of(&key));
         assert_eq!(verdicts, [None, None, other(1), other(2)]);
         assert_eq!(partitioner.other_schema_of(b"text"), other(2));
+        partitioner.observe(&key(2, 7), 0, LIVE);
+        assert_eq!(partitioner.other_schema_of(&key(2, 7)), other(1));
     }
 
     #[test]

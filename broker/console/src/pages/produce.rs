@@ -1,7 +1,7 @@
 //! Produces a new record, an edited one, or an exact copy.
 
 use super::record::{self, Stored};
-use super::record_fields::{Draft, digest, encode, has_subject};
+use super::record_fields::{Draft, digest, encode, key_source};
 use crate::clients::{DELIVERY_TIMEOUT, REQUEST_TIMEOUT};
 use crate::error::{Error, Result};
 use crate::params::url;
@@ -12,7 +12,7 @@ use crate::view::{Tone, form, notice};
 use crate::visit::{Done, Visit, describe_topic};
 use bytes::Bytes;
 use maud::html;
-use ottla_admin::partitioner::Partitioner;
+use ottla_admin::partitioner::{Doubt, KeySource, Partitioner};
 use ottla_client::{OutgoingRecord, Producer, ProducerOptions};
 use ottla_decode::Side;
 use ottla_schemas::Reading;
@@ -132,8 +132,8 @@ async fn send(visit: &Visit, mut record: OutgoingRecord) -> Result<Done> {
     let topic = describe_topic(visit.admin(), &record.topic).await.map_err(|error| error.needing("Write"))?;
     let mut explanation = String::new();
     let needs_partition = record.partition.is_none() && topic.partitions.len() > 1;
-    let has_key_subject = has_subject(&visit.params, Side::Key);
-    if let Some(key) = record.key.as_ref().filter(|_| needs_partition || has_key_subject) {
+    let source = key_source(&visit.params);
+    if let Some(key) = record.key.as_ref().filter(|_| needs_partition || source != KeySource::Bytes) {
         // A fetch that a quota delays must not hold up the record on its connection.
         let sampler = visit.app.connect(&visit.who, REQUEST_TIMEOUT).await?;
         let max_bytes = visit.app.gateway.memory().console_decompressed_bytes();
@@ -143,14 +143,9 @@ async fn send(visit: &Visit, mut record: OutgoingRecord) -> Result<Done> {
             record.partition = Some(partition);
             explanation = format!(" {}.", capitalized(&basis.to_string()));
         }
-        // A Long can look like a key with a schema.
-        let other =
-            partitioner.other_schema_of(key).filter(|_| has_key_subject || key.len() != size_of::<i64>());
-        match other.map(|other| capitalized(&format!("{other}."))) {
-            Some(warning) if has_key_subject && record.value.is_none() => {
-                return Err(Error::conflict(warning));
-            }
-            Some(warning) => explanation += &format!(" {warning}"),
+        match partitioner.doubt(key, source, record.value.is_none()) {
+            Some(Doubt::Refusal(reason)) => return Err(Error::conflict(capitalized(&reason) + ".")),
+            Some(Doubt::Warning(reason)) => explanation += &format!(" {}.", capitalized(&reason)),
             None => {}
         }
     }

@@ -10,6 +10,7 @@ use crate::view::format::capitalized;
 use crate::visit::Visit;
 use bytes::Bytes;
 use maud::{Markup, html};
+use ottla_admin::partitioner::KeySource;
 use ottla_decode::{Decoded, Origin, Part, SchemaId, Side, hex, json};
 use ottla_schemas::ID_MARK;
 
@@ -122,10 +123,23 @@ impl Draft {
     }
 }
 
-/// Whether the form asks for a schema without naming its id.
-pub fn has_subject(params: &Params, side: Side) -> bool {
-    let field = |suffix: &str| params.text(&format!("{}_{suffix}", side.name()));
-    field("format") == WITH_SCHEMA && !field("schema").trim().starts_with(ID_MARK)
+fn field<'a>(params: &'a Params, side: Side, suffix: &str) -> &'a str {
+    params.text(&format!("{}_{suffix}", side.name()))
+}
+
+/// Whether the bytes come from a schema, and are not those of a stored record.
+fn is_newly_encoded(params: &Params, side: Side) -> bool {
+    let [format, schema, message, shown] =
+        ["format", "schema", "message", "shown"].map(|name| field(params, side, name));
+    format == WITH_SCHEMA && shown != digest_of_fields(params.text(side.name()), schema, message)
+}
+
+pub fn key_source(params: &Params) -> KeySource {
+    if !is_newly_encoded(params, Side::Key) {
+        return KeySource::Bytes;
+    }
+    let names_id = field(params, Side::Key, "schema").trim().starts_with(ID_MARK);
+    if names_id { KeySource::Schema } else { KeySource::Subject }
 }
 
 /// Returns `None` for null. Adds the header that names the schema, if one does.
@@ -136,8 +150,7 @@ pub async fn encode(
     headers: &mut Vec<(String, Option<Bytes>)>,
 ) -> Result<Option<Bytes>> {
     let name = side.name();
-    let field = |suffix: &str| visit.params.text(&format!("{name}_{suffix}"));
-    if field("format") != WITH_SCHEMA {
+    if field(&visit.params, side, "format") != WITH_SCHEMA {
         return encode_plain(&visit.params, name);
     }
     let text = visit.params.text(name);
@@ -150,8 +163,8 @@ pub async fn encode(
     let encoded = encoded
         .map_err(|error| Error::invalid(format!("The {name} cannot be written with its schema: {error}.")))?;
     headers.extend(encoded.header.map(|header| (side.schema_header().to_owned(), Some(header.into()))));
-    let is_unedited = field("shown") == digest_of_fields(text, field("schema"), field("message"));
-    let kept = hex::parse(field("kept")).filter(|_| is_unedited);
+    let kept =
+        hex::parse(field(&visit.params, side, "kept")).filter(|_| !is_newly_encoded(&visit.params, side));
     Ok(Some(kept.unwrap_or(encoded.bytes).into()))
 }
 

@@ -45,7 +45,7 @@ impl Encoding {
             let Some(bytes) = part else { continue };
             let json = str::from_utf8(bytes).with_context(|| format!("the {name} is not JSON"))?;
             let encoded = encoder
-                .encode(json)
+                .encode(json.trim_start_matches('\u{feff}'))
                 .map_err(|error| anyhow!("the {name} does not fit its schema: {error}"))?;
             *bytes = encoded.bytes.into();
             record.headers.retain(|(name, _)| name != side.schema_header());

@@ -77,7 +77,7 @@ pub(crate) struct ProduceArgs {
     /// Write to this partition [default: chosen by key].
     #[arg(short, long)]
     partition: Option<i32>,
-    /// How a key selects its partition [default: auto with --tombstone, --null or --key-schema, and otherwise
+    /// How a key selects its partition [default: auto with --tombstone, --null or a schema for keys, and otherwise
     /// murmur2].
     #[arg(long, value_enum, conflicts_with = "partition")]
     partitioner: Option<PartitionerArg>,

@@ -4,8 +4,9 @@ use super::{MAX_RECORD_BYTES, ProduceArgs};
 use crate::output::note;
 use anyhow::{Context, bail};
 use clap::ValueEnum;
-use ottla_admin::partitioner::{Basis, KeyHash, Partitioner};
+use ottla_admin::partitioner::{Basis, Doubt, KeyHash, KeySource, Partitioner};
 use ottla_client::{Admin, Client, OutgoingRecord};
+use ottla_decode::Side;
 use ottla_schemas::ID_MARK;
 use ottla_types::ErrorCode;
 use std::sync::Once;
@@ -24,22 +25,27 @@ pub(super) enum PartitionerArg {
 
 pub(super) struct Placement {
     partitioner: Partitioner,
-    /// The latest version of a subject may not be the one that the topic's keys have.
-    has_key_subject: bool,
+    /// `None` if no keys were sampled for a comparison.
+    key_source: Option<KeySource>,
     has_one_partition: bool,
     first_guess: Once,
-    first_other_schema: Once,
+    first_doubt: Once,
 }
 
 impl Placement {
     /// Returns `None` if the producer's own choice is the right one.
     pub(super) async fn choose(client: &Client, args: &ProduceArgs) -> anyhow::Result<Option<Self>> {
         let deletes_keys = (args.tombstone || args.null.is_some()) && args.partition.is_none();
+        let key_source = match (&args.key_schema, args.schemas.file(Side::Key)) {
+            (None, None) => KeySource::Bytes,
+            (Some(name), _) if !name.starts_with(ID_MARK) => KeySource::Subject,
+            _ => KeySource::Schema,
+        };
         let hash = match args.partitioner {
             Some(PartitionerArg::Crc32) => Some(KeyHash::Crc32),
             Some(PartitionerArg::Fnv1a) => Some(KeyHash::Fnv1a),
             Some(PartitionerArg::Auto) => None,
-            None if deletes_keys || args.key_schema.is_some() => None,
+            None if deletes_keys || key_source != KeySource::Bytes => None,
             None | Some(PartitionerArg::Murmur2) => return Ok(None),
         };
         let admin = Admin::new(client.clone());
@@ -58,20 +64,19 @@ impl Placement {
         };
         Ok(Some(Self {
             partitioner,
-            has_key_subject: args.key_schema.as_ref().is_some_and(|name| !name.starts_with(ID_MARK)),
+            key_source: hash.is_none().then_some(key_source),
             has_one_partition: topic.partitions.len() == 1,
             first_guess: Once::new(),
-            first_other_schema: Once::new(),
+            first_doubt: Once::new(),
         }))
     }
 
     pub(super) fn place(&self, record: &mut OutgoingRecord) -> anyhow::Result<()> {
         let Some(key) = &record.key else { return Ok(()) };
-        if let Some(other) = self.partitioner.other_schema_of(key) {
-            if self.has_key_subject && record.value.is_none() {
-                bail!("{other}");
-            }
-            self.first_other_schema.call_once(|| note!("warning: {other}"));
+        match self.key_source.and_then(|source| self.partitioner.doubt(key, source, record.value.is_none())) {
+            Some(Doubt::Refusal(reason)) => bail!(reason),
+            Some(Doubt::Warning(reason)) => self.first_doubt.call_once(|| note!("warning: {reason}")),
+            None => {}
         }
         if record.partition.is_some() || self.has_one_partition {
             return Ok(());
