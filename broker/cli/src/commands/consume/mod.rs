@@ -32,7 +32,6 @@ Examples:
   ottla consume orders --keys --headers --offsets
   ottla consume orders --format json | jq .value
   ottla consume orders --keys --decode               binary numbers and escaped JSON as text
-  ottla consume orders --schema-registry http://localhost:8081
   ottla consume orders --format '%p:%o %k=%v\\n'
   ottla consume orders --queue packers               share the records with other consumers
 

@@ -34,7 +34,6 @@ Examples:
   ottla produce orders --key-separator : <<< 'customer-7:hello'
   ottla produce orders --file picture.png -k picture  the whole file is one record
   ottla produce users -k 7 --tombstone                deletes key 7 of a compacted topic
-  ottla produce orders --schema orders-value < orders.jsonl
   ottla consume a --from-beginning -e --committed -f json | ottla produce b -f json --repartition
 
 With --format json, each line is an object as printed by `ottla consume --format json`. The fields \
