@@ -8,14 +8,26 @@ use ottla_server::config::{JaasFile, JavaOptions, Providers, Sources, parse_prop
 use ottla_types::security::SecurityProtocol;
 use ottla_types::settings::broker;
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 type Properties = BTreeMap<String, String>;
 
 /// Returns the default options with the file's settings. Properties that concern other clients are ignored.
 pub(crate) fn load(path: &Path) -> anyhow::Result<ClientOptions> {
-    let load = || options(&read_text(path).map_err(anyhow::Error::msg)?);
+    let load = || options(&text_of(path).map_err(anyhow::Error::msg)?);
     load().with_context(|| format!("--command-config {}", path.display()))
+}
+
+/// Reads a file of properties. The text of a pipe is kept, because a second read would find no security settings.
+pub(crate) fn text_of(path: &Path) -> Result<String, String> {
+    static PIPES: Mutex<BTreeMap<PathBuf, Result<String, String>>> = Mutex::new(BTreeMap::new());
+    let is_pipe = path.metadata().is_ok_and(|metadata| !metadata.is_file());
+    if !is_pipe {
+        return read_text(path);
+    }
+    let mut pipes = PIPES.lock().unwrap_or_else(PoisonError::into_inner);
+    pipes.entry(path.to_owned()).or_insert_with(|| read_text(path)).clone()
 }
 
 /// Parses a file, and resolves the placeholders in the values of the keys that are used.
@@ -85,6 +97,20 @@ mod tests {
     #![allow(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
     use super::*;
+    use std::io::Write;
+    use std::os::fd::AsRawFd;
+
+    #[test]
+    fn a_pipe_still_has_its_login_when_it_is_read_again() {
+        let text = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
+                    sasl.jaas.config=M required username=\"alice\" password=\"secret\";";
+        let (reader, mut writer) = std::io::pipe().unwrap();
+        writer.write_all(text.as_bytes()).unwrap();
+        drop(writer);
+        let path = PathBuf::from(format!("/dev/fd/{}", reader.as_raw_fd()));
+        assert_eq!(text_of(&path).unwrap(), text);
+        assert_eq!(load(&path).unwrap().sasl.unwrap().user, "alice");
+    }
 
     #[test]
     fn a_file_that_cannot_be_honoured_is_refused() {

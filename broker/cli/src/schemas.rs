@@ -8,7 +8,6 @@ use ottla_decode::Side;
 use ottla_schemas::files::Choice;
 use ottla_schemas::worker::Worker;
 use ottla_schemas::{Access, Credentials, Registry};
-use ottla_server::config::read_text;
 use ottla_types::schema_registry::parse_urls;
 use ottla_types::settings::broker;
 use percent_encoding::percent_decode_str;
@@ -79,8 +78,9 @@ impl SchemaArgs {
 fn properties(path: &Path) -> anyhow::Result<Properties> {
     let is_used =
         |key: &str| [PREFIX, "basic.auth.", "bearer.auth."].iter().any(|start| key.starts_with(start));
-    let resolved =
-        read_text(path).map_err(anyhow::Error::msg).and_then(|text| command_config::resolve(&text, is_used));
+    let resolved = command_config::text_of(path)
+        .map_err(anyhow::Error::msg)
+        .and_then(|text| command_config::resolve(&text, is_used));
     let (all, _) = resolved.with_context(|| format!("--command-config {}", path.display()))?;
     let used = all.into_iter().filter(|(key, _)| is_used(key));
     Ok(used

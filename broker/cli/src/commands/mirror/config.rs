@@ -1,12 +1,11 @@
 //! Reads `--mirror-config`, and connects to the source of a mirror.
 
 use crate::args::ConnectArgs;
-use crate::command_config::{is_security_key, resolve};
+use crate::command_config::{is_security_key, resolve, text_of};
 use anyhow::{Context, ensure};
 use clap::Args;
 use ottla_client::mirror::{MirrorConfig, MirrorStatus, Properties, Source};
 use ottla_security::tls::inline_stores;
-use ottla_server::config::read_text;
 use std::path::{Path, PathBuf};
 
 /// Returns valid settings that a broker can use without this machine's files and variables.
@@ -19,7 +18,7 @@ pub(super) fn load(path: &Path) -> anyhow::Result<Properties> {
 }
 
 fn read(path: &Path, is_used: fn(&str) -> bool) -> anyhow::Result<Properties> {
-    let (mut properties, _) = resolve(&read_text(path).map_err(anyhow::Error::msg)?, is_used)?;
+    let (mut properties, _) = resolve(&text_of(path).map_err(anyhow::Error::msg)?, is_used)?;
     properties.retain(|key, _| is_used(key));
     inline_stores(&mut properties)?;
     Ok(Properties(properties))
