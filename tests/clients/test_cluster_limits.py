@@ -1,18 +1,31 @@
 """Known limits of docs/concepts/guarantees.md that need a wrong clock or a changed file."""
 
+import sys
+
 import pytest
-from confluent_kafka import Consumer, KafkaError, TopicPartition
 from test_cluster_durability import create, kill, on_leader, write
 from test_storage_faults import flip, with_records
 from world import clock
 
 from harness.cluster import Cluster
+from harness.tools import run
 from harness.waiting import eventually
 from harness.wire import list_offset
 
 pytestmark = pytest.mark.ottla_only("the clock and the files of a broker")
 
 EIGHT_DAYS_SECONDS = 8 * 24 * 3600
+# After a wrong checksum, librdkafka reads on in the middle of the batch and resets its offset. Closing the consumer
+# during that reset can block forever, so this process ends without closing it.
+PRINT_FIRST_MESSAGE = """
+import os, sys
+from confluent_kafka import Consumer, TopicPartition
+consumer = Consumer({"bootstrap.servers": sys.argv[1], "group.id": "g", "check.crcs": sys.argv[2]})
+consumer.assign([TopicPartition("t", 0, 0)])
+message = consumer.poll(30)
+print(message.error().name() if message.error() else message.value().decode(), flush=True)
+os._exit(0)
+"""
 
 
 def test_a_follower_whose_clock_runs_ahead_expires_records_and_can_still_lead(tmp_path):
@@ -35,13 +48,9 @@ def test_a_follower_whose_clock_runs_ahead_expires_records_and_can_still_lead(tm
 
 def test_a_changed_byte_reaches_only_consumers_that_check_no_checksum(start_broker):
     def first_message(checks):
-        consumer = Consumer({"bootstrap.servers": broker.bootstrap, "group.id": "g", "check.crcs": checks})
-        consumer.assign([TopicPartition("t", 0, 0)])
-        message = consumer.poll(30)
-        consumer.close()
-        return message
+        return run([sys.executable, "-c", PRINT_FIRST_MESSAGE, broker.bootstrap, checks]).strip()
 
     broker = with_records(start_broker({"ottla.scrub.enable": "false"}), count=1)
     flip(broker.segments("t")[0])
-    assert b"y" in first_message(checks=False).value()
-    assert first_message(checks=True).error().code() == KafkaError._BAD_MSG
+    assert "y" in first_message(checks="false")
+    assert first_message(checks="true") == "_BAD_MSG"

@@ -51,5 +51,6 @@ def test_librdkafka_continues_after_the_only_broker_was_fenced():
             metadata = producer.list_topics("t", timeout=10)
             return metadata if metadata.topics["t"].partitions[0].leader == -1 else None
 
-        assert list(eventually(metadata_without_leader, 60).brokers) == [broker.node_id]
+        # A fenced broker sends a heartbeat at once, so each fencing lasts only for milliseconds.
+        assert list(eventually(metadata_without_leader, 60, pause=0).brokers) == [broker.node_id]
         deliver(producer)

@@ -156,6 +156,19 @@ def test_only_the_test_with_the_crash_fails_and_failed_tests_keep_their_files(tm
     assert not list(temporary.glob("ottla-test-*"))
 
 
+def test_a_hang_in_native_code_ends_the_run(tmp_path):
+    (tmp_path / "test_inner.py").write_text(
+        "import ctypes\n"
+        "def test_deadlock():\n"
+        "    for mutex in [ctypes.create_string_buffer(64)] * 2:\n"
+        "        ctypes.CDLL(None).pthread_mutex_lock(mutex)\n"
+    )
+    settings = Path(__file__).with_name("pytest.ini")
+    options = ["-c", settings, "--rootdir=.", "-p", "no:cacheprovider", "-n1", "--timeout=2"]
+    done = complete([sys.executable, "-m", "pytest", *options, "test_inner.py"], cwd=tmp_path)
+    assert done.returncode == 1 and "line 4 in test_deadlock" in done.stderr, done
+
+
 def test_kept_data_is_bounded_for_each_test_and_for_the_run(tmp_path, monkeypatch):
     monkeypatch.setenv("OTTLA_TEST_KEEP", str(tmp_path / "kept"))
     monkeypatch.setattr(evidence, "MAX_BYTES_PER_TEST", 100)
