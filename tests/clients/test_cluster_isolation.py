@@ -8,13 +8,13 @@ from types import SimpleNamespace
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from test_cluster_distance import readiness
-from test_cluster_durability import create
+from test_cluster_durability import create, write
 from test_cluster_incidents import ottla
 from test_groups_wire import code, commit, heartbeat, is_ready, join, stable
 
 from harness import batches
 from harness.cluster import Cluster
-from harness.queues import Member, only_partition
+from harness.queues import Member, configure, only_partition
 from harness.relays import RelayedCluster
 from harness.transactions import COMMIT, GROUP_KEY, STATE_TOPIC, TRANSACTION_KEY, TV1, Client
 from harness.waiting import eventually
@@ -366,3 +366,21 @@ def test_a_broker_that_loses_its_network_at_the_stop_signal_does_not_wait_for_a_
         broker.signal(signal.SIGTERM)
         assert broker.wait_exit() == 0
         assert "no other broker responds" in broker.output()
+
+
+def test_a_new_queue_follows_a_setting_that_its_leader_has_not_received():
+    with RelayedCluster(settings={"broker.session.timeout.ms": 60_000}) as cluster:
+        controller, leader, _ = roles(cluster)
+        create(cluster, [leader])
+        write(cluster)
+        # The leader still reaches the share coordinators of some of these groups.
+        groups = [f"queue-{index}" for index in range(12)]
+        members = [Member(cluster.brokers[controller].bootstrap, group, "t") for group in groups]
+        cluster.broken_links.append({controller, leader})
+        with cluster.brokers[controller].wire() as wire:
+            for group in groups:
+                configure(wire, group, {"share.auto.offset.reset": "earliest"})
+        early = [member.fetch(wait_ms=100) for member in members]
+        cluster.broken_links.clear()
+        for member, deliveries in zip(members, early, strict=True):
+            assert (deliveries or eventually(member.fetch)) == {0: 1}

@@ -7,7 +7,9 @@ use crate::network::RepeatLimit;
 use crate::replicas::Partition;
 use ottla_core::diagnostics::quote;
 use ottla_core::group::Timestamps;
-use ottla_core::share::{Operation, SharePartition, Snapshot, SurveyStep, UNRESOLVED, Update, Version};
+use ottla_core::share::{
+    Config, Operation, SharePartition, Snapshot, SurveyStep, UNRESOLVED, Update, Version,
+};
 use ottla_storage::cache_only;
 use ottla_types::backoff::Backoff;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
@@ -205,13 +207,8 @@ impl Driver<'_> {
         };
         let config = || self.queues.config_of(&self.partition.key, &self.partition.replica);
         let valid_end = self.valid_end(&stored)?;
-        while stored.start_offset == UNRESOLVED {
-            match cache_only::retry(|| {
-                resolve_start(&self.partition.replica, &config(), self.queues.broker.clock.wall_ms())
-            }) {
-                Some(offset) => stored.start_offset = offset,
-                None => sleep(MIN_BACKOFF).await,
-            }
+        if stored.start_offset == UNRESOLVED {
+            stored.start_offset = self.first_start_offset().await;
         }
         stored.begin_in(self.observe()?.visible(&config()));
         self.partition.update(|state, _| {
@@ -226,6 +223,29 @@ impl Driver<'_> {
         });
         self.partition.changed.notify_one();
         Some(version)
+    }
+
+    /// The start offset is final, so it must follow every setting that any broker has acknowledged.
+    async fn first_start_offset(&self) -> Offset {
+        let config = || self.queues.config_of(&self.partition.key, &self.partition.replica);
+        let assumed = config();
+        // With `latest`, the group keeps the records that arrive during the confirmation.
+        let offset = self.start_offset_for(&assumed).await;
+        self.queues.confirmations.wait(&self.queues.broker.metadata).await;
+        let confirmed = config();
+        let is_unchanged = confirmed.offset_reset == assumed.offset_reset
+            && confirmed.is_read_committed == assumed.is_read_committed;
+        if is_unchanged { offset } else { self.start_offset_for(&confirmed).await }
+    }
+
+    async fn start_offset_for(&self, config: &Config) -> Offset {
+        loop {
+            let now = self.queues.broker.clock.wall_ms();
+            if let Some(offset) = cache_only::retry(|| resolve_start(&self.partition.replica, config, now)) {
+                return offset;
+            }
+            sleep(MIN_BACKOFF).await;
+        }
     }
 
     fn valid_end(&self, stored: &Update) -> Option<Offset> {

@@ -5,6 +5,7 @@
 
 mod batch_cache;
 pub mod calls;
+mod confirmations;
 mod coordinator;
 mod dead_letters;
 mod declared;
@@ -90,6 +91,7 @@ pub struct Queues {
     dead_letter_writes: Semaphore,
     /// The long surveys take turns.
     survey_steps: Semaphore,
+    confirmations: confirmations::Confirmations,
     /// The groups whose state is being created, reset or deleted.
     changing: Mutex<BTreeSet<Arc<str>>>,
     metrics: Arc<QueueMetrics>,
@@ -119,6 +121,7 @@ impl Queues {
             to_leaders: Batcher::new(Remote::new(&broker, Lane::ShareProgress, write_timeout)),
             to_brokers: Batcher::new(Remote::new(&broker, Lane::ShareDispatch, write_timeout)),
             survey_steps: Semaphore::new(1),
+            confirmations: confirmations::Confirmations::default(),
             dead_letter_writes: Semaphore::new(CONCURRENT_DEAD_LETTER_WRITES),
             changing: Mutex::default(),
             metrics: Arc::default(),
