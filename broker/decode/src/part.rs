@@ -56,6 +56,16 @@ impl<'a> Part<'a> {
         }
     }
 
+    /// A quick test for the usual keys and headers, which are shown as they are and have no escapes.
+    #[must_use]
+    pub fn is_simple_text(&self) -> bool {
+        let is_simple = |byte: u8| matches!(byte, b' '..=b'~') & (byte != b'\\');
+        matches!(self.method, Method::Plain(Format::Auto))
+            && self.bytes.first().is_some_and(u8::is_ascii_alphanumeric)
+            // Without an early exit, the compiler tests many bytes at a time.
+            && self.bytes.iter().fold(true, |are_simple, byte| are_simple & is_simple(*byte))
+    }
+
     #[must_use]
     pub fn decode(&self) -> Decoded<'a> {
         self.decode_field(&[])

@@ -58,6 +58,8 @@ pub struct Term {
     bytes: Option<Vec<u8>>,
     /// JSON without escapes can have the field only if it matches this, which is much faster to find out.
     outline: Option<Regex>,
+    /// The term looks for a text that no number, hex or null is shown with.
+    is_word: bool,
 }
 
 impl Field {
@@ -90,6 +92,13 @@ fn unusable(operand: &str, relation: Relation, error: &regex::Error) -> String {
 /// Whether JSON has no other way to write this number without a fraction or an exponent.
 fn is_plain_integer(text: &str) -> bool {
     text.parse::<i128>().is_ok_and(|number| number != 0 && number.to_string() == text)
+}
+
+fn is_word(text: &str) -> bool {
+    // Floats include `inf` and `NaN`.
+    let is_in_numbers =
+        |byte: &u8| byte.is_ascii_hexdigit() || b"x.+-in".contains(&byte.to_ascii_lowercase());
+    text != "null" && !unescaped(text.as_bytes()).iter().all(is_in_numbers)
 }
 
 /// Takes no number for a time.
@@ -125,7 +134,8 @@ impl Term {
         let outline =
             name.and_then(|name| compile(&format!(r#"(?-i:{name})"\s*:\s*(?:{value_outline})"#)).ok());
         let bytes = hex::parse(&operand).filter(|bytes| operand.starts_with("0x") && !bytes.is_empty());
-        Ok(Self { field, relation, time_ns, operand, pattern, number, bytes, outline })
+        let is_word = relation == Relation::Contains && bytes.is_none() && is_word(&operand);
+        Ok(Self { field, relation, time_ns, operand, pattern, number, bytes, outline, is_word })
     }
 
     pub fn matches(&self, record: &RecordRef<'_>, decoder: &Decoder) -> bool {
@@ -138,12 +148,23 @@ impl Term {
             Field::Header(wanted) => record.headers().any(|(name, value)| {
                 name == wanted.as_bytes() && (self.asks_for_presence() || test_header(value))
             }),
+            Field::Any if self.rules_out(record, decoder) => false,
             Field::Any => {
                 test(Side::Key, &[])
                     || test(Side::Value, &[])
                     || record.headers().any(|(name, value)| self.test_text(name) || test_header(value))
             }
         }
+    }
+
+    /// Without a schema or an escape, a word is shown only if it is stored. One pass then covers all parts.
+    fn rules_out(&self, record: &RecordRef<'_>, decoder: &Decoder) -> bool {
+        let is_literal = |side| part_of(record, side, decoder).is_none_or(|part| part.is_literal());
+        self.is_word
+            && is_literal(Side::Key)
+            && is_literal(Side::Value)
+            && memchr::memchr(b'\\', record.encoded).is_none()
+            && !self.pattern.is_match(record.encoded)
     }
 
     fn asks_for_presence(&self) -> bool {
@@ -173,6 +194,9 @@ impl Term {
         let bytes = part.bytes;
         if self.test_hex(bytes) {
             return true;
+        }
+        if part.is_simple_text() {
+            return self.test_text(bytes);
         }
         let decoded = part.decode();
         match &decoded {
