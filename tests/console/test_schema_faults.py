@@ -197,3 +197,25 @@ def test_jobs_stay_in_their_queue_while_the_registry_is_down(node, data, topic, 
     with pytest.raises(AssertionError, match="stay in the queue"):
         node.ottla(*consume, f"http://127.0.0.1:{free_ports(1)[0]}")
     assert node.ottla(*consume, registry.url) == '"Oslo"\n'
+
+
+def test_a_malformed_schema_does_not_stop_a_queue(node, data, topic, registry):
+    queues.configure(data.wire, topic, {"share.auto.offset.reset": "earliest"})
+    data.write(topic, [registry.add("{") + OSLO, registry.add(STRING) + OSLO])
+    assert '"Oslo"' in node.ottla("consume", topic, "--queue", topic, "-n2", "--schema-registry", registry.url)
+
+
+def test_a_key_that_cannot_be_written_and_has_a_large_value_can_be_deleted(page, data, topic, registry):
+    key_with_unknown_field = registry.add("message A {}", "PROTOBUF") + b"\0\x0a\x02ab"
+    data.write(topic, [(key_with_unknown_field, b"x" * 100_000)])
+    page.goto(f"/topics/{topic}/produce?partition=0&offset=0")
+    assert page.input_value("[name=key_format]") == "schema"
+    submit(page, "Send", value_format="Null")
+    assert data.records(topic)[1] == (key_with_unknown_field, None)
+
+
+def test_a_search_warns_of_a_long_that_may_have_a_schema(node, data, topic, registry):
+    schema = registry.add(STRING)
+    registry.answers[f"/schemas/ids/{int.from_bytes(schema)}"] = {"message": "under maintenance"}
+    data.write(topic, [(schema + b"\x04ab", b"value")])
+    assert "read without its schema" in str(Visitor(node).search(topic, q="key=ab"))

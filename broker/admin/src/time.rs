@@ -1,10 +1,9 @@
 //! Parses and formats times and durations. Values are in milliseconds, like Kafka's timestamps.
 
-use jiff::civil::DateTime;
 use jiff::{Span, SpanRelativeTo, Timestamp};
+use ottla_decode::avro::Clock;
 
 const NANOS_PER_MILLI: i128 = 1_000_000;
-const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 
 pub fn now_ms() -> i64 {
     Timestamp::now().as_millisecond()
@@ -41,13 +40,9 @@ pub fn parse_ns(text: &str) -> Result<i128, String> {
     }
     // The console, Git and Go put a blank before the zone.
     let text = &text.strip_suffix(" UTC").unwrap_or(text).replace(" +", "+").replace(" -", "-");
-    // The last day of the year 9999, which often stands for "never", is beyond the range of a `Timestamp`.
-    let in_utc = |_| {
-        let time = text.strip_suffix('Z').unwrap_or(text).parse::<DateTime>();
-        time.map(|time| time.duration_since(EPOCH).as_nanos())
-    };
-    let time = text.parse::<Timestamp>().map(Timestamp::as_nanosecond).or_else(in_utc);
-    time.map_err(|_| "must be Unix milliseconds or a time such as 2026-11-22T20:15:00Z".to_owned())
+    Clock::Utc
+        .parse(text)
+        .ok_or_else(|| "must be Unix milliseconds or a time such as 2026-11-22T20:15:00Z".to_owned())
 }
 
 /// A Unix time is in milliseconds, unless only another unit puts it between the years 2001 and 2096.

@@ -67,9 +67,12 @@ impl Schemas {
         }
     }
 
-    pub async fn reading(&self, topic: &str, formats: Formats) -> Reading {
-        let max_json_bytes = self.gateway.memory().console_decoded_bytes();
-        let mut reading = Reading::new(formats, self.registry.clone(), max_json_bytes);
+    pub fn reading(&self, formats: Formats) -> Reading {
+        Reading::new(formats, self.registry.clone(), self.gateway.memory().console_decoded_bytes())
+    }
+
+    /// Compiles the topic's schema files, if it has any.
+    pub async fn add_files(&self, reading: &mut Reading, topic: &str) {
         for side in [Side::Key, Side::Value] {
             match self.file(topic, side) {
                 Ok(None) => {}
@@ -77,7 +80,6 @@ impl Schemas {
                 Err(cause) => reading.decoder.use_file(side, Err(cause)),
             }
         }
-        reading
     }
 
     pub async fn encode(&self, selection: Selection<'_>, json: &str) -> Result<Encoded> {

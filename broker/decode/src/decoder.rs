@@ -73,8 +73,7 @@ impl Column {
     }
 
     pub fn should_load(&self, id: SchemaId) -> bool {
-        let may_ask =
-            self.has_registry && self.file.is_none() && self.failed_lookups.len() < MAX_FAILED_LOOKUPS;
+        let may_ask = self.has_registry && self.failed_lookups.len() < MAX_FAILED_LOOKUPS;
         may_ask && !self.schemas.contains_key(&id) && !self.failed_lookups.contains_key(&id)
     }
 

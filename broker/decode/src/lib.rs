@@ -147,7 +147,7 @@ fn recognize(bytes: &[u8]) -> Decoded<'_> {
         return number;
     }
     if let Some(frame) = frame::Frame::of_prefix(bytes) {
-        return part::without_schema(bytes, frame, "no schema registry is set");
+        return part::without_schema(bytes, frame, "only keys and values are read with schemas");
     }
     // .NET's encoders can begin with a byte order mark.
     let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
@@ -278,7 +278,7 @@ mod tests {
         assert_eq!(decode(b"abc", Format::Float).failure(), Some(Reason::NoFloat));
         assert_eq!(decode(b"abc", Format::Hex).failure(), None);
         let reason = decode(b"\0\0\0\0\x07{\x02\x04}", Format::Auto).failure().unwrap().to_string();
-        assert_eq!(reason, "it seems to have schema 7, but no schema registry is set");
+        assert_eq!(reason, "it seems to have schema 7, but only keys and values are read with schemas");
     }
 
     #[test]

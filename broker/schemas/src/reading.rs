@@ -1,6 +1,6 @@
 //! Supplies the decoder of one search or command with the schemas that its records name.
 
-use crate::registry::{NOT_FOUND, Registry};
+use crate::registry::Registry;
 use bytes::Bytes;
 use ottla_decode::{Decoder, Formats, Part, SchemaId, Side};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub struct Reading {
     registry: Option<Arc<Registry>>,
     failed_at: Option<Instant>,
     /// Why a schema that may well exist could not be loaded.
-    pub trouble: Option<Arc<str>>,
+    pub trouble: Option<String>,
 }
 
 impl Reading {
@@ -39,13 +39,13 @@ impl Reading {
     pub async fn load(&mut self, side: Side, id: SchemaId) {
         let Some(registry) = &self.registry else { return };
         let lookup = registry.schema(id).await;
-        if let Err(cause) = &lookup {
-            if **cause != *NOT_FOUND {
-                self.trouble = Some(cause.clone());
+        if let Err(failure) = &lookup {
+            if failure.can_pass() {
+                self.trouble = Some(failure.to_string());
             }
             self.failed_at = Some(Instant::now());
         }
-        self.decoder.insert(side, id, lookup);
+        self.decoder.insert(side, id, lookup.map_err(|failure| failure.to_string().into()));
     }
 
     pub fn retry_if_due(&mut self) {

@@ -21,7 +21,7 @@ pub async fn produce_form(visit: &Visit, topic: &str) -> Result<Page> {
     describe_topic(visit.admin(), topic).await?;
     let original = if visit.params.has("offset") { Some(original(visit, topic).await?) } else { None };
     let draft = async |side| match &original {
-        Some((stored, reading)) => Draft::of(side, stored.part(side, reading), reading.has_registry()),
+        Some((stored, reading)) => Draft::of(side, stored, reading),
         None => Ok(Draft::new(visit, topic, side).await),
     };
     let drafts = [(Side::Key, draft(Side::Key).await?), (Side::Value, draft(Side::Value).await?)];

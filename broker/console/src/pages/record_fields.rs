@@ -1,18 +1,18 @@
 //! The fields of a form for the key and the value of a record, and the bytes that they stand for.
 
-use super::record::SHOWN_BYTES;
+use super::record::{SHOWN_BYTES, Stored};
 use crate::error::{Error, Result};
 use crate::params::Params;
 use crate::records::view::{self, editable};
 use crate::schemas::Selection;
-use crate::view::form;
 use crate::view::format::capitalized;
+use crate::view::{Tone, form, notice};
 use crate::visit::Visit;
 use bytes::Bytes;
 use maud::{Markup, html};
 use ottla_admin::partitioner::KeySource;
-use ottla_decode::{Decoded, Origin, Part, SchemaId, Side, hex, json};
-use ottla_schemas::ID_MARK;
+use ottla_decode::{Decoded, Origin, SchemaId, Side, hex, json};
+use ottla_schemas::{Encoded, ID_MARK, Reading};
 
 /// In hex, a longer key would exceed the limit for a field.
 const MAX_KEPT_KEY_BYTES: usize = 16_000;
@@ -41,6 +41,9 @@ pub struct Draft {
     message: String,
     /// The stored bytes of a key with a schema. Encoding it again could give other bytes, and so another key.
     kept: Option<String>,
+    /// The header that names the schema of that key.
+    kept_header: Option<String>,
+    is_too_large: bool,
 }
 
 /// Whether the encoder would name the schema in the place where the record has it.
@@ -63,17 +66,23 @@ impl Draft {
         Self::plain(if has_schema { WITH_SCHEMA } else { "text" }, String::new())
     }
 
-    /// `part` is `None` for null.
-    pub fn of(side: Side, part: Option<Part<'_>>, has_registry: bool) -> Result<Self> {
-        let Some(part) = part else {
+    pub fn of(side: Side, stored: &Stored, reading: &Reading) -> Result<Self> {
+        let Some(part) = stored.part(side, reading) else {
             return Ok(Self::plain(if side == Side::Key { "text" } else { "null" }, String::new()));
         };
         let bytes = part.bytes;
         if bytes.len() > SHOWN_BYTES {
-            return Err(Error::invalid("The record is too large to edit here. Resend or download it."));
+            return match side {
+                Side::Key => {
+                    Err(Error::invalid("The record is too large to edit here. Resend or download it."))
+                }
+                // An empty text is not JSON, so the form cannot be sent as it is.
+                Side::Value => Ok(Self { format: "json", is_too_large: true, ..Self::default() }),
+            };
         }
+        let header = stored.headers.iter().rfind(|(name, _)| name == side.schema_header());
         let can_edit = |origin: &Origin<'_>| {
-            let can_load = has_registry || origin.id.is_none();
+            let can_load = reading.has_registry() || origin.id.is_none();
             can_load && can_write_again(origin) && (side == Side::Value || bytes.len() <= MAX_KEPT_KEY_BYTES)
         };
         Ok(match (editable(bytes), part.decode()) {
@@ -83,6 +92,8 @@ impl Draft {
                 schema: origin.id.map(|id| format!("{ID_MARK}{id}")).unwrap_or_default(),
                 message: origin.message.unwrap_or_default().to_owned(),
                 kept: (side == Side::Key).then(|| hex::format(bytes)),
+                kept_header: header.and_then(|(_, value)| value.as_deref()).map(hex::format),
+                is_too_large: false,
             },
             (_, Decoded::Number { digits, type_name }) => Self::plain(type_name, digits),
             (Some(text), _) if !text.is_empty() => Self::plain("text", text.to_owned()),
@@ -107,6 +118,9 @@ impl Draft {
         };
         let shown = digest_of_fields(&self.text, &self.schema, &self.message);
         html! {
+            @if self.is_too_large {
+                (notice(Tone::Warning, "The value is too large to edit here. Enter another, or choose Null."))
+            }
             div.encoded {
                 (form::textarea(&label, name, &self.text, hint))
                 (form::select(&format!("{label} format"), &format!("{name}_format"), self.format, formats))
@@ -117,6 +131,7 @@ impl Draft {
             }
             @if let Some(kept) = &self.kept {
                 input type="hidden" name=(format!("{name}_kept")) value=(kept);
+                input type="hidden" name=(format!("{name}_kept_header")) value=[&self.kept_header];
                 input type="hidden" name=(format!("{name}_shown")) value=(shown);
             }
         }
@@ -157,15 +172,27 @@ pub async fn encode(
     if side == Side::Key && text.is_empty() {
         return Ok(None);
     }
-    let optional = |suffix: &str| visit.params.optional(&format!("{name}_{suffix}"));
-    let selection = Selection { topic, side, name: optional("schema")?, message: optional("message")? };
-    let encoded = visit.app.schemas.encode(selection, text).await;
-    let encoded = encoded
-        .map_err(|error| Error::invalid(format!("The {name} cannot be written with its schema: {error}.")))?;
+    let encoded = match kept(&visit.params, side) {
+        Some(kept) => kept,
+        None => {
+            let optional = |suffix: &str| visit.params.optional(&format!("{name}_{suffix}"));
+            let selection =
+                Selection { topic, side, name: optional("schema")?, message: optional("message")? };
+            let encoded = visit.app.schemas.encode(selection, text).await;
+            encoded.map_err(|error| {
+                Error::invalid(format!("The {name} cannot be written with its schema: {error}."))
+            })?
+        }
+    };
     headers.extend(encoded.header.map(|header| (side.schema_header().to_owned(), Some(header.into()))));
-    let kept =
-        hex::parse(field(&visit.params, side, "kept")).filter(|_| !is_newly_encoded(&visit.params, side));
-    Ok(Some(kept.unwrap_or(encoded.bytes).into()))
+    Ok(Some(encoded.bytes.into()))
+}
+
+/// The stored bytes of a key that was not edited.
+fn kept(params: &Params, side: Side) -> Option<Encoded> {
+    let bytes = hex::parse(field(params, side, "kept")).filter(|_| !is_newly_encoded(params, side))?;
+    let header = hex::parse(field(params, side, "kept_header")).filter(|header| !header.is_empty());
+    Some(Encoded { bytes, header })
 }
 
 fn encode_plain(params: &Params, name: &str) -> Result<Option<Bytes>> {

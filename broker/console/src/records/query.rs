@@ -99,7 +99,11 @@ impl Query {
         let undecoded = reader.reading.decoder.failures().map(|(side, reason)| {
             format!("At least one {} is shown and searched as bytes, because {reason}.", side.name())
         });
-        reader.warnings().chain(open).chain(undecoded).collect()
+        let undecoded = Vec::from_iter(undecoded);
+        let trouble = reader.reading.trouble.as_ref().filter(|_| undecoded.is_empty());
+        let guessed =
+            trouble.map(|cause| format!("At least one record is read without its schema, because {cause}."));
+        reader.warnings().chain(open).chain(undecoded).chain(guessed).collect()
     }
 
     /// The offsets to search in each partition that the reader can reach.

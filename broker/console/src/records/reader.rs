@@ -74,9 +74,10 @@ impl Reader {
             bounds,
             unreachable,
             gaps,
-            reading: app.schemas.reading(topic, formats).await,
+            reading: app.schemas.reading(formats),
         };
         reader.refresh(partition).await?;
+        app.schemas.add_files(&mut reader.reading, topic).await;
         Ok(reader)
     }
 

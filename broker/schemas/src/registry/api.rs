@@ -67,10 +67,10 @@ async fn with_references(session: &mut Session<'_>, root: Registered) -> Result<
     let mut names = BTreeSet::new();
     while let Some(step) = steps.pop() {
         match step {
-            Step::Add(reference) => source.add(reference).map_err(Failure::Refused)?,
+            Step::Add(reference) => source.add(reference).map_err(Failure::Unusable)?,
             Step::Fetch(link) if !names.insert(link.name.clone()) => {}
             Step::Fetch(_) if names.len() > MAX_REFERENCES => {
-                return Err(Failure::Refused(TOO_LARGE.to_owned()));
+                return Err(Failure::Unusable(TOO_LARGE.to_owned()));
             }
             Step::Fetch(link) => {
                 let registered = follow(session, &link).await?;
@@ -88,7 +88,7 @@ async fn follow(session: &mut Session<'_>, link: &Link) -> Result<Registered, Fa
         if link.version < 0 { "latest".to_owned() } else { format!("{}?deleted=true", link.version) };
     get(session, &version_path(&link.subject, &version)).await.map_err(|failure| match failure {
         Failure::NotFound => {
-            Failure::Refused(brief(format!("the registry lacks its reference {}", link.subject)))
+            Failure::Unusable(brief(format!("the registry lacks its reference {}", link.subject)))
         }
         failure => failure,
     })

@@ -1,6 +1,7 @@
 //! Remembers compiled schemas, and briefly also failures.
 
-use ottla_decode::{Lookup, Schema, SchemaId};
+use super::Lookup;
+use ottla_decode::{Schema, SchemaId};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -47,6 +48,7 @@ impl Cache {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::registry::Failure;
 
     #[test]
     fn entries_expire_and_are_bounded() {
@@ -54,14 +56,14 @@ mod tests {
         let [known, unknown] = [1, 2].map(SchemaId::Number);
         let mut cache = Cache::default();
         cache.insert(known, Ok(Arc::new(Schema::Json)), now);
-        cache.insert(unknown, Err("no".into()), now);
+        cache.insert(unknown, Err(Failure::NotFound), now);
         let is_fresh = |age| [known, unknown].map(|id| cache.fresh(id, now + age).is_some());
         assert_eq!(
             [Duration::ZERO, FAILURE_LIFETIME, SCHEMA_LIFETIME].map(is_fresh),
             [[true; 2], [true, false], [false; 2]]
         );
         assert!(cache.last_known(known).is_some());
-        (3..3000).for_each(|id| cache.insert(SchemaId::Number(id), Err("no".into()), now));
+        (3..3000).for_each(|id| cache.insert(SchemaId::Number(id), Err(Failure::NotFound), now));
         assert_eq!(cache.0.len(), MAX_BYTES / ENTRY_BYTES);
     }
 }

@@ -22,18 +22,28 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(20);
 /// After no server has answered, requests fail at once for this long.
 const PAUSE: Duration = Duration::from_secs(5);
 
-pub(super) enum Failure {
+#[derive(Debug, Clone)]
+pub(crate) enum Failure {
     NotFound,
+    /// The schema itself is too large or malformed.
+    Unusable(String),
     Refused(String),
     /// No server has answered.
     Unavailable(String),
 }
 
+impl Failure {
+    /// Whether the fault lies with the registry or the access to it, so that the schema may load later.
+    pub const fn can_pass(&self) -> bool {
+        matches!(self, Self::Refused(_) | Self::Unavailable(_))
+    }
+}
+
 impl fmt::Display for Failure {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotFound => out.write_str(super::NOT_FOUND),
-            Self::Refused(cause) | Self::Unavailable(cause) => out.write_str(cause),
+            Self::NotFound => out.write_str("the registry does not know it"),
+            Self::Unusable(cause) | Self::Refused(cause) | Self::Unavailable(cause) => out.write_str(cause),
         }
     }
 }
@@ -115,7 +125,7 @@ impl Session<'_> {
                     return judge(&url, status, body);
                 }
                 Ok(Err(error)) if error.is::<LengthLimitError>() => {
-                    return Err(Failure::Refused(TOO_LARGE.to_owned()));
+                    return Err(Failure::Unusable(TOO_LARGE.to_owned()));
                 }
                 Ok(Err(error)) => format!("the registry at {url} cannot be reached: {}", root_cause(&*error)),
                 Err(_) => format!("the registry at {url} does not answer"),

@@ -11,14 +11,15 @@ use crate::worker::Worker;
 use crate::{Result, Target};
 use cache::Cache;
 use http::{Failure, Servers};
-use ottla_decode::{Lookup, SchemaId};
+use ottla_decode::{Schema, SchemaId};
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::Mutex;
 
 /// Precedes the id of a schema where a subject could stand.
 pub const ID_MARK: &str = "id:";
-pub(crate) const NOT_FOUND: &str = "the registry does not know it";
+
+type Lookup = std::result::Result<Arc<Schema>, Failure>;
 
 pub struct Registry {
     /// Held until a schema is compiled. That bounds the memory, and lets searches for the same schema share a request.
@@ -44,9 +45,9 @@ impl Registry {
             return lookup;
         }
         let lookup = match api::by_id(&mut servers, id).await {
-            Ok(source) => self.worker.compile(source).await.map(Arc::new).map_err(Arc::from),
-            Err(Failure::Unavailable(cause)) => self.cache.lock().await.last_known(id).ok_or(cause.into()),
-            Err(failure) => Err(failure.to_string().into()),
+            Ok(source) => self.worker.compile(source).await.map(Arc::new).map_err(Failure::Unusable),
+            Err(outage @ Failure::Unavailable(_)) => self.cache.lock().await.last_known(id).ok_or(outage),
+            Err(failure) => Err(failure),
         };
         self.cache.lock().await.insert(id, lookup.clone(), Instant::now());
         lookup
