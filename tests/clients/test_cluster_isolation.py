@@ -369,18 +369,25 @@ def test_a_broker_that_loses_its_network_at_the_stop_signal_does_not_wait_for_a_
 
 
 def test_a_new_queue_follows_a_setting_that_its_leader_has_not_received():
-    with RelayedCluster(settings={"broker.session.timeout.ms": 60_000}) as cluster:
-        controller, leader, _ = roles(cluster)
+    settings = {"broker.session.timeout.ms": 60_000}
+    settings |= {f"{topic}.topic.replication.factor": 1 for topic in ("offsets", "share.coordinator.state")}
+    with RelayedCluster(settings=settings) as cluster:
+        controller, leader, other = roles(cluster)
+        bootstrap = cluster.brokers[other].bootstrap
         create(cluster, [leader])
         write(cluster)
-        # The leader still reaches the share coordinators of some of these groups.
-        groups = [f"queue-{index}" for index in range(12)]
-        members = [Member(cluster.brokers[controller].bootstrap, group, "t") for group in groups]
+        Member(bootstrap, "creates-the-internal-topics", "t").start()
+        with cluster.anyone() as wire:
+            body = {"KeyType": GROUP_KEY, "CoordinatorKeys": [f"queue-{index}" for index in range(50)]}
+            rows = wire.call("FindCoordinator", body, 4)["Coordinators"]
+        groups = [row["Key"] for row in rows if row["NodeId"] == other][:3]
+        assert groups
         cluster.broken_links.append({controller, leader})
         with cluster.brokers[controller].wire() as wire:
             for group in groups:
                 configure(wire, group, {"share.auto.offset.reset": "earliest"})
-        early = [member.fetch(wait_ms=100) for member in members]
+        members = [Member(bootstrap, group, "t") for group in groups]
+        early = [member.fetch(wait_ms=200) for member in members]
         cluster.broken_links.clear()
         for member, deliveries in zip(members, early, strict=True):
             assert (deliveries or eventually(member.fetch)) == {0: 1}

@@ -10,7 +10,7 @@ use futures::future::{join_all, try_join_all};
 use ottla_core::controller::ApiError;
 use ottla_core::diagnostics::quote;
 use ottla_core::group::share::{Group, StateChange, each_partition};
-use ottla_core::share::{Operation, ShareKey, UNRESOLVED, declared_topics};
+use ottla_core::share::{Config, OffsetReset, Operation, ShareKey, UNRESOLVED, declared_topics};
 use ottla_types::share::TOPICS;
 use ottla_types::{ErrorCode, Offset, TimestampMs, TopicId, TopicIdPartition};
 use parking_lot::MutexGuard;
@@ -140,7 +140,24 @@ impl Change {
         for some in missing.chunks(CONCURRENT_CALLS) {
             targets.extend(join_all(some.iter().map(|(id, offset)| self.with_start(*id, *offset))).await);
         }
-        if targets.is_empty() { Ok(()) } else { self.apply(StateChange::Initialize, &targets).await }
+        if targets.is_empty() {
+            return Ok(());
+        }
+        let as_missing = Vec::from_iter(missing.into_iter().map(|(id, offset)| (id, Some(offset))));
+        if targets != as_missing && !self.confirm_latest().await {
+            targets = as_missing;
+        }
+        self.apply(StateChange::Initialize, &targets).await
+    }
+
+    /// A leader also resolves `latest` if it has not yet received another `share.auto.offset.reset`.
+    async fn confirm_latest(&self) -> bool {
+        let broker = &self.queues.broker;
+        self.queues.confirmations.wait(&broker.metadata).await;
+        let any_topic = "";
+        let config =
+            Config::resolve(&broker.metadata.image(), &broker.config.static_settings, &self.group, any_topic);
+        config.offset_reset == OffsetReset::Latest
     }
 
     /// Resolves `latest` before the state is created, which can take seconds. Otherwise the first load resolves it.
