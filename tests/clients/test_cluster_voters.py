@@ -124,3 +124,21 @@ def test_the_brokers_of_a_rack_restart_together_if_the_setting_and_the_partition
         assert "twice-in-b-0 would have 1 in-sync replicas and needs 2" in ottla(cluster, "permit", "ask", "5")[1]
         assert "broker 2 holds restart permit" in ottla(cluster, "permit", "ask", "5", "--force")[1]
         assert holders(cluster) == [2]
+
+
+def test_three_quorum_only_nodes_take_all_votes_and_a_broker_stands_in():
+    cluster = in_racks(RACKS)
+    try:
+        for number, node in cluster.brokers.items():
+            node.settings["ottla.quorum.only"] = str(number > 3).lower()
+            node.launch()
+        for_each(cluster.brokers.values(), lambda node: node.wait_ready())
+        eventually(lambda: cluster.voters() == {4, 5, 6} and cluster.sees(1) == {1, 2, 3}, 60)
+        cluster.create("t", 6)
+        assert {number for row in cluster.partitions("t").values() for number in row["ReplicaNodes"]} == {1, 2, 3}
+        cluster.brokers[6].kill()
+        eventually(lambda: cluster.voters() == {3, 4, 5} and accepts_writes(cluster, "t"), 60)
+        cluster.brokers[6].start()
+        eventually(lambda: cluster.voters() == {4, 5, 6}, 60)
+    finally:
+        cluster.destroy()

@@ -60,6 +60,12 @@ pub const ISR_CONFIRMATION: &str = "ottla.isr.confirmation";
 /// A dedicated controller registers with this name, which like [`ISR_CONFIRMATION`] is never finalized.
 pub const CONTROLLER_ONLY: &str = "ottla.role.controller";
 
+/// A dedicated controller also registers with this name if the quorum should have no further seats for brokers.
+pub const EXCLUSIVE_CONTROLLER: &str = "ottla.role.controller.exclusive";
+
+/// The first level at which every node knows [`EXCLUSIVE_CONTROLLER`].
+pub const EXCLUSIVE_CONTROLLERS: i32 = 6;
+
 /// A broker that accepts no connections of the quorum, and so cannot vote, registers with this name.
 pub const BROKER_ONLY: &str = "ottla.role.broker";
 
@@ -74,6 +80,17 @@ pub fn marker(name: &str) -> FeatureRange {
 pub fn registered() -> Vec<FeatureRange> {
     let mut ranges = supported();
     ranges.push(marker(ISR_CONFIRMATION));
+    ranges
+}
+
+/// The ranges of a node with `ottla.quorum.only`. An older controller refuses them, rather than give it partitions.
+#[must_use]
+pub fn of_exclusive_controller() -> Vec<FeatureRange> {
+    let mut ranges = registered();
+    for range in ranges.iter_mut().filter(|range| range.name == METADATA_VERSION) {
+        range.min = EXCLUSIVE_CONTROLLERS;
+    }
+    ranges.extend([CONTROLLER_ONLY, EXCLUSIVE_CONTROLLER].map(marker));
     ranges
 }
 

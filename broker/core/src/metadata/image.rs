@@ -108,6 +108,12 @@ impl BrokerImage {
         self.supports(super::feature::CONTROLLER_ONLY)
     }
 
+    /// True for a dedicated controller with `ottla.quorum.only`.
+    #[must_use]
+    pub fn is_exclusive_controller(&self) -> bool {
+        self.supports(super::feature::EXCLUSIVE_CONTROLLER)
+    }
+
     /// True if new replicas may be assigned to the broker, whether or not it is running.
     #[must_use]
     pub fn accepts_replicas(&self) -> bool {

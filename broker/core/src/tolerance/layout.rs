@@ -39,6 +39,8 @@ pub enum Vote {
     Eligible,
     /// A dedicated controller, which votes before any broker.
     Dedicated,
+    /// A dedicated controller with `ottla.quorum.only`.
+    Exclusive,
     /// An administrator has asked that the node votes.
     Wanted,
     /// An administrator has asked that the node does not vote.
@@ -90,6 +92,7 @@ impl Node {
             _ if broker.is_broker_only() || is_leaving => Vote::Ineligible,
             Preference::Barred => Vote::Barred,
             Preference::Wanted => Vote::Wanted,
+            Preference::None if broker.is_exclusive_controller() => Vote::Exclusive,
             Preference::None if broker.is_controller_only() => Vote::Dedicated,
             Preference::None => Vote::Eligible,
         };

@@ -62,14 +62,17 @@ pub(super) fn best_voters(layout: &Layout, is_available: impl Fn(&Node) -> bool)
             rack: has_racks.then(|| node.rack.as_deref().unwrap_or(UNKNOWN_RACK)),
             priority: match node.vote {
                 Vote::Wanted => Priority::Wanted,
-                Vote::Dedicated => Priority::DedicatedController,
+                Vote::Dedicated | Vote::Exclusive => Priority::DedicatedController,
                 _ => Priority::Normal,
             },
             availability: Availability::Up,
             is_voter: false,
             is_leader: false,
         });
-    let selected =
-        selection::select(&candidates.collect::<Vec<_>>(), selection::most_seats(counted().count()));
+    let exclusive = counted().filter(|node| node.vote == Vote::Exclusive).count();
+    let selected = selection::select(
+        &candidates.collect::<Vec<_>>(),
+        selection::most_seats(counted().count(), exclusive),
+    );
     counted().filter(|node| selected.voters.iter().any(|voter| voter.broker() == node.id)).collect()
 }

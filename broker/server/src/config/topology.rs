@@ -74,6 +74,7 @@ impl Topology {
             seeds: seeds?,
         };
         errors.note(topology.place_quorum(settings, me, &advertised))?;
+        errors.note(topology.check_quorum_only(settings))?;
         topology.protocols.retain(|name, _| advertised.iter().any(|at| at.name == *name));
         Some(topology)
     }
@@ -82,6 +83,17 @@ impl Topology {
     pub fn peer_listeners(&self) -> Vec<String> {
         let names = self.controller.iter().map(|it| &it.name).chain([&self.inter_broker]);
         names.filter(|_| !self.seeds.is_empty()).cloned().collect()
+    }
+
+    fn check_quorum_only(&self, settings: &RawSettings) -> Result<(), ConfigError> {
+        const KEY: &str = "ottla.quorum.only";
+        let can_vote = !self.seeds.is_empty() && !self.seeds.only_joins;
+        if settings.text(KEY).eq_ignore_ascii_case("true") && !can_vote {
+            return Err(
+                settings.problem(KEY, "needs controller.quorum settings, and the listener that they name")
+            );
+        }
+        Ok(())
     }
 
     fn place_quorum(

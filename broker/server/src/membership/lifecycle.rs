@@ -160,12 +160,17 @@ impl Lifecycle {
             NodeRole::Controller => Some(feature::CONTROLLER_ONLY),
             NodeRole::Broker => Some(feature::BROKER_ONLY),
         };
+        let features = if self.config.settings.get(broker_key!("ottla.quorum.only")) {
+            feature::of_exclusive_controller()
+        } else {
+            feature::registered().into_iter().chain(role.map(feature::marker)).collect()
+        };
         RegisterBroker {
             broker_id: self.config.node_id,
             cluster_id: self.dirs.cluster_id().to_owned(),
             incarnation_id: self.identity.incarnation_id,
             endpoints: endpoints.collect(),
-            features: feature::registered().into_iter().chain(role.map(feature::marker)).collect(),
+            features,
             rack: self.config.rack.clone(),
             directories: self.identity.directories.clone(),
             metadata_directory: self.identity.metadata_directory,

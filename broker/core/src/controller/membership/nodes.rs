@@ -109,7 +109,11 @@ impl<'a> Nodes<'a> {
 
     /// The number of voters to aim for. Failures do not change it, because it assumes that all nodes are up.
     fn seats(&self) -> usize {
-        let most = selection::most_seats(self.brokers.len() - self.uncounted.len());
+        let exclusive = self
+            .brokers
+            .iter()
+            .filter(|(node, broker)| broker.is_exclusive_controller() && self.may_vote(**node));
+        let most = selection::most_seats(self.brokers.len() - self.uncounted.len(), exclusive.count());
         selection::select(&self.candidates(), most).seats
     }
 

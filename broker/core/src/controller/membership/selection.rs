@@ -61,9 +61,10 @@ pub(crate) struct Selection {
     pub voters: BTreeSet<NodeId>,
 }
 
-/// The most voters that a cluster of this many nodes has.
-pub(crate) const fn most_seats(nodes: usize) -> usize {
-    match nodes {
+/// The most voters that a cluster of this many nodes has. Three or more exclusive controllers leave no seat to others.
+pub(crate) const fn most_seats(nodes: usize, exclusive_controllers: usize) -> usize {
+    let counted = if exclusive_controllers >= MIN_SPREAD_SEATS { exclusive_controllers } else { nodes };
+    match counted {
         0..3 => 1,
         3..5 => 3,
         _ => limits::VOTERS,

@@ -108,6 +108,9 @@ pub const ROWS: &[Setting] = &[
         ReadOnly,
     )
     .applied("Listener of the metadata quorum; auto takes the one that the controller.quorum settings name."),
+    row("ottla.quorum.only", Kind::Boolean, "false", ANY, Medium, ReadOnly).applied(
+        "Makes the node a dedicated controller on any listener. With three such nodes, brokers vote only in their place.",
+    ),
     row("ottla.rack.file", Kind::String, "", ANY, Medium, ReadOnly)
         .applied("File to read the rack from at startup if broker.rack is not set; the rack is persisted."),
     row(
