@@ -242,13 +242,13 @@ spec:
                   description: A port on which the brokers accept clients.
                   properties:
                     advertisedHost:
-                      description: Host that each broker advertises, in which `{id}` stands for the broker's id. The default is the pod's DNS name, the IP address of its node, or the address of its load balancer.
+                      description: Host that each broker advertises, in which `{id}` stands for the broker's id. The default is the pod's DNS name, the IP address of its node, or the address of its load balancer or Route.
                       maxLength: 253
                       nullable: true
                       pattern: ^([a-z0-9.:-]|\{id\})+$
                       type: string
                     advertisedPort:
-                      description: Port that each broker advertises. The default is `port`, the node port, or 443 for `Ingress` and `TLSRoute`.
+                      description: Port that each broker advertises. The default is `port`, the node port, or 443 for `Ingress`, `TLSRoute` and `Route`.
                       format: int32
                       maximum: 65535.0
                       minimum: 1.0
@@ -265,7 +265,7 @@ spec:
                     annotations:
                       additionalProperties:
                         type: string
-                      description: Annotations of the listener's Services, or of its Ingresses or TLSRoutes.
+                      description: Annotations of the listener's Services, or of its Ingresses, TLSRoutes or Routes.
                       maxProperties: 100
                       type: object
                     authentication:
@@ -384,7 +384,7 @@ spec:
                           id:
                             description: Id of the broker.
                             format: int32
-                            maximum: 99.0
+                            maximum: 9999.0
                             minimum: 0.0
                             type: integer
                           nodePort:
@@ -541,13 +541,14 @@ spec:
                       type: boolean
                     type:
                       default: Internal
-                      description: How clients reach the listener. `Ingress` and `TLSRoute` pass TLS through to the brokers.
+                      description: How clients reach the listener. `Ingress`, `TLSRoute` and OpenShift's `Route` pass TLS through to the brokers.
                       enum:
                       - Internal
                       - NodePort
                       - LoadBalancer
                       - Ingress
                       - TLSRoute
+                      - Route
                       type: string
                   required:
                   - name
@@ -3447,6 +3448,627 @@ spec:
                       type: object
                     type: array
                 type: object
+              pools:
+                description: Further brokers or dedicated controllers, with their own nodes, resources and storage. To move the cluster, add a pool and set the `replicas` of the present one to 0.
+                items:
+                  description: Brokers with their own nodes, resources, storage or roles. A field that is not set has the Cluster's value.
+                  properties:
+                    firstId:
+                      description: Id of the pool's first broker, a multiple of 100. This field is immutable.
+                      format: int32
+                      maximum: 9900.0
+                      minimum: 100.0
+                      multipleOf: 100.0
+                      type: integer
+                    name:
+                      description: Name of the pool. Its StatefulSet is `CLUSTER-NAME`.
+                      maxLength: 11
+                      pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    podTemplate:
+                      description: Fields that replace those of `spec.podTemplate`.
+                      nullable: true
+                      properties:
+                        affinity:
+                          description: Node affinity, pod affinity and pod anti-affinity.
+                          nullable: true
+                          properties:
+                            nodeAffinity:
+                              properties:
+                                preferredDuringSchedulingIgnoredDuringExecution:
+                                  items:
+                                    properties:
+                                      preference:
+                                        properties:
+                                          matchExpressions:
+                                            items:
+                                              properties:
+                                                key:
+                                                  type: string
+                                                operator:
+                                                  type: string
+                                                values:
+                                                  items:
+                                                    type: string
+                                                  type: array
+                                              required:
+                                              - key
+                                              - operator
+                                              type: object
+                                            type: array
+                                          matchFields:
+                                            items:
+                                              properties:
+                                                key:
+                                                  type: string
+                                                operator:
+                                                  type: string
+                                                values:
+                                                  items:
+                                                    type: string
+                                                  type: array
+                                              required:
+                                              - key
+                                              - operator
+                                              type: object
+                                            type: array
+                                        type: object
+                                      weight:
+                                        format: int32
+                                        type: integer
+                                    required:
+                                    - preference
+                                    - weight
+                                    type: object
+                                  type: array
+                                requiredDuringSchedulingIgnoredDuringExecution:
+                                  properties:
+                                    nodeSelectorTerms:
+                                      items:
+                                        properties:
+                                          matchExpressions:
+                                            items:
+                                              properties:
+                                                key:
+                                                  type: string
+                                                operator:
+                                                  type: string
+                                                values:
+                                                  items:
+                                                    type: string
+                                                  type: array
+                                              required:
+                                              - key
+                                              - operator
+                                              type: object
+                                            type: array
+                                          matchFields:
+                                            items:
+                                              properties:
+                                                key:
+                                                  type: string
+                                                operator:
+                                                  type: string
+                                                values:
+                                                  items:
+                                                    type: string
+                                                  type: array
+                                              required:
+                                              - key
+                                              - operator
+                                              type: object
+                                            type: array
+                                        type: object
+                                      type: array
+                                  required:
+                                  - nodeSelectorTerms
+                                  type: object
+                              type: object
+                            podAffinity:
+                              properties:
+                                preferredDuringSchedulingIgnoredDuringExecution:
+                                  items:
+                                    properties:
+                                      podAffinityTerm:
+                                        properties:
+                                          labelSelector:
+                                            properties:
+                                              matchExpressions:
+                                                items:
+                                                  properties:
+                                                    key:
+                                                      type: string
+                                                    operator:
+                                                      type: string
+                                                    values:
+                                                      items:
+                                                        type: string
+                                                      type: array
+                                                  required:
+                                                  - key
+                                                  - operator
+                                                  type: object
+                                                type: array
+                                              matchLabels:
+                                                additionalProperties:
+                                                  type: string
+                                                type: object
+                                            type: object
+                                          matchLabelKeys:
+                                            items:
+                                              type: string
+                                            type: array
+                                          mismatchLabelKeys:
+                                            items:
+                                              type: string
+                                            type: array
+                                          namespaceSelector:
+                                            properties:
+                                              matchExpressions:
+                                                items:
+                                                  properties:
+                                                    key:
+                                                      type: string
+                                                    operator:
+                                                      type: string
+                                                    values:
+                                                      items:
+                                                        type: string
+                                                      type: array
+                                                  required:
+                                                  - key
+                                                  - operator
+                                                  type: object
+                                                type: array
+                                              matchLabels:
+                                                additionalProperties:
+                                                  type: string
+                                                type: object
+                                            type: object
+                                          namespaces:
+                                            items:
+                                              type: string
+                                            type: array
+                                          topologyKey:
+                                            type: string
+                                        required:
+                                        - topologyKey
+                                        type: object
+                                      weight:
+                                        format: int32
+                                        type: integer
+                                    required:
+                                    - podAffinityTerm
+                                    - weight
+                                    type: object
+                                  type: array
+                                requiredDuringSchedulingIgnoredDuringExecution:
+                                  items:
+                                    properties:
+                                      labelSelector:
+                                        properties:
+                                          matchExpressions:
+                                            items:
+                                              properties:
+                                                key:
+                                                  type: string
+                                                operator:
+                                                  type: string
+                                                values:
+                                                  items:
+                                                    type: string
+                                                  type: array
+                                              required:
+                                              - key
+                                              - operator
+                                              type: object
+                                            type: array
+                                          matchLabels:
+                                            additionalProperties:
+                                              type: string
+                                            type: object
+                                        type: object
+                                      matchLabelKeys:
+                                        items:
+                                          type: string
+                                        type: array
+                                      mismatchLabelKeys:
+                                        items:
+                                          type: string
+                                        type: array
+                                      namespaceSelector:
+                                        properties:
+                                          matchExpressions:
+                                            items:
+                                              properties:
+                                                key:
+                                                  type: string
+                                                operator:
+                                                  type: string
+                                                values:
+                                                  items:
+                                                    type: string
+                                                  type: array
+                                              required:
+                                              - key
+                                              - operator
+                                              type: object
+                                            type: array
+                                          matchLabels:
+                                            additionalProperties:
+                                              type: string
+                                            type: object
+                                        type: object
+                                      namespaces:
+                                        items:
+                                          type: string
+                                        type: array
+                                      topologyKey:
+                                        type: string
+                                    required:
+                                    - topologyKey
+                                    type: object
+                                  type: array
+                              type: object
+                            podAntiAffinity:
+                              properties:
+                                preferredDuringSchedulingIgnoredDuringExecution:
+                                  items:
+                                    properties:
+                                      podAffinityTerm:
+                                        properties:
+                                          labelSelector:
+                                            properties:
+                                              matchExpressions:
+                                                items:
+                                                  properties:
+                                                    key:
+                                                      type: string
+                                                    operator:
+                                                      type: string
+                                                    values:
+                                                      items:
+                                                        type: string
+                                                      type: array
+                                                  required:
+                                                  - key
+                                                  - operator
+                                                  type: object
+                                                type: array
+                                              matchLabels:
+                                                additionalProperties:
+                                                  type: string
+                                                type: object
+                                            type: object
+                                          matchLabelKeys:
+                                            items:
+                                              type: string
+                                            type: array
+                                          mismatchLabelKeys:
+                                            items:
+                                              type: string
+                                            type: array
+                                          namespaceSelector:
+                                            properties:
+                                              matchExpressions:
+                                                items:
+                                                  properties:
+                                                    key:
+                                                      type: string
+                                                    operator:
+                                                      type: string
+                                                    values:
+                                                      items:
+                                                        type: string
+                                                      type: array
+                                                  required:
+                                                  - key
+                                                  - operator
+                                                  type: object
+                                                type: array
+                                              matchLabels:
+                                                additionalProperties:
+                                                  type: string
+                                                type: object
+                                            type: object
+                                          namespaces:
+                                            items:
+                                              type: string
+                                            type: array
+                                          topologyKey:
+                                            type: string
+                                        required:
+                                        - topologyKey
+                                        type: object
+                                      weight:
+                                        format: int32
+                                        type: integer
+                                    required:
+                                    - podAffinityTerm
+                                    - weight
+                                    type: object
+                                  type: array
+                                requiredDuringSchedulingIgnoredDuringExecution:
+                                  items:
+                                    properties:
+                                      labelSelector:
+                                        properties:
+                                          matchExpressions:
+                                            items:
+                                              properties:
+                                                key:
+                                                  type: string
+                                                operator:
+                                                  type: string
+                                                values:
+                                                  items:
+                                                    type: string
+                                                  type: array
+                                              required:
+                                              - key
+                                              - operator
+                                              type: object
+                                            type: array
+                                          matchLabels:
+                                            additionalProperties:
+                                              type: string
+                                            type: object
+                                        type: object
+                                      matchLabelKeys:
+                                        items:
+                                          type: string
+                                        type: array
+                                      mismatchLabelKeys:
+                                        items:
+                                          type: string
+                                        type: array
+                                      namespaceSelector:
+                                        properties:
+                                          matchExpressions:
+                                            items:
+                                              properties:
+                                                key:
+                                                  type: string
+                                                operator:
+                                                  type: string
+                                                values:
+                                                  items:
+                                                    type: string
+                                                  type: array
+                                              required:
+                                              - key
+                                              - operator
+                                              type: object
+                                            type: array
+                                          matchLabels:
+                                            additionalProperties:
+                                              type: string
+                                            type: object
+                                        type: object
+                                      namespaces:
+                                        items:
+                                          type: string
+                                        type: array
+                                      topologyKey:
+                                        type: string
+                                    required:
+                                    - topologyKey
+                                    type: object
+                                  type: array
+                              type: object
+                          type: object
+                        annotations:
+                          additionalProperties:
+                            type: string
+                          description: Additional pod annotations.
+                          maxProperties: 100
+                          nullable: true
+                          type: object
+                        labels:
+                          additionalProperties:
+                            type: string
+                          description: Additional pod labels.
+                          maxProperties: 100
+                          nullable: true
+                          type: object
+                        nodeSelector:
+                          additionalProperties:
+                            type: string
+                          description: Labels that a node must have.
+                          nullable: true
+                          type: object
+                        priorityClassName:
+                          description: Priority class of the pods.
+                          nullable: true
+                          type: string
+                        tolerations:
+                          description: Tolerations of tainted nodes.
+                          items:
+                            properties:
+                              effect:
+                                type: string
+                              key:
+                                type: string
+                              operator:
+                                type: string
+                              tolerationSeconds:
+                                format: int64
+                                type: integer
+                              value:
+                                type: string
+                            type: object
+                          nullable: true
+                          type: array
+                        topologySpreadConstraints:
+                          description: Topology spread constraints.
+                          items:
+                            properties:
+                              labelSelector:
+                                properties:
+                                  matchExpressions:
+                                    items:
+                                      properties:
+                                        key:
+                                          type: string
+                                        operator:
+                                          type: string
+                                        values:
+                                          items:
+                                            type: string
+                                          type: array
+                                      required:
+                                      - key
+                                      - operator
+                                      type: object
+                                    type: array
+                                  matchLabels:
+                                    additionalProperties:
+                                      type: string
+                                    type: object
+                                type: object
+                              matchLabelKeys:
+                                items:
+                                  type: string
+                                type: array
+                              maxSkew:
+                                format: int32
+                                type: integer
+                              minDomains:
+                                format: int32
+                                type: integer
+                              nodeAffinityPolicy:
+                                type: string
+                              nodeTaintsPolicy:
+                                type: string
+                              topologyKey:
+                                type: string
+                              whenUnsatisfiable:
+                                type: string
+                            required:
+                            - maxSkew
+                            - topologyKey
+                            - whenUnsatisfiable
+                            type: object
+                          nullable: true
+                          type: array
+                      type: object
+                    replicas:
+                      description: Number of brokers. With 0, the pool is drained into the other pools.
+                      format: int32
+                      maximum: 100.0
+                      minimum: 0.0
+                      type: integer
+                    resources:
+                      description: CPU and memory of each container, in place of `spec.resources`.
+                      nullable: true
+                      properties:
+                        claims:
+                          description: |-
+                            Claims lists the names of resources, defined in spec.resourceClaims, that are used by this container.
+
+                            This field depends on the DynamicResourceAllocation feature gate.
+
+                            This field is immutable. It can only be set for containers.
+                          items:
+                            properties:
+                              name:
+                                type: string
+                              request:
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          type: array
+                        limits:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: 'Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                          type: object
+                        requests:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: 'Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                          type: object
+                      type: object
+                    roles:
+                      description: Both roles by default. `[controller]` makes dedicated controllers, which hold no partitions. `[broker]` requires three dedicated controllers.
+                      items:
+                        enum:
+                        - broker
+                        - controller
+                        type: string
+                      maxItems: 2
+                      minItems: 1
+                      nullable: true
+                      type: array
+                    storage:
+                      description: Fields that replace those of `spec.storage`.
+                      nullable: true
+                      properties:
+                        autoGrow:
+                          description: Expands the volumes when they fill up.
+                          nullable: true
+                          properties:
+                            atPercent:
+                              default: 80
+                              description: Usage at which a volume is expanded.
+                              format: int32
+                              maximum: 95.0
+                              minimum: 10.0
+                              type: integer
+                            byPercent:
+                              default: 25
+                              description: Size of a step, as a share of the present size.
+                              format: int32
+                              maximum: 1000.0
+                              minimum: 5.0
+                              type: integer
+                            limit:
+                              description: Size beyond which a volume is not expanded.
+                              maxLength: 40
+                              minLength: 1
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be a quantity above zero, such as 100Gi
+                                rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
+                          required:
+                          - limit
+                          type: object
+                        class:
+                          description: Storage class of the volumes.
+                          maxLength: 253
+                          minLength: 1
+                          nullable: true
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                          type: string
+                        size:
+                          description: Minimum size of each volume.
+                          maxLength: 40
+                          minLength: 1
+                          nullable: true
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a quantity above zero, such as 100Gi
+                            rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
+                      type: object
+                  required:
+                  - firstId
+                  - name
+                  - replicas
+                  type: object
+                  x-kubernetes-validations:
+                  - message: 'firstId cannot be changed: add another pool'
+                    rule: self.firstId == oldSelf.firstId
+                  - message: 'a pool cannot gain or lose the role broker: add another pool'
+                    rule: (!has(self.roles) || 'broker' in self.roles) == (!has(oldSelf.roles) || 'broker' in oldSelf.roles)
+                maxItems: 20
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
+                x-kubernetes-validations:
+                - message: each pool needs its own firstId
+                  rule: self.all(pool, self.exists_one(other, other.firstId == pool.firstId))
               rack:
                 description: Enables rack awareness, which spreads the replicas of each partition across racks or zones.
                 nullable: true
@@ -3522,10 +4144,10 @@ spec:
                 type: object
               replicas:
                 default: 3
-                description: Number of brokers. On scale-up, partitions are rebalanced onto the new brokers. On scale-down, the brokers with the highest ids are drained before they are removed. Restoring the previous number cancels a scale-down at any time.
+                description: Number of brokers. On scale-up, partitions are rebalanced onto the new brokers. On scale-down, the brokers with the highest ids are drained before they are removed. Restoring the previous number cancels a scale-down at any time. With `pools`, this is the size of the default pool, and can be 0.
                 format: int32
                 maximum: 100.0
-                minimum: 1.0
+                minimum: 0.0
                 type: integer
               resources:
                 default:
@@ -3572,6 +4194,13 @@ spec:
                   spread: true
                 description: Controls rolling restarts and partition reassignments.
                 properties:
+                  clientRefreshSeconds:
+                    description: Seconds for which the last broker of a drained pool keeps running, so that idle clients learn of the other pools. The default is 330, which exceeds the clients' default `metadata.max.age.ms`.
+                    format: int64
+                    maximum: 86400.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   keepZoneTolerance:
                     description: Forbids a scale-down after which the cluster would survive the loss of fewer zones or brokers, or for which that is unknown. Otherwise such a scale-down is only reported.
                     type: boolean
@@ -3716,6 +4345,35 @@ spec:
                       type: string
                     description: Annotations of new and existing claims. A change restarts no broker.
                     maxProperties: 100
+                    type: object
+                  autoGrow:
+                    description: Expands the volumes when they fill up. Their class must allow expansion.
+                    nullable: true
+                    properties:
+                      atPercent:
+                        default: 80
+                        description: Usage at which a volume is expanded.
+                        format: int32
+                        maximum: 95.0
+                        minimum: 10.0
+                        type: integer
+                      byPercent:
+                        default: 25
+                        description: Size of a step, as a share of the present size.
+                        format: int32
+                        maximum: 1000.0
+                        minimum: 5.0
+                        type: integer
+                      limit:
+                        description: Size beyond which a volume is not expanded.
+                        maxLength: 40
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be a quantity above zero, such as 100Gi
+                          rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
+                    required:
+                    - limit
                     type: object
                   class:
                     description: Storage class of the volumes. If not set, new volumes get the default class and existing ones keep theirs.
@@ -4040,6 +4698,8 @@ spec:
                 type: object
             type: object
             x-kubernetes-validations:
+            - message: spec.replicas should be greater than or equal to 1, unless a pool has brokers
+              rule: self.replicas > 0 || has(self.pools) && self.pools.exists(pool, pool.replicas > 0 && (!has(pool.roles) || 'broker' in pool.roles))
             - message: 'a cluster with ephemeral storage cannot hibernate: it would lose every record'
               rule: '!(self.hibernate && self.storage.ephemeral)'
             - message: 'removing spec.listeners would open the cluster to everyone: list a plaintext listener instead'
@@ -4276,6 +4936,11 @@ spec:
                   - securityProtocol
                   type: object
                 type: array
+              nominalBrokers:
+                description: Number of brokers from which the default replication settings are derived. A move does not raise it.
+                format: int32
+                nullable: true
+                type: integer
               observedGeneration:
                 description: The `metadata.generation` that this status reflects.
                 format: int64
@@ -4312,6 +4977,30 @@ spec:
                 - underMinIsr
                 - underReplicated
                 type: object
+              pools:
+                description: State of each entry of `spec.pools`.
+                items:
+                  description: The state of a pool.
+                  properties:
+                    brokers:
+                      description: Number of its brokers, including those that are stopped or leaving. At 0, the pool can be removed.
+                      format: int32
+                      type: integer
+                    name:
+                      description: Name of the pool.
+                      maxLength: 11
+                      type: string
+                    ready:
+                      description: Number of its ready pods.
+                      format: int32
+                      type: integer
+                  required:
+                  - brokers
+                  - name
+                  - ready
+                  type: object
+                maxItems: 20
+                type: array
               readyBrokers:
                 default: ''
                 description: Ready and desired brokers, such as `3/3`.
@@ -4477,12 +5166,12 @@ spec:
                 type: object
               replicas:
                 default: 0
-                description: Number of existing broker pods.
+                description: Number of existing broker pods in the default pool.
                 format: int32
                 type: integer
               selector:
                 default: ''
-                description: Selector of the brokers' pods, for `kubectl scale` and autoscalers.
+                description: Selector of those pods, for `kubectl scale` and autoscalers.
                 type: string
               spreading:
                 description: Ids of new brokers onto which partitions are being rebalanced.
@@ -4651,6 +5340,8 @@ spec:
           rule: size(self.metadata.name) <= 40
         - message: the name must start with a letter and contain only a-z, 0-9 and '-', because it prefixes Service names
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+        - message: 'a pool can be removed only when it is empty: set its replicas to 0, and wait for the drain'
+          rule: '!has(oldSelf.spec.pools) || oldSelf.spec.pools.all(old, has(self.spec.pools) && self.spec.pools.exists(pool, pool.name == old.name) || old.replicas == 0 && !(has(oldSelf.status) && has(oldSelf.status.pools) && oldSelf.status.pools.exists(pool, pool.name == old.name && pool.brokers > 0)))'
     served: true
     storage: true
     subresources:

@@ -510,6 +510,13 @@ groups:
           runbook: docs/alerts.md#ottlaclaimdeleted
           summary: 'A volume claim of cluster {{ $labels.cluster }} was deleted'
           description: The volume lasts only as long as its pod. Do not delete or evict that pod.
+      - alert: OttlaVolumeLimitReached
+        expr: max by (namespace, cluster) (ottla_operator_cluster_problem{problem="volume_limit"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/alerts.md#ottlavolumelimitreached
+          summary: 'A volume of cluster {{ $labels.cluster }} is filling up and cannot grow'
       - alert: OttlaCaLost
         expr: max by (namespace, cluster) (ottla_operator_cluster_problem{problem="ca_lost"}) > 0
         for: 1m

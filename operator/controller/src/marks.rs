@@ -45,7 +45,9 @@ impl Marks {
     ) {
         let mut previous = std::mem::take(&mut self.tasks);
         self.admin.send_replace(admin);
-        for (&broker, state) in view.iter().flat_map(|view| &view.brokers).filter(|(_, it)| it.is_active) {
+        for (&broker, state) in
+            view.iter().flat_map(|view| view.data_brokers()).filter(|(_, it)| it.is_active)
+        {
             let declare = |kind| {
                 let (cluster, admin, leadership) =
                     (cluster.to_owned(), self.admin.subscribe(), leadership.clone());

@@ -3,7 +3,6 @@
 use crate::cluster::{Cluster, ClusterSpec};
 use crate::listeners::{self, Listeners, SecretMount};
 use crate::names;
-use kube::ResourceExt;
 use ottla_types::settings::{UpdateMode, broker};
 use std::collections::BTreeMap;
 
@@ -12,6 +11,8 @@ pub type Properties = BTreeMap<String, String>;
 
 /// The broker setting with which brokers of one rack get restart permits together.
 pub(crate) const PERMIT_SAME_RACK: &str = "ottla.permit.same.rack";
+/// The setting of a dedicated controller.
+pub(crate) const QUORUM_ONLY: &str = "ottla.quorum.only";
 /// This exceeds any cluster size, so brokers with empty volumes can never bootstrap a second quorum.
 const UNREACHABLE_FOUNDING_BROKERS: i32 = 1000;
 /// The part of the termination grace period that is reserved for the shutdown, after the wait for a permit.
@@ -48,11 +49,11 @@ impl ClusterConfig {
         self.file.extend(settings);
         self.secrets = listeners::secret_mounts(cluster, listeners.inter_broker.mode);
         let node_ip = format!("${{env:{}}}", names::NODE_IP_VARIABLE);
-        for broker in 0..listeners.brokers {
+        for &broker in &listeners.brokers {
             let Some(advertised) = listeners.advertised(cluster, broker, &node_ip) else { continue };
             let mut file = self.file.clone();
             file.insert("advertised.listeners".to_owned(), advertised);
-            self.files.insert(names::broker_config_file(&names::pod(&cluster.name_any(), broker)), file);
+            self.files.insert(names::broker_config_file(&cluster.pod_name(broker)), file);
         }
         let command = listeners.inter_broker.command_config(cluster);
         self.files.extend(command.map(|file| (names::COMMAND_CONFIG_FILE.to_owned(), file)));
@@ -66,7 +67,7 @@ pub struct ConfigInputs<'a> {
     pub namespace: &'a str,
     /// The number of brokers that must all be empty to found the cluster, or `None` if it already exists.
     pub founders: Option<i32>,
-    /// The current number of brokers, including those that are being drained.
+    /// The number of brokers for which the defaults are chosen.
     pub brokers: i32,
 }
 
@@ -116,7 +117,7 @@ fn managed_settings(spec: &ClusterSpec, inputs: ConfigInputs<'_>) -> Properties 
     let ConfigInputs { cluster, namespace, founders, .. } = inputs;
     let kafka = names::KAFKA_PORT;
     let electorate = match founders {
-        _ if spec.storage.ephemeral => spec.replicas,
+        _ if spec.storage.ephemeral => spec.total_replicas(),
         // Brokers found a cluster with a majority, and the smallest majority of 2n - 1 is n.
         Some(all) => all.saturating_mul(2) - 1,
         None => UNREACHABLE_FOUNDING_BROKERS,

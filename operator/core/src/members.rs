@@ -2,6 +2,7 @@
 //!
 //! Planners select brokers here, so that they need not know which ids a StatefulSet gives its pods.
 
+use crate::cluster::PoolId;
 use crate::observed::{BrokerView, ClaimView, Observed, PodView};
 use std::collections::BTreeSet;
 
@@ -53,31 +54,38 @@ impl<'a> Members<'a> {
     }
 }
 
-/// The ids of the pods of a StatefulSet with this number of replicas.
-pub(crate) fn ids_of_set(replicas: i32) -> std::ops::Range<i32> {
-    0..replicas
-}
-
 impl Observed<'_> {
     #[must_use]
     pub fn members(&self) -> Members<'_> {
-        let mut ids: BTreeSet<i32> = ids_of_set(self.cluster.spec.replicas).collect();
-        ids.extend(self.set.iter().flat_map(|set| ids_of_set(set.replicas)));
+        let mut ids: BTreeSet<i32> = self.cluster.spec.wanted_ids().collect();
+        ids.extend(self.sets.iter().flat_map(|(pool, set)| pool.ids(set.replicas)));
         ids.extend(self.pods.keys());
         ids.extend(self.claims.keys());
         ids.extend(self.brokers.iter().flat_map(|view| view.brokers.keys()));
         Members(ids.into_iter().map(|id| self.member(id)).collect())
     }
 
+    /// True if the broker has no pod because its whole pool is down, and not because it was removed.
+    #[must_use]
+    pub fn is_stopped(&self, id: i32) -> bool {
+        let pool = PoolId::of(id);
+        let size = self.size_of(pool);
+        let has_brokers = self.cluster.spec.has_pool(pool) && size != Some(0);
+        let is_down =
+            self.cluster.spec.hibernate || size.is_none() || self.pods.range(pool.all_ids()).next().is_none();
+        has_brokers && is_down && !self.pods.contains_key(&id)
+    }
+
     #[must_use]
     pub fn member(&self, id: i32) -> Member<'_> {
+        let pool = PoolId::of(id);
         Member {
             id,
             pod: self.pods.get(&id),
             claim: self.claims.get(&id),
             registration: self.brokers.as_ref().ok().and_then(|view| view.brokers.get(&id)),
-            is_wanted: ids_of_set(self.cluster.spec.replicas).contains(&id),
-            is_in_set: self.set.as_ref().is_some_and(|set| ids_of_set(set.replicas).contains(&id)),
+            is_wanted: pool.ids(self.cluster.spec.replicas_of(pool)).contains(&id),
+            is_in_set: self.set_of(id).is_some_and(|set| pool.ids(set.replicas).contains(&id)),
         }
     }
 }

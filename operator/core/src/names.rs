@@ -3,6 +3,7 @@
 //! | object | name | purpose |
 //! |---|---|---|
 //! | StatefulSet | `prod` | brokers: pods `prod-0`, `prod-1`, ...; the ordinal is the broker's id |
+//! | StatefulSet | `prod-<pool>` | a pool: pods `prod-<pool>-100`, ..., from its `firstId` |
 //! | Service, headless | `prod-brokers` | a stable name for each broker: `prod-0.prod-brokers.<namespace>.svc` |
 //! | Service | `prod-bootstrap` | the bootstrap address of clients |
 //! | Service | `prod-console` | the web console, with `spec.console` |
@@ -11,7 +12,7 @@
 //! | PodDisruptionBudget | `prod` | at most one unavailable broker |
 //! | ServiceAccount | `prod-broker` | an identity without permissions |
 //! | NetworkPolicy | `prod` | ingress to the listeners, the console and the HTTP port only |
-//! | Service, Ingress, TLSRoute | `prod-<listener>-bootstrap`, `prod-<listener>-0` ... | access from outside |
+//! | Service, Ingress, TLSRoute, Route | `prod-<listener>-bootstrap`, `prod-<listener>-0` ... | access from outside |
 //! | Secret | `prod-cluster-ca`, `prod-clients-ca` | the certificate authorities |
 //! | Secret | `prod-broker-tls` | the brokers' certificate and the CAs that they trust |
 //! | Certificate, Secret | `prod-listener-tls` | the client listeners' certificate from cert-manager |
@@ -37,6 +38,10 @@ pub const CONSOLE_LISTENER: &str = "console";
 pub const MANAGER: &str = "ottla-operator";
 /// The label on all objects of a cluster, whose value is the cluster's name.
 pub const CLUSTER_LABEL: &str = "ottla.dev/cluster";
+/// The label on the StatefulSet, the pods and the claims of a pool, whose value is the pool's name.
+pub const POOL_LABEL: &str = "ottla.dev/pool";
+/// Annotation of a StatefulSet. It tells a pool that has no brokers from one whose brokers are only stopped.
+pub const EMPTY_POOL: &str = "ottla.dev/empty-pool";
 /// Argo CD prunes an object that has this label with the name of an Application, unless the object has an owner.
 pub const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 /// The pod annotation that holds [`crate::objects::restart_hash`].
@@ -112,6 +117,11 @@ pub fn stateful_set(cluster: &str) -> String {
 }
 
 #[must_use]
+pub fn pool_set(cluster: &str, pool: &str) -> String {
+    format!("{cluster}-{pool}")
+}
+
+#[must_use]
 pub fn headless(cluster: &str) -> String {
     format!("{cluster}-brokers")
 }
@@ -175,11 +185,11 @@ pub fn ca_bundle(cluster: &str) -> String {
 
 /// The address of one broker, which resolves even while its pod is not ready.
 #[must_use]
-pub fn broker_address(cluster: &str, namespace: &str, broker: i32) -> String {
-    format!("{}.{}.{namespace}.svc:{KAFKA_PORT}", pod(cluster, broker), headless(cluster))
+pub fn pod_address(cluster: &str, namespace: &str, pod: &str) -> String {
+    format!("{pod}.{}.{namespace}.svc:{KAFKA_PORT}", headless(cluster))
 }
 
-/// The Cluster and the namespace in a broker's address or host name, if it has the form of [`broker_address`].
+/// The Cluster and the namespace in a broker's address or host name, if it has the form of [`pod_address`].
 #[must_use]
 pub fn cluster_of(address: &str) -> Option<(&str, &str)> {
     match address.split(['.', ':']).collect::<Vec<_>>()[..] {
@@ -205,8 +215,8 @@ pub fn service_account(cluster: &str) -> String {
 }
 
 #[must_use]
-pub fn pod(cluster: &str, broker: i32) -> String {
-    format!("{cluster}-{broker}")
+pub fn pod(set: &str, broker: i32) -> String {
+    format!("{set}-{broker}")
 }
 
 /// The pod that checks a changed image before the brokers get it.
@@ -216,8 +226,8 @@ pub fn image_check(cluster: &str) -> String {
 }
 
 #[must_use]
-pub fn claim(cluster: &str, broker: i32) -> String {
-    format!("{DATA_VOLUME}-{cluster}-{broker}")
+pub fn claim(set: &str, broker: i32) -> String {
+    format!("{DATA_VOLUME}-{set}-{broker}")
 }
 
 /// Parses the broker id from the name of a pod or a claim.
@@ -258,7 +268,7 @@ mod tests {
 
     #[test]
     fn the_cluster_is_parsed_from_the_address_of_a_broker() {
-        assert_eq!(cluster_of(&broker_address("prod", "shop", 1)), Some(("prod", "shop")));
+        assert_eq!(cluster_of(&pod_address("prod", "shop", "prod-a-100")), Some(("prod", "shop")));
         assert_eq!(cluster_of("a-0.a-brokers.b.svc.cluster.local"), Some(("a", "b")));
         assert_eq!(cluster_of("kafka.example.com"), None);
     }

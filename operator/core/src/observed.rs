@@ -1,7 +1,7 @@
 //! The observed state of a cluster, in Kubernetes and at its brokers. A plan depends on nothing else.
 
 use crate::certificates::CertificatesView;
-use crate::cluster::{Cluster, FeatureLevel, ListenerType, VolumeReport};
+use crate::cluster::{Cluster, FeatureLevel, ListenerType, PoolId, VolumeReport};
 use crate::config::Properties;
 use crate::listeners::{InterBroker, RouteState};
 use crate::objects::{ClaimTemplate, ManagedMetadata, RecoveryTask};
@@ -18,7 +18,9 @@ pub struct Observed<'a> {
     pub cluster: &'a Cluster,
     /// The broker image of new Clusters that do not set `spec.image`.
     pub default_image: &'a str,
-    pub set: Option<StatefulSetView>,
+    pub sets: BTreeMap<PoolId, StatefulSetView>,
+    /// The StatefulSets of pools that the spec does not list.
+    pub unlisted_sets: Vec<StatefulSetView>,
     /// The pods by broker id.
     pub pods: BTreeMap<i32, PodView>,
     /// The data claims by broker id.
@@ -34,7 +36,7 @@ pub struct Observed<'a> {
     /// The pods that ask the scheduler, by name.
     pub scheduling_checks: BTreeMap<String, SchedulingCheckView>,
     /// The remedy, if a new pod or claim would not be admitted, or the pod would lack a Secret or a ConfigMap.
-    pub template_fault: Option<String>,
+    pub template_faults: BTreeMap<PoolId, String>,
     /// The rules of the topics, or the error. They are costly to read, so this is `None` until a plan sets
     /// [`crate::plan::Plan::needs_topic_rules`].
     pub topic_rules: Option<Result<TopicRulesView, String>>,
@@ -94,15 +96,19 @@ pub struct ServiceView {
     /// The type of the listener for which the Service was created.
     pub kind: Option<ListenerType>,
     pub node_port: Option<i32>,
-    /// The DNS name or IP address of its load balancer.
+    /// The DNS name or IP address of its load balancer, or the host of its OpenShift Route.
     pub load_balancer: Option<String>,
-    /// The state of the Ingress or TLSRoute that leads to it.
+    /// The state of the Ingress, TLSRoute or Route that leads to it.
     pub route: RouteState,
 }
 
 /// The observed state of the StatefulSet.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct StatefulSetView {
+    pub name: String,
+    pub uid: String,
+    /// The value of the annotation [`crate::names::EMPTY_POOL`].
+    pub is_empty_pool: bool,
     /// The desired number of pods, `spec.replicas`.
     pub replicas: i32,
     pub image: String,
@@ -122,6 +128,12 @@ pub struct StatefulSetView {
 }
 
 impl StatefulSetView {
+    /// The number of brokers in the pool, or `None` if they are stopped.
+    #[must_use]
+    pub fn size(&self) -> Option<i32> {
+        (self.replicas > 0 || self.is_empty_pool).then_some(self.replicas)
+    }
+
     /// True if the StatefulSet controller would replace a deleted pod from the current template.
     pub(crate) fn is_active(&self) -> bool {
         self.is_settled && !self.is_terminating
@@ -283,10 +295,31 @@ pub struct BrokerView {
     pub permit: Option<i64>,
     /// The scope of that permit, if the operator requested it and the broker has not restarted since.
     pub unused_permit: Option<PermitScope>,
-    /// The total size of the replicas, which is queried only for drains and volume replacements.
-    pub bytes: Option<i64>,
+    /// The node is a dedicated controller. Requests cannot be addressed to it.
+    pub is_controller_only: bool,
+    /// This is queried only for drains, volume replacements and growth.
+    pub usage: Option<VolumeUsage>,
     /// The broker's `advertised.listeners`, which is queried only if the Cluster sets `spec.listeners`.
     pub advertised: Option<String>,
+}
+
+/// A broker's report of its volume.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct VolumeUsage {
+    /// The size of the file system.
+    pub total_bytes: i64,
+    pub free_bytes: i64,
+    /// The size of each replica, by topic and partition.
+    pub replica_bytes: BTreeMap<(String, i32), i64>,
+}
+
+impl BrokerView {
+    /// The total size of the replicas, if it is known.
+    #[must_use]
+    pub fn bytes(&self) -> Option<i64> {
+        let reported = self.usage.as_ref().map(|usage| usage.replica_bytes.values().sum());
+        reported.or(self.is_controller_only.then_some(0))
+    }
 }
 
 /// The brokers for which a restart permit was requested.
@@ -317,6 +350,29 @@ pub struct PartitionView {
 }
 
 impl Observed<'_> {
+    #[must_use]
+    pub fn set_of(&self, broker: i32) -> Option<&StatefulSetView> {
+        self.sets.get(&PoolId::of(broker))
+    }
+
+    /// The StatefulSet that speaks for what all pools share, such as the image.
+    #[must_use]
+    pub fn main_set(&self) -> Option<&StatefulSetView> {
+        self.sets.get(&self.cluster.spec.main_pool()).or_else(|| self.sets.values().next())
+    }
+
+    /// The number of brokers in a pool, unless its StatefulSet is missing or stopped.
+    #[must_use]
+    pub fn size_of(&self, pool: PoolId) -> Option<i32> {
+        self.sets.get(&pool)?.size()
+    }
+
+    /// True if any StatefulSet keeps pods.
+    #[must_use]
+    pub fn is_awake(&self) -> bool {
+        self.sets.values().any(|set| set.replicas > 0)
+    }
+
     /// True if the brokers of this Cluster resource are known to have had a quorum.
     #[must_use]
     pub fn is_founded(&self) -> bool {
@@ -353,6 +409,11 @@ impl PartitionView {
 }
 
 impl BrokersView {
+    /// All nodes but the dedicated controllers.
+    pub fn data_brokers(&self) -> impl Iterator<Item = (&i32, &BrokerView)> + Clone {
+        self.brokers.iter().filter(|(_, broker)| !broker.is_controller_only)
+    }
+
     /// The largest number of replicas of any partition, and its topic.
     #[must_use]
     pub fn largest_replication_factor(&self) -> Option<(usize, &str)> {

@@ -145,7 +145,7 @@ HEALTHY = {
     series("ottla_operator_roll_waiting", reason="BrokerNotBack"): lambda minute: minute in ROLL,
     series("ottla_operator_reconcile_errors_total", kind="Cluster", reason="kubernetes"): lambda minute: minute // 60,
     series("ottla_operator_topics_not_ready"): lambda minute: minute < 3,
-    **{series("ottla_operator_cluster_problem", problem=problem): 0 for problem in ("down", "not_ready", "stalled", "claim_deleted", "ca_lost")},
+    **{series("ottla_operator_cluster_problem", problem=problem): 0 for problem in ("down", "not_ready", "stalled", "claim_deleted", "ca_lost", "volume_limit")},
 }
 
 
@@ -258,6 +258,7 @@ INCIDENTS = [
      {"cluster": None, "kind": "Cluster", "reason": "forbidden"}, "The operator fails to reconcile Cluster resources (forbidden)"),
     ("ClusterNotReady", 10, {series("ottla_operator_cluster_problem", problem="not_ready"): 1}, {}, "Cluster prod is not Ready"),
     ("ClusterStalled", 10, {series("ottla_operator_cluster_problem", problem="stalled"): 1}, {}, "The spec of cluster prod cannot be applied"),
+    ("VolumeLimitReached", 5, {series("ottla_operator_cluster_problem", problem="volume_limit"): 1}, {}, "A volume of cluster prod is filling up and cannot grow"),
     ("ClaimDeleted", 1, {series("ottla_operator_cluster_problem", problem="claim_deleted"): 1}, {}, "A volume claim of cluster prod was deleted"),
     ("CaLost", 1, {series("ottla_operator_cluster_problem", problem="ca_lost"): 1}, {}, "The Secret of a CA of cluster prod was deleted"),
     ("TopicNotReady", 15, {series("ottla_operator_topics_not_ready"): 5}, {}, "5 Topics of cluster prod are not Ready"),

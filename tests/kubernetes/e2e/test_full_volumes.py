@@ -1,4 +1,4 @@
-"""Brokers that have fallen behind on full volumes get larger ones, on a class that cannot expand."""
+"""Volumes that fill up are replaced with larger ones, or grow by themselves."""
 
 import subprocess
 
@@ -38,3 +38,30 @@ def test_two_full_volumes_of_three_are_replaced(other_cluster, small_volumes):
     cluster.change(storage={"size": "2Gi", "updateStrategy": "Replace"})
     cluster.wait_settled(3, 300)
     assert claims.isdisjoint(cluster.claims()) and cluster.read("large") == records
+
+
+def test_a_volume_grows_up_to_its_limit(other_cluster, tmp_path, request):
+    """The test does the work of the storage driver."""
+    cluster, namespace, claim = other_cluster, other_cluster.namespace, f"data-{other_cluster.name}-0"
+    expandable = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": cluster.name}}
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=1g", "tmpfs", tmp_path], check=True)
+    request.addfinalizer(lambda: subprocess.run(["umount", "--lazy", tmp_path], check=True))
+    storage = {"size": "1Gi", "autoGrow": {"limit": "1500Mi", "atPercent": 10}}
+
+    def requested():
+        return namespace.get("pvc", claim)["spec"]["resources"]["requests"]["storage"]
+
+    with namespace.having({**expandable, "provisioner": "example.com/test", "allowVolumeExpansion": True}):
+        volumes.claim(cluster, 0, cluster.name)
+        volumes.provide(cluster, 0, tmp_path, cluster.name)
+        cluster.create(replicas=1, storage=storage).wait_settled(1)
+        before = cluster.uids()
+        assert requested() == "1Gi"
+        subprocess.run(["fallocate", "--length=200M", tmp_path / "ballast"], check=True)
+        for size in ("1280Mi", "1500Mi"):
+            eventually(lambda size=size: requested() == size, 120)
+            subprocess.run(["mount", "-o", f"remount,size={size[:-1]}", tmp_path], check=True)
+            namespace.patch("pvc", claim, {"status": {"capacity": {"storage": size}}}, "--subresource=status")
+        eventually(lambda: cluster.condition("VolumeLimitReached")[0] == "True", 60)
+        cluster.create(replicas=1, storage=storage).wait_settled(1)
+        assert (requested(), cluster.uids()) == ("1500Mi", before)

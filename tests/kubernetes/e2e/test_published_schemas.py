@@ -44,3 +44,30 @@ def test_the_gateway_api_accepts_the_routes(other_cluster):
     with published.definitions("tlsroutes.gateway.networking.k8s.io"):
         other_cluster.create(**other_cluster.spec, replicas=1, listeners=[listener])
         eventually(lambda: len(other_cluster.namespace.get("tlsroutes.gateway.networking.k8s.io")) == 2)
+
+
+def test_openshift_accepts_the_routes_and_assigns_their_hosts(other_cluster):
+    """The test does the work of OpenShift's API server and router."""
+    cluster, kind = other_cluster, "routes.route.openshift.io"
+    listener = {"name": "edge", "port": 9094, "type": "Route", "bootstrap": {"host": "kafka.example.com"}}
+
+    def report(route, host, **verdict):
+        status = {"ingress": [{"host": host, "conditions": [{"type": "Admitted", **verdict}]}]}
+        cluster.namespace.patch(kind, f"{cluster.name}-edge-{route}", {"status": status}, "--subresource=status")
+
+    cluster.create(**cluster.spec, replicas=1, listeners=[listener])
+    cluster.wait_stalled("MissingApi", "route.openshift.io")
+    with published.definitions(kind):
+        eventually(lambda: len(cluster.namespace.get(kind)) == 2)
+        route = cluster.namespace.get(kind, f"{cluster.name}-edge-0")["spec"]
+        (port,) = cluster.namespace.get("services", route["to"]["name"])["spec"]["ports"]
+        assert (route["tls"]["termination"], route["port"]["targetPort"]) == ("passthrough", port["name"])
+        assert "host" not in route and not cluster.pods()
+        cluster.namespace.patch(kind, f"{cluster.name}-edge-0", {"spec": {"host": "zero.apps.example.com"}})
+        report(0, "zero.apps.example.com", status="True")
+        report("bootstrap", "kafka.example.com", status="False", reason="HostAlreadyClaimed")
+        cluster.wait_stalled("RouteRefused", "HostAlreadyClaimed")
+        report("bootstrap", "kafka.example.com", status="True")
+        cluster.wait_settled(1)
+        (status,) = cluster.status()["listeners"]
+        assert (status["bootstrap"], status["brokers"]) == ("kafka.example.com:443", ["zero.apps.example.com:443"])

@@ -70,6 +70,16 @@ def test_an_upgrade_can_be_rolled_back_until_that_is_refused(released, image, ma
         upgrade(image=image)
         settle(image, image)
 
+        before, claims = cluster.uids(), cluster.claims().keys()
+        pool = {"name": "new", "firstId": 100}
+        cluster.change(pools=[{**pool, "replicas": 1}], rollout={"clientRefreshSeconds": 0})
+        cluster.wait_settled(4, 240)
+        assert before.items() < cluster.uids().items() and claims < cluster.claims().keys()
+        assert "spec.pools" in release.refused_rollback(1)
+        cluster.change(pools=[{**pool, "replicas": 0}])
+        cluster.wait_settled(3, 240)
+        cluster.change(pools=None, rollout={"clientRefreshSeconds": None})
+
         if is_before_0_4:
             cluster.change(disruptionBudget={"maxUnavailable": 0})
             assert "does not support spec.disruptionBudget" in release.refused_rollback(1)

@@ -131,13 +131,16 @@ pub(crate) async fn connect(
 ) -> Result<Arc<dyn Brokers>, String> {
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     let brokers = cluster.status.iter().flat_map(|status| &status.brokers);
-    let mut known: Vec<_> = brokers.map(|broker| (!broker.ready, broker.id)).collect();
+    let mut known: Vec<_> = brokers
+        .filter(|broker| !cluster.spec.is_controller_only(broker.id))
+        .map(|broker| (!broker.ready, broker.id))
+        .collect();
     if known.is_empty() {
         return Err("the cluster has no broker yet".to_owned());
     }
     known.sort_unstable();
     known.truncate(BOOTSTRAP_BROKERS);
-    let addresses = known.into_iter().map(|(_, id)| names::broker_address(&name, &namespace, id)).collect();
+    let addresses = known.into_iter().map(|(_, id)| cluster.broker_address(id)).collect();
     let tls = cluster.status.as_ref().and_then(|status| status.tls.as_ref());
     let credentials = match tls.map(|tls| tls.inter_broker_mode) {
         None | Some(TlsMode::Disabled) => None,

@@ -19,7 +19,7 @@ use ottla_operator_core::config::Properties;
 use ottla_operator_core::groups::{RedriveOutcome, RedriveStep};
 use ottla_operator_core::mirrors::Fence;
 use ottla_operator_core::observed::BrokersView;
-use ottla_operator_core::observed::LimitView;
+use ottla_operator_core::observed::{LimitView, VolumeUsage};
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
 use ottla_types::mirror::{HandoverReport, HandoverRequest};
@@ -94,8 +94,8 @@ pub trait Brokers: Send + Sync {
     fn topic_rules(&self) -> AdminFuture<'_, Option<BTreeMap<String, TopicRules>>>;
     /// Raises these features to these levels, unless a registered broker lacks one of them.
     fn raise_features(&self, levels: Vec<(String, i32)>) -> AdminFuture<'_, ()>;
-    /// Returns the total size in bytes of the replicas on a broker.
-    fn replica_bytes(&self, broker: i32) -> AdminFuture<'_, i64>;
+    /// Returns the size of a broker's volume and of its replicas.
+    fn volume_usage(&self, broker: i32) -> AdminFuture<'_, VolumeUsage>;
     /// Returns the `advertised.listeners` with which a broker was started.
     fn advertised_listeners(&self, broker: i32) -> AdminFuture<'_, Option<String>>;
     /// Returns the config overrides of these topics. Topics that do not exist are omitted.

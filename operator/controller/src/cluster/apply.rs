@@ -4,11 +4,11 @@
 //! state and the restart permit, never on another step of the same plan.
 
 use super::observe::Observation;
-use super::{image_check, objects, racks, restart, services, volumes, write_status};
+use super::{image_check, objects, racks, restart, services, stateful_sets, volumes, write_status};
 use crate::brokers::{Brokers, ConfigChange};
 use crate::context::{Context, ReconcileError};
 use k8s_openapi::api::core::v1::Pod;
-use ottla_operator_core::cluster::{Cluster, ClusterStatus};
+use ottla_operator_core::cluster::{Cluster, ClusterStatus, PoolId};
 use ottla_operator_core::names;
 use ottla_operator_core::objects::StatefulSetShape;
 use ottla_operator_core::observed::PermitScope;
@@ -24,15 +24,15 @@ pub(super) async fn apply(
     plan: &Plan,
 ) -> Result<PlanOutcome, ReconcileError> {
     let mut outcome = PlanOutcome { refusals: observation.refusals.clone(), ..PlanOutcome::default() };
-    if observation.has_foreign_set {
+    if observation.foreign_pools.contains(&PoolId::DEFAULT) {
         return Ok(outcome);
     }
     let can_start_pods =
-        plan.shape.is_some() && objects::apply_supporting(context, cluster, plan, &mut outcome).await?;
+        !plan.shapes.is_empty() && objects::apply_supporting(context, cluster, plan, &mut outcome).await?;
     // Permits take all brokers out of the bootstrap Service, so they are held only if the brokers can be
     // stopped.
     let cannot_hibernate = plan.disruption == Some(Disruption::Hibernate)
-        && record(&mut outcome, check_hibernation(context, cluster, observation).await)?.is_none();
+        && record(&mut outcome, check_hibernation(context, cluster, observation, plan).await)?.is_none();
     let mut steps = plan.steps.clone();
     if cannot_hibernate {
         steps.retain(|step| *step != Step::PermitAll);
@@ -42,30 +42,34 @@ pub(super) async fn apply(
         let result = apply_step(context, cluster, observation, step).await;
         record_step(&mut outcome, step, result)?;
     }
-    let is_recreating = observation.set.as_ref().is_some_and(|set| set.is_terminating);
-    if let Some(shape) = plan.shape.as_ref().filter(|_| !cannot_hibernate && !is_recreating) {
-        // The pods are deleted first: once the StatefulSet has shrunk, no later plan would repeat this.
-        if let Some(Disruption::Recreate(brokers)) = plan.disruption.as_ref().filter(|_| can_start_pods) {
-            record(&mut outcome, restart::without_quorum(context, cluster, observation, brokers).await)?;
+    let is_recreating = observation.sets.values().any(|set| set.is_terminating);
+    if plan.shapes.is_empty() || cannot_hibernate || is_recreating {
+        return Ok(outcome);
+    }
+    // The pods are deleted first: once the StatefulSet has shrunk, no later plan would repeat this.
+    if let Some(Disruption::Recreate(brokers)) = plan.disruption.as_ref().filter(|_| can_start_pods) {
+        record(&mut outcome, restart::without_quorum(context, cluster, observation, brokers).await)?;
+    }
+    let mut outdated = Vec::new();
+    for shape in plan.shapes.values() {
+        if !(can_start_pods && apply_set(context, cluster, observation, shape, &mut outcome).await?) {
+            outdated.push(shape);
         }
-        let is_current =
-            can_start_pods && apply_set(context, cluster, observation, shape, &mut outcome).await?;
-        match &plan.disruption {
-            Some(Disruption::Restart(choices)) if is_current => {
-                let result = restart::permitted(context, cluster, observation, choices).await;
-                outcome.wait = record(&mut outcome, result)?.flatten();
-            }
-            None if is_current && plan.recreates_set => {
-                record(&mut outcome, objects::orphan_set(context, cluster, observation, shape).await)?;
-            }
-            Some(Disruption::Remove { .. } | Disruption::Hibernate) => {
-                record(
-                    &mut outcome,
-                    scale_down(context, cluster, observation, shape.replicas, is_current).await,
-                )?;
-            }
-            _ => {}
+    }
+    match &plan.disruption {
+        Some(Disruption::Restart(choices)) if outdated.is_empty() => {
+            let result = restart::permitted(context, cluster, observation, choices).await;
+            outcome.wait = record(&mut outcome, result)?.flatten();
         }
+        None if outdated.is_empty() => {
+            if let Some(shape) = plan.recreates_set.and_then(|pool| plan.shapes.get(&pool)) {
+                record(&mut outcome, stateful_sets::orphan_set(context, cluster, observation, shape).await)?;
+            }
+        }
+        Some(stop @ (Disruption::Remove { .. } | Disruption::Hibernate)) => {
+            record(&mut outcome, scale_down(context, cluster, observation, stop, &outdated).await)?;
+        }
+        _ => {}
     }
     Ok(outcome)
 }
@@ -75,11 +79,21 @@ async fn check_hibernation(
     context: &Context,
     cluster: &Cluster,
     observation: &Observation,
+    plan: &Plan,
 ) -> Result<(), ReconcileError> {
     for &broker in observation.pods.keys() {
         volumes::check_kept(context, cluster, observation, broker).await?;
     }
-    objects::scale(context, cluster, observation, 0, true).await
+    for shape in plan.shapes.values() {
+        if shrinks(observation, shape) {
+            stateful_sets::scale(context, cluster, observation, shape, true).await?;
+        }
+    }
+    Ok(())
+}
+
+fn shrinks(observation: &Observation, shape: &StatefulSetShape) -> bool {
+    observation.sets.get(&shape.pool).is_some_and(|set| shape.replicas < set.replicas)
 }
 
 /// Records a failure in `outcome`. A lost Lease or a concurrent change ends the reconciliation instead.
@@ -114,6 +128,9 @@ fn record_step(
             let advice = "revert spec.storage.size, or set spec.storage.updateStrategy to Replace";
             RefusalReason::StorageBlocked.with(format!("{error}; {advice}"))
         }
+        (Step::GrowClaim { .. }, Err(error)) if error.is_refusal() => {
+            RefusalReason::StorageBlocked.with(format!("{error}; allow the expansion, or remove autoGrow"))
+        }
         (Step::CheckImage(_), Err(error)) if error.is_refusal() => {
             let advice = "admit this pod, or set spec.features.checkImage to false";
             RefusalReason::ImageUnchecked.with(format!("{error}; {advice}"))
@@ -145,26 +162,33 @@ async fn apply_set(
     shape: &StatefulSetShape,
     outcome: &mut PlanOutcome,
 ) -> Result<bool, ReconcileError> {
-    if let Some(conflict) = objects::occupied_ordinal(context, cluster, observation, shape.replicas).await? {
+    if observation.foreign_pools.contains(&shape.pool) {
+        return Ok(false);
+    }
+    if let Some(conflict) = stateful_sets::occupied_ordinal(context, cluster, observation, shape).await? {
         outcome.refusals.push(conflict);
         return Ok(false);
     }
-    Ok(record(outcome, objects::stateful_set(context, cluster, observation, shape).await)?.is_some())
+    Ok(record(outcome, stateful_sets::update(context, cluster, observation, shape).await)?.is_some())
 }
 
 async fn scale_down(
     context: &Context,
     cluster: &Cluster,
     observation: &Observation,
-    replicas: i32,
-    is_applied: bool,
+    stop: &Disruption,
+    outdated: &[&StatefulSetShape],
 ) -> Result<(), ReconcileError> {
-    if !is_applied {
-        objects::scale(context, cluster, observation, replicas, false).await?;
+    for shape in outdated {
+        if shrinks(observation, shape) {
+            stateful_sets::scale(context, cluster, observation, shape, false).await?;
+        }
     }
-    let (reason, note) = match replicas {
-        0 => ("Hibernating", "stopping all brokers and keeping their volumes".to_owned()),
-        broker => ("BrokerRemoved", format!("stopping broker {broker}, which is drained")),
+    let (reason, note) = match stop {
+        Disruption::Remove { broker } => {
+            ("BrokerRemoved", format!("stopping broker {broker}, which is drained"))
+        }
+        _ => ("Hibernating", "stopping all brokers and keeping their volumes".to_owned()),
     };
     context.events.normal(cluster, reason, &note).await;
     Ok(())
@@ -179,7 +203,8 @@ async fn apply_step(
     let admin = || observation.admin.as_ref().ok_or_else(|| "the brokers are unreachable".to_owned());
     let secrets = || observation.secrets.as_ref().ok_or_else(|| "the Secrets are unusable".to_owned());
     match step {
-        Step::RetryPodCreation => objects::retry_pod_creation(context, cluster).await,
+        Step::RetryPodCreation(pools) => stateful_sets::retry_pod_creation(context, cluster, pools).await,
+        Step::DeleteSet { name, uid } => stateful_sets::delete_set(context, cluster, name, uid).await,
         Step::RemoveFinalizer { pod } => volumes::remove_finalizer(context, &context.api(cluster), pod).await,
         Step::ForceDeletePod { pod, uid } | Step::DeleteSchedulingCheck { name: pod, uid } => {
             volumes::force_delete_pod(context, cluster, pod, uid).await
@@ -191,7 +216,9 @@ async fn apply_step(
             volumes::annotate(context, cluster, claim, key, value.as_deref()).await
         }
         Step::SetClaimOwner { name, owned } => volumes::set_owner(context, cluster, name, *owned).await,
-        Step::ResizeClaim { name, size } => volumes::resize(context, cluster, name, size).await,
+        Step::ResizeClaim { name, size } | Step::GrowClaim { name, size } => {
+            volumes::resize(context, cluster, name, size).await
+        }
         Step::DeleteClaim { claim, reason } => volumes::delete(context, cluster, claim, reason).await,
         Step::ReleasePermit { broker, epoch } => {
             context.write("release", admin()?.release_permit(*broker, *epoch)).await

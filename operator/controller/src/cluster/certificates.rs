@@ -95,9 +95,7 @@ pub(super) async fn probe(
     let ready = pods.iter().filter(|(_, pod)| pod.is_ready && pod.inter_broker.mode != TlsMode::Disabled);
     let probes = ready.map(|(&broker, _)| async move {
         let presented = match credentials.clone() {
-            Ok(credentials) => {
-                context.connector.probe(names::broker_address(name, namespace, broker), credentials).await
-            }
+            Ok(credentials) => context.connector.probe(cluster.broker_address(broker), credentials).await,
             Err(error) => Err(error),
         };
         (broker, presented)

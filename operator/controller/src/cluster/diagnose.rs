@@ -3,10 +3,10 @@
 use super::observe::Observation;
 use crate::context::{Context, ReconcileError};
 use k8s_openapi::api::core::v1::{ContainerStatus, Event, Pod};
-use kube::ResourceExt;
 use kube::api::ListParams;
-use ottla_operator_core::cluster::Cluster;
+use ottla_operator_core::cluster::{Cluster, Storage};
 use ottla_operator_core::names;
+use ottla_operator_core::observed::ClaimView;
 use ottla_operator_core::quantity::is_larger;
 use ottla_operator_core::status::RefusalReason;
 
@@ -68,23 +68,24 @@ pub(super) async fn read_events(
     cluster: &Cluster,
     observation: &mut Observation,
 ) -> Result<(), ReconcileError> {
-    let (Some(set), Some(set_uid)) = (&observation.set, &observation.set_uid) else { return Ok(()) };
-    let storage = &cluster.spec.storage;
-    let missing: Vec<String> = (0..set.replicas)
-        .filter(|id| !observation.pods.contains_key(id))
-        .map(|id| names::pod(&cluster.name_any(), id))
-        .collect();
-    if !missing.is_empty() {
-        let events = events_of(context, cluster, set_uid).await?;
-        let failure = missing.iter().find_map(|pod| creation_failure(&events, pod));
-        observation.refusals.extend(failure.map(|message| RefusalReason::FailedCreate.with(message)));
+    let mut claims = Vec::new();
+    for (pool, set) in &observation.sets {
+        claims.extend(observation.claims.range(pool.ids(set.replicas)));
+        let missing: Vec<String> = pool
+            .ids(set.replicas)
+            .filter(|id| !observation.pods.contains_key(id))
+            .map(|id| cluster.pod_name(id))
+            .collect();
+        if !missing.is_empty() {
+            let events = events_of(context, cluster, &set.uid).await?;
+            let failure = missing.iter().find_map(|pod| creation_failure(&events, pod));
+            observation.refusals.extend(failure.map(|message| RefusalReason::FailedCreate.with(message)));
+        }
     }
-    let pending = observation.claims.range(..set.replicas).map(|(_, claim)| claim).find(|claim| {
-        claim.capacity.as_ref().is_none_or(|capacity| {
-            is_larger(&storage.size, capacity) && claim.size.as_ref() != Some(capacity)
-        })
-    });
-    if let Some(claim) = pending {
+    let pending = claims
+        .into_iter()
+        .find(|(broker, claim)| is_awaited(&cluster.spec.for_broker(**broker).storage, claim));
+    if let Some((_, claim)) = pending {
         let reasons = if claim.capacity.is_some() {
             &["VolumeResizeFailed"][..]
         } else {
@@ -103,6 +104,13 @@ pub(super) async fn read_events(
         pod.problem = start_failure(context, cluster, &pod.uid).await?;
     }
     Ok(())
+}
+
+/// True if the spec needs a volume that Kubernetes has yet to provide or to expand.
+fn is_awaited(storage: &Storage, claim: &ClaimView) -> bool {
+    let Some(capacity) = &claim.capacity else { return true };
+    let largest = storage.auto_grow.as_ref().map_or(&storage.size, |growth| &growth.limit);
+    is_larger(largest, capacity) && claim.size.as_ref().is_some_and(|size| is_larger(size, capacity))
 }
 
 /// The last failure of the kubelet that precedes the containers of a pod.

@@ -9,7 +9,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Adds the answers to the brokers' view. The limits of the other brokers stay unknown.
 pub(super) async fn read(observation: &mut Observation) {
     let (Some(admin), Ok(view)) = (&observation.admin, &mut observation.brokers) else { return };
-    let active = view.brokers.iter().filter(|(_, broker)| broker.is_active);
+    let active = view.data_brokers().filter(|(_, broker)| broker.is_active);
     let requests = active.map(|(&id, _)| async move {
         let limits = tokio::time::timeout(REQUEST_TIMEOUT, admin.near_limits(id)).await.ok()?.ok()?;
         Some((id, limits))

@@ -9,13 +9,16 @@ mod lost_node;
 mod nodes;
 mod objects;
 mod observe;
+mod pools;
 mod racks;
 mod restart;
 mod scheduling;
 mod services;
+mod stateful_sets;
 mod template_check;
 mod termination;
 mod tolerance;
+mod usage;
 mod volumes;
 
 pub use image_check::report_feature_levels;
@@ -87,8 +90,8 @@ async fn reconcile_inner(cached: &Cluster, context: &Context) -> Result<Action, 
         observed.topic_rules = Some(tolerance::read_topic_rules(context, &resource, &observation).await);
         plan = plan::next(&observed);
     }
-    observed.template_fault = template_check::find_fault(context, &resource, &observation, &plan).await?;
-    if observed.template_fault.is_some() {
+    observed.template_faults = template_check::find_faults(context, &resource, &observation, &plan).await?;
+    if !observed.template_faults.is_empty() {
         plan = plan::next(&observed);
     }
     tracing::debug!(cluster = key, operation = ?plan.operation, steps = plan.steps.len(), disruption = ?plan.disruption, "planned");
@@ -216,14 +219,15 @@ impl Observation {
         Observed {
             cluster,
             default_image,
-            set: self.set.clone(),
+            sets: self.sets.clone(),
+            unlisted_sets: self.unlisted_sets.clone(),
             pods: self.pods.clone(),
             claims: self.claims.clone(),
             brokers: self.brokers.clone(),
             services: self.services.clone(),
             certificates: self.secrets.as_ref().map(|secrets| secrets.view.clone()),
             image_check: self.image_check.clone(),
-            template_fault: None,
+            template_faults: [].into(),
             scheduling_checks: self.scheduling_checks.clone(),
             topic_rules: None,
             now: self.now,

@@ -17,8 +17,7 @@ pub(super) async fn observe(
     observation: &mut Observation,
 ) -> Result<(), ReconcileError> {
     let nodes = if context.read_nodes { read(context, observation).await? } else { BTreeMap::new() };
-    let wanted = Requirements::wanted(&cluster.spec);
-    for pod in observation.pods.values_mut() {
+    for (broker, pod) in &mut observation.pods {
         let Some(name) = &pod.node else { continue };
         let missing_rack = cluster.spec.rack.as_ref().filter(|_| pod.rack.is_none());
         if !context.read_nodes {
@@ -26,7 +25,7 @@ pub(super) async fn observe(
         }
         // Kubernetes deletes the pods of a deleted node.
         let Some(node) = nodes.get(name) else { continue };
-        pod.node_obstacle = wanted.obstacle_on(node);
+        pod.node_obstacle = Requirements::wanted(&cluster.spec.for_broker(*broker)).obstacle_on(node);
         if let Some(rack) = missing_rack {
             let label = node.labels().get(&rack.topology_key).filter(|value| !value.is_empty());
             pod.node_rack = Some(label.cloned().map_or(NodeRack::Unlabelled, NodeRack::Known));

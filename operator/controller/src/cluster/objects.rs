@@ -2,17 +2,14 @@
 //! application.
 
 use super::apply::record;
-use super::observe::Observation;
 use crate::context::{Context, Object, ReconcileError, ignore_not_found, key};
-use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
+use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
+use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use ottla_operator_core::cluster::Cluster;
-use ottla_operator_core::objects::{Certificate, ClaimTemplate, StatefulSetShape};
+use ottla_operator_core::objects::Certificate;
 use ottla_operator_core::plan::Plan;
 use ottla_operator_core::status::{PlanOutcome, Refusal, RefusalReason};
 use ottla_operator_core::{conditions, names, objects};
@@ -20,7 +17,7 @@ use serde_json::json;
 use std::time::{Duration, Instant};
 
 /// The interval at which the StatefulSet controller is prompted. Its own back-off grows to 16 minutes.
-const RETRY_POD_CREATION: Duration = Duration::from_secs(10);
+pub(super) const RETRY_POD_CREATION: Duration = Duration::from_secs(10);
 
 /// The state of an object after an attempt to apply it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,6 +110,9 @@ async fn apply_listeners(
     for route in &plan.external.tls_routes {
         apply_if_managed(context, cluster, route.clone(), outcome).await?;
     }
+    for route in &plan.external.routes {
+        apply_if_managed(context, cluster, route.clone(), outcome).await?;
+    }
     let Some(bundle) = &plan.ca_bundle else { return Ok(()) };
     apply_if_managed(context, cluster, objects::ca_bundle(cluster, bundle), outcome).await?;
     // The API of cert-manager is called only for a cluster that uses it, or did until now.
@@ -169,7 +169,7 @@ pub(super) async fn find<K: Object>(
 }
 
 /// With `uid`, the request fails if another object has taken the name since it was read.
-async fn apply<K: Object>(
+pub(super) async fn apply<K: Object>(
     context: &Context,
     mut object: K,
     uid: Option<String>,
@@ -193,102 +193,4 @@ async fn remove<K: Object>(context: &Context, cluster: &Cluster, name: &str) -> 
         ignore_not_found(context.write(&K::kind(&()), api.delete(name, &params)).await)?;
     }
     Ok(())
-}
-
-/// Finds another application's claim or pod with the name of a broker that is about to be added. A
-/// StatefulSet mounts any claim that has the right name.
-pub(super) async fn occupied_ordinal(
-    context: &Context,
-    cluster: &Cluster,
-    observation: &Observation,
-    replicas: i32,
-) -> Result<Option<Refusal>, ReconcileError> {
-    let name = cluster.name_any();
-    let first = observation.set.as_ref().map_or(0, |set| set.replicas);
-    for broker in (first..replicas).filter(|broker| !observation.pods.contains_key(broker)) {
-        let (claim, pod) = (names::claim(&name, broker), names::pod(&name, broker));
-        let needs_claim = !cluster.spec.storage.ephemeral && !observation.claims.contains_key(&broker);
-        if needs_claim && context.api::<PersistentVolumeClaim>(cluster).get_opt(&claim).await?.is_some() {
-            let mut refusal = name_conflict("PersistentVolumeClaim", &claim);
-            refusal.message += &format!(", or label it {} to use it", names::selector_text(&name));
-            return Ok(Some(refusal));
-        }
-        if context.api::<Pod>(cluster).get_opt(&pod).await?.is_some() {
-            return Ok(Some(name_conflict("Pod", &pod)));
-        }
-    }
-    Ok(None)
-}
-
-pub(super) async fn stateful_set(
-    context: &Context,
-    cluster: &Cluster,
-    observation: &Observation,
-    shape: &StatefulSetShape,
-) -> Result<(), ReconcileError> {
-    let mut set = objects::stateful_set(cluster, shape);
-    if let Some(pod) = set.spec.as_mut().and_then(|spec| spec.template.spec.as_mut()) {
-        context.pull_secrets.add_to(cluster, pod);
-    }
-    apply(context, set, observation.set_uid.clone()).await
-}
-
-/// Changes only the number of replicas, which works even while Kubernetes refuses the new pod template.
-pub(super) async fn scale(
-    context: &Context,
-    cluster: &Cluster,
-    observation: &Observation,
-    replicas: i32,
-    dry_run: bool,
-) -> Result<(), ReconcileError> {
-    let params =
-        PatchParams { dry_run, field_manager: Some(names::MANAGER.to_owned()), ..PatchParams::default() };
-    let patch =
-        Patch::Merge(json!({"metadata": {"uid": observation.set_uid}, "spec": {"replicas": replicas}}));
-    let (api, name) = (context.api::<StatefulSet>(cluster), names::stateful_set(&cluster.name_any()));
-    context.write("StatefulSet", api.patch(&name, &params, &patch)).await.map(drop)
-}
-
-/// Deletes the StatefulSet and leaves its pods running. The next reconciliation creates it again.
-pub(super) async fn orphan_set(
-    context: &Context,
-    cluster: &Cluster,
-    observation: &Observation,
-    shape: &StatefulSetShape,
-) -> Result<(), ReconcileError> {
-    let api = context.api::<StatefulSet>(cluster);
-    // Admission runs before the name is checked, so a conflict proves that the new StatefulSet would be
-    // accepted.
-    let claim = ClaimTemplate::of(&cluster.spec.storage);
-    let successor = objects::stateful_set(cluster, &StatefulSetShape { claim, ..shape.clone() });
-    match api
-        .create(&PostParams { dry_run: true, field_manager: None }, &successor)
-        .await
-        .map_err(ReconcileError::from)
-    {
-        // A quota on the number of StatefulSets has room again once this one is deleted.
-        Err(error) if !error.is_conflict() && !error.to_string().contains("exceeded quota") => {
-            return Err(error);
-        }
-        _ => {}
-    }
-    let params = DeleteParams::orphan()
-        .preconditions(Preconditions { uid: observation.set_uid.clone(), resource_version: None });
-    context.write("StatefulSet", api.delete(&successor.name_any(), &params)).await.map(drop)
-}
-
-pub(super) async fn retry_pod_creation(context: &Context, cluster: &Cluster) -> Result<(), ReconcileError> {
-    let name = cluster.name_any();
-    let is_due = context.with_cache(&key(&cluster.namespace().unwrap_or_default(), &name), |cache| {
-        let is_due = cache.retried_at.is_none_or(|at| at.elapsed() > RETRY_POD_CREATION);
-        if is_due {
-            cache.retried_at = Some(Instant::now());
-        }
-        is_due
-    });
-    if !is_due {
-        return Ok(());
-    }
-    let patch = json!({"metadata": {"annotations": {names::RETRIED_AT: Timestamp::now().to_string()}}});
-    context.merge(&context.api::<StatefulSet>(cluster), &names::stateful_set(&name), patch).await
 }

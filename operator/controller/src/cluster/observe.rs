@@ -2,7 +2,7 @@
 
 use super::certificates::{self, Secrets};
 use super::objects::name_conflict;
-use super::{diagnose, image_check, limits, lost_node, nodes, scheduling, services, tolerance};
+use super::{diagnose, image_check, limits, lost_node, nodes, pools, scheduling, services, tolerance, usage};
 use crate::brokers::{Brokers, Target, credentials};
 use crate::context::{Context, ReconcileError, key};
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod, Po
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::ListParams;
-use ottla_operator_core::cluster::{Cluster, FeatureLevel, TlsMode, UpdateStrategy, VolumeReport};
+use ottla_operator_core::cluster::{Cluster, FeatureLevel, PoolId, TlsMode, VolumeReport};
 use ottla_operator_core::listeners::InterBroker;
 use ottla_operator_core::objects::{self, ClaimTemplate, ManagedMetadata};
 use ottla_operator_core::observed::{
@@ -19,7 +19,7 @@ use ottla_operator_core::observed::{
 use ottla_operator_core::scheduling::Requirements;
 use ottla_operator_core::status::{Refusal, RefusalReason};
 use ottla_operator_core::{names, quantity};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,10 +28,10 @@ const OBSERVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The inputs of the planner, together with the handles that are needed to apply its plan.
 pub(super) struct Observation {
-    pub set: Option<StatefulSetView>,
-    pub set_uid: Option<String>,
-    /// Another application's StatefulSet has the cluster's name. Its pods and claims are then not observed.
-    pub has_foreign_set: bool,
+    pub sets: BTreeMap<PoolId, StatefulSetView>,
+    pub unlisted_sets: Vec<StatefulSetView>,
+    /// Other applications have the names of these pools' StatefulSets. Their pods and claims are not observed.
+    pub foreign_pools: BTreeSet<PoolId>,
     /// Failures that Kubernetes reports on the cluster's objects.
     pub refusals: Vec<Refusal>,
     pub pods: BTreeMap<i32, PodView>,
@@ -50,34 +50,37 @@ pub(super) struct Observation {
 
 pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Observation, ReconcileError> {
     let name = cluster.name_any();
-    let (sets, pods, claims) = (
-        context.api::<StatefulSet>(cluster),
-        context.api::<Pod>(cluster),
-        context.api::<PersistentVolumeClaim>(cluster),
-    );
-    let set_name = names::stateful_set(&name);
+    let pods = context.api::<Pod>(cluster);
+    let claims = context.api::<PersistentVolumeClaim>(cluster);
     let ours = ListParams::default().labels(&names::selector_text(&name));
-    let (mut set, mut pods, mut claims) =
-        futures::try_join!(sets.get_opt(&set_name), pods.list(&ours), claims.list(&ours))?;
-    let foreign = set.take_if(|set| !objects::is_managed(&set.metadata, cluster));
-    if foreign.is_some() {
-        pods.items.clear();
-        claims.items.clear();
-    }
-    let pods = by_broker(pods.items, |broker| names::pod(&name, broker));
-    let mut claims = by_broker(claims.items, |broker| names::claim(&name, broker));
+    let sets = pools::read(context, cluster).await?;
+    let (pods, claims) = futures::try_join!(pods.list(&ours), claims.list(&ours))?;
+    let is_listed = |broker| cluster.spec.has_pool(PoolId::of(broker));
+    let is_own = |broker| is_listed(broker) && !sets.foreign.contains(&PoolId::of(broker));
+    let pods = by_broker(pods.items, |broker, _| is_own(broker).then(|| cluster.pod_name(broker)));
+    let mut claims = by_broker(claims.items, |broker, claim| match claim.labels().get(names::POOL_LABEL) {
+        // The volume of a former pool may hold the cluster, which must then not be founded again.
+        Some(pool) if !is_listed(broker) => Some(names::claim(&names::pool_set(&name, pool), broker)),
+        _ => is_own(broker).then(|| cluster.claim_name(broker)),
+    });
     add_unlabelled_claims(context, cluster, &pods, &mut claims).await?;
     let topology = cluster.spec.rack.as_ref().map(|rack| rack.topology_key.as_str());
     let pod_views = pods.iter().map(|(broker, pod)| (*broker, pod_view(pod, topology))).collect();
     let mut observation = Observation {
-        set_uid: set.as_ref().and_then(ResourceExt::uid),
-        set: set.as_ref().map(set_view),
-        has_foreign_set: foreign.is_some(),
-        refusals: foreign.iter().map(|_| name_conflict("StatefulSet", &set_name)).collect(),
+        sets: sets.listed.iter().map(|(pool, set)| (*pool, set_view(set))).collect(),
+        unlisted_sets: sets.unlisted.iter().map(set_view).collect(),
+        foreign_pools: sets.foreign.clone(),
+        refusals: sets
+            .foreign
+            .iter()
+            .map(|pool| name_conflict("StatefulSet", &cluster.set_name(*pool)))
+            .collect(),
         pods: pod_views,
         claims: claims
             .iter()
-            .map(|(broker, claim)| (*broker, claim_view(claim, cluster, set.as_ref())))
+            .map(|(broker, claim)| {
+                (*broker, claim_view(claim, cluster, sets.listed.get(&PoolId::of(*broker))))
+            })
             .collect(),
         brokers: Err("no broker is running".to_owned()),
         admin: None,
@@ -92,6 +95,7 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
     query_brokers(context, cluster, &mut observation).await;
     tolerance::read(&mut observation).await;
     limits::read(&mut observation).await;
+    usage::read(cluster, &mut observation).await;
     // These only add detail, so missing permissions for them must not stop the reconciliation.
     for result in [
         services::read_routes(context, cluster, &mut observation.services).await,
@@ -122,7 +126,7 @@ async fn add_unlabelled_claims(
     let api = context.api::<PersistentVolumeClaim>(cluster);
     let unlisted: Vec<i32> = pods.keys().copied().filter(|broker| !claims.contains_key(broker)).collect();
     for broker in unlisted {
-        if let Some(claim) = api.get_opt(&names::claim(&cluster.name_any(), broker)).await? {
+        if let Some(claim) = api.get_opt(&cluster.claim_name(broker)).await? {
             claims.insert(broker, claim);
         }
     }
@@ -131,16 +135,19 @@ async fn add_unlabelled_claims(
 
 /// Keeps the objects with exactly the name of a broker's. A backup or a debugging copy may have the same
 /// labels.
-fn by_broker<K: ResourceExt>(objects: Vec<K>, name_of: impl Fn(i32) -> String) -> BTreeMap<i32, K> {
+fn by_broker<K: ResourceExt>(
+    objects: Vec<K>,
+    name_of: impl Fn(i32, &K) -> Option<String>,
+) -> BTreeMap<i32, K> {
     let numbered =
         objects.into_iter().filter_map(|object| Some((names::broker_of(&object.name_any())?, object)));
-    numbered.filter(|(broker, object)| object.name_any() == name_of(*broker)).collect()
+    numbered.filter(|(broker, object)| Some(object.name_any()) == name_of(*broker, object)).collect()
 }
 
 /// The TLS modes of the pods and of their template.
 fn tls_modes(observation: &Observation) -> impl Iterator<Item = TlsMode> {
     let pods = observation.pods.values().map(|pod| pod.inter_broker.mode);
-    pods.chain(observation.set.as_ref().map(|set| set.inter_broker.mode))
+    pods.chain(observation.sets.values().map(|set| set.inter_broker.mode))
 }
 
 async fn read_secrets(
@@ -166,11 +173,11 @@ async fn query_brokers(context: &Context, cluster: &Cluster, observation: &mut O
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     let mut running: Vec<(&i32, &PodView)> =
         observation.pods.iter().filter(|(_, pod)| pod.is_running).collect();
-    running.sort_by_key(|(id, pod)| (!pod.is_ready, **id));
+    running.sort_by_key(|(id, pod)| (!pod.is_ready, cluster.spec.is_controller_only(**id), **id));
     if running.is_empty() {
         return;
     }
-    let addresses = running.iter().map(|(id, _)| names::broker_address(&name, &namespace, **id)).collect();
+    let addresses = running.iter().map(|(id, _)| cluster.broker_address(**id)).collect();
     let key = key(&namespace, &name);
     let query = async {
         let authority = observation.secrets.as_ref().and_then(|secrets| secrets.view.cluster_ca.as_ref());
@@ -200,24 +207,19 @@ async fn describe(
     cluster: &Cluster,
     pods: &BTreeMap<i32, PodView>,
 ) -> Result<BrokersView, String> {
-    // Sizes show the progress of a drain, and whether a broker's replicas fit on a smaller volume.
-    let may_replace = cluster.spec.storage.update_strategy == UpdateStrategy::Replace;
-    let first_measured = if may_replace { 0 } else { cluster.spec.replicas };
     let mut view = admin.describe().await?.view;
     view.features = admin.features().await?;
     if view.features.iter().any(FeatureLevel::can_enable_network_acls) {
-        let dormant =
-            admin.dormant_acls(view.controller).await.unwrap_or_else(|error| format!("unknown ({error})"));
+        let active = view.data_brokers().filter(|(_, broker)| broker.is_active).map(|(id, _)| *id);
+        let asked = active.min_by_key(|id| *id != view.controller).unwrap_or(view.controller);
+        let dormant = admin.dormant_acls(asked).await.unwrap_or_else(|error| format!("unknown ({error})"));
         view.dormant_acls = Some(dormant).filter(|acls| !acls.is_empty());
     }
     let brokers = view.brokers.iter_mut();
     for (&id, broker) in
         brokers.filter(|(id, broker)| broker.is_active && pods.get(id).is_some_and(|pod| pod.is_ready))
     {
-        if id >= first_measured {
-            broker.bytes = admin.replica_bytes(id).await.ok();
-        }
-        if cluster.spec.listeners.is_some() {
+        if cluster.spec.listeners.is_some() && !broker.is_controller_only {
             broker.advertised = admin.advertised_listeners(id).await.ok().flatten();
         }
     }
@@ -236,6 +238,9 @@ fn set_view(set: &StatefulSet) -> StatefulSetView {
     let claim = spec.and_then(|spec| spec.volume_claim_templates.as_ref()?.first());
     let generation = set.status.as_ref().and_then(|status| status.observed_generation);
     StatefulSetView {
+        name: set.name_any(),
+        uid: set.uid().unwrap_or_default(),
+        is_empty_pool: set.annotations().get(names::EMPTY_POOL).is_some_and(|value| value == "true"),
         replicas: spec.and_then(|spec| spec.replicas).unwrap_or(1),
         image: image.unwrap_or_default(),
         hash: annotation(names::RESTART_HASH).unwrap_or_default(),

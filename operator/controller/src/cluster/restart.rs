@@ -10,7 +10,6 @@ use kube::ResourceExt;
 use kube::api::{Api, DeleteParams, Preconditions};
 use ottla_client::{PermitDecision, PermitRequest, ReasonKind, Reasons, SingleReplicaPolicy};
 use ottla_operator_core::cluster::{Cluster, SingleReplica};
-use ottla_operator_core::names;
 use ottla_operator_core::plan::{Restart, WaitReason};
 
 /// A broker without a quorum would wait in vain for a permit. Killing it loses no written record.
@@ -83,7 +82,7 @@ async fn permit(
     // A broker with a permit is not ready, so none is requested for a deletion that admission refuses.
     context.api::<Pod>(cluster).delete(&choice.pod, &DeleteParams::default().dry_run()).await?;
     if choice.replaces_volume {
-        volumes::check_deletable(context, cluster, &names::claim(&cluster.name_any(), choice.broker)).await?;
+        volumes::check_deletable(context, cluster, &cluster.claim_name(choice.broker)).await?;
     }
     let Some(broker_epoch) = choice.broker_epoch else { return Ok(Ok(None)) };
     let Some(admin) = &observation.admin else {

@@ -8,7 +8,7 @@ use kube::ResourceExt;
 use kube::api::{DeleteParams, ListParams, Preconditions};
 use ottla_operator_core::cluster::{Cluster, ListenerType};
 use ottla_operator_core::listeners::RouteState;
-use ottla_operator_core::objects::TlsRoute;
+use ottla_operator_core::objects::{Route, TlsRoute};
 use ottla_operator_core::observed::ServiceView;
 use ottla_operator_core::{names, objects};
 use std::collections::BTreeMap;
@@ -42,6 +42,12 @@ pub(super) async fn read_routes(
             Some(ListenerType::TlsRoute) => find::<TlsRoute>(context, cluster, name)
                 .await?
                 .map(|it| (RouteState::of_tls_route(&it), it.metadata)),
+            Some(ListenerType::Route) => {
+                let route = find::<Route>(context, cluster, name).await?;
+                let own = route.as_ref().filter(|it| objects::is_managed(&it.metadata, cluster));
+                service.load_balancer = own.and_then(|it| it.spec.host.clone());
+                route.map(|it| (RouteState::of_route(&it), it.metadata))
+            }
             _ => None,
         };
         if let Some((state, _)) = state.filter(|(_, metadata)| objects::is_managed(metadata, cluster)) {

@@ -5,49 +5,65 @@ use super::scheduling;
 use crate::context::{Context, ReconcileError};
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret};
 use kube::api::PostParams;
-use ottla_operator_core::cluster::{Cluster, ReferenceKind, References};
+use ottla_operator_core::cluster::{Cluster, PoolId, ReferenceKind, References};
 use ottla_operator_core::objects::{self, StatefulSetShape};
 use ottla_operator_core::observed::ClaimView;
 use ottla_operator_core::plan::{Disruption, Plan};
 use ottla_operator_core::quota::QuotaRefusal;
 use ottla_operator_core::scheduling::Requirements;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the remedy for a template from which no pod would start, if the plan depends on new pods.
-pub(super) async fn find_fault(
+/// Returns the remedy for each template from which no pod would start, if the plan depends on new pods.
+pub(super) async fn find_faults(
     context: &Context,
     cluster: &Cluster,
     observation: &Observation,
     plan: &Plan,
+) -> Result<BTreeMap<PoolId, String>, ReconcileError> {
+    let mut faults = BTreeMap::new();
+    for (pool, shape) in &plan.shapes {
+        if let Some(remedy) = find_fault(context, cluster, observation, plan, shape).await? {
+            faults.insert(*pool, remedy);
+        }
+    }
+    Ok(faults)
+}
+
+async fn find_fault(
+    context: &Context,
+    cluster: &Cluster,
+    observation: &Observation,
+    plan: &Plan,
+    shape: &StatefulSetShape,
 ) -> Result<Option<String>, ReconcileError> {
-    let Some((shape, set_uid)) = plan.shape.as_ref().zip(observation.set_uid.as_ref()) else {
-        return Ok(None);
-    };
-    let is_changing = observation.pods.values().any(|pod| pod.hash.as_ref() != Some(&shape.hash));
-    let is_stopping = matches!(plan.disruption, Some(Disruption::Restart(_)));
+    let Some(set) = observation.sets.get(&shape.pool) else { return Ok(None) };
+    let pods = Vec::from_iter(observation.pods.range(shape.pool.all_ids()).map(|(_, pod)| pod));
+    let is_changing = pods.iter().any(|pod| pod.hash.as_ref() != Some(&shape.hash));
+    // After a fault in one pool, the next plan may choose a broker of another.
+    let is_stopping = matches!(plan.disruption, Some(Disruption::Restart(_))) && !pods.is_empty();
     if !(is_changing || is_stopping) || cluster.spec.rollout.skip_scheduling_check {
         return Ok(None);
     }
     if let Some(missing) = find_missing(context, cluster).await? {
         return Ok(Some(format!("create {missing}, or remove it from spec.podTemplate")));
     }
-    if let Some(replaced) = replaced_claim(observation, plan)
+    if let Some(replaced) = replaced_claim(observation, plan, shape.pool)
         && let Some(remedy) = find_claim_fault(context, cluster, shape, replaced).await?
     {
         return Ok(Some(remedy));
     }
-    let mut pod = objects::first_pod(cluster, shape, set_uid);
+    let mut pod = objects::first_pod(cluster, shape, &set.uid);
     context.pull_secrets.add_to(cluster, pod.spec.get_or_insert_default());
     let params = PostParams { dry_run: true, ..PostParams::default() };
     let dry_run = context.api::<Pod>(cluster).create(&params, &pod).await.map_err(ReconcileError::from);
     let Err(error) = dry_run else { return Ok(None) };
     if let Some(refusal) = QuotaRefusal::parse(&error.to_string()) {
         // While a pod is being replaced, the quota and the observation count different pods.
-        let is_new = observation.set.as_ref().is_some_and(|set| set.hash != shape.hash);
+        let is_new = set.hash != shape.hash;
         if !(is_new || is_stopping) {
             return Ok(None);
         }
-        let replaced: Vec<&Requirements> = observation.pods.values().map(|pod| &pod.requirements).collect();
+        let replaced: Vec<&Requirements> = pods.iter().map(|pod| &pod.requirements).collect();
         let shortage = refusal.shortage(&replaced, &running_checks(context, cluster).await?);
         return Ok(shortage.map(|resource| {
             format!("raise {resource} in the ResourceQuota until all new pods fit, or ask for less ({error})")
@@ -56,11 +72,12 @@ pub(super) async fn find_fault(
     remedy_for("pod", error)
 }
 
-/// The claim whose broker the plan stops in order to replace its volume.
-fn replaced_claim<'a>(observation: &'a Observation, plan: &Plan) -> Option<&'a ClaimView> {
+/// The claim whose broker the plan stops in order to replace its volume, or one of `pool` in its place.
+fn replaced_claim<'a>(observation: &'a Observation, plan: &Plan, pool: PoolId) -> Option<&'a ClaimView> {
     let Some(Disruption::Restart(choices)) = &plan.disruption else { return None };
     let choice = choices.iter().find(|choice| choice.replaces_volume)?;
-    observation.claims.get(&choice.broker)
+    let claims = observation.claims.range(pool.all_ids());
+    claims.min_by_key(|(broker, _)| **broker != choice.broker).map(|(_, claim)| claim)
 }
 
 async fn find_claim_fault(

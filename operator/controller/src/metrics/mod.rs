@@ -49,7 +49,7 @@ struct Counts {
 
 const CLUSTER_LABELS: [&str; 2] = ["namespace", "cluster"];
 /// The values of the label `problem`.
-const PROBLEMS: [&str; 5] = ["down", "not_ready", "stalled", "claim_deleted", "ca_lost"];
+const PROBLEMS: [&str; 6] = ["down", "not_ready", "stalled", "claim_deleted", "ca_lost", "volume_limit"];
 /// The values of the label `operation`: those that add or remove brokers, or move replicas.
 const OPERATIONS: [OperationKind; 4] =
     [OperationKind::ScaleUp, OperationKind::Spread, OperationKind::ScaleDown, OperationKind::Rebalance];
@@ -227,9 +227,14 @@ impl Metrics {
             && !status.brokers.iter().any(|broker| broker.ready);
         let is = |kind| conditions::is_true(&status.conditions, kind);
         let has_lost_ca = status.tls.as_ref().is_some_and(|tls| !tls.lost_cas.is_empty());
-        for (problem, applies) in
-            PROBLEMS.into_iter().zip([is_down, not_ready, is("Stalled"), is("VolumesAtRisk"), has_lost_ca])
-        {
+        for (problem, applies) in PROBLEMS.into_iter().zip([
+            is_down,
+            not_ready,
+            is("Stalled"),
+            is("VolumesAtRisk"),
+            has_lost_ca,
+            is("VolumeLimitReached"),
+        ]) {
             self.cluster_problem.with_label_values(&[cluster.0, cluster.1, problem]).set(applies.into());
         }
     }

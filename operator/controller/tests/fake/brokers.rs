@@ -13,8 +13,8 @@ use ottla_operator_core::cluster::FeatureLevel;
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::groups::{RedriveOutcome, RedriveStep};
 use ottla_operator_core::mirrors::Fence;
-use ottla_operator_core::observed::LimitView;
 use ottla_operator_core::observed::PartitionView;
+use ottla_operator_core::observed::{LimitView, VolumeUsage};
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
 use ottla_types::mirror::{HandoverReport, HandoverRequest};
@@ -175,8 +175,8 @@ impl Brokers for FakeAdmin {
         async move { if is_refused { Err("INVALID_REQUEST".to_owned()) } else { Ok(()) } }.boxed()
     }
 
-    fn replica_bytes(&self, _: i32) -> AdminFuture<'_, i64> {
-        async { Ok(0) }.boxed()
+    fn volume_usage(&self, _: i32) -> AdminFuture<'_, VolumeUsage> {
+        async { Ok(VolumeUsage::default()) }.boxed()
     }
 
     fn advertised_listeners(&self, _: i32) -> AdminFuture<'_, Option<String>> {

@@ -33,7 +33,7 @@ pub struct Listener {
     /// listener without TLS and authentication.
     #[schemars(range(min = 1024, max = 65535))]
     pub port: i32,
-    /// How clients reach the listener. `Ingress` and `TLSRoute` pass TLS through to the brokers.
+    /// How clients reach the listener. `Ingress`, `TLSRoute` and OpenShift's `Route` pass TLS through to the brokers.
     #[serde(default, rename = "type")]
     pub kind: ListenerType,
     /// Whether connections are encrypted.
@@ -52,12 +52,12 @@ pub struct Listener {
     #[schemars(length(max = 100), inner(length(min = 1, max = 253)))]
     pub alternative_names: Vec<String>,
     /// Host that each broker advertises, in which `{id}` stands for the broker's id. The default is the pod's
-    /// DNS name, the IP address of its node, or the address of its load balancer.
+    /// DNS name, the IP address of its node, or the address of its load balancer or Route.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253), regex(pattern = HOST))]
     pub advertised_host: Option<String>,
-    /// Port that each broker advertises. The default is `port`, the node port, or 443 for `Ingress` and
-    /// `TLSRoute`.
+    /// Port that each broker advertises. The default is `port`, the node port, or 443 for `Ingress`,
+    /// `TLSRoute` and `Route`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
     pub advertised_port: Option<i32>,
@@ -68,7 +68,7 @@ pub struct Listener {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["id"]))]
     pub brokers: Vec<BrokerOverride>,
-    /// Annotations of the listener's Services, or of its Ingresses or TLSRoutes.
+    /// Annotations of the listener's Services, or of its Ingresses, TLSRoutes or Routes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 100))]
     pub annotations: BTreeMap<String, String>,
@@ -160,13 +160,15 @@ pub enum ListenerType {
     /// Through a Gateway that passes TLS through, with a host name for each broker.
     #[serde(rename = "TLSRoute")]
     TlsRoute,
+    /// Through an OpenShift router, with a host name for each broker.
+    Route,
 }
 
 impl ListenerType {
     /// True if a proxy selects the broker by the server name (SNI) of the TLS handshake.
     #[must_use]
     pub fn is_routed(self) -> bool {
-        matches!(self, Self::Ingress | Self::TlsRoute)
+        matches!(self, Self::Ingress | Self::TlsRoute | Self::Route)
     }
 }
 
@@ -200,7 +202,7 @@ pub struct BootstrapOverride {
 #[serde(rename_all = "camelCase")]
 pub struct BrokerOverride {
     /// Id of the broker.
-    #[schemars(range(min = 0, max = 99))]
+    #[schemars(range(min = 0, max = 9999))]
     pub id: i32,
     /// Host that this broker advertises.
     #[serde(default, skip_serializing_if = "Option::is_none")]

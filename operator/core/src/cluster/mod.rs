@@ -5,6 +5,7 @@ mod console;
 mod features;
 mod listeners;
 mod pods;
+mod pools;
 mod rebalance;
 mod recovery;
 mod references;
@@ -24,6 +25,7 @@ pub use listeners::{
     ListenerCheck, ListenerType, OAuth, TrafficPolicy,
 };
 pub use pods::{DisruptionBudget, EvictionPolicy, NetworkPolicySpec, PodTemplate};
+pub use pools::{Pool, PoolId, PoolStatus, PoolStorage, PoolTemplate, Role};
 pub use rebalance::{Rebalance, RebalancePhase, RebalanceState, RebalanceStatus};
 pub use recovery::{Recovery, RecoveryAction, RecoveryPhase, RecoveryPlan, RecoveryStatus, VolumeReport};
 pub use references::{ReferenceKind, References};
@@ -35,7 +37,7 @@ pub use status::{
     BrokerPodStatus, CaPhase, CaStatus, ClusterStatus, ListenerStatus, PartitionCounts, StepStatus, TlsMode,
     TlsStatus,
 };
-pub use storage::{Retention, RetentionPolicy, Storage, UpdateStrategy};
+pub use storage::{AutoGrow, Retention, RetentionPolicy, Storage, UpdateStrategy};
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use kube::{CustomResource, KubeSchema};
@@ -44,7 +46,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-/// The maximum number of brokers in a cluster.
+/// The maximum number of brokers in a pool.
 pub const MAX_REPLICAS: i32 = 100;
 /// The syntax of domains and of most object names (RFC 1123).
 const DNS_SUBDOMAIN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
@@ -67,6 +69,13 @@ const DNS_SUBDOMAIN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9
         .message("the name must have at most 40 characters, because it prefixes pod and Service names"),
     validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
         .message("the name must start with a letter and contain only a-z, 0-9 and '-', because it prefixes Service names"),
+    validation = Rule::new(
+        "!has(oldSelf.spec.pools) || oldSelf.spec.pools.all(old, \
+         has(self.spec.pools) && self.spec.pools.exists(pool, pool.name == old.name) || \
+         old.replicas == 0 && !(has(oldSelf.status) && has(oldSelf.status.pools) && \
+         oldSelf.status.pools.exists(pool, pool.name == old.name && pool.brokers > 0)))"
+    )
+    .message("a pool can be removed only when it is empty: set its replicas to 0, and wait for the drain"),
     scale(
         spec_replicas_path = ".spec.replicas",
         status_replicas_path = ".status.replicas",
@@ -94,6 +103,11 @@ const DNS_SUBDOMAIN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[x_kube(
+    validation = Rule::new(
+        "self.replicas > 0 || has(self.pools) && \
+         self.pools.exists(pool, pool.replicas > 0 && (!has(pool.roles) || 'broker' in pool.roles))"
+    )
+    .message("spec.replicas should be greater than or equal to 1, unless a pool has brokers"),
     validation = Rule::new("!(self.hibernate && self.storage.ephemeral)")
         .message("a cluster with ephemeral storage cannot hibernate: it would lose every record"),
     validation = Rule::new("!has(oldSelf.listeners) || has(self.listeners)")
@@ -113,10 +127,20 @@ const DNS_SUBDOMAIN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9
 pub struct ClusterSpec {
     /// Number of brokers. On scale-up, partitions are rebalanced onto the new brokers. On scale-down, the
     /// brokers with the highest ids are drained before they are removed. Restoring the previous number
-    /// cancels a scale-down at any time.
+    /// cancels a scale-down at any time. With `pools`, this is the size of the default pool, and can be 0.
     #[serde(default = "default_replicas")]
-    #[schemars(range(min = 1, max = 100))]
+    #[schemars(range(min = 0, max = 100))]
     pub replicas: i32,
+
+    /// Further brokers or dedicated controllers, with their own nodes, resources and storage. To move the cluster,
+    /// add a pool and set the `replicas` of the present one to 0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 20), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    #[x_kube(
+        validation = Rule::new("self.all(pool, self.exists_one(other, other.firstId == pool.firstId))")
+            .message("each pool needs its own firstId")
+    )]
+    pub pools: Vec<Pool>,
 
     /// Container image of the brokers. A change causes a rolling restart. If not set, the cluster keeps the
     /// image that was the operator's default when the cluster was created.

@@ -40,6 +40,11 @@ pub struct Rollout {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000_000_000_i64))]
     pub move_bytes_per_second: Option<i64>,
+    /// Seconds for which the last broker of a drained pool keeps running, so that idle clients learn of the other
+    /// pools. The default is 330, which exceeds the clients' default `metadata.max.age.ms`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 86_400))]
+    pub client_refresh_seconds: Option<i64>,
 }
 
 impl Default for Rollout {
@@ -53,6 +58,7 @@ impl Default for Rollout {
             spread: true,
             max_moves: default_max_moves(),
             move_bytes_per_second: None,
+            client_refresh_seconds: None,
         }
     }
 }

@@ -14,10 +14,10 @@ pub struct ClusterStatus {
     /// The `metadata.generation` that this status reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Number of existing broker pods.
+    /// Number of existing broker pods in the default pool.
     #[serde(default)]
     pub replicas: i32,
-    /// Selector of the brokers' pods, for `kubectl scale` and autoscalers.
+    /// Selector of those pods, for `kubectl scale` and autoscalers.
     #[serde(default)]
     pub selector: String,
     /// Ready and desired brokers, such as `3/3`.
@@ -74,6 +74,13 @@ pub struct ClusterStatus {
     /// Ids of brokers that are being drained and removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaving: Vec<i32>,
+    /// State of each entry of `spec.pools`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 20))]
+    pub pools: Vec<super::PoolStatus>,
+    /// Number of brokers from which the default replication settings are derived. A move does not raise it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nominal_brokers: Option<i32>,
     /// Dynamic settings that the operator manages. Each is reset when it is removed from `spec.config`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dynamic_config_keys: Vec<String>,

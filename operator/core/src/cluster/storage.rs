@@ -15,16 +15,16 @@ pub struct Storage {
     /// Minimum size of each broker's volume. `updateStrategy` decides how a change reaches existing volumes.
     #[serde(default = "default_size")]
     #[schemars(length(min = 1, max = 40))]
-    #[x_kube(
-        validation = Rule::new("isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))")
-            .message("must be a quantity above zero, such as 100Gi")
-    )]
+    #[x_kube(validation = positive_quantity())]
     pub size: String,
     /// Storage class of the volumes. If not set, new volumes get the default class and existing ones keep
     /// theirs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), regex(pattern = super::DNS_SUBDOMAIN))]
     pub class: Option<String>,
+    /// Expands the volumes when they fill up. Their class must allow expansion.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_grow: Option<AutoGrow>,
     /// How `size` and `class` reach existing volumes. `InPlace` expands them if their class allows it, and
     /// reports any other difference. `Replace` gives one broker at a time a new volume, which is refilled
     /// from the other brokers. It also replaces a volume whose claim was deleted, or that no node of a changed
@@ -59,6 +59,7 @@ impl Default for Storage {
         Self {
             size: default_size(),
             class: None,
+            auto_grow: None,
             update_strategy: UpdateStrategy::default(),
             lost_node_timeout_seconds: None,
             ephemeral: false,
@@ -67,6 +68,37 @@ impl Default for Storage {
             annotations: BTreeMap::new(),
         }
     }
+}
+
+pub(super) fn positive_quantity() -> kube::core::Rule {
+    kube::core::Rule::new("isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))")
+        .message("must be a quantity above zero, such as 100Gi")
+}
+
+/// The growth of volumes beyond their minimum size.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct AutoGrow {
+    /// Size beyond which a volume is not expanded.
+    #[schemars(length(min = 1, max = 40))]
+    #[x_kube(validation = positive_quantity())]
+    pub limit: String,
+    /// Usage at which a volume is expanded.
+    #[serde(default = "default_at_percent")]
+    #[schemars(range(min = 10, max = 95))]
+    pub at_percent: i32,
+    /// Size of a step, as a share of the present size.
+    #[serde(default = "default_by_percent")]
+    #[schemars(range(min = 5, max = 1000))]
+    pub by_percent: i32,
+}
+
+const fn default_at_percent() -> i32 {
+    80
+}
+
+const fn default_by_percent() -> i32 {
+    25
 }
 
 fn default_size() -> String {

@@ -57,19 +57,24 @@ pub struct ListenerAddresses {
     pub bootstrap: Option<Address>,
     /// The advertised addresses by broker id.
     pub brokers: BTreeMap<i32, Address>,
+    /// The brokers that have no address yet. Dedicated controllers need none.
+    pub pending: Vec<i32>,
 }
 
 impl ListenerAddresses {
-    pub(super) fn resolve(observed: &Observed<'_>, listener: &Listener, brokers: i32) -> Self {
+    pub(super) fn resolve(observed: &Observed<'_>, listener: &Listener, ids: &[i32]) -> Self {
         let advertised = |broker| {
             let (host, port) = (listener.configured_host(broker), listener.configured_port(broker));
             Some((broker, address(observed, listener, Some(broker), host, port)?))
         };
         let port = listener.advertised_port.filter(|_| listener.kind.is_routed());
+        let serving = ids.iter().copied().filter(|id| !observed.cluster.spec.is_controller_only(*id));
+        let brokers: BTreeMap<i32, Address> = serving.clone().filter_map(advertised).collect();
         Self {
             listener: listener.clone(),
             bootstrap: address(observed, listener, None, listener.bootstrap.host.clone(), port),
-            brokers: (0..brokers).filter_map(advertised).collect(),
+            pending: serving.filter(|id| !brokers.contains_key(id)).collect(),
+            brokers,
         }
     }
 
@@ -117,7 +122,8 @@ impl ListenerAddresses {
 
     fn bootstrap_hosts<'a>(&'a self, observed: &'a Observed<'_>) -> BTreeSet<&'a str> {
         let Some(bootstrap) = &self.bootstrap else { return BTreeSet::new() };
-        let nodes = observed.pods.values().take(BOOTSTRAP_NODES).map(|pod| pod.node_ip.as_deref());
+        let serving = observed.pods.iter().filter(|(id, _)| !observed.cluster.spec.is_controller_only(**id));
+        let nodes = serving.take(BOOTSTRAP_NODES).map(|(_, pod)| pod.node_ip.as_deref());
         nodes.chain([None]).filter_map(|node| bootstrap.host(node)).collect()
     }
 }
@@ -148,6 +154,7 @@ fn address(
         }
         ListenerType::NodePort => (Some(Host::Node), service()?.node_port?),
         ListenerType::LoadBalancer => (service()?.load_balancer.clone().map(Host::Fixed), listener.port),
+        ListenerType::Route => (service()?.load_balancer.clone().map(Host::Fixed), ROUTED_PORT),
         ListenerType::Ingress | ListenerType::TlsRoute => service().map(|_| (None, ROUTED_PORT))?,
     };
     Some(Address { host: host.map(Host::Fixed).or(default_host)?, port: port.unwrap_or(default_port) })

@@ -49,9 +49,10 @@ impl InterBroker {
             return Self { name: if mode == TlsMode::Require { DEDICATED_NAME } else { SHARED_NAME }, mode };
         };
         let target = current.mode.target(spec);
-        let replicas = observed.set.as_ref().map_or(spec.replicas, |set| set.replicas);
+        let replicas = |pool| observed.sets.get(&pool).map_or(spec.replicas_of(pool), |set| set.replicas);
+        let mut expected = spec.pool_ids().flat_map(|pool| pool.ids(replicas(pool)));
         let has_reached = observed.pods.values().all(|pod| pod.is_ready && pod.inter_broker == current)
-            && (0..replicas).all(|broker| observed.pods.contains_key(&broker));
+            && expected.all(|broker| observed.pods.contains_key(&broker));
         let mode = match current.mode {
             // A target is at most one mode back, and accepting plaintext again cannot disconnect a broker.
             mode if target <= mode => target,
@@ -98,5 +99,5 @@ pub(super) fn lowest_mode(observed: &Observed<'_>) -> Option<TlsMode> {
 
 fn existing<'a>(observed: &'a Observed<'_>) -> impl Iterator<Item = InterBroker> + 'a {
     let pods = observed.pods.values().map(|pod| pod.inter_broker);
-    pods.chain(observed.set.as_ref().map(|set| set.inter_broker))
+    pods.chain(observed.sets.values().map(|set| set.inter_broker))
 }

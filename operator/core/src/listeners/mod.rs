@@ -29,23 +29,23 @@ pub struct Listeners {
     pub inter_broker: InterBroker,
     /// The lowest mode of any broker, which determines how the operator connects.
     pub lowest_mode: TlsMode,
-    /// The number of brokers that need an address, including those that are being drained.
-    pub brokers: i32,
+    /// The brokers that need an address, including those that are being drained.
+    pub brokers: Vec<i32>,
     pub clients: Vec<ListenerAddresses>,
 }
 
 impl Listeners {
     #[must_use]
-    pub fn resolve(observed: &Observed<'_>, brokers: i32) -> Self {
+    pub fn resolve(observed: &Observed<'_>, brokers: Vec<i32>) -> Self {
         let inter_broker = InterBroker::next(observed);
         let listeners = observed.cluster.spec.client_listeners().iter();
         Self {
             inter_broker,
             lowest_mode: inter_broker::lowest_mode(observed).unwrap_or(inter_broker.mode),
-            brokers,
             clients: listeners
-                .map(|listener| ListenerAddresses::resolve(observed, listener, brokers))
+                .map(|listener| ListenerAddresses::resolve(observed, listener, &brokers))
                 .collect(),
+            brokers,
         }
     }
 
@@ -53,7 +53,7 @@ impl Listeners {
     #[must_use]
     pub fn pending(&self, cluster: &str) -> Option<String> {
         self.clients.iter().find_map(|client| {
-            let broker = (0..self.brokers).find(|broker| !client.brokers.contains_key(broker));
+            let broker = client.pending.first().copied();
             let service = names::listener_service(cluster, &client.listener.name, broker);
             (broker.is_some() || client.bootstrap.is_none())
                 .then(|| format!("Service {service} has no address yet"))
@@ -73,7 +73,7 @@ fn pod_host(cluster: &Cluster, broker: i32) -> String {
     let name = cluster.name_any();
     let headless = names::service_host(&names::headless(&name), &cluster.namespace().unwrap_or_default());
     let domain = cluster.spec.cluster_domain.as_ref().map(|domain| format!(".{domain}")).unwrap_or_default();
-    format!("{}.{headless}{domain}", names::pod(&name, broker))
+    format!("{}.{headless}{domain}", cluster.pod_name(broker))
 }
 
 /// The names of a cluster's brokers inside Kubernetes. The wildcard covers brokers that are added later.

@@ -1,6 +1,6 @@
-//! Reads from the status of an Ingress or a TLSRoute whether its proxy forwards clients.
+//! Reads from the status of an Ingress, a TLSRoute or a Route whether its proxy forwards clients.
 
-use crate::objects::TlsRoute;
+use crate::objects::{Route, TlsRoute};
 use k8s_openapi::api::networking::v1::Ingress;
 use serde_json::Value;
 
@@ -10,7 +10,7 @@ pub enum RouteState {
     /// The route does not exist, or no controller has reported on it.
     #[default]
     Pending,
-    /// A Gateway refuses the route, for this cause.
+    /// A Gateway or a router refuses the route, for this cause.
     Refused(String),
     Accepted,
 }
@@ -21,6 +21,23 @@ impl RouteState {
         let addresses = ingress.status.iter().filter_map(|it| it.load_balancer.as_ref()?.ingress.as_ref());
         let has_address = addresses.flatten().any(|it| it.ip.is_some() || it.hostname.is_some());
         if has_address { Self::Accepted } else { Self::Pending }
+    }
+
+    /// One router that admits the current host is enough, because each shard of OpenShift's routers decides alone.
+    #[must_use]
+    pub fn of_route(route: &Route) -> Self {
+        let reports = route.status.iter().flat_map(|status| items(&status["ingress"]));
+        let current = reports.filter(|report| report["host"].as_str() == route.spec.host.as_deref());
+        let mut verdicts =
+            current.flat_map(|report| items(&report["conditions"])).filter(|it| it["type"] == "Admitted");
+        if verdicts.clone().any(|verdict| verdict["status"] == "True") {
+            return Self::Accepted;
+        }
+        verdicts.find(|verdict| verdict["status"] == "False").map_or(Self::Pending, |refusal| {
+            let [reason, message] =
+                ["reason", "message"].map(|key| refusal[key].as_str().unwrap_or_default());
+            Self::Refused(format!("the router reports {reason}: {message:.300}"))
+        })
     }
 
     /// Every Gateway of the spec must accept the route and find its backend (`RouteConditionType`).

@@ -146,7 +146,12 @@ impl Listeners {
         let own = format!("{}://{}:{}", self.inter_broker.name, pod_host(cluster, broker), names::KAFKA_PORT);
         let mut all = vec![own];
         for client in self.clients.iter().filter(|client| !client.listener.shares_inter_broker_port()) {
-            let address = client.brokers.get(&broker)?.advertised(node_ip);
+            // A dedicated controller has the listeners of the brokers, but no client is sent there.
+            let address = if cluster.spec.is_controller_only(broker) {
+                format!("{}:{}", pod_host(cluster, broker), client.listener.port)
+            } else {
+                client.brokers.get(&broker)?.advertised(node_ip)
+            };
             all.push(format!("{}://{address}", client.listener.name.to_uppercase()));
         }
         Some(all.join(","))

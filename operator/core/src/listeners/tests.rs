@@ -1,5 +1,6 @@
 use super::*;
 use crate::cluster::ListenerType;
+use crate::cluster::PoolId;
 use crate::objects;
 use crate::observed::{BrokerView, BrokersView, PodView, ServiceView};
 use crate::plan::{self, Plan, Step, WaitReason};
@@ -17,14 +18,15 @@ fn observed(cluster: &Cluster) -> Observed<'_> {
     Observed {
         cluster,
         default_image: "ottla:1",
-        set: None,
+        sets: [].into(),
         pods: Default::default(),
         claims: Default::default(),
         brokers: Err(String::new()),
         services: Default::default(),
         certificates: None,
         image_check: None,
-        template_fault: None,
+        template_faults: [].into(),
+        unlisted_sets: Vec::new(),
         scheduling_checks: [].into(),
         topic_rules: None,
         now: Default::default(),
@@ -79,7 +81,7 @@ fn secrets_are_mounted_as_directories_and_the_key_of_a_ca_is_not() {
     let cluster = cluster(
         json!([{"name": "a", "port": 9093, "authentication": {"type": "tls", "caSecretName": "corp"}}]),
     );
-    let set = objects::stateful_set(&cluster, &plan::next(&observed(&cluster)).shape.unwrap());
+    let set = objects::stateful_set(&cluster, &plan::next(&observed(&cluster)).shapes[&PoolId::DEFAULT]);
     let pod = set.spec.unwrap().template.spec.unwrap();
     let secrets: Vec<Value> =
         pod.volumes.iter().flatten().filter_map(|volume| Some(json!(volume.secret.as_ref()?))).collect();
@@ -95,7 +97,7 @@ fn listing_the_default_listener_changes_nothing() {
     let [default, listed] = [cluster(json!({})), listed].map(|cluster| {
         let plan = plan::next(&observed(&cluster));
         assert!(plan.steps.is_empty() && !plan.holds_pods);
-        let set = objects::stateful_set(&cluster, &plan.shape.unwrap());
+        let set = objects::stateful_set(&cluster, &plan.shapes[&PoolId::DEFAULT]);
         (plan.config, set, objects::services(&cluster), objects::network_policy(&cluster))
     });
     assert_eq!(default, listed);
@@ -136,7 +138,7 @@ fn only_the_broker_whose_address_has_changed_restarts() {
     let cluster = cluster(json!([{"name": "out", "port": 9094, "type": "LoadBalancer"}]));
     let mut observed = with_services(&cluster, ListenerType::LoadBalancer);
     let first = plan::next(&observed);
-    let (shape, mut view) = (first.shape.unwrap(), BrokersView::default());
+    let (shape, mut view) = (&first.shapes[&PoolId::DEFAULT], BrokersView::default());
     for id in 0..2 {
         let (hash, node_ip) = (Some(shape.hash.clone()), Some("10.0.0.1".to_owned()));
         observed

@@ -1,4 +1,4 @@
-//! The Services, Ingresses and TLSRoutes through which clients outside Kubernetes reach each broker.
+//! The Services, Ingresses, TLSRoutes and Routes through which clients outside Kubernetes reach each broker.
 //!
 //! A route is owned by its Service, so deleting the Service of a removed broker or listener deletes both.
 
@@ -35,28 +35,45 @@ pub struct TlsRouteSpec {
     rules: Vec<serde_json::Value>,
 }
 
+/// The fields of OpenShift's Route that the operator sets.
+#[derive(CustomResource, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[kube(group = "route.openshift.io", version = "v1", kind = "Route")]
+#[kube(namespaced, schema = "disabled", derive = "PartialEq", status = "serde_json::Value")]
+#[serde(default)]
+pub struct RouteSpec {
+    /// OpenShift fills this in if it is omitted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    to: serde_json::Value,
+    port: serde_json::Value,
+    tls: serde_json::Value,
+}
+
 /// The objects of all external listeners.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct ExternalObjects {
     pub services: Vec<Service>,
     pub ingresses: Vec<Ingress>,
     pub tls_routes: Vec<TlsRoute>,
+    pub routes: Vec<Route>,
 }
 
 impl ExternalObjects {
-    /// The objects for `brokers` brokers. A route is included once its Service is among `existing`.
+    /// The objects for these brokers. A route is included once its Service is among `existing`.
     #[must_use]
-    pub fn new(cluster: &Cluster, brokers: i32, existing: &BTreeMap<String, ServiceView>) -> Self {
+    pub fn new(cluster: &Cluster, brokers: &[i32], existing: &BTreeMap<String, ServiceView>) -> Self {
         let mut objects = Self::default();
         let listeners = cluster.spec.client_listeners().iter();
         for listener in listeners.filter(|listener| listener.kind != ListenerType::Internal) {
-            for broker in (0..brokers).map(Some).chain([None]) {
+            let serving = brokers.iter().copied().filter(|id| !cluster.spec.is_controller_only(*id));
+            for broker in serving.map(Some).chain([None]) {
                 let target = Target { cluster, listener, broker };
                 let owner =
                     existing.get(&target.name()).filter(|service| service.kind == Some(listener.kind));
                 match (listener.kind, owner) {
                     (ListenerType::Ingress, Some(owner)) => objects.ingresses.push(target.ingress(owner)),
                     (ListenerType::TlsRoute, Some(owner)) => objects.tls_routes.push(target.tls_route(owner)),
+                    (ListenerType::Route, Some(owner)) => objects.routes.push(target.route(owner)),
                     _ => {}
                 }
                 objects.services.push(target.service());
@@ -123,7 +140,7 @@ impl Target<'_> {
             ..common_service_spec(self.cluster)
         };
         if let Some(broker) = self.broker {
-            let pod = names::pod(&self.cluster.name_any(), broker);
+            let pod = self.cluster.pod_name(broker);
             spec.selector
                 .get_or_insert_default()
                 .insert("statefulset.kubernetes.io/pod-name".to_owned(), pod);
@@ -178,6 +195,16 @@ impl Target<'_> {
             default_backend: None,
         };
         Ingress { metadata, spec: Some(spec), status: None }
+    }
+
+    fn route(&self, service: &ServiceView) -> Route {
+        let spec = RouteSpec {
+            host: Some(self.host()).filter(|host| !host.is_empty()),
+            to: serde_json::json!({"kind": "Service", "name": self.name()}),
+            port: serde_json::json!({"targetPort": listener_port(self.listener).name}),
+            tls: serde_json::json!({"termination": "passthrough"}),
+        };
+        Route { metadata: self.route_metadata(service), spec, status: None }
     }
 
     fn tls_route(&self, service: &ServiceView) -> TlsRoute {

@@ -21,7 +21,7 @@ mod stateful_set;
 mod tests;
 
 pub use certificates::{Certificate, ca_bundle, listener_bundle, listener_certificate, secret};
-pub use external::{ExternalObjects, TlsRoute, listener_type};
+pub use external::{ExternalObjects, Route, TlsRoute, listener_type};
 pub use image_check::{checked_levels, image_check};
 pub use managed_metadata::ManagedMetadata;
 pub use network::{console_service, disruption_budget, network_policy, services};

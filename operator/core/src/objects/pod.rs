@@ -1,8 +1,8 @@
 //! Builds the broker pod template and its restart hash.
 
 use super::{ManagedMetadata, RecoveryTask, StatefulSetShape, schema_registry};
-use crate::cluster::{Cluster, ClusterSpec, PodTemplate, Rack, SchemaRegistry, TlsMode};
-use crate::config::{ClusterConfig, Properties};
+use crate::cluster::{Cluster, ClusterSpec, PodTemplate, PoolId, Rack, SchemaRegistry, TlsMode};
+use crate::config::{ClusterConfig, Properties, QUORUM_ONLY};
 use crate::listeners::{self, InterBroker, SecretMount};
 use crate::names;
 use k8s_openapi::api::core::v1::{
@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::{
     ObjectFieldSelector, PodSecurityContext, PodSpec, PodTemplateSpec, Probe, ResourceRequirements,
     SeccompProfile, SecretVolumeSource, SecurityContext, TopologySpreadConstraint, Volume, VolumeMount,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
 
@@ -57,11 +57,13 @@ pub fn restart_hash(spec: &ClusterSpec, image: &str, config: &ClusterConfig) -> 
     super::stable_hash(&serde_json::to_vec(&inputs).unwrap_or_default())
 }
 
-/// The template of a cluster's pods.
+/// The template of a pool's pods.
 pub(super) fn template(cluster: &Cluster, shape: &StatefulSetShape) -> PodTemplateSpec {
+    let cluster = &*cluster.for_pool(shape.pool);
     let (name, extra) = (cluster.name_any(), &cluster.spec.pod_template);
     let mut labels = extra.labels.clone();
     labels.extend(names::labels(&name));
+    labels.extend(cluster.pool_selector(shape.pool));
     let mut annotations = extra.annotations.clone();
     annotations.extend(ManagedMetadata::of_pods(&cluster.spec).stored_annotations());
     annotations
@@ -97,7 +99,7 @@ pub(super) fn template(cluster: &Cluster, shape: &StatefulSetShape) -> PodTempla
             tolerations: non_empty(extra.tolerations.clone(), Vec::is_empty),
             priority_class_name: extra.priority_class_name.clone(),
             image_pull_secrets: non_empty(extra.image_pull_secrets.clone(), Vec::is_empty),
-            topology_spread_constraints: Some(spreads.unwrap_or_else(|| spread(&name))),
+            topology_spread_constraints: Some(spreads.unwrap_or_else(|| spread(cluster, shape.pool))),
             containers: [broker].into_iter().chain(extra.sidecars.iter().map(additional)).collect(),
             init_containers: non_empty(init_containers, Vec::is_empty),
             volumes: Some([volumes(cluster), secret_volumes].concat()),
@@ -115,16 +117,22 @@ fn non_empty<T>(value: T, is_empty: impl Fn(&T) -> bool) -> Option<T> {
     Some(value).filter(|value| !is_empty(value))
 }
 
-/// Spreads pods across zones and nodes on a best-effort basis.
-fn spread(cluster: &str) -> Vec<TopologySpreadConstraint> {
+/// Spreads the pods of each pool across zones and nodes on a best-effort basis.
+fn spread(cluster: &Cluster, pool: PoolId) -> Vec<TopologySpreadConstraint> {
+    let selects_other_pools = pool == PoolId::DEFAULT && !cluster.spec.pools.is_empty();
+    let without_pool = LabelSelectorRequirement {
+        key: names::POOL_LABEL.to_owned(),
+        operator: "DoesNotExist".to_owned(),
+        values: None,
+    };
     ["topology.kubernetes.io/zone", "kubernetes.io/hostname"]
         .map(|key| TopologySpreadConstraint {
             max_skew: 1,
             topology_key: key.to_owned(),
             when_unsatisfiable: "ScheduleAnyway".to_owned(),
             label_selector: Some(LabelSelector {
-                match_labels: Some(names::selector(cluster)),
-                match_expressions: None,
+                match_labels: Some(cluster.pool_selector(pool)),
+                match_expressions: selects_other_pools.then(|| vec![without_pool.clone()]),
             }),
             ..TopologySpreadConstraint::default()
         })
@@ -175,13 +183,23 @@ fn container(cluster: &Cluster, shape: &StatefulSetShape, secret_mounts: Vec<Vol
     {
         args.extend(["--set".to_owned(), format!("{key}={timeout_ms}")]);
     }
+    let mut ports = ports(cluster);
+    if cluster.spec.is_controller_only(shape.pool.first_id()) {
+        args.extend(["--set".to_owned(), format!("{QUORUM_ONLY}=true")]);
+        // Services target ports by name, so they send no client to a pod without those names.
+        ports.retain(|port| [names::HTTP_PORT, names::KAFKA_PORT].contains(&port.container_port));
+        ports
+            .iter_mut()
+            .filter(|port| port.container_port == names::KAFKA_PORT)
+            .for_each(|port| port.name = None);
+    }
     Container {
         name: names::CONTAINER.to_owned(),
         image: Some(shape.image.clone()),
         command: Some(vec![names::BINARY.to_owned()]),
         args: Some(args),
         env: Some(environment(cluster, shape.inter_broker)),
-        ports: Some(ports(cluster)),
+        ports: Some(ports),
         resources: Some(cluster.spec.resources.clone()),
         volume_mounts: Some(mounts),
         liveness_probe: Some(probe("/livez", 10, 6)),

@@ -36,6 +36,7 @@ pub fn scheduling_check(
     current: &PodView,
     question: &SchedulingQuestion,
 ) -> Pod {
+    let cluster = &*cluster.for_pool(shape.pool);
     let wanted = Requirements::wanted(&cluster.spec);
     let mut pod = image_check(cluster, shape, None);
     pod.metadata.name = Some(question.name.clone());

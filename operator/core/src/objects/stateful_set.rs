@@ -1,11 +1,12 @@
 //! Builds the StatefulSet. The update strategy is `OnDelete`, because the operator restarts brokers itself.
 
 use super::{ManagedMetadata, RecoveryTask, meta, pod};
-use crate::cluster::{Cluster, Storage};
+use crate::cluster::{Cluster, PoolId, Storage};
 use crate::listeners::InterBroker;
 use crate::names;
 use k8s_openapi::api::apps::v1::{
-    StatefulSet, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec, StatefulSetUpdateStrategy,
+    StatefulSet, StatefulSetOrdinals, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec,
+    StatefulSetUpdateStrategy,
 };
 use k8s_openapi::api::core::v1::{
     PersistentVolumeClaim, PersistentVolumeClaimSpec, PersistentVolumeClaimVolumeSource, Pod, Volume,
@@ -14,11 +15,15 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
 use kube::ResourceExt;
+use std::collections::BTreeMap;
 
 /// The parameters of the StatefulSet that the planner decides.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StatefulSetShape {
+    pub pool: PoolId,
     pub replicas: i32,
+    /// The pool has no brokers, not even stopped ones.
+    pub is_empty_pool: bool,
     pub image: String,
     /// The [`super::restart_hash`] of the pod template.
     pub hash: String,
@@ -27,6 +32,15 @@ pub struct StatefulSetShape {
     pub inter_broker: InterBroker,
     /// The task of new pods during a recovery. The restart hash does not cover it.
     pub recovery: Option<RecoveryTask>,
+}
+
+impl StatefulSetShape {
+    /// The annotations that must be written together with the number of replicas.
+    #[must_use]
+    pub fn annotations(&self, cluster: &Cluster) -> Option<BTreeMap<String, String>> {
+        let annotation = (names::EMPTY_POOL.to_owned(), self.is_empty_pool.to_string());
+        (!cluster.spec.pools.is_empty()).then(|| [annotation].into())
+    }
 }
 
 /// The variable part of a StatefulSet's `volumeClaimTemplates`.
@@ -55,19 +69,27 @@ impl ClaimTemplate {
 pub fn stateful_set(cluster: &Cluster, shape: &StatefulSetShape) -> StatefulSet {
     let name = cluster.name_any();
     let keep = || Some("Retain".to_owned());
+    let selector = cluster.pool_selector(shape.pool);
+    let mut metadata = meta(cluster, cluster.set_name(shape.pool));
+    metadata.labels.get_or_insert_default().extend(selector.clone());
+    metadata.annotations = shape.annotations(cluster);
     StatefulSet {
-        metadata: meta(cluster, names::stateful_set(&name)),
+        metadata,
         spec: Some(StatefulSetSpec {
             replicas: Some(shape.replicas),
+            ordinals: cluster
+                .spec
+                .pool(shape.pool)
+                .map(|pool| StatefulSetOrdinals { start: Some(pool.first_id) }),
             service_name: Some(names::headless(&name)),
             pod_management_policy: Some("Parallel".to_owned()),
             update_strategy: Some(StatefulSetUpdateStrategy {
                 type_: Some("OnDelete".to_owned()),
                 rolling_update: None,
             }),
-            selector: LabelSelector { match_labels: Some(names::selector(&name)), match_expressions: None },
+            selector: LabelSelector { match_labels: Some(selector), match_expressions: None },
             template: pod::template(cluster, shape),
-            volume_claim_templates: claims(cluster, &shape.claim),
+            volume_claim_templates: claims(cluster, shape),
             // The operator deletes claims itself, so scaling or deleting the StatefulSet by hand loses no
             // data.
             persistent_volume_claim_retention_policy: Some(StatefulSetPersistentVolumeClaimRetentionPolicy {
@@ -81,14 +103,15 @@ pub fn stateful_set(cluster: &Cluster, shape: &StatefulSetShape) -> StatefulSet 
     }
 }
 
-/// The pod of broker 0 as the StatefulSet would create it, for a dry run.
+/// The first pod of a pool as the StatefulSet would create it, for a dry run.
 #[must_use]
 pub fn first_pod(cluster: &Cluster, shape: &StatefulSetShape, set_uid: &str) -> Pod {
-    let name = cluster.name_any();
+    let broker = shape.pool.first_id();
     let template = pod::template(cluster, shape);
     let mut spec = template.spec.unwrap_or_default();
     if !cluster.spec.storage.ephemeral {
-        let claim = PersistentVolumeClaimVolumeSource { claim_name: names::claim(&name, 0), read_only: None };
+        let claim =
+            PersistentVolumeClaimVolumeSource { claim_name: cluster.claim_name(broker), read_only: None };
         let volume = Volume {
             name: names::DATA_VOLUME.to_owned(),
             persistent_volume_claim: Some(claim),
@@ -99,13 +122,13 @@ pub fn first_pod(cluster: &Cluster, shape: &StatefulSetShape, set_uid: &str) -> 
     let owner = OwnerReference {
         api_version: "apps/v1".to_owned(),
         kind: "StatefulSet".to_owned(),
-        name: names::stateful_set(&name),
+        name: cluster.set_name(shape.pool),
         uid: set_uid.to_owned(),
         controller: Some(true),
         block_owner_deletion: None,
     };
     let metadata = ObjectMeta {
-        name: Some(names::pod(&name, 0)),
+        name: Some(cluster.pod_name(broker)),
         owner_references: Some(vec![owner]),
         ..template.metadata.unwrap_or_default()
     };
@@ -115,17 +138,18 @@ pub fn first_pod(cluster: &Cluster, shape: &StatefulSetShape, set_uid: &str) -> 
 /// The claim `name` as the StatefulSet would create it, for a dry run.
 #[must_use]
 pub fn next_claim(cluster: &Cluster, shape: &StatefulSetShape, name: &str) -> Option<PersistentVolumeClaim> {
-    let mut claim = claims(cluster, &shape.claim)?.pop()?;
+    let mut claim = claims(cluster, shape)?.pop()?;
     claim.metadata.name = Some(name.to_owned());
     Some(claim)
 }
 
-fn claims(cluster: &Cluster, template: &ClaimTemplate) -> Option<Vec<PersistentVolumeClaim>> {
+fn claims(cluster: &Cluster, shape: &StatefulSetShape) -> Option<Vec<PersistentVolumeClaim>> {
+    let template = &shape.claim;
     let storage = &cluster.spec.storage;
     let claim = || PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: Some(names::DATA_VOLUME.to_owned()),
-            ..template.metadata.template(names::selector(&cluster.name_any()))
+            ..template.metadata.template(cluster.pool_selector(shape.pool))
         },
         spec: Some(PersistentVolumeClaimSpec {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),

@@ -11,6 +11,8 @@ fn cluster(spec: serde_json::Value) -> Cluster {
 
 fn shape() -> StatefulSetShape {
     StatefulSetShape {
+        pool: crate::cluster::PoolId::DEFAULT,
+        is_empty_pool: false,
         replicas: 3,
         image: "ottla:1".into(),
         hash: "h".into(),

@@ -8,7 +8,6 @@ use super::{Operation, OperationKind, Plan, Step, WaitReason};
 use crate::certificates::{Authority, CaKind, CertificatesView};
 use crate::cluster::TlsMode;
 use crate::listeners::{self, ListenerAddresses, MountedContent, SecretMount};
-use crate::members::ids_of_set;
 use crate::observed::Observed;
 use crate::status::RefusalReason;
 use crate::{names, objects};
@@ -114,7 +113,7 @@ fn required_names(observed: &Observed<'_>, plan: &Plan, secret: &str) -> BTreeSe
     // Brokers advertise their previous addresses until they restart, and a pod usually returns to its node.
     let is_placed = |broker| observed.pods.get(&broker).is_some_and(|pod| pod.node_ip.is_some());
     let is_changing = !plan.restarts.is_empty()
-        || !ids_of_set(plan.listeners.brokers).all(is_placed)
+        || !plan.listeners.brokers.iter().copied().all(is_placed)
         || plan.listeners.pending(&observed.cluster.name_any()).is_some();
     if is_changing {
         let present =

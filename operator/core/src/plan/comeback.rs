@@ -9,7 +9,7 @@
 
 use super::scheduling_checks::{self, Answer, Target};
 use super::{Disruption, Operation, OperationKind, Plan, Step, WaitReason, deleted_claims, replace};
-use crate::cluster::UpdateStrategy;
+use crate::cluster::{PoolId, UpdateStrategy};
 use crate::launch::Launch;
 use crate::names;
 use crate::observed::{Observed, PodView};
@@ -42,7 +42,7 @@ fn decide(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Comeback {
     let Some(pod) = placed_pod(observed, broker) else {
         return if is_left_behind(observed, broker) { Comeback::OnNewVolume } else { in_place };
     };
-    if let Some(remedy) = observed.template_fault.as_ref().filter(|_| pod.is_running) {
+    if let Some(remedy) = observed.template_faults.get(&PoolId::of(broker)).filter(|_| pod.is_running) {
         return Comeback::Never(format!("broker {broker} would not come back: {remedy}"));
     }
     // Both checks are asked, because the pod of one that is not would be deleted, and its answer lost.
@@ -84,7 +84,7 @@ fn find_node(
         Comeback::Never(format!("broker {broker} would not come back: {remedy} ({obstacle}{cause})"))
     };
     // A change of the nodes alone is no request to give up a volume.
-    let is_moved = is_stricter && Requirements::wanted(spec).chooses_other_nodes(&pod.requirements);
+    let is_moved = is_stricter && requirements(observed, broker).chooses_other_nodes(&pod.requirements);
     if !is_moved || in_place == Comeback::WithoutClaim || spec.storage.ephemeral {
         return never("give it a node with room, or revert spec.resources and spec.podTemplate", &cause);
     }
@@ -100,6 +100,10 @@ fn find_node(
     }
 }
 
+fn requirements(observed: &Observed<'_>, broker: i32) -> Requirements {
+    Requirements::wanted(&observed.cluster.spec.for_broker(broker))
+}
+
 /// The pod of a broker that has a node to lose.
 fn placed_pod<'a>(observed: &'a Observed<'_>, broker: i32) -> Option<&'a PodView> {
     observed.pods.get(&broker).filter(|pod| pod.node.is_some() && !pod.is_terminating)
@@ -108,12 +112,12 @@ fn placed_pod<'a>(observed: &'a Observed<'_>, broker: i32) -> Option<&'a PodView
 /// Admission may have changed a pod, so one from the current template is not compared with the spec.
 fn outdated_pod<'a>(observed: &'a Observed<'_>, broker: i32, plan: &Plan) -> Option<&'a PodView> {
     placed_pod(observed, broker)
-        .filter(|pod| pod.hash.as_ref() != plan.shape.as_ref().map(|shape| &shape.hash))
+        .filter(|pod| pod.hash.as_ref() != plan.shape_of(broker).map(|shape| &shape.hash))
 }
 
 fn has_stricter_template(observed: &Observed<'_>, broker: i32, plan: &Plan) -> bool {
     outdated_pod(observed, broker, plan)
-        .is_some_and(|pod| Requirements::wanted(&observed.cluster.spec).is_stricter_than(&pod.requirements))
+        .is_some_and(|pod| requirements(observed, broker).is_stricter_than(&pod.requirements))
 }
 
 /// A broker that is not running has nothing to lose.
@@ -126,7 +130,7 @@ fn has_untried_launch(observed: &Observed<'_>, broker: i32, plan: &Plan) -> bool
 
 fn may_replace(observed: &Observed<'_>) -> bool {
     let spec = &observed.cluster.spec;
-    spec.storage.update_strategy == UpdateStrategy::Replace && spec.replicas >= replace::MIN_BROKERS
+    spec.storage.update_strategy == UpdateStrategy::Replace && spec.total_replicas() >= replace::MIN_BROKERS
 }
 
 /// True if the claim records that the nodes of the spec do not reach its volume. That record tells a pod that the
@@ -134,22 +138,21 @@ fn may_replace(observed: &Observed<'_>) -> bool {
 pub(super) fn is_left_behind(observed: &Observed<'_>, broker: i32) -> bool {
     let claim = observed.claims.get(&broker).filter(|claim| !claim.is_terminating);
     let recorded = claim.and_then(|claim| claim.unreachable_from.as_ref());
-    may_replace(observed)
-        && recorded.is_some_and(|hash| *hash == Requirements::wanted(&observed.cluster.spec).nodes_hash())
+    may_replace(observed) && recorded.is_some_and(|hash| *hash == requirements(observed, broker).nodes_hash())
 }
 
 /// Keeps a stricter template out of the StatefulSet until all brokers can follow it. An evicted pod would
 /// otherwise be stranded by it.
 pub(super) fn review_template(observed: &Observed<'_>, plan: &mut Plan) {
-    let templates = observed.set.as_ref().zip(plan.shape.as_ref());
-    let has_new_template = templates.is_some_and(|(set, shape)| set.hash != shape.hash);
     let mut can_follow = true;
     for member in observed.members().wanted() {
+        let templates = observed.set_of(member.id).zip(plan.shape_of(member.id));
+        let has_new_template = templates.is_some_and(|(set, shape)| set.hash != shape.hash);
         let is_recorded = is_left_behind(observed, member.id);
         let is_concerned = has_stricter_template(observed, member.id, plan)
             || has_untried_launch(observed, member.id, plan)
             || placed_pod(observed, member.id).is_none()
-            || (has_new_template && observed.template_fault.is_some());
+            || (has_new_template && observed.template_faults.contains_key(&PoolId::of(member.id)));
         let comeback = if is_concerned { ask(observed, member.id, plan) } else { Comeback::WithData };
         let (follows, needs_record) = match comeback {
             Comeback::WithData | Comeback::WithoutClaim => (true, false),
@@ -157,8 +160,8 @@ pub(super) fn review_template(observed: &Observed<'_>, plan: &mut Plan) {
             Comeback::Unknown => (false, is_recorded),
             Comeback::Never(_) => (false, false),
         };
-        can_follow &= follows;
-        let value = needs_record.then(|| Requirements::wanted(&observed.cluster.spec).nodes_hash());
+        can_follow &= follows || !has_new_template;
+        let value = needs_record.then(|| requirements(observed, member.id).nodes_hash());
         if let Some(claim) =
             member.claim.filter(|claim| !claim.is_terminating && claim.unreachable_from != value)
         {
@@ -169,7 +172,7 @@ pub(super) fn review_template(observed: &Observed<'_>, plan: &mut Plan) {
             });
         }
     }
-    if !can_follow && has_new_template {
+    if !can_follow {
         plan.holds_pods = true;
         report_wait(None, plan);
     }
@@ -200,10 +203,13 @@ fn report_wait(broker: Option<i32>, plan: &mut Plan) {
 /// The first broker that a plan would stop against the module's invariant.
 pub(super) fn find_stranded(observed: &Observed<'_>, plan: &mut Plan) -> Option<i32> {
     // A StatefulSet that is created without replicas stops the pods that it adopts, although no disruption is planned.
-    let stops_all = plan.shape.as_ref().is_some_and(|shape| shape.replicas == 0)
-        && observed.set.as_ref().is_none_or(|set| set.replicas > 0);
+    let is_hibernated = |broker: &i32| {
+        plan.shape_of(*broker).is_some_and(|shape| shape.replicas == 0 && !shape.is_empty_pool)
+            && observed.set_of(*broker).is_none_or(|set| set.replicas > 0)
+    };
+    let hibernated: Vec<i32> = observed.pods.keys().copied().filter(is_hibernated).collect();
     let stops: Vec<(i32, bool)> = match &plan.disruption {
-        _ if stops_all => observed.pods.keys().map(|broker| (*broker, false)).collect(),
+        _ if !hibernated.is_empty() => hibernated.iter().map(|broker| (*broker, false)).collect(),
         Some(Disruption::Restart(choices)) => {
             choices.iter().map(|choice| (choice.broker, choice.replaces_volume)).collect()
         }

@@ -7,7 +7,6 @@ use super::{Plan, replace};
 use crate::cluster::UpdateStrategy;
 use crate::observed::Observed;
 use crate::status::RefusalReason;
-use kube::ResourceExt;
 
 /// True if the volume of `broker` exists only because of its pod, and the operator can still keep that pod.
 pub(super) fn is_at_risk(observed: &Observed<'_>, broker: i32) -> bool {
@@ -60,8 +59,7 @@ fn lost_in_hibernation(observed: &Observed<'_>) -> Option<String> {
     let status = cluster.status.as_ref().filter(|_| cluster.spec.hibernate && observed.is_founded())?;
     let stopped = status.brokers.iter().map(|broker| observed.member(broker.id));
     let lost = stopped.filter(|member| member.is_wanted && member.pod.is_none() && member.claim.is_none());
-    let claims: Vec<String> =
-        lost.map(|member| crate::names::claim(&cluster.name_any(), member.id)).collect();
+    let claims: Vec<String> = lost.map(|member| cluster.claim_name(member.id)).collect();
     (!claims.is_empty()).then(|| {
         format!(
             "the claims {} are missing: restore them before the cluster wakes, or their brokers start empty",

@@ -20,10 +20,13 @@ impl FeatureLevel {
     }
 }
 
-/// The StatefulSet, if all its brokers run its current template. Any one then speaks for the others.
+/// A StatefulSet, if all brokers run their current template with its image. Any one then speaks for the others.
 fn uniform_set<'a>(observed: &'a Observed<'_>) -> Option<&'a StatefulSetView> {
-    let set = observed.set.as_ref()?;
-    observed.pods.values().all(|pod| pod.hash.as_ref() == Some(&set.hash)).then_some(set)
+    let main = observed.main_set()?;
+    let is_uniform = observed.pods.iter().all(|(broker, pod)| {
+        observed.set_of(*broker).is_some_and(|set| pod.hash.as_ref() == Some(&set.hash))
+    });
+    (is_uniform && observed.sets.values().all(|set| set.image == main.image)).then_some(main)
 }
 
 /// The new value of `status.features`, for a spec that asks for `image`.
@@ -48,7 +51,7 @@ pub(super) fn status(observed: &Observed<'_>, image: &str) -> Option<FeaturesSta
             feature.supported = common.max(feature.level);
         }
     }
-    let current = observed.set.as_ref().map_or(image, |set| &set.image);
+    let current = observed.main_set().map_or(image, |set| &set.image);
     let earlier = status.images.iter().filter(|known| known.image != current);
     let usable = earlier.filter(|known| known.incompatibility(&status.levels).is_none());
     status.rollback_to = usable.map(|known| known.image.clone()).collect();
@@ -57,7 +60,8 @@ pub(super) fn status(observed: &Observed<'_>, image: &str) -> Option<FeaturesSta
 
 pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     let spec = &observed.cluster.spec;
-    let (Some(request), Ok(view), Some(shape)) = (&spec.features, &observed.brokers, &plan.shape) else {
+    let shape = plan.shapes.get(&spec.main_pool());
+    let (Some(request), Ok(view), Some(shape)) = (&spec.features, &observed.brokers, shape) else {
         return;
     };
     // An admission webhook may rewrite the image of the StatefulSet, but leaves its hash.

@@ -6,16 +6,21 @@
 use super::comeback::{self, Comeback};
 use super::size::Size;
 use super::{Disruption, Plan, deleted_claims};
+use crate::cluster::PoolId;
 use crate::observed::Observed;
+use std::collections::BTreeSet;
 
 /// The number of brokers that must be running and empty, or `None` if the cluster already exists.
 pub(super) fn founders(observed: &Observed<'_>, size: &Size) -> Option<i32> {
-    let bound =
-        observed.claims.iter().filter(|(_, claim)| claim.is_bound).map(|(id, _)| id.saturating_add(1));
-    (!observed.is_founded()).then(|| bound.fold(size.replicas.max(observed.cluster.spec.replicas), i32::max))
+    let bound = observed.claims.iter().filter(|(_, claim)| claim.is_bound).map(|(id, _)| *id);
+    // A StatefulSet has no gaps, so the ids below a claim count too.
+    let up_to_claims = bound.flat_map(|id| PoolId::of(id).first_id()..=id);
+    let ids: BTreeSet<i32> =
+        size.planned().chain(observed.cluster.spec.wanted_ids()).chain(up_to_claims).collect();
+    (!observed.is_founded()).then(|| i32::try_from(ids.len()).unwrap_or(i32::MAX))
 }
 
-/// True if the brokers above `spec.replicas` need no drain, because none of them has ever had a volume.
+/// True if the brokers that the spec omits need no drain, because none of them has ever had a volume.
 pub(super) fn can_shrink(observed: &Observed<'_>) -> bool {
     let spec = &observed.cluster.spec;
     !observed.is_founded()
@@ -29,7 +34,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     if observed.is_founded() || size.is_hibernating || observed.cluster.spec.storage.ephemeral {
         return;
     }
-    if observed.set.as_ref().is_some_and(|set| size.replicas < set.replicas) {
+    if observed.sets.iter().any(|(pool, set)| size.replicas(*pool) < set.replicas) {
         // Brokers read the number of founders only when they start.
         if observed.pods.keys().all(|broker| comeback::ask(observed, *broker, plan) == Comeback::WithData) {
             plan.disruption = Some(Disruption::Recreate(observed.pods.keys().copied().collect()));
@@ -44,10 +49,11 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         && plan.recovery_blocked.is_some()
     {
         plan.storage_blocked = Some(format!(
-            "no new cluster is founded while {} may hold an earlier one: raise spec.replicas to {}, or create \
+            "no new cluster is founded while {} may hold an earlier one: raise {} to {}, or create \
              the Cluster under another name",
             claim.name,
-            id.saturating_add(1)
+            observed.cluster.spec.replicas_field(PoolId::of(id)),
+            id - PoolId::of(id).first_id() + 1
         ));
     }
 }

@@ -13,7 +13,8 @@ use crate::status::RefusalReason;
 const RETRY_SECONDS: i64 = 300;
 
 pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
-    let (Some(shape), Some(features)) = (&plan.shape, &plan.features) else { return };
+    let shape = plan.shapes.get(&observed.cluster.spec.main_pool());
+    let (Some(shape), Some(features)) = (shape, &plan.features) else { return };
     let (image, is_needed) = (&shape.image, is_needed(observed, shape));
     let current = observed.image_check.as_ref().filter(|check| {
         let age = observed.now.duration_since(check.created_at).as_secs();
@@ -57,7 +58,7 @@ fn is_needed(observed: &Observed<'_>, shape: &StatefulSetShape) -> bool {
     if is_disabled || observed.pods.values().any(|pod| pod.is_ready && pod.image == shape.image) {
         return false;
     }
-    let is_accepted = observed.set.as_ref().is_some_and(|set| set.image == shape.image)
+    let is_accepted = observed.sets.values().any(|set| set.image == shape.image)
         || cluster.status.as_ref().is_some_and(|status| status.image.as_ref() == Some(&shape.image));
     // Until the first broker runs the image, an administrator can still raise a level beyond it.
     let awaits_rollout = observed.image_check.as_ref().is_some_and(|check| check.hash == shape.hash)

@@ -154,6 +154,12 @@ fn route(observed: &Observed<'_>, client: &ListenerAddresses) -> Option<Listener
             (ListenerType::TlsRoute, RouteState::Pending) => {
                 (None, format!("TLSRoute {name} is not accepted yet; check that each of parentRefs exists"))
             }
+            (ListenerType::Route, RouteState::Refused(cause)) => {
+                (Some(RefusalReason::RouteRefused), format!("Route {name}: {cause}; check its host"))
+            }
+            (ListenerType::Route, RouteState::Pending) => {
+                (None, format!("Route {name} is not admitted yet; check the router"))
+            }
             (ListenerType::Ingress, RouteState::Pending) => (
                 None,
                 format!("Ingress {name} has no address yet; check className and the ingress controller"),
@@ -168,7 +174,9 @@ fn route(observed: &Observed<'_>, client: &ListenerAddresses) -> Option<Listener
         .members()
         .wanted()
         .filter(|member| member.pod.is_some_and(|pod| pod.is_running && !pod.is_terminating));
-    let needed = running.map(|member| Some(member.id));
+    let needed = running
+        .filter(|member| !observed.cluster.spec.is_controller_only(member.id))
+        .map(|member| Some(member.id));
     std::iter::once(None).chain(needed).filter_map(fault).min_by_key(|fault| fault.reason.is_none())
 }
 

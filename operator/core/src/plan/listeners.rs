@@ -8,7 +8,7 @@ use kube::ResourceExt;
 
 pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     let cluster = observed.cluster;
-    plan.external = ExternalObjects::new(cluster, plan.listeners.brokers, &observed.services);
+    plan.external = ExternalObjects::new(cluster, &plan.listeners.brokers, &observed.services);
     for (name, service) in &observed.services {
         if !plan.external.needs(name, service) {
             plan.steps.push(Step::DeleteService { name: name.clone(), uid: service.uid.clone() });

@@ -10,6 +10,7 @@ mod comeback;
 mod deleted_claims;
 mod features;
 mod founding;
+mod growth;
 mod image_check;
 mod listener_faults;
 mod listeners;
@@ -19,12 +20,15 @@ mod moves;
 mod operation;
 mod paused;
 mod pod_annotations;
+mod pools;
 mod racks;
 mod rebalance;
 mod recovery;
 mod replace;
 mod roll;
+mod room;
 mod scale_down;
+mod scaling;
 mod scheduling_checks;
 mod settings;
 mod size;
@@ -32,6 +36,7 @@ mod size;
 mod tests;
 mod zone_restarts;
 
+pub use growth::GrowthLimit;
 pub use listener_faults::ListenerFault;
 pub use move_plans::limits as move_limits;
 pub(crate) use moves::placement_brokers;
@@ -40,7 +45,7 @@ pub use ottla_types::move_plan::PlannedMove as Move;
 pub use scale_down::ToleranceLoss;
 
 use crate::certificates::CaKind;
-use crate::cluster::{FeaturesStatus, RebalanceStatus, RecoveryStatus, SingleReplica, TlsMode};
+use crate::cluster::{FeaturesStatus, PoolId, RebalanceStatus, RecoveryStatus, SingleReplica, TlsMode};
 use crate::config::{self, ClusterConfig, ConfigInputs, Properties};
 use crate::listeners::Listeners;
 use crate::objects::{self, Certificate, ExternalObjects, StatefulSetShape};
@@ -75,11 +80,11 @@ pub struct Plan {
     pub features: Option<FeaturesStatus>,
     /// The progress of a rebalancing to report in the status.
     pub rebalance: Option<RebalanceStatus>,
-    /// The StatefulSet to apply, or `None` if the Cluster is paused, invalid or being deleted.
-    pub shape: Option<StatefulSetShape>,
-    /// The StatefulSet is deleted without its pods and created again, because its claim template is
+    /// The StatefulSets to apply; none if the Cluster is paused, invalid or being deleted.
+    pub shapes: BTreeMap<PoolId, StatefulSetShape>,
+    /// This pool's StatefulSet is deleted without its pods and created again, because its claim template is
     /// immutable.
-    pub recreates_set: bool,
+    pub recreates_set: Option<PoolId>,
     pub config: ClusterConfig,
     pub listeners: Listeners,
     /// The reasons why clients cannot use the listeners as they are specified.
@@ -91,7 +96,7 @@ pub struct Plan {
     pub ca_bundle: Option<BTreeMap<String, String>>,
     /// New pods could not serve clients, so the configuration and the StatefulSet stay as they are.
     pub holds_pods: bool,
-    /// The image of `shape` has not passed its check. This implies `holds_pods`.
+    /// The image of `shapes` has not passed its check. This implies `holds_pods`.
     pub holds_image: bool,
     /// The non-disruptive steps, in order of execution.
     pub steps: Vec<Step>,
@@ -102,8 +107,11 @@ pub struct Plan {
     pub held_back: Option<String>,
     /// The ids of brokers that need a restart, each with the reason.
     pub restarts: Vec<(i32, String)>,
-    /// The desired number of brokers.
-    pub replicas: i32,
+    /// The number of brokers for which the default settings are chosen.
+    pub nominal_brokers: i32,
+    /// The number of brokers in each pool, including those that are stopped or about to start.
+    pub pool_sizes: BTreeMap<PoolId, i32>,
+    pub growth_limit: GrowthLimit,
     /// Whether each broker that a planner wanted to stop would come back.
     comebacks: BTreeMap<i32, comeback::Comeback>,
     /// The names of the pods whose answers from the scheduler this plan uses or waits for.
@@ -114,7 +122,9 @@ pub struct Plan {
 #[derive(Debug, Clone, PartialEq)]
 pub enum Step {
     /// Makes the StatefulSet controller retry the creation of a missing pod or claim.
-    RetryPodCreation,
+    RetryPodCreation(BTreeSet<PoolId>),
+    /// Deletes the StatefulSet of a removed pool, which has no replicas.
+    DeleteSet { name: String, uid: String },
     /// Removes [`crate::names::VOLUME_FINALIZER`] from a pod.
     RemoveFinalizer { pod: String },
     /// Deletes the pod of a lost node without waiting for its kubelet.
@@ -133,6 +143,8 @@ pub enum Step {
     AnnotateClaim { claim: ClaimView, key: &'static str, value: Option<String> },
     /// Changes the size that a claim requests.
     ResizeClaim { name: String, size: String },
+    /// Does the same for `autoGrow`.
+    GrowClaim { name: String, size: String },
     /// Deletes a claim that holds no record that is needed.
     DeleteClaim {
         /// The deletion applies only if the claim is still in this state.
@@ -206,9 +218,9 @@ pub enum Disruption {
     /// Restarts the first of these candidates that gets a permit, and then those of its [`Restart::zone`] that
     /// get one too.
     Restart(Vec<Restart>),
-    /// Removes the drained broker with the highest id. [`Plan::shape`] has one replica fewer.
+    /// Removes the drained broker with the highest id of its pool, whose shape has one replica fewer.
     Remove { broker: i32 },
-    /// Stops all brokers. [`Plan::shape`] has zero replicas.
+    /// Stops all brokers. All [`Plan::shapes`] have zero replicas.
     Hibernate,
     /// Deletes the pods of these brokers without a permit, because they are not part of a working quorum.
     Recreate(Vec<i32>),
@@ -263,23 +275,26 @@ pub fn next(observed: &Observed<'_>) -> Plan {
 /// The planners run in order of their priority for `status.step`.
 fn run_planners(observed: &Observed<'_>) -> Plan {
     let cluster = observed.cluster;
-    let mut plan =
-        Plan { invalid: validate::cluster(cluster), replicas: cluster.spec.replicas, ..Plan::default() };
+    let mut plan = Plan { invalid: validate::cluster(cluster), ..Plan::default() };
+    plan.invalid.extend(pools::check(observed));
     plan.recovery = recovery::status(observed);
     plan.rebalance = rebalance::status(observed);
     let namespace = cluster.namespace().unwrap_or_default();
-    let size = size::decide(observed);
+    let mut size = size::decide(observed);
+    plan.nominal_brokers = size.nominal_brokers(cluster);
+    plan.pool_sizes = size.pools.iter().map(|(pool, size)| (*pool, size.extent())).collect();
     let name = cluster.name_any();
     let founders = founding::founders(observed, &size);
-    let inputs = ConfigInputs { cluster: &name, namespace: &namespace, founders, brokers: size.current };
+    let inputs =
+        ConfigInputs { cluster: &name, namespace: &namespace, founders, brokers: plan.nominal_brokers };
     plan.config = config::resolve(&cluster.spec, inputs);
-    plan.listeners = Listeners::resolve(observed, size.current.max(cluster.spec.replicas));
+    plan.listeners = Listeners::resolve(observed, size.addressed().collect());
     let has_shared_readers = observed.pods.values().any(|pod| pod.inter_broker.mode == TlsMode::Disabled);
     plan.config.add_listeners(cluster, &plan.listeners, has_shared_readers);
     let image = image(observed);
     plan.features = features::status(observed, &image);
-    let hash = objects::restart_hash(&cluster.spec, &image, &plan.config);
-    plan.restarts = roll::restarts(observed, &hash, &plan.listeners);
+    let shapes = pools::shapes(observed, &size, &image, &plan);
+    plan.restarts = roll::restarts(observed, &shapes, &plan.listeners);
     let is_terminating = cluster.metadata.deletion_timestamp.is_some();
     let is_active = !cluster.spec.paused && !is_terminating;
     if !is_terminating {
@@ -291,32 +306,28 @@ fn run_planners(observed: &Observed<'_>) -> Plan {
     plan.listener_faults = listener_faults::find(observed, &plan);
     deleted_claims::report(observed, &mut plan);
     if is_active && plan.invalid.is_empty() {
-        plan.shape = Some(StatefulSetShape {
-            replicas: size.replicas,
-            image,
-            hash,
-            claim: claims::template(observed),
-            inter_broker: plan.listeners.inter_broker,
-            recovery: None,
-        });
+        plan.shapes = shapes;
+        pools::delete_unlisted(observed, &mut plan);
+        pools::await_arrivals(observed, &mut size, &plan);
         image_check::plan(observed, &mut plan);
         listeners::plan(observed, &mut plan);
         comeback::review_template(observed, &mut plan);
-        recovery::plan(observed, size.replicas, &mut plan);
+        recovery::plan(observed, &size, &mut plan);
         founding::plan(observed, &size, &mut plan);
         pod_annotations::plan(observed, &mut plan);
         racks::plan(observed, &mut plan);
         zone_restarts::plan(observed, &mut plan);
         settings::plan(observed, &mut plan);
-        size::plan(observed, &size, &mut plan);
+        scaling::plan(observed, &size, &mut plan);
         moves::plan(observed, &size, &mut plan);
         roll::plan(observed, &size, &mut plan);
         replace::plan(observed, &size, &mut plan);
         move_away::plan(observed, &mut plan);
-        size::await_brokers(observed, &size, &mut plan);
+        scaling::await_brokers(observed, &size, &mut plan);
         comeback::report(&mut plan);
         listeners::await_tls_mode(observed, &mut plan);
         claims::plan(observed, &mut plan);
+        growth::plan(observed, &mut plan);
         listeners::await_routes(&mut plan);
         features::plan(observed, &mut plan);
         rebalance::plan(observed, &size, &mut plan);
@@ -355,7 +366,7 @@ fn release_unused_permits(observed: &Observed<'_>, plan: &mut Plan) {
 fn image(observed: &Observed<'_>) -> String {
     let named = observed.cluster.spec.image.clone();
     let recorded = observed.cluster.status.as_ref().and_then(|status| status.default_image.clone());
-    let current = observed.set.as_ref().map(|set| set.image.clone()).filter(|image| !image.is_empty());
+    let current = observed.main_set().map(|set| set.image.clone()).filter(|image| !image.is_empty());
     named.or(recorded).or(current).unwrap_or_else(|| observed.default_image.to_owned())
 }
 
@@ -363,7 +374,14 @@ impl Plan {
     /// True if there is nothing to do and nothing to wait for.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.operation.is_none() && self.disruption.is_none() && self.steps.is_empty() && !self.recreates_set
+        self.operation.is_none()
+            && self.disruption.is_none()
+            && self.steps.is_empty()
+            && self.recreates_set.is_none()
+    }
+
+    fn shape_of(&self, broker: i32) -> Option<&StatefulSetShape> {
+        self.shapes.get(&PoolId::of(broker))
     }
 
     /// The rules that every move must keep. Without them, no move may be planned.

@@ -4,10 +4,12 @@ use super::move_plans::{self, DRAIN, MovePlan, REBALANCE, SPREAD};
 use super::scale_down::Verdict;
 use super::size::Size;
 use super::{Move, Operation, OperationKind, Plan, Step, WaitReason, racks};
+use crate::cluster::Role;
 use crate::observed::{BrokersView, Observed, PartitionView, TopicRulesView};
 use ottla_core::placement::{self, AllowedRacks, Availability, Broker, PlacementError};
 use ottla_types::BrokerId;
 use ottla_types::move_plan::{MovePlanState, MovePlanStatus};
+use std::collections::BTreeSet;
 
 pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     let Ok(view) = &observed.brokers else { return };
@@ -26,6 +28,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
             }
         }
         Verdict::Undecided => {}
+        Verdict::Waiting(..) => _ = cancel_other_move(observed, view, plan),
         Verdict::Blocked(..) => _ = DRAIN.cancel(view, plan),
     }
 }
@@ -37,17 +40,18 @@ fn drain(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &mut Pl
     let mut operation =
         Operation::new(OperationKind::ScaleDown, None, Some(WaitReason::Moving), message, left);
     // These plans were computed for more brokers, and a paused one would keep its partitions from the drain.
-    let is_reverting = SPREAD.cancel(view, plan) | REBALANCE.cancel(view, plan);
+    let is_reverting =
+        SPREAD.cancel(view, plan) | REBALANCE.cancel(view, plan) | cancel_other_move(observed, view, plan);
     if left == 0 {
         DRAIN.cancel(view, plan);
         operation.message = format!("brokers {:?} are drained and are being removed", size.leaving);
         operation.wait = Some(WaitReason::PodStopping);
     } else if !is_reverting {
-        let reason = format!("scaling down to {} brokers", observed.cluster.spec.replicas);
+        let reason = drain_reason(observed);
         if !follow(observed, DRAIN, &reason, &mut operation, plan)
             && let Some(rules) = plan.topic_rules(observed)
         {
-            match drain_moves(observed, view, rules, size) {
+            match drain_moves(observed, view, rules, &size.leaving) {
                 Ok(moves) => plan.steps.extend(start(observed, view, DRAIN, reason, moves)),
                 Err(error) => {
                     operation.message += &format!("; {error}");
@@ -62,20 +66,35 @@ fn drain(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &mut Pl
     plan.report(operation);
 }
 
-fn drain_moves(
+/// Identifies the sizes for which a drain was computed.
+pub(super) fn drain_reason(observed: &Observed<'_>) -> String {
+    let spec = &observed.cluster.spec;
+    let pools = spec.pools.iter().filter(|pool| pool.replicas > 0 && pool.has_role(Role::Broker));
+    let others: BTreeSet<String> =
+        pools.map(|pool| format!(", and {} in pool {}", pool.replicas, pool.name)).collect();
+    format!("scaling down to {} brokers{}", spec.replicas, String::from_iter(others))
+}
+
+/// Reverts the copies of a move between other pools, whose targets may now be leaving themselves.
+fn cancel_other_move(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) -> bool {
+    let is_other = DRAIN.unfinished(view).is_some_and(|stored| stored.reason != drain_reason(observed));
+    is_other && !observed.cluster.spec.pools.is_empty() && DRAIN.cancel(view, plan)
+}
+
+pub(super) fn drain_moves(
     observed: &Observed<'_>,
     view: &BrokersView,
     rules: &TopicRulesView,
-    size: &Size,
+    leaving_ids: &[i32],
 ) -> Result<Vec<placement::Move>, PlacementError> {
-    let leaving: Vec<BrokerId> = size.leaving.iter().copied().map(BrokerId).collect();
+    let leaving: Vec<BrokerId> = leaving_ids.iter().copied().map(BrokerId).collect();
     let assignments = assignments(view);
-    let shrunk = shrink(&assignments, &leaving, usize::try_from(observed.cluster.spec.replicas).unwrap_or(1));
+    let shrunk = shrink(&assignments, &leaving, observed.cluster.spec.wanted_brokers().count());
     if !shrunk.is_empty() {
         return Ok(shrunk);
     }
     placement::drain(
-        &placement_brokers(view, &size.leaving),
+        &placement_brokers(view, leaving_ids),
         &assignments,
         &allowed_racks(view, rules),
         &leaving,
@@ -91,7 +110,7 @@ fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
         plan.steps.extend((!recorded.is_empty()).then(|| Step::RecordSpreading(Vec::new())));
         return;
     }
-    let open = view.brokers.iter().filter(|(_, it)| !it.is_cordoned && (it.is_active || it.replicas > 0));
+    let open = view.data_brokers().filter(|(_, it)| !it.is_cordoned && (it.is_active || it.replicas > 0));
     let reason = format!("spreading over {} brokers", open.clone().count());
     let message = format!("rebalancing partitions onto new brokers {recorded:?}");
     let remaining = SPREAD.unfinished(view).map(MovePlanStatus::remaining);
@@ -210,7 +229,7 @@ fn shrink(assignments: &[Vec<BrokerId>], leaving: &[BrokerId], brokers: usize) -
 
 /// Converts the brokers to the input of replica placement. Those in `leaving` accept no replicas.
 pub(crate) fn placement_brokers(view: &BrokersView, leaving: &[i32]) -> Vec<Broker> {
-    let each = view.brokers.iter().map(|(&id, broker)| {
+    let each = view.data_brokers().map(|(&id, broker)| {
         let availability = if broker.is_cordoned || leaving.contains(&id) {
             Availability::Cordoned
         } else if broker.is_active {

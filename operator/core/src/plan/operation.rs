@@ -75,10 +75,14 @@ pub enum WaitReason {
     Expansion,
     /// The scheduler has not found a node to which a broker could return.
     Scheduling,
+    /// The remaining volumes have no room for the replicas of a drain.
+    Space,
+    /// Idle clients get time to learn of other brokers, before the last one of a pool stops.
+    ClientRefresh,
 }
 
 impl WaitReason {
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 22] = [
         Self::Paused,
         Self::BrokersUnreachable,
         Self::PodStopping,
@@ -99,6 +103,8 @@ impl WaitReason {
         Self::CertificateReload,
         Self::Expansion,
         Self::Scheduling,
+        Self::Space,
+        Self::ClientRefresh,
     ];
 
     /// The reason as it appears in `status.step.waitingFor` and in metric labels.
@@ -125,6 +131,8 @@ impl WaitReason {
             Self::CertificateReload => "CertificateReload",
             Self::Expansion => "Expansion",
             Self::Scheduling => "Scheduling",
+            Self::Space => "Space",
+            Self::ClientRefresh => "ClientRefresh",
         }
     }
 }

@@ -12,7 +12,7 @@ pub(super) fn held_back(observed: &Observed<'_>) -> Option<String> {
         matches!(
             step,
             Step::ElectPreferred(_)
-                | Step::RetryPodCreation
+                | Step::RetryPodCreation(_)
                 | Step::RefreshVolumes { .. }
                 | Step::AnnotateClaim { .. }
                 | Step::ReleasePermit { .. }
@@ -20,7 +20,9 @@ pub(super) fn held_back(observed: &Observed<'_>) -> Option<String> {
     };
     let change = match &plan.operation {
         Some(operation) => format!("the operation {}", operation.kind.as_str()),
-        None if plan.recreates_set || plan.storage_blocked.is_some() => "a change of spec.storage".to_owned(),
+        None if plan.recreates_set.is_some() || plan.storage_blocked.is_some() => {
+            "a change of spec.storage".to_owned()
+        }
         None if plan.disruption.is_none() && plan.steps.iter().all(is_routine) => return None,
         None => "a change".to_owned(),
     };

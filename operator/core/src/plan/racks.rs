@@ -62,15 +62,15 @@ pub(super) fn mismatch(observed: &Observed<'_>, broker: i32, pod: &PodView) -> O
 
 /// True if a broker is about to be restarted into another rack, so that replicas would be placed by a wrong one.
 pub(super) fn is_any_changing(observed: &Observed<'_>) -> bool {
-    if observed.cluster.spec.rack.is_none() {
-        return false;
-    }
-    let Ok(view) = &observed.brokers else { return false };
-    observed.pods.iter().any(|(id, pod)| {
-        let wanted = match (&pod.rack, &pod.node_rack) {
-            (Some(rack), _) | (None, Some(NodeRack::Known(rack))) => rack,
-            _ => return false,
-        };
-        view.brokers.get(id).is_some_and(|broker| broker.rack.as_ref() != Some(wanted))
-    })
+    observed.pods.keys().any(|broker| is_changing(observed, *broker))
+}
+
+pub(super) fn is_changing(observed: &Observed<'_>, broker: i32) -> bool {
+    let member = observed.member(broker);
+    let Some(pod) = member.pod.filter(|_| observed.cluster.spec.rack.is_some()) else { return false };
+    let wanted = match (&pod.rack, &pod.node_rack) {
+        (Some(rack), _) | (None, Some(NodeRack::Known(rack))) => rack,
+        _ => return false,
+    };
+    member.registration.is_some_and(|registration| registration.rack.as_ref() != Some(wanted))
 }

@@ -12,7 +12,7 @@ use super::size::Size;
 use super::{
     Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, claims, deleted_claims, roll,
 };
-use crate::cluster::{SingleReplica, UpdateStrategy};
+use crate::cluster::{PoolId, SingleReplica, UpdateStrategy};
 use crate::observed::{BrokersView, ClaimView, Observed};
 use crate::status::RefusalReason;
 use crate::{conditions, quantity};
@@ -37,10 +37,11 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         recover_stranded(observed, broker, claim, plan);
     }
     // A claim from the current template differs only if admission changed it, and so would every replacement.
-    let is_due =
-        |claim: &ClaimView| claim.is_bound && (claim.predates_set || !claims::is_template_current(observed));
+    let is_due = |broker: i32, claim: &ClaimView| {
+        claim.is_bound && (claim.predates_set || !claims::is_template_current(observed, PoolId::of(broker)))
+    };
     let mut due: BTreeMap<i32, String> = claims::outdated(observed)
-        .filter(|(_, claim)| is_due(claim))
+        .filter(|(broker, claim)| is_due(*broker, claim))
         .map(|(broker, _)| (broker, REASON.to_owned()))
         .collect();
     let deleted =
@@ -86,7 +87,9 @@ fn needs_larger_volume(observed: &Observed<'_>, broker: i32) -> bool {
         member.registration.is_some_and(|view| view.is_active && view.is_full && !view.is_caught_up);
     let capacity = member.claim.and_then(|claim| claim.capacity.as_ref());
     is_stuck
-        && capacity.is_some_and(|capacity| quantity::is_larger(&observed.cluster.spec.storage.size, capacity))
+        && capacity.is_some_and(|capacity| {
+            quantity::is_larger(&observed.cluster.spec.for_broker(broker).storage.size, capacity)
+        })
 }
 
 /// True while a replacement waits for a broker to fill its new volume. If the cluster stopped now, its volumes would
@@ -95,8 +98,7 @@ pub(super) fn is_filling_volume(observed: &Observed<'_>) -> bool {
     let Some(status) = &observed.cluster.status else { return false };
     let is_replacing =
         status.step.as_ref().is_some_and(|step| step.kind == OperationKind::VolumeReplacement.as_str());
-    let is_awake = observed.set.as_ref().is_some_and(|set| set.replicas > 0);
-    if !is_replacing || !is_awake || conditions::is_true(&status.conditions, "Stalled") {
+    if !is_replacing || !observed.is_awake() || conditions::is_true(&status.conditions, "Stalled") {
         return false;
     }
     observed.members().wanted().any(|member| {
@@ -168,7 +170,7 @@ fn check_cluster<'a>(observed: &'a Observed<'_>) -> Result<&'a BrokersView, Bloc
     let view = observed.brokers.as_ref().map_err(|error| (WaitReason::BrokersUnreachable, error.clone()))?;
     if observed.cluster.spec.rollout.paused {
         Err((WaitReason::Paused, "spec.rollout.paused is set".to_owned()))
-    } else if !claims::is_template_current(observed) {
+    } else if !observed.cluster.spec.pool_ids().all(|pool| claims::is_template_current(observed, pool)) {
         Err((WaitReason::PodMissing, "the StatefulSet does not have the new claim template yet".to_owned()))
     } else if view.moving() > 0 {
         Err((WaitReason::Moving, format!("{} partitions are being reassigned", view.moving())))
@@ -183,14 +185,14 @@ fn infeasible_reason(
     due: &BTreeMap<i32, String>,
 ) -> Option<String> {
     let spec = &observed.cluster.spec;
-    if spec.replicas < MIN_BROKERS {
+    if spec.total_replicas() < MIN_BROKERS {
         return Some("replacing a volume needs at least 3 brokers; raise spec.replicas".to_owned());
     }
-    let size = &spec.storage.size;
-    let limit = quantity::bytes(size)? * MAX_FILL;
     due.keys().find_map(|broker| {
+        let size = &spec.for_broker(*broker).storage.size;
+        let limit = quantity::bytes(size)? * MAX_FILL;
         let shrinks = quantity::is_larger(observed.claims.get(broker)?.capacity.as_ref()?, size);
-        match view.brokers.get(broker).filter(|_| shrinks && observed.is_available(*broker))?.bytes {
+        match view.brokers.get(broker).filter(|_| shrinks && observed.is_available(*broker))?.bytes() {
             Some(bytes) if bytes as f64 <= limit => None,
             Some(bytes) => {
                 Some(format!("broker {broker} holds {bytes} bytes, too many for a volume of {size}"))
@@ -247,11 +249,11 @@ fn recover_stranded(observed: &Observed<'_>, broker: i32, claim: &ClaimView, pla
     if !is_pending || !comeback::is_left_behind(observed, broker) || observed.cluster.spec.rollout.paused {
         return;
     }
-    if !roll::is_settled(observed, plan) || !claims::is_template_current(observed) {
+    if !roll::is_settled(observed, plan) || !claims::is_template_current(observed, PoolId::of(broker)) {
         return;
     }
     // A stopped broker cannot report the size of its replicas.
-    let size = &observed.cluster.spec.storage.size;
+    let size = &observed.cluster.spec.for_broker(broker).storage.size;
     let checked = if claim.size.as_ref().is_some_and(|present| quantity::is_larger(present, size)) {
         Err(format!("its replicas may not fit into {size}"))
     } else {

@@ -8,20 +8,26 @@ use super::size::Size;
 use super::{
     Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, claims, racks, zone_restarts,
 };
+use crate::cluster::PoolId;
 use crate::listeners::Listeners;
+use crate::objects::StatefulSetShape;
 use crate::observed::{BrokersView, Observed, PermitScope, PodView};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The ids of brokers with outdated pods, each with the reason.
-pub(super) fn restarts(observed: &Observed<'_>, hash: &str, listeners: &Listeners) -> Vec<(i32, String)> {
-    let requested_at = observed.set.as_ref().and_then(|set| set.restarted_at.clone());
+pub(super) fn restarts(
+    observed: &Observed<'_>,
+    shapes: &BTreeMap<PoolId, StatefulSetShape>,
+    listeners: &Listeners,
+) -> Vec<(i32, String)> {
     let has_moved = |broker: i32, pod: &PodView| {
         let actual = observed.brokers.as_ref().ok()?.brokers.get(&broker)?.advertised.as_ref()?;
         Some(*actual != listeners.advertised(observed.cluster, broker, pod.node_ip.as_ref()?)?)
     };
     let has_recovered = observed.pods.keys().all(|broker| observed.is_available(*broker));
     let reason = |broker: i32, pod: &PodView| {
-        if pod.hash.as_deref() != Some(hash) {
+        let requested_at = observed.set_of(broker).and_then(|set| set.restarted_at.clone());
+        if pod.hash.as_ref() != Some(&shapes.get(&PoolId::of(broker))?.hash) {
             Some("the config, image or pod template has changed".to_owned())
         } else if requested_at.is_some() && pod.restarted_at != requested_at {
             Some("kubectl rollout restart".to_owned())
@@ -39,7 +45,7 @@ pub(super) fn restarts(observed: &Observed<'_>, hash: &str, listeners: &Listener
 }
 
 pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
-    let is_recovering = plan.shape.as_ref().is_some_and(|shape| shape.recovery.is_some());
+    let is_recovering = plan.shapes.values().any(|shape| shape.recovery.is_some());
     if size.is_hibernating || is_recovering || plan.disruption.is_some() {
         return;
     }
@@ -116,11 +122,12 @@ fn urgency(observed: &Observed<'_>, view: &BrokersView, broker: i32) -> (bool, b
 
 /// True if a pod that is deleted now would be recreated from the desired template.
 pub(super) fn is_settled(observed: &Observed<'_>, plan: &Plan) -> bool {
-    let wanted = plan.shape.as_ref().map(|shape| shape.hash.as_str());
-    observed
-        .set
-        .as_ref()
-        .is_some_and(|set| set.is_active() && set.recovery.is_none() && Some(set.hash.as_str()) == wanted)
+    plan.shapes.iter().all(|(pool, shape)| {
+        observed
+            .sets
+            .get(pool)
+            .is_some_and(|set| set.is_active() && set.recovery.is_none() && set.hash == shape.hash)
+    })
 }
 
 /// Finds an outdated pod whose broker is not running, and which therefore needs no permit.

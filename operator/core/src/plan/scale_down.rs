@@ -3,10 +3,12 @@
 //! The remaining brokers must be able to take every replica, within the racks that its topic allows. The
 //! tolerance that the cluster would lose is reported, and forbids the scale-down if the spec asks for that.
 
-use super::WaitReason;
+use super::move_plans::DRAIN;
+use super::room::{self, Shortage};
+use super::{WaitReason, moves};
 use crate::observed::{BrokersView, Observed, TopicRulesView};
 use ottla_core::placement::PlacementError;
-use ottla_core::tolerance::{self, Layout, Node, Partition, Topic};
+use ottla_core::tolerance::{self, Layout, Node, Partition, Topic, Vote};
 use ottla_types::BrokerId;
 use ottla_types::tolerance::{Tolerance, TopicRules};
 use std::collections::BTreeMap;
@@ -31,15 +33,17 @@ pub(super) enum Verdict {
     Allowed,
     /// The brokers or the rules of the topics could not be read, so nothing is begun or undone.
     Undecided,
+    /// No further broker is cordoned or drained until something has happened that needs no administrator.
+    Waiting(WaitReason, String),
     /// The scale-down does not start, or is undone, until an administrator intervenes.
     Blocked(WaitReason, String),
 }
 
 pub(super) fn review(observed: &Observed<'_>, leaving: &[i32]) -> Review {
     let only = |verdict| Review { verdict, loss: None };
-    let blocked = |wait, cause: &str| {
-        Verdict::Blocked(wait, format!("cannot scale to {} brokers: {cause}", observed.cluster.spec.replicas))
-    };
+    let wanted = observed.cluster.spec.wanted_brokers().count();
+    let blocked =
+        |wait, cause: &str| Verdict::Blocked(wait, format!("cannot scale to {wanted} brokers: {cause}"));
     let Ok(view) = &observed.brokers else { return only(Verdict::Undecided) };
     // Brokers that never registered have no replica and no vote.
     if !leaving.iter().any(|broker| view.brokers.contains_key(broker)) {
@@ -66,13 +70,35 @@ pub(super) fn review(observed: &Observed<'_>, leaving: &[i32]) -> Review {
             let remedy = "restore spec.replicas, or unset spec.rollout.keepZoneTolerance";
             blocked(WaitReason::ZoneTolerance, &format!("{remedy}: {message}"))
         }
-        _ => Verdict::Allowed,
+        _ => match shortage(observed, view, rules, leaving) {
+            None => Verdict::Allowed,
+            Some(Shortage::Known(cause)) => blocked(WaitReason::Space, &cause),
+            Some(Shortage::Unknown(broker)) => Verdict::Waiting(
+                WaitReason::BrokersUnreachable,
+                format!("broker {broker} has not reported the use of its volume"),
+            ),
+        },
     };
     Review { verdict, loss }
 }
 
+/// A drain that has begun is not checked again, because its unfinished copies would count twice.
+fn shortage(
+    observed: &Observed<'_>,
+    view: &BrokersView,
+    rules: &TopicRulesView,
+    leaving: &[i32],
+) -> Option<Shortage> {
+    if DRAIN.unfinished(view).is_some_and(|stored| stored.reason == moves::drain_reason(observed)) {
+        return None;
+    }
+    // The drain itself reports why it has no moves.
+    let moves = moves::drain_moves(observed, view, rules, leaving).ok()?;
+    room::check(view, &moves).err()
+}
+
 fn too_many_replicas(observed: &Observed<'_>, view: &BrokersView) -> Option<String> {
-    let wanted = usize::try_from(observed.cluster.spec.replicas).unwrap_or(0);
+    let wanted = observed.cluster.spec.wanted_brokers().count();
     let (largest, topic) = view.largest_replication_factor()?;
     (largest > wanted).then(|| format!("topic {topic} has {largest} replicas; lower its replication factor"))
 }
@@ -110,7 +136,8 @@ fn layout(observed: &Observed<'_>, view: &BrokersView, rules: &TopicRulesView) -
         is_active: broker.is_active,
         is_voter: broker.is_voter,
         // The operator uncordons the brokers that it cordoned for an earlier target.
-        accepts_replicas: !broker.is_cordoned || recorded.contains(&id),
+        accepts_replicas: !broker.is_controller_only && (!broker.is_cordoned || recorded.contains(&id)),
+        vote: if broker.is_controller_only { Vote::Exclusive } else { Vote::Eligible },
         ..Node::new(BrokerId(id), broker.rack.clone())
     });
     let ids = |brokers: &[i32]| brokers.iter().copied().map(BrokerId).collect();

@@ -3,6 +3,7 @@
 //! This needs no right to read nodes or volumes, and makes an autoscaler add the node that the broker will need.
 
 use super::{Plan, Step};
+use crate::cluster::PoolId;
 use crate::objects::{self, SchedulingQuestion};
 use crate::observed::{Observed, PodView};
 use k8s_openapi::jiff::SignedDuration;
@@ -38,7 +39,7 @@ pub(super) fn ask(
     target: Target,
     plan: &mut Plan,
 ) -> Answer {
-    let Some(shape) = &plan.shape else { return Answer::Pending };
+    let Some(shape) = plan.shapes.get(&PoolId::of(broker)) else { return Answer::Pending };
     let kept =
         observed.claims.get(&broker).filter(|claim| target == Target::OwnVolume && !claim.is_terminating);
     // A volume cannot be brought back, so the answer for a new one must know where the other brokers have moved.

@@ -30,10 +30,12 @@ pub fn retain_omitted(resource: &mut Value, existing: &Value) {
     {
         resource["spec"]["rebalance"]["id"] = existing["spec"]["rebalance"]["id"].clone();
     }
+    let status = &existing["status"];
     let (has_default_acls, existing) =
         (resource["metadata"]["annotations"][DEFAULT_ACLS] == "true", &existing["spec"]);
     let spec = &mut resource["spec"];
     records(spec, existing);
+    pools(spec, existing, status);
     for listener in spec.get_mut("listeners").and_then(Value::as_array_mut).into_iter().flatten() {
         let with_same =
             |key: &str| items(&existing["listeners"]).iter().find(|old| old[key] == listener[key]);
@@ -50,6 +52,23 @@ pub fn retain_omitted(resource: &mut Value, existing: &Value) {
     }
     if has_default_acls {
         spec["acls"] = items(&existing["acls"]).into();
+    }
+}
+
+/// An omitted pool stays until it is empty, and a listed one keeps its volumes.
+fn pools(spec: &mut Value, existing: &Value, status: &Value) {
+    let mut pools = items(&spec["pools"]).to_vec();
+    for old in items(&existing["pools"]) {
+        let has_brokers =
+            items(&status["pools"]).iter().any(|it| it["name"] == old["name"] && it["brokers"] != 0);
+        match pools.iter_mut().find(|pool| pool["name"] == old["name"]) {
+            Some(pool) => records(pool, old),
+            None if old["replicas"] != 0 || has_brokers => pools.push(old.clone()),
+            None => {}
+        }
+    }
+    if !pools.is_empty() {
+        spec["pools"] = pools.into();
     }
 }
 

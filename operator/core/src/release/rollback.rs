@@ -126,8 +126,9 @@ impl Chart {
 
 /// Notes on the retained fields that a user would expect a rollback to reset.
 fn omissions(spec: &Value, current: &Value) -> Vec<String> {
-    let omitted =
-        ["image", "teams"].into_iter().filter(|field| spec[field].is_null() && !current[field].is_null());
+    let omitted = ["image", "teams", "pools"]
+        .into_iter()
+        .filter(|field| spec[field].is_null() && !current[field].is_null());
     omitted.map(|field| format!("spec.{field} stays, because the revision does not set it")).collect()
 }
 
@@ -168,6 +169,20 @@ fn keep_growth(spec: &mut Value, existing: &Value) -> Vec<String> {
         let size = text(&current["storage"]["size"]);
         spec["storage"]["size"] = size.into();
         notes.push(format!("spec.storage.size stays {size}, because volumes cannot shrink"));
+    }
+    let inherited = spec["storage"]["size"].clone();
+    for pool in spec.get_mut("pools").and_then(Value::as_array_mut).into_iter().flatten() {
+        let Some(old) = items(&current["pools"]).iter().find(|old| old["name"] == pool["name"]) else {
+            continue;
+        };
+        let size = text(old["storage"].get("size").unwrap_or(&inherited));
+        if is_larger(size, text(&pool["storage"]["size"])) && !is_storage_blocked(existing) {
+            pool["storage"]["size"] = size.into();
+            notes.push(format!(
+                "the size in pool {} stays {size}, because volumes cannot shrink",
+                pool["name"]
+            ));
+        }
     }
     notes
 }

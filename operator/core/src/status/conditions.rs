@@ -79,7 +79,7 @@ fn stall(plan: &Plan, outcome: &PlanOutcome) -> Option<Refusal> {
 /// Clients are served. A cluster that starts needs all its brokers, and later only enough for every partition.
 fn ready(status: &ClusterStatus, observed: &Observed<'_>) -> Verdict {
     let spec = &observed.cluster.spec;
-    if spec.hibernate && observed.set.as_ref().is_none_or(|set| set.replicas == 0) {
+    if spec.hibernate && !observed.is_awake() {
         return match observed.pods.len() {
             0 => (false, "Hibernating", "all brokers are stopped".to_owned()),
             left => (false, "Hibernating", format!("{left} brokers are stopping")),
@@ -89,7 +89,7 @@ fn ready(status: &ClusterStatus, observed: &Observed<'_>) -> Verdict {
         observed.pods.values().find_map(|pod| Some(format!("; {}: {}", pod.name, pod.problem.as_ref()?)));
     let problem = problem.unwrap_or_default();
     let ready = observed.pods.values().filter(|pod| pod.is_ready).count();
-    let shortage = format!("{ready} of {} brokers are ready{problem}", spec.replicas);
+    let shortage = format!("{ready} of {} brokers are ready{problem}", spec.total_replicas());
     let offline = status.partitions.map_or(0, |partitions| partitions.offline);
     match &observed.brokers {
         Err(_) if ready == 0 && status.cluster_id.is_none() => (false, "Creating", shortage),

@@ -36,7 +36,7 @@ pub(super) fn held_back(status: &FeaturesStatus, observed: &Observed<'_>) -> Opt
 
 /// Whether the image before the current one can still run.
 pub(super) fn rollback(status: &FeaturesStatus, observed: &Observed<'_>) -> Option<Verdict> {
-    let current = &observed.set.as_ref()?.image;
+    let current = &observed.main_set()?.image;
     let previous = status.images.iter().find(|known| known.image != *current)?;
     Some(match previous.incompatibility(&status.levels) {
         Some(cause) => (false, "LevelRaised", cause),

@@ -12,7 +12,7 @@ pub(super) fn update(status: &mut ClusterStatus, observed: &Observed<'_>) {
     let generation = status.observed_generation;
     let view = observed.brokers.as_ref().ok();
     let have_all_answered =
-        view.is_some_and(|view| view.brokers.keys().all(|id| view.near_limits.contains_key(id)));
+        view.is_some_and(|view| view.data_brokers().all(|(id, _)| view.near_limits.contains_key(id)));
     if let Some((reason, message)) = view.and_then(describe) {
         set(&mut status.conditions, KIND, true, reason, &message, generation);
     } else if have_all_answered {

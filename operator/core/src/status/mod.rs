@@ -4,11 +4,13 @@ mod conditions;
 mod features;
 mod limits;
 mod overdue;
+mod pools;
 mod tolerance;
 
 use crate::certificates::{self, CaKind};
-use crate::cluster::{BrokerPodStatus, ClusterStatus, PartitionCounts, StepStatus, TlsMode, TlsStatus};
-use crate::names;
+use crate::cluster::{
+    BrokerPodStatus, ClusterStatus, PartitionCounts, PoolId, StepStatus, TlsMode, TlsStatus,
+};
 use crate::observed::{BrokersView, Observed, PodView};
 use crate::plan::{Operation, Plan, WaitReason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -55,11 +57,11 @@ pub enum RefusalReason {
     StorageBlocked,
     /// Brokers or clients would refuse a CA, a certificate or a trust store.
     InvalidCertificate,
-    /// A Gateway refuses a route.
+    /// A Gateway or an OpenShift router refuses a route.
     RouteRefused,
     /// Two brokers or listeners advertise the same address.
     SharedAddress,
-    /// The CustomResourceDefinition of cert-manager or of the Gateway API is not installed.
+    /// The CustomResourceDefinition of cert-manager, the Gateway API or OpenShift is not installed.
     MissingApi,
     /// The brokers have had no quorum for a while, and no recovery is requested.
     NoQuorum,
@@ -141,15 +143,15 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
         before.listeners
     };
     let view = observed.brokers.as_ref().ok();
-    let accepted = plan.shape.as_ref().filter(|_| !plan.holds_image);
+    let accepted = plan.shapes.values().next().filter(|_| !plan.holds_image);
     let image = accepted.map(|shape| shape.image.clone()).or_else(|| before.image.clone());
     let ready = observed.pods.values().filter(|pod| pod.is_ready).count();
     let operation = plan.operation.as_ref().map(|operation| with_outcome(operation, outcome));
     let mut status = ClusterStatus {
         observed_generation: cluster.metadata.generation,
-        replicas: count(observed.pods.len()),
-        selector: names::selector_text(&cluster.name_any()),
-        ready_brokers: format!("{ready}/{}", plan.replicas),
+        replicas: count(observed.pods.range(PoolId::DEFAULT.all_ids()).count()),
+        selector: pools::default_selector(cluster),
+        ready_brokers: format!("{ready}/{}", cluster.spec.total_replicas()),
         version: image.as_deref().and_then(tag),
         image,
         default_image: before.default_image.or_else(|| Some(observed.default_image.to_owned())),
@@ -165,6 +167,10 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
         step: operation.as_ref().map(|operation| step(operation, observed, before.step.as_ref(), now)),
         recovery: plan.recovery.clone(),
         rebalance: plan.rebalance.clone(),
+        pools: pools::of(observed, plan),
+        nominal_brokers: Some(plan.nominal_brokers)
+            .filter(|_| !plan.shapes.is_empty())
+            .or(before.nominal_brokers),
         spreading: before.spreading,
         leaving: before.leaving,
         dynamic_config_keys: before.dynamic_config_keys,
@@ -173,6 +179,7 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
     conditions::update(&mut status, observed, plan, outcome);
     tolerance::update(&mut status, observed, plan);
     limits::update(&mut status, observed);
+    pools::update_growth(&mut status, plan);
     crate::conditions::stamp(&mut status.conditions, now);
     status
 }
@@ -227,19 +234,17 @@ fn voters(view: &BrokersView) -> Vec<i32> {
 
 fn brokers(observed: &Observed<'_>, plan: &Plan, before: &[BrokerPodStatus]) -> Vec<BrokerPodStatus> {
     let mut all: Vec<_> = observed.pods.iter().map(|(&id, pod)| broker(observed, plan, id, pod)).collect();
-    if observed.pods.is_empty() || observed.cluster.spec.hibernate {
-        // Stopped brokers stay in the status, which determines the size after hibernation.
-        let stopped = before.iter().filter(|broker| !observed.pods.contains_key(&broker.id));
-        all.extend(stopped.map(|broker| BrokerPodStatus {
-            ready: false,
-            in_sync: false,
-            leaders: 0,
-            restart_reason: None,
-            problem: None,
-            ..broker.clone()
-        }));
-        all.sort_unstable_by_key(|broker| broker.id);
-    }
+    // Stopped brokers stay in the status, which determines the size after hibernation.
+    let stopped = before.iter().filter(|broker| observed.is_stopped(broker.id));
+    all.extend(stopped.map(|broker| BrokerPodStatus {
+        ready: false,
+        in_sync: false,
+        leaders: 0,
+        restart_reason: None,
+        problem: None,
+        ..broker.clone()
+    }));
+    all.sort_unstable_by_key(|broker| broker.id);
     all
 }
 
@@ -289,7 +294,7 @@ fn step(
     let since = same.and_then(|before| before.since.clone()).unwrap_or(Time(now));
     let total = same.map_or(operation.remaining, |before| before.total.max(operation.remaining));
     let bytes: Vec<i64> =
-        observed.members().unwanted().filter_map(|member| member.registration?.bytes).collect();
+        observed.members().unwanted().filter_map(|member| member.registration?.bytes()).collect();
     let done = total - operation.remaining;
     let estimated_end = (done > 0 && operation.remaining > 0)
         .then(|| {

@@ -50,7 +50,7 @@ fn no_progress(status: &ClusterStatus, observed: &Observed<'_>) -> Option<Refusa
 /// `None` for a wait that was asked for, or whose length depends on the amount of data.
 const fn remedy(wait: WaitReason) -> Option<&'static str> {
     Some(match wait {
-        WaitReason::Paused | WaitReason::Moving => return None,
+        WaitReason::Paused | WaitReason::Moving | WaitReason::ClientRefresh => return None,
         WaitReason::PodStopping | WaitReason::PodMissing | WaitReason::Scheduling => {
             "check the Events of the pods and of the StatefulSet"
         }
@@ -61,9 +61,10 @@ const fn remedy(wait: WaitReason) -> Option<&'static str> {
         | WaitReason::Quorum
         | WaitReason::NotEnoughInSync => "follow the advice of `ottla cluster health`",
         WaitReason::SingleReplica => "add replicas, or set spec.rollout.singleReplica",
-        WaitReason::ReplicationFactor | WaitReason::Placement | WaitReason::ZoneTolerance => {
-            "restore spec.replicas"
-        }
+        WaitReason::ReplicationFactor
+        | WaitReason::Placement
+        | WaitReason::ZoneTolerance
+        | WaitReason::Space => "restore spec.replicas",
         WaitReason::Refused => "remove the cause, or revert the change",
         WaitReason::AddressPending => "check the Events of the listener's Services and routes",
         WaitReason::CertificatePending => "provide the Secret, or check the Events of its Certificate",

@@ -19,9 +19,8 @@ pub(super) fn check(spec: &ClusterSpec) -> Vec<FieldError> {
             reserved_port(listener),
             authentication(listener),
             unused_field(listener),
-            routing(listener, spec.replicas)
-                .or_else(|| shared_address(listener, spec.replicas, &mut addresses)),
-            invalid_host(listener, spec.replicas),
+            routing(listener, spec).or_else(|| shared_address(listener, spec, &mut addresses)),
+            invalid_host(listener, spec),
         ];
         let field = format!("spec.listeners[{}]", listener.name);
         errors
@@ -114,19 +113,21 @@ fn unused_field(listener: &Listener) -> Option<String> {
 }
 
 /// A proxy tells the brokers apart only by the server name in the TLS handshake.
-fn routing(listener: &Listener, replicas: i32) -> Option<String> {
+fn routing(listener: &Listener, spec: &ClusterSpec) -> Option<String> {
     if !listener.kind.is_routed() {
         return None;
     }
-    let hosts = (0..replicas).map(|broker| listener.configured_host(broker));
-    let hosts: Vec<Option<String>> = hosts.chain([listener.bootstrap.host.clone()]).collect();
+    let hosts = spec.wanted_brokers().map(|broker| listener.configured_host(broker));
+    let mut hosts: Vec<Option<String>> = hosts.chain([listener.bootstrap.host.clone()]).collect();
+    // OpenShift assigns the hosts that the spec leaves open.
+    hosts.retain(|host| host.is_some() || listener.kind != ListenerType::Route);
     let distinct: BTreeSet<&String> = hosts.iter().flatten().filter(|host| is_dns_name(host)).collect();
     let reason = if !listener.tls {
-        "Ingress and TLSRoute require tls: true"
+        "Route, Ingress and TLSRoute require tls: true"
     } else if listener.kind == ListenerType::TlsRoute && listener.parent_refs.is_empty() {
         "TLSRoute requires parentRefs"
     } else if distinct.len() < hosts.len() {
-        "Ingress and TLSRoute require a different DNS name for bootstrap.host and for each broker, such as \
+        "Route, Ingress and TLSRoute require a different DNS name for bootstrap.host and for each broker, such as \
          advertisedHost: broker-{id}.example.com"
     } else {
         return None;
@@ -137,7 +138,7 @@ fn routing(listener: &Listener, replicas: i32) -> Option<String> {
 /// Adds the addresses that the spec determines to `taken`. Each must lead to one broker and one listener.
 fn shared_address(
     listener: &Listener,
-    replicas: i32,
+    spec: &ClusterSpec,
     taken: &mut BTreeMap<(String, i32), String>,
 ) -> Option<String> {
     let of_broker = |broker| {
@@ -152,15 +153,15 @@ fn shared_address(
     let bootstrap = listener.bootstrap.host.clone().filter(|_| listener.kind.is_routed());
     let port = listener.advertised_port.unwrap_or(ROUTED_PORT);
     let bootstrap = bootstrap.map(|host| ("bootstrap.host".to_owned(), host, port));
-    (0..replicas).filter_map(of_broker).chain(bootstrap).find_map(|(user, host, port)| {
+    spec.wanted_brokers().filter_map(of_broker).chain(bootstrap).find_map(|(user, host, port)| {
         let other = taken.insert((host.clone(), port), format!("{user} of listener {}", listener.name))?;
         let remedy = "use another host, such as one with {id}, or another advertisedPort";
         Some(format!("{user} has the address {host}:{port}, as does {other}; {remedy}"))
     })
 }
 
-fn invalid_host(listener: &Listener, replicas: i32) -> Option<String> {
-    let advertised = (0..replicas).filter_map(|broker| listener.configured_host(broker));
+fn invalid_host(listener: &Listener, spec: &ClusterSpec) -> Option<String> {
+    let advertised = spec.wanted_brokers().filter_map(|broker| listener.configured_host(broker));
     let alternatives = listener.alternative_names.iter().map(|name| name.strip_prefix("*.").unwrap_or(name));
     let mut hosts = advertised.chain(listener.bootstrap.host.clone()).chain(alternatives.map(str::to_owned));
     let is_address =

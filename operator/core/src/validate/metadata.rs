@@ -50,7 +50,7 @@ fn size_error(annotations: &Entries) -> Option<&'static str> {
     (bytes > MAX_ANNOTATION_BYTES).then_some("must not exceed 128 KiB")
 }
 
-fn object(path: &str, labels: &Entries, annotations: &Entries) -> Vec<FieldError> {
+pub(super) fn object(path: &str, labels: &Entries, annotations: &Entries) -> Vec<FieldError> {
     let size = ("annotations".to_owned(), size_error(annotations));
     let labels = labels.iter().map(|(key, value)| (format!("labels[{key}]"), label_error(key, value)));
     let annotations = annotations.keys().map(|key| (format!("annotations[{key}]"), key_error(key)));

@@ -5,11 +5,12 @@ mod console;
 mod listeners;
 mod metadata;
 mod pod_template;
+mod pools;
 mod schema_registry;
 mod text;
 
 use crate::cluster::{Cluster, ClusterSpec, RestartUnit};
-use crate::config::PERMIT_SAME_RACK;
+use crate::config::{PERMIT_SAME_RACK, QUORUM_ONLY};
 use ottla_types::settings::{InvalidSetting, broker, group, ottla, topic};
 use ottla_types::share::{FILTER, TOPICS};
 use std::collections::BTreeMap;
@@ -49,6 +50,7 @@ pub fn cluster(cluster: &Cluster) -> Vec<FieldError> {
     invalid.extend(schema_registry::check(spec));
     invalid.extend(metadata::check(spec));
     invalid.extend(authorities::check(cluster));
+    invalid.extend(pools::check(spec));
     invalid.extend(text::check(spec));
     invalid.extend(pod_template::check(cluster));
     invalid
@@ -73,6 +75,9 @@ fn forbidden_setting(spec: &ClusterSpec, key: &str) -> Option<&'static str> {
     ];
     if key == PERMIT_SAME_RACK && spec.rollout.restart_by == RestartUnit::Zone {
         return Some("the operator derives this from spec.rollout.restartBy");
+    }
+    if key == QUORUM_ONLY {
+        return Some("the operator derives this from the roles in spec.pools");
     }
     // The mechanism may follow the name of the listener, as in `listener.name.a.plain.sasl.jaas.config`.
     let unprefixed = key.strip_prefix("listener.name.").unwrap_or(key);

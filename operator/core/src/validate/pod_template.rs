@@ -4,7 +4,6 @@ use super::FieldError;
 use crate::cluster::Cluster;
 use crate::names;
 use k8s_openapi::api::core::v1::{Container, EnvVar, Volume, VolumeMount};
-use kube::ResourceExt;
 use std::path::{Component, Path};
 
 const OWN_VOLUMES: [&str; 3] = [names::DATA_VOLUME, names::CONFIG_VOLUME, names::POD_VOLUME];
@@ -13,7 +12,7 @@ pub(super) fn check(cluster: &Cluster) -> Vec<FieldError> {
     let template = &cluster.spec.pod_template;
     [
         each("env", &template.env, variable),
-        each("volumes", &template.volumes, |one| volume(one, &cluster.name_any())),
+        each("volumes", &template.volumes, |one| volume(one, cluster)),
         each("volumeMounts", &template.volume_mounts, |one| {
             broker_mount(one).or_else(|| mount(one, cluster))
         }),
@@ -38,12 +37,12 @@ fn variable(EnvVar { name, .. }: &EnvVar) -> Option<String> {
         .then(|| format!("{name} is set by the operator"))
 }
 
-fn volume(volume: &Volume, cluster: &str) -> Option<String> {
+fn volume(volume: &Volume, cluster: &Cluster) -> Option<String> {
     if OWN_VOLUMES.contains(&volume.name.as_str()) || volume.name.starts_with(names::TLS_VOLUME_PREFIX) {
         return Some(format!("the name {} is reserved", volume.name));
     }
     let claim = &volume.persistent_volume_claim.as_ref()?.claim_name;
-    (*claim == names::claim(cluster, names::broker_of(claim)?))
+    (*claim == cluster.claim_name(names::broker_of(claim)?))
         .then(|| format!("{claim} belongs to a single broker"))
 }
 

@@ -20,6 +20,10 @@ SOURCES = {
         "github.com/prometheus-operator/prometheus-operator@v0.95.2",
         "example/prometheus-operator-crd",
     ),
+    "route.openshift.io": (
+        "github.com/openshift/api@v0.0.0-20260213204242-d34f11c515b3",
+        "route/v1/zz_generated.crd-manifests",
+    ),
 }
 
 
@@ -35,8 +39,9 @@ def _read(name: str) -> str:
     except (OSError, subprocess.TimeoutExpired, ValueError, KeyError):
         # A skipped test would fail CI.
         pytest.xfail(f"the Go module {module} is not available")
+    file = f"{plural}.crd.yaml" if group.endswith("openshift.io") else f"{group}_{plural}.yaml"
     with zipfile.ZipFile(path) as archive:
-        return archive.read(f"{module}/{folder}/{group}_{plural}.yaml").decode()
+        return archive.read(f"{module}/{folder}/{file}").decode()
 
 
 @contextlib.contextmanager

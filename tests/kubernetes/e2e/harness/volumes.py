@@ -36,21 +36,22 @@ def snapshot(cluster: Cluster, broker: int) -> Path:
     return target
 
 
-def claim(cluster: Cluster, broker: int) -> None:
+def claim(cluster: Cluster, broker: int, class_name: str = "") -> None:
     """Creates the claim of a restored volume. The broker's pod is pending until `provide` is called."""
     labels = dict(label.split("=") for label in (SELECTOR + cluster.name).split(","))
     cluster.namespace.apply({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim",
         "metadata": {"name": f"data-{cluster.name}-{broker}", "labels": labels},
-        "spec": {"accessModes": ["ReadWriteOnce"], "storageClassName": "",
+        "spec": {"accessModes": ["ReadWriteOnce"], "storageClassName": class_name,
                  "volumeName": f"{cluster.namespace.name}-{broker}", "resources": {"requests": {"storage": "1Gi"}}}})
 
 
-def provide(cluster: Cluster, broker: int, path: Path) -> None:
+def provide(cluster: Cluster, broker: int, path: Path, class_name: str = "") -> None:
     """Creates the PersistentVolume for a `claim`."""
     kubectl("apply", "-f", "-", stdin={
         "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": f"{cluster.namespace.name}-{broker}"},
-        "spec": {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "hostPath": {"path": str(path)}}})
+        "spec": {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "hostPath": {"path": str(path)},
+                 "storageClassName": class_name}})
 
 
 def lose(cluster: Cluster, *brokers: int) -> None:

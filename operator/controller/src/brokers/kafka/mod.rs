@@ -16,7 +16,9 @@ use ottla_client::{
 use ottla_operator_core::cluster::FeatureLevel;
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::groups::{RedriveOutcome, RedriveStep};
-use ottla_operator_core::observed::{BrokerView, BrokersView, LimitView, PartitionView, PermitScope};
+use ottla_operator_core::observed::{
+    BrokerView, BrokersView, LimitView, PartitionView, PermitScope, VolumeUsage,
+};
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
 use ottla_types::mirror::{HandoverReport, HandoverRequest};
@@ -98,6 +100,9 @@ impl KafkaBrokers {
         let moving = self.admin.reassignments().await?;
         let dynamic = self.defaults().await?;
         let ids = topics.iter().map(|topic| (topic.name.clone(), topic.id.to_string())).collect();
+        let controllers = status.controllers.iter().map(|node| {
+            (node.id, BrokerView { is_controller_only: true, ..broker_view(node, &status.full_controllers) })
+        });
         let view = BrokersView {
             cluster_id: status.cluster_id,
             controller: status.controller,
@@ -105,6 +110,7 @@ impl KafkaBrokers {
                 .brokers
                 .iter()
                 .map(|broker| (broker.id, broker_view(broker, &status.full_brokers)))
+                .chain(controllers)
                 .collect(),
             partitions: partitions(&topics, &moving),
             under_min_isr: count(status.partitions.under_min_isr),
@@ -143,7 +149,8 @@ fn broker_view(broker: &BrokerStatus, full_brokers: &[i32]) -> BrokerView {
         permit: broker.permit.as_ref().map(|permit| permit.epoch),
         unused_permit: unused
             .map(|permit| if permit.forced { PermitScope::Cluster } else { PermitScope::Broker }),
-        bytes: None,
+        is_controller_only: false,
+        usage: None,
         advertised: None,
     }
 }
@@ -236,10 +243,17 @@ impl Brokers for KafkaBrokers {
         async move { self.admin.declare_managed(broker, kind, names).await.map_err(text) }.boxed()
     }
 
-    fn replica_bytes(&self, broker: i32) -> AdminFuture<'_, i64> {
+    fn volume_usage(&self, broker: i32) -> AdminFuture<'_, VolumeUsage> {
         async move {
             let dirs = self.admin.describe_log_dirs(broker, None).await.map_err(text)?;
-            Ok(dirs.iter().flat_map(|dir| &dir.replicas).map(|replica| replica.bytes.max(0)).sum())
+            let measured = dirs.into_iter().find(|dir| dir.total_bytes > 0 && dir.usable_bytes >= 0);
+            let dir = measured.ok_or("the broker cannot measure its volume")?;
+            let sizes = dir.replicas.into_iter().map(|it| ((it.topic, it.partition), it.bytes.max(0)));
+            Ok(VolumeUsage {
+                total_bytes: dir.total_bytes,
+                free_bytes: dir.usable_bytes,
+                replica_bytes: sizes.collect(),
+            })
         }
         .boxed()
     }

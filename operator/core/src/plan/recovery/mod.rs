@@ -8,16 +8,14 @@ mod incident;
 mod proposal;
 
 use super::comeback::{self, Comeback};
+use super::size::Size;
 use super::{Disruption, Operation, OperationKind, Plan, WaitReason, deleted_claims};
 use crate::cluster::{Recovery, RecoveryPhase, RecoveryPlan, RecoveryStatus};
-use crate::members::ids_of_set;
-use crate::names;
 use crate::objects::RecoveryTask;
 use crate::observed::{Observed, PodView};
 use crate::status::RefusalReason;
 use incident::Incident;
 use k8s_openapi::jiff::SignedDuration;
-use kube::ResourceExt;
 
 /// The time that brokers get to form a quorum before the Cluster is reported as stalled.
 const QUORUM_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
@@ -27,10 +25,10 @@ pub(super) fn status(observed: &Observed<'_>) -> Option<RecoveryStatus> {
     incident::detect(observed).map(|(_, status)| status)
 }
 
-pub(super) fn plan(observed: &Observed<'_>, replicas: i32, plan: &mut Plan) {
+pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     let task = incident::detect(observed).and_then(|(incident, status)| {
         let request = observed.cluster.spec.recovery.as_ref().filter(|one| one.incident == status.incident);
-        let mut planner = Planner { observed, replicas, status, plan };
+        let mut planner = Planner { observed, size, status, plan };
         let task = match (incident, request) {
             (Incident::UnusableMetadata(broker), _) => planner.rejoin(broker, request),
             (Incident::NoQuorum, Some(request)) => Some(planner.new_quorum(request)),
@@ -42,13 +40,14 @@ pub(super) fn plan(observed: &Observed<'_>, replicas: i32, plan: &mut Plan) {
         planner.plan.recovery = Some(planner.status);
         task
     });
-    let Some(shape) = &mut plan.shape else { return };
-    shape.recovery = task;
-    let is_template_current = observed
-        .set
-        .as_ref()
-        .is_some_and(|set| set.is_active() && set.hash == shape.hash && set.recovery == shape.recovery);
-    let due = outdated_pods(observed, shape.recovery.as_ref(), &shape.hash, replicas);
+    plan.shapes.values_mut().for_each(|shape| shape.recovery.clone_from(&task));
+    let is_template_current = plan.shapes.iter().all(|(pool, shape)| {
+        observed
+            .sets
+            .get(pool)
+            .is_some_and(|set| set.is_active() && set.hash == shape.hash && set.recovery == task)
+    });
+    let due = outdated_pods(observed, task.as_ref(), plan, size);
     if due.is_empty() || observed.cluster.spec.hibernate {
         return;
     }
@@ -76,22 +75,19 @@ pub(super) fn plan(observed: &Observed<'_>, replicas: i32, plan: &mut Plan) {
 }
 
 /// The brokers whose pods have to be recreated now, to begin `task` or to abandon an earlier one.
-fn outdated_pods(
-    observed: &Observed<'_>,
-    task: Option<&RecoveryTask>,
-    hash: &str,
-    replicas: i32,
-) -> Vec<i32> {
-    let is_current = |pod: &PodView| pod.recovery.as_ref() == task && pod.hash.as_deref() == Some(hash);
+fn outdated_pods(observed: &Observed<'_>, task: Option<&RecoveryTask>, plan: &Plan, size: &Size) -> Vec<i32> {
+    let is_current = |id: i32, pod: &PodView| {
+        pod.recovery.as_ref() == task && pod.hash.as_ref() == plan.shape_of(id).map(|shape| &shape.hash)
+    };
     let is_waiting =
-        |id| observed.pods.get(&id).is_some_and(|pod| is_current(pod) && pod.volume_report.is_some());
+        |id| observed.pods.get(&id).is_some_and(|pod| is_current(id, pod) && pod.volume_report.is_some());
     let is_due = |id: i32, pod: &PodView| match (task, &pod.recovery) {
         // The survivor is last, so that the others can offer their logs as soon as it elects leaders.
         (Some(RecoveryTask::NewQuorum { broker, .. }), _) if *broker == id => {
-            !is_current(pod) && ids_of_set(replicas).all(|other| other == id || is_waiting(other))
+            !is_current(id, pod) && size.planned().all(|other| other == id || is_waiting(other))
         }
-        (Some(RecoveryTask::Rejoin { broker, .. }), _) if *broker == id => !is_current(pod),
-        (Some(RecoveryTask::Inspect { .. } | RecoveryTask::NewQuorum { .. }), _) => !is_current(pod),
+        (Some(RecoveryTask::Rejoin { broker, .. }), _) if *broker == id => !is_current(id, pod),
+        (Some(RecoveryTask::Inspect { .. } | RecoveryTask::NewQuorum { .. }), _) => !is_current(id, pod),
         (_, None) => false,
         (_, Some(RecoveryTask::Inspect { .. })) => true,
         (_, Some(_)) => !pod.is_running && (observed.brokers.is_err() || pod.problem.is_some()),
@@ -102,7 +98,7 @@ fn outdated_pods(
 
 struct Planner<'a> {
     observed: &'a Observed<'a>,
-    replicas: i32,
+    size: &'a Size,
     status: RecoveryStatus,
     plan: &'a mut Plan,
 }
@@ -119,7 +115,7 @@ impl Planner<'_> {
              volumes were lost or restored, keep the remaining ones and set spec.recovery.incident to {}: this \
              stops the brokers and shows a plan, but changes no data{}",
             self.status.incident,
-            self.problem(ids_of_set(self.replicas))
+            self.problem(self.size.planned())
         );
         self.stall(RefusalReason::NoQuorum, message);
     }
@@ -143,8 +139,7 @@ impl Planner<'_> {
                 let (cluster, broker) = (self.observed.cluster, proposed.broker);
                 let survivor = self.status.volumes.iter().find(|volume| volume.broker == broker);
                 let fingerprint = survivor.map(|volume| volume.fingerprint()).unwrap_or_default();
-                let namespace = cluster.namespace().unwrap_or_default();
-                let address = names::broker_address(&cluster.name_any(), &namespace, broker);
+                let address = cluster.broker_address(broker);
                 let has_other_logs =
                     self.status.volumes.iter().any(|one| one.broker != broker && one.logs > 0);
                 let plan = self.execute(proposed);
@@ -178,8 +173,8 @@ impl Planner<'_> {
             pod.volume_report.clone().filter(|_| pod.recovery.as_ref() == Some(inspection))
         };
         (self.status.phase, self.status.plan) = (RecoveryPhase::Inspecting, None);
-        self.status.volumes = ids_of_set(self.replicas).filter_map(report).collect();
-        let missing: Vec<i32> = ids_of_set(self.replicas).filter(|id| report(*id).is_none()).collect();
+        self.status.volumes = self.size.planned().filter_map(report).collect();
+        let missing: Vec<i32> = self.size.planned().filter(|id| report(*id).is_none()).collect();
         let Some(&broker) = missing.first() else { return true };
         let message = format!(
             "waiting for new pods to inspect the volumes of brokers {missing:?}{}",
@@ -208,7 +203,7 @@ impl Planner<'_> {
     /// Reports the execution of a plan, and returns its id.
     fn execute(&mut self, accepted: RecoveryPlan) -> String {
         let (id, broker) = (accepted.id.clone(), accepted.broker);
-        let message = format!("executing {id} on broker {broker}{}", self.problem(ids_of_set(self.replicas)));
+        let message = format!("executing {id} on broker {broker}{}", self.problem(self.size.planned()));
         let wait = Some(WaitReason::BrokerNotBack);
         self.plan.report(Operation::new(OperationKind::Recovery, Some(broker), wait, message, 1));
         (self.status.phase, self.status.plan) = (RecoveryPhase::Executing, Some(accepted));

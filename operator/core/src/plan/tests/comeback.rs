@@ -20,11 +20,11 @@ fn a_move_that_cannot_end_does_not_begin() {
         (3, "Replace", "typo", false, "add a node"),
     ] {
         let mut model = settled(json!({"replicas": replicas, "storage": {"updateStrategy": strategy}}));
-        let before = (uids(&model), model.observe().set);
+        let before = (uids(&model), model.observe().sets);
         choose_pool(&mut model, pool);
         model.cluster.spec.hibernate = hibernate;
         run_with_status(&mut model, 130);
-        assert_eq!((uids(&model), model.observe().set), before);
+        assert_eq!((uids(&model), model.observe().sets), before);
         assert_condition(&model, "Stalled", &["True/Unschedulable", remedy, "0/6 nodes"]);
         assert_condition(&model, "Ready", &["True"]);
         model.cluster.spec.pod_template.node_selector.clear();
@@ -97,8 +97,8 @@ fn hibernation_also_waits_while_the_stateful_set_is_being_recreated() {
     let mut model = settled(json!({}));
     model.prune_claim(0);
     model.cluster.spec.hibernate = true;
-    let observed = Observed { set: None, ..model.observe() };
-    assert_eq!(next(&observed).shape.unwrap().replicas, 3);
+    let observed = Observed { sets: [].into(), ..model.observe() };
+    assert_eq!(next(&observed).shapes[&PoolId::DEFAULT].replicas, 3);
 }
 
 #[test]

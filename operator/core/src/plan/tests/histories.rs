@@ -96,7 +96,7 @@ pub(super) fn assert_converges(model: &mut Model) {
     }
     model.settle();
     assert!(model.executor.view().iter().all(|stored| stored.state.is_finished()));
-    let wanted: Vec<i32> = (0..model.cluster.spec.replicas).collect();
+    let wanted: Vec<i32> = model.cluster.spec.wanted_ids().collect();
     assert_eq!(model.pods(), wanted.clone());
     assert_eq!(model.registered(), wanted.clone());
     assert_eq!(model.claims(), wanted);

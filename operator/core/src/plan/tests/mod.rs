@@ -2,6 +2,7 @@ mod authorities;
 mod comeback;
 mod deleted_claims;
 mod features;
+mod growth;
 mod histories;
 mod limits;
 mod listener_faults;
@@ -15,6 +16,7 @@ mod model_zones;
 mod moves;
 mod outside_world;
 mod placement;
+mod pools;
 mod racks;
 mod recovery;
 mod reporting;
@@ -230,7 +232,7 @@ fn a_cluster_resumes_from_hibernation_at_its_previous_size() {
     model.cluster.spec.hibernate = false;
     model.cluster.spec.replicas = 3;
     let plan = next(&model.observe());
-    assert_eq!(plan.shape.unwrap().replicas, 4);
+    assert_eq!(plan.shapes[&PoolId::DEFAULT].replicas, 4);
     model.settle();
     assert_eq!(model.pods(), [0, 1, 2]);
 }
@@ -267,7 +269,7 @@ fn volumes_grow_and_new_brokers_get_the_new_size() {
     model.cluster.spec.storage.size = "2Gi".to_owned();
     model.settle();
     assert!(model.observe().claims.values().all(|claim| claim.size.as_deref() == Some("2Gi")));
-    assert_eq!(model.observe().set.unwrap().claim.unwrap().size, "2Gi");
+    assert_eq!(model.observe().sets[&PoolId::DEFAULT].claim.as_ref().unwrap().size, "2Gi");
     assert_eq!(model.pods(), [0, 1, 2]);
 }
 
@@ -289,7 +291,7 @@ fn nothing_happens_to_a_paused_an_invalid_or_a_deleted_cluster() {
     model.cluster.spec.image = Some("ottla:2".to_owned());
     let is_quiescent = |model: &Model| {
         let plan = next(&model.observe());
-        plan.shape.is_none() && plan.steps.is_empty() && plan.disruption.is_none()
+        plan.shapes.is_empty() && plan.steps.is_empty() && plan.disruption.is_none()
     };
     model.cluster.spec.paused = true;
     assert!(is_quiescent(&model));

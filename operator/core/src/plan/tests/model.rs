@@ -7,12 +7,14 @@ use super::model_nodes::Nodes;
 use super::model_security::Security;
 use super::model_zones::Zones;
 use super::{Disruption, Plan, Restart, Step};
-use crate::cluster::{BrokerPodStatus, Cluster, ClusterSpec, ClusterStatus, RetentionPolicy, SingleReplica};
+use crate::cluster::{
+    BrokerPodStatus, Cluster, ClusterSpec, ClusterStatus, PoolId, RetentionPolicy, SingleReplica,
+};
 use crate::config::PERMIT_SAME_RACK;
 use crate::objects::StatefulSetShape;
 use crate::observed::{
     BrokerView, BrokersView, ClaimView, Observed, PartitionView, PermitScope, PodView, ServiceView,
-    StatefulSetView,
+    StatefulSetView, VolumeUsage,
 };
 use ottla_core::metadata::feature::MOVE_PLANS;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +24,7 @@ pub(super) const MIN_INSYNC: usize = 2;
 
 pub(super) struct Model {
     pub cluster: Cluster,
-    set: Option<StatefulSetView>,
+    sets: BTreeMap<PoolId, StatefulSetView>,
     pods: BTreeMap<i32, Pod>,
     claims: BTreeMap<i32, ClaimView>,
     registered: BTreeMap<i32, Broker>,
@@ -44,6 +46,9 @@ pub(super) struct Model {
     pub nodes: Nodes,
     /// The brokers that each plan has restarted together.
     pub restarted: Vec<Vec<i32>>,
+    pub replica_bytes: i64,
+    /// The number of replicas that reassignments have copied.
+    pub copies: usize,
     uids: u64,
 }
 
@@ -75,7 +80,9 @@ impl Model {
         cluster.metadata.namespace = Some("shop".to_owned());
         Self {
             cluster,
-            set: None,
+            sets: BTreeMap::new(),
+            replica_bytes: 1 << 20,
+            copies: 0,
             pods: BTreeMap::new(),
             claims: BTreeMap::new(),
             registered: BTreeMap::new(),
@@ -128,10 +135,12 @@ impl Model {
             && self.registered.keys().filter(|id| self.is_up(**id)).count() * 2 > self.registered.len();
         let brokers =
             if has_quorum && !self.is_unreachable { Ok(self.view()) } else { Err("no answer".to_owned()) };
+        let (sets, unlisted): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            self.sets.clone().into_iter().partition(|(pool, _)| self.cluster.spec.has_pool(*pool));
         Observed {
             cluster: &self.cluster,
             default_image: "ottla:1",
-            set: self.set.clone(),
+            sets,
             pods: self
                 .pods
                 .iter()
@@ -144,7 +153,8 @@ impl Model {
                 .security
                 .view(&self.cluster, self.pods.iter().map(|(id, pod)| (*id, &pod.view))),
             image_check: self.features.check.clone(),
-            template_fault: None,
+            template_faults: [].into(),
+            unlisted_sets: unlisted.into_values().collect(),
             scheduling_checks: self.nodes.checks(),
             topic_rules: Some(Ok(self.zones.rules(&self.partitions, self.features.level))),
             now: self.security.now,
@@ -174,7 +184,8 @@ impl Model {
                 replicas,
                 permit: broker.permit,
                 unused_permit: broker.unused_permit,
-                bytes: Some(i64::from(replicas) << 20),
+                usage: self.usage(id),
+                is_controller_only: self.cluster.spec.is_controller_only(id),
                 ..BrokerView::default()
             };
             (id, view)
@@ -193,6 +204,22 @@ impl Model {
             dynamic: self.dynamic.clone(),
             features: responding.iter().map(|pod| self.features.view(&pod.view.image)).collect(),
         }
+    }
+
+    fn usage(&self, id: i32) -> Option<VolumeUsage> {
+        let total_bytes = crate::quantity::bytes(self.claims.get(&id)?.capacity.as_ref()?)? as i64;
+        let held = self.partitions.iter().filter(|partition| partition.is_on(id));
+        let replica_bytes: BTreeMap<_, _> =
+            held.map(|it| ((it.topic.clone(), it.partition), self.replica_bytes)).collect();
+        Some(VolumeUsage {
+            total_bytes,
+            free_bytes: total_bytes - replica_bytes.values().sum::<i64>(),
+            replica_bytes,
+        })
+    }
+
+    fn ids_in_sets(&self) -> Vec<i32> {
+        self.sets.iter().flat_map(|(pool, set)| pool.ids(set.replicas)).collect()
     }
 
     /// Applies a plan, but crashes after `writes` writes. Returns false if it crashed.
@@ -217,15 +244,18 @@ impl Model {
         if plan.holds_pods {
             return true;
         }
-        if let Some(shape) = &plan.shape {
+        for shape in plan.shapes.values() {
             if !may() {
                 return false;
             }
             self.shape(shape, plan);
         }
-        if plan.recreates_set && may() {
-            self.set = None;
-            self.claims.values_mut().for_each(|claim| claim.predates_set = true);
+        self.status().nominal_brokers = Some(plan.nominal_brokers);
+        if let Some(pool) = plan.recreates_set
+            && may()
+        {
+            self.sets.remove(&pool);
+            self.claims.range_mut(pool.all_ids()).for_each(|(_, claim)| claim.predates_set = true);
         }
         match &plan.disruption {
             Some(Disruption::Restart(choices)) => self.restart(choices, may),
@@ -274,29 +304,41 @@ impl Model {
 
     fn shape(&mut self, shape: &StatefulSetShape, plan: &Plan) {
         assert!(
-            self.set.iter().all(|set| set.claim.as_ref() == Some(&shape.claim)),
+            self.sets.get(&shape.pool).is_none_or(|set| set.claim.as_ref() == Some(&shape.claim)),
             "the claim template is immutable"
         );
-        let before = self.set.as_ref().map_or(0, |set| set.replicas);
+        let before = self.sets.get(&shape.pool).map_or(0, |set| set.replicas);
         if shape.replicas < before {
             assert!(
                 matches!(plan.disruption, Some(Disruption::Remove { .. } | Disruption::Hibernate)),
                 "the StatefulSet shrank without a planned disruption"
             );
         }
-        self.nodes.template = crate::scheduling::Requirements::wanted(&self.cluster.spec);
-        self.set = Some(StatefulSetView {
-            replicas: shape.replicas,
-            image: shape.image.clone(),
-            hash: shape.hash.clone(),
-            is_settled: true,
-            claim: Some(shape.claim.clone()),
-            inter_broker: shape.inter_broker,
-            ..StatefulSetView::default()
-        });
-        let removed: Vec<i32> = self.pods.range(shape.replicas..).map(|(id, _)| *id).collect();
+        self.nodes.templates.insert(
+            shape.pool,
+            crate::scheduling::Requirements::wanted(&self.cluster.spec.for_pool(shape.pool)),
+        );
+        self.sets.insert(
+            shape.pool,
+            StatefulSetView {
+                name: self.cluster.set_name(shape.pool),
+                is_empty_pool: shape.is_empty_pool,
+                replicas: shape.replicas,
+                image: shape.image.clone(),
+                hash: shape.hash.clone(),
+                is_settled: true,
+                claim: Some(shape.claim.clone()),
+                inter_broker: shape.inter_broker,
+                ..StatefulSetView::default()
+            },
+        );
+        let removed: Vec<i32> = self
+            .pods
+            .range(shape.pool.ids(shape.replicas).end..shape.pool.all_ids().end)
+            .map(|(id, _)| *id)
+            .collect();
         for id in removed {
-            if shape.replicas > 0 || self.is_claim_deleted(id) {
+            if shape.replicas > 0 || shape.is_empty_pool || self.is_claim_deleted(id) {
                 assert!(
                     !self.partitions.iter().any(|partition| partition.is_on(id)),
                     "broker {id} was removed before it was drained"
@@ -321,7 +363,7 @@ impl Model {
                     .pods
                     .values()
                     .map(|pod| &pod.view.image)
-                    .chain(self.set.iter().map(|set| &set.image));
+                    .chain(self.sets.values().map(|set| &set.image));
                 assert!(images.all(|image| supported(image) >= self.features.level), "raised too early");
                 self.status().features = Some(status.clone());
             }
@@ -374,6 +416,7 @@ impl Model {
             Step::SetClaimOwner { .. }
             | Step::SetClaimMetadata { .. }
             | Step::AnnotateClaim { .. }
+            | Step::GrowClaim { .. }
             | Step::ResizeClaim { .. } => self.patch_claim(step),
             Step::PermitAll => {
                 self.registered.values_mut().for_each(|broker| broker.set_permit(Some(PermitScope::Cluster)));
@@ -389,7 +432,8 @@ impl Model {
                 let id = crate::names::broker_of(pod).unwrap();
                 self.pods.get_mut(&id).unwrap().view.rack = Some(rack.clone());
             }
-            Step::RetryPodCreation | Step::AnnotatePod { .. } | Step::DeleteService { .. } => {}
+            Step::DeleteSet { name, .. } => self.sets.retain(|_, set| set.name != *name),
+            Step::RetryPodCreation(_) | Step::AnnotatePod { .. } | Step::DeleteService { .. } => {}
         }
     }
 
@@ -414,7 +458,7 @@ impl Model {
                 }
             }
             Step::ResizeClaim { .. } if self.refuses_expansion => {}
-            Step::ResizeClaim { name, size } => {
+            Step::ResizeClaim { name, size } | Step::GrowClaim { name, size } => {
                 let claim = self.claims.values_mut().find(|claim| claim.name == *name).unwrap();
                 claim.size = Some(size.clone());
                 if self.expands_offline {
@@ -516,7 +560,7 @@ impl Model {
 
     /// With `MoveAway`, the controller moves these replicas to the next broker, whatever a Topic asks for.
     fn has_single_replicas(&mut self, choice: &Restart) -> bool {
-        let target = (choice.broker + 1) % self.cluster.spec.replicas;
+        let target = self.cluster.spec.wanted_brokers().min_by_key(|id| *id <= choice.broker).unwrap();
         let mut found = false;
         for partition in &mut self.partitions {
             let is_single = partition.replicas == [choice.broker];
@@ -571,7 +615,7 @@ impl Model {
 
     /// Crashes a broker, provided that all brokers are ready.
     pub fn crash(&mut self, id: i32) {
-        let all = self.set.as_ref().map_or(0, |set| set.replicas) as usize;
+        let all = self.ids_in_sets().len();
         let is_complete = self.pods.len() == all && self.pods.values().all(|pod| pod.view.is_ready);
         // A crashed container restarts within its pod, which the model does not distinguish from a new pod.
         if is_complete && !self.is_claim_deleted(id) && self.pods.remove(&id).is_some() {
@@ -586,16 +630,19 @@ impl Model {
         // The StatefulSet controller gives a pending pod a new claim, which the model does along with a new pod.
         self.pods.retain(|id, _| self.claims.contains_key(id));
         self.nodes.answer_checks(&self.claims);
-        let Some(set) = self.set.clone() else { return };
-        for id in 0..set.replicas {
+        if self.sets.is_empty() {
+            return;
+        }
+        for id in self.ids_in_sets() {
+            let set = self.sets[&PoolId::of(id)].clone();
             if !self.pods.contains_key(&id) {
                 self.uids += 1;
                 let view = PodView {
-                    name: crate::names::pod("prod", id),
+                    name: crate::names::pod(&set.name, id),
                     uid: self.uids.to_string(),
                     created_at: self.security.now,
                     unready_since: Some(self.security.now),
-                    requirements: self.nodes.template.clone(),
+                    requirements: self.nodes.templates[&PoolId::of(id)].clone(),
                     hash: Some(set.hash.clone()),
                     image: set.image.clone(),
                     inter_broker: set.inter_broker,
@@ -604,7 +651,7 @@ impl Model {
                 self.pods.insert(id, Pod { view, starts_in: 2 });
                 let template = set.claim.clone().unwrap();
                 let claim = ClaimView {
-                    name: crate::names::claim("prod", id),
+                    name: crate::names::claim(&set.name, id),
                     uid: self.uids.to_string(),
                     size: Some(template.size.clone()),
                     capacity: Some(template.size),
@@ -635,9 +682,13 @@ impl Model {
 
     fn record_brokers(&mut self) {
         let mut seen: BTreeSet<i32> = self.pods.keys().copied().collect();
-        if seen.is_empty() || self.cluster.spec.hibernate {
-            seen.extend(self.status().brokers.iter().map(|broker| broker.id));
-        }
+        let before = self.status().brokers.clone();
+        seen.extend(
+            before
+                .iter()
+                .map(|broker| broker.id)
+                .filter(|id| !self.pods.contains_key(id) && self.observe().is_stopped(*id)),
+        );
         let recorded = seen.into_iter().map(|id| BrokerPodStatus { id, ..Default::default() });
         self.status().brokers = recorded.collect();
     }
@@ -678,6 +729,7 @@ impl Model {
             for id in fetching.iter().chain(&partition.removing).filter(|id| up.contains(id)) {
                 if !partition.isr.contains(id) {
                     partition.isr.push(*id);
+                    self.copies += usize::from(partition.adding.contains(id));
                 }
             }
             if partition.is_moving && partition.replicas.iter().all(|id| partition.isr.contains(id)) {
@@ -709,7 +761,8 @@ impl Model {
             let plan = super::next(&self.observe());
             let idle = plan.is_idle() && !self.claims.values().any(|claim| claim.is_terminating);
             let is_quiescent = self.partitions.iter().all(|partition| !partition.is_moving);
-            let is_complete = self.set.as_ref().is_some_and(|set| set.replicas as usize == self.pods.len());
+            let is_complete =
+                self.sets.len() == self.cluster.spec.pool_ids().count() && self.ids_in_sets() == self.pods();
             if idle && is_quiescent && is_complete && self.pods.values().all(|pod| pod.view.is_ready) {
                 return tick;
             }

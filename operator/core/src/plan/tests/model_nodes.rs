@@ -1,6 +1,6 @@
 //! The part of the model that schedules pods. Every volume is local to the node on which it was first used.
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, PoolId};
 use crate::names;
 use crate::observed::{ClaimView, PodView, SchedulingCheckView};
 use crate::scheduling::Requirements;
@@ -15,8 +15,8 @@ const NO_NODE: &str = "Unschedulable: 0/6 nodes are available";
 pub(super) struct Nodes {
     /// The first three have the label `pool=old`, and the others `pool=new`.
     all: Vec<Node>,
-    /// The requirements of the StatefulSet's template.
-    pub template: Requirements,
+    /// The requirements of each StatefulSet's template.
+    pub templates: BTreeMap<PoolId, Requirements>,
     pub are_readable: bool,
     /// The scheduler places no pod while this is set.
     pub is_scheduler_down: bool,
@@ -36,7 +36,7 @@ impl Default for Nodes {
         };
         Self {
             all: (0..6).map(node).collect(),
-            template: Requirements::default(),
+            templates: BTreeMap::new(),
             are_readable: false,
             is_scheduler_down: false,
             volumes: BTreeMap::new(),
@@ -60,7 +60,10 @@ impl Nodes {
     pub fn observe(&self, cluster: &Cluster, pod: PodView) -> PodView {
         let node = self.all.iter().find(|node| self.are_readable && node.metadata.name == pod.node);
         PodView {
-            node_obstacle: node.and_then(|node| Requirements::wanted(&cluster.spec).obstacle_on(node)),
+            node_obstacle: node.and_then(|node| {
+                Requirements::wanted(&cluster.spec.for_broker(names::broker_of(&pod.name).unwrap()))
+                    .obstacle_on(node)
+            }),
             ..pod
         }
     }
@@ -85,7 +88,8 @@ impl Nodes {
     }
 
     pub fn assert_can_return(&self, claim: &ClaimView, replaces_volume: bool) {
-        let node = self.find(&self.template, Some(claim).filter(|_| !replaces_volume));
+        let pool = PoolId::of(names::broker_of(&claim.name).unwrap());
+        let node = self.find(&self.templates[&pool], Some(claim).filter(|_| !replaces_volume));
         assert!(node.is_some() || self.has_stale_answers, "the pod of {} was stopped for good", claim.name);
     }
 

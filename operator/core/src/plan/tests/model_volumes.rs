@@ -2,7 +2,7 @@
 //! transition asserts the safety invariants.
 
 use super::{Disruption, next, spec};
-use crate::cluster::{Cluster, ClusterStatus, Recovery, RecoveryStatus, VolumeReport};
+use crate::cluster::{Cluster, ClusterStatus, PoolId, Recovery, RecoveryStatus, VolumeReport};
 use crate::events::{self, Event};
 use crate::names;
 use crate::objects::RecoveryTask;
@@ -86,14 +86,15 @@ impl Volumes {
         Observed {
             cluster: &self.cluster,
             default_image: "ottla:1",
-            set: self.set.clone(),
+            sets: self.set.iter().map(|set| (PoolId::DEFAULT, set.clone())).collect(),
             pods: self.pods.clone(),
             claims: BTreeMap::new(),
             brokers: if self.has_quorum() { Ok(view) } else { Err("no controller".to_owned()) },
             services: BTreeMap::new(),
             certificates: None,
             image_check: None,
-            template_fault: None,
+            template_faults: [].into(),
+            unlisted_sets: Vec::new(),
             scheduling_checks: BTreeMap::new(),
             topic_rules: None,
             now: self.now,
@@ -118,7 +119,7 @@ impl Volumes {
             self.pods.remove(broker);
         }
         if writes > deleted.len() {
-            self.set = plan.shape.map(|shape| StatefulSetView {
+            self.set = plan.shapes.into_values().next().map(|shape| StatefulSetView {
                 replicas: shape.replicas,
                 hash: shape.hash,
                 recovery: shape.recovery,

@@ -172,7 +172,7 @@ fn elections_wait_longer_only_if_another_volume_has_logs() {
         model.pods.get_mut(&0).unwrap().volume_report.as_mut().unwrap().logs = logs;
         model.reconcile(usize::MAX);
         model.follow_advice();
-        let set = objects::stateful_set(&model.cluster, &next(&model.observe()).shape.unwrap());
+        let set = objects::stateful_set(&model.cluster, &next(&model.observe()).shapes[&PoolId::DEFAULT]);
         assert_eq!(json!(set).to_string().contains("ottla.unclean.recovery.timeout.ms"), logs > 0);
     }
 }

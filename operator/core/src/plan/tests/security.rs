@@ -100,7 +100,7 @@ fn an_invalid_spec_does_not_let_the_certificate_expire() {
     let first = secret(&model).certificate.unwrap();
     model.cluster.spec.listeners.as_mut().unwrap()[0].alternative_names.push("not a name".to_owned());
     model.security.now += DAY * 300;
-    run(&mut model, usize::MAX, |_, plan| assert!(plan.shape.is_none()));
+    run(&mut model, usize::MAX, |_, plan| assert!(plan.shapes.is_empty()));
     let renewed = secret(&model).certificate.unwrap();
     assert!(renewed.validity.not_after > first.validity.not_after);
     assert_eq!(renewed.names, first.names);

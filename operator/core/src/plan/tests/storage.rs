@@ -64,7 +64,11 @@ fn a_corrected_template_is_applied_in_a_later_second_than_the_unbound_claim_was_
         for claim in observed.claims.values_mut() {
             *claim = ClaimView { size: Some("20Gi".to_owned()), created_at, is_bound, ..claim.clone() };
         }
-        assert_eq!(next(&observed).recreates_set, expected, "bound: {is_bound}, age: {age_seconds} s");
+        assert_eq!(
+            next(&observed).recreates_set.is_some(),
+            expected,
+            "bound: {is_bound}, age: {age_seconds} s"
+        );
     }
 }
 

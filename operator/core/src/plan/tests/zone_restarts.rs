@@ -60,7 +60,7 @@ fn a_roll_waits_for_a_lost_node_but_restarts_a_broker_that_is_fenced_on_a_runnin
     model.run(1);
     for is_node_lost in [true, false] {
         let mut observed = model.observe();
-        observed.set.as_mut().unwrap().is_settled = true;
+        observed.sets.get_mut(&PoolId::DEFAULT).unwrap().is_settled = true;
         observed.brokers.as_mut().unwrap().brokers.get_mut(&1).unwrap().is_active = false;
         let pod = observed.pods.get_mut(&1).unwrap();
         pod.is_ready = false;
