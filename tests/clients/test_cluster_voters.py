@@ -134,6 +134,8 @@ def test_three_quorum_only_nodes_take_all_votes_and_a_broker_stands_in():
             node.launch()
         for_each(cluster.brokers.values(), lambda node: node.wait_ready())
         eventually(lambda: cluster.voters() == {4, 5, 6} and cluster.sees(1) == {1, 2, 3}, 60)
+        with cluster.anyone() as wire:
+            assert {row["BrokerId"] for row in wire.call("DescribeCluster", {}, 0)["Brokers"]} == {1, 2, 3}
         cluster.create("t", 6)
         assert {number for row in cluster.partitions("t").values() for number in row["ReplicaNodes"]} == {1, 2, 3}
         cluster.brokers[6].kill()

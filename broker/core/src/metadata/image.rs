@@ -108,7 +108,8 @@ impl BrokerImage {
         self.supports(super::feature::CONTROLLER_ONLY)
     }
 
-    /// True for a dedicated controller with `ottla.quorum.only`.
+    /// True for a dedicated controller with `ottla.quorum.only`. It has the brokers' listeners, but clients are not
+    /// told of it.
     #[must_use]
     pub fn is_exclusive_controller(&self) -> bool {
         self.supports(super::feature::EXCLUSIVE_CONTROLLER)

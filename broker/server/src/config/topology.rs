@@ -87,11 +87,10 @@ impl Topology {
 
     fn check_quorum_only(&self, settings: &RawSettings) -> Result<(), ConfigError> {
         const KEY: &str = "ottla.quorum.only";
-        let can_vote = !self.seeds.is_empty() && !self.seeds.only_joins;
-        if settings.text(KEY).eq_ignore_ascii_case("true") && !can_vote {
-            return Err(
-                settings.problem(KEY, "needs controller.quorum settings, and the listener that they name")
-            );
+        let is_applicable = !self.seeds.is_empty() && self.controller.is_none();
+        if settings.text(KEY).eq_ignore_ascii_case("true") && !is_applicable {
+            return Err(settings
+                .problem(KEY, "needs a quorum on the inter-broker listener; otherwise use process.roles"));
         }
         Ok(())
     }

@@ -26,7 +26,8 @@ pub fn handle(context: &Context, request: &DescribeClusterRequest) -> DescribeCl
             .with_error_message(Some(StrBytes::from_static_str(text)));
     }
     let image = context.image();
-    let brokers = image.brokers().values().filter(|broker| request.include_fenced_brokers || !broker.fenced);
+    let serving = image.brokers().values().filter(|broker| !broker.is_exclusive_controller());
+    let brokers = serving.filter(|broker| request.include_fenced_brokers || !broker.fenced);
     let brokers = brokers.filter_map(|broker| {
         let endpoint = broker.endpoint(&context.listener)?;
         let described = DescribeClusterBroker::default()

@@ -155,7 +155,8 @@ fn brokers(
     me: BrokerId,
     topics: &[MetadataResponseTopic],
 ) -> Vec<MetadataResponseBroker> {
-    let unfenced = image.brokers().values().filter(|broker| !broker.fenced);
+    let unfenced =
+        image.brokers().values().filter(|broker| !broker.fenced && !broker.is_exclusive_controller());
     let mut listed: Vec<_> = unfenced.filter_map(|broker| describe_broker(broker, listener)).collect();
     if listed.is_empty() && !topics.is_empty() {
         listed.extend(image.broker(me).and_then(|broker| describe_broker(broker, listener)));

@@ -109,7 +109,7 @@ pub const ROWS: &[Setting] = &[
     )
     .applied("Listener of the metadata quorum; auto takes the one that the controller.quorum settings name."),
     row("ottla.quorum.only", Kind::Boolean, "false", ANY, Medium, ReadOnly).applied(
-        "Makes the node a dedicated controller on any listener. With three such nodes, brokers vote only in their place.",
+        "Makes the node a dedicated controller if the quorum is on the inter-broker listener.",
     ),
     row("ottla.rack.file", Kind::String, "", ANY, Medium, ReadOnly)
         .applied("File to read the rack from at startup if broker.rack is not set; the rack is persisted."),
