@@ -30,6 +30,29 @@ fn omitted_values_never_shrink_a_cluster_or_its_retention() {
 }
 
 #[test]
+fn an_omitted_pool_stays_until_it_is_empty() {
+    for (replicas, brokers, stays) in [(3, 3, true), (0, 1, true), (0, 0, false)] {
+        let spec = json!({"pools": [{"name": "a", "replicas": replicas}]});
+        let mut resource = json!({"spec": {}});
+        retain_omitted(
+            &mut resource,
+            &json!({"spec": spec, "status": {"pools": [{"name": "a", "brokers": brokers}]}}),
+        );
+        assert_eq!(resource["spec"]["pools"], if stays { spec["pools"].clone() } else { Value::Null });
+    }
+}
+
+#[test]
+fn a_rollback_does_not_shrink_the_volumes_of_a_pool() {
+    let with_size = |size| {
+        let pool = json!({"name": "a", "firstId": 100, "replicas": 3, "storage": {"size": size}});
+        json!({"kind": "Cluster", "spec": cluster(json!({"pools": [pool]}))})
+    };
+    let restore = Chart::Current.restore(with_size("1Gi"), false, Some(&with_size("2Gi"))).unwrap();
+    assert_eq!(restore.resource.unwrap()["spec"]["pools"][0]["storage"]["size"], "2Gi");
+}
+
+#[test]
 fn only_explicit_values_open_a_listener() {
     let listener = |kind, peers| json!({"listeners": [{"name": "a", "authentication": {"type": kind}, "networkPolicyPeers": peers}]});
     let (closed, open) = (listener("scram", json!([{"podSelector": {}}])), listener("none", json!([])));
@@ -167,7 +190,7 @@ fn fields_that_older_definitions_lack_count_unless_they_have_their_default() {
     let mut definition = json!(crate::schema::definitions()[0].1);
     let schema = &mut definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
     let fields = schema["properties"]["spec"]["properties"].as_object_mut().unwrap();
-    fields.retain(|name, _| !["authorization", "services"].contains(&name.as_str()));
+    fields.retain(|name, _| !["authorization", "services", "pools"].contains(&name.as_str()));
     fields["rollout"]["properties"]["singleReplica"]["enum"] = json!(["Allow"]);
     let (mut older, current) = (Definitions::default(), Definitions::current());
     older.add(&definition);
@@ -176,6 +199,10 @@ fn fields_that_older_definitions_lack_count_unless_they_have_their_default() {
     assert_eq!(found("Cluster", json!({"authorization": {}})), "spec.authorization");
     assert_eq!(found("Cluster", json!({"services": {"brokers": {"labels": {"a": "b"}}}})), "spec.services");
     assert!(found("Cluster", json!({"rollout": {"singleReplica": "Refuse"}})).contains("Refuse"));
+    assert_eq!(
+        found("Cluster", json!({"pools": [{"name": "a", "firstId": 100, "replicas": 1}]})),
+        "spec.pools"
+    );
     assert_eq!(found("User", json!({})), "the kind User");
     assert_eq!(found("Group", json!({})), "the kind Group");
     assert_eq!(found("Mirror", json!({})), "the kind Mirror");

@@ -40,6 +40,16 @@ fn spreading_and_draining_keep_the_racks_at_every_level() {
 }
 
 #[test]
+fn a_move_to_another_pool_keeps_the_racks() {
+    let mut model = settled(json!({"image": "ottla:6", "rack": {}, "rollout": {"clientRefreshSeconds": 0}}));
+    pin(&mut model, 6, &[0], &["z0"]);
+    model.cluster.spec.replicas = 0;
+    model.cluster.spec.pools = spec(json!({"pools": [{"name": "new", "firstId": 300, "replicas": 3}]})).pools;
+    model.settle();
+    assert_eq!((model.pods(), pinned_on(&model, 300)), (vec![300, 301, 302], 6));
+}
+
+#[test]
 fn a_rebalancing_keeps_the_racks_of_a_topic_or_of_its_setting() {
     let mut model = settled(json!({"image": "ottla:2", "rack": {}}));
     pin(&mut model, 6, &[0], &["z0"]);

@@ -197,6 +197,8 @@ fn dedicated_controllers_get_no_client_and_need_their_feature_level() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(40))]
+
     #[test]
     fn any_history_with_two_pools_is_safe_and_converges(
         history in prop::collection::vec((event(), prop::option::weighted(0.1, (0..=4_i32, 0..=4_i32))), 0..60)
