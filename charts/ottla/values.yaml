@@ -26,6 +26,9 @@ operator:
   # Let the operator read nodes and PersistentVolumes. A Cluster needs this for storage.lostNodeTimeoutSeconds, and for
   # rack before Kubernetes 1.35.
   readNodes: false
+  # Let the operator serve Strimzi's KafkaTopics and KafkaUsers for Clusters with spec.strimzi. This creates a ClusterRole
+  # that lists Kafka resources.
+  strimzi: false
   # Format of the operator's log.
   logFormat: json
   # Log level, or directives such as info,kube=debug.

@@ -68,6 +68,9 @@ spec:
             - {name: OTTLA_OPERATOR_LEASE_NAME, value: {{ include "ottla.operator" . | quote }}}
             - {name: OTTLA_OPERATOR_RELEASE, value: {{ .Release.Name | quote }}}
             - {name: OTTLA_OPERATOR_READ_NODES, value: {{ .Values.operator.readNodes | quote }}}
+            {{- if .Values.operator.strimzi }}
+            - {name: OTTLA_OPERATOR_STRIMZI, value: "true"}
+            {{- end }}
             - {name: OTTLA_OPERATOR_LOG_FORMAT, value: {{ .Values.operator.logFormat | quote }}}
             - {name: OTTLA_OPERATOR_LOG_LEVEL, value: {{ .Values.operator.logLevel | quote }}}
             {{- with .Values.image.pullSecrets }}

@@ -47,6 +47,21 @@
 - apiGroups: [cert-manager.io]
   resources: [certificates]
   verbs: [get, create, patch, delete]
+{{- if .Values.operator.strimzi }}
+{{- /* Admission may demand the right to delete an object from whoever changes its owners. */}}
+- apiGroups: [ottla.dev]
+  resources: [topics, users]
+  verbs: [create, delete]
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [delete]
+- apiGroups: [kafka.strimzi.io]
+  resources: [kafkatopics, kafkausers]
+  verbs: [list, watch, patch]
+- apiGroups: [kafka.strimzi.io]
+  resources: [kafkatopics/status, kafkausers/status]
+  verbs: [patch]
+{{- end }}
 {{- end -}}
 
 {{- define "ottla.leaseRules" -}}
@@ -125,6 +140,26 @@ metadata:
   labels: {{- include "ottla.labels" . | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-lease}
 subjects: {{- include "ottla.subject" . | nindent 2 }}
+{{- if .Values.operator.strimzi }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $global }}-strimzi
+  labels: {{- include "ottla.labels" . | nindent 4 }}
+rules:
+  - apiGroups: [kafka.strimzi.io]
+    resources: [kafkas]
+    verbs: [list]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $global }}-strimzi
+  labels: {{- include "ottla.labels" . | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $global }}-strimzi}
+subjects: {{- include "ottla.subject" . | nindent 2 }}
+{{- end }}
 {{- if .Values.operator.readNodes }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

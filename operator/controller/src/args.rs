@@ -90,6 +90,9 @@ pub struct Args {
         default_missing_value = "true"
     )]
     pub read_nodes: bool,
+    /// Serve Strimzi's KafkaTopics and KafkaUsers for the Clusters that have spec.strimzi.
+    #[arg(long, env = "OTTLA_OPERATOR_STRIMZI", default_value_t = false, action = clap::ArgAction::Set, num_args = 0..=1, default_missing_value = "true")]
+    pub strimzi: bool,
     /// Seconds between reconciliations of a healthy, unchanged Cluster.
     #[arg(long, env = "OTTLA_OPERATOR_RESYNC_SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub resync_seconds: u64,

@@ -10,7 +10,9 @@ use k8s_openapi::NamespaceResourceScope;
 use kube::Resource;
 use kube::api::{Api, Patch, PatchParams};
 use ottla_client::activity::{ManagedKind, ManagedResources};
+use ottla_operator_core::cluster::Strimzi;
 use ottla_operator_core::names;
+use ottla_operator_core::strimzi::Report;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::HashMap;
@@ -32,6 +34,8 @@ pub struct Context {
     pub pull_secrets: ottla_operator_core::objects::PullSecrets,
     /// The operator has permission to read Nodes and PersistentVolumes.
     pub read_nodes: bool,
+    /// The operator has permission to serve Strimzi's resources.
+    pub serves_strimzi: bool,
     /// The requeue interval of a healthy, unchanged resource.
     pub resync: Duration,
     /// Cached state by cluster [`key`].
@@ -68,6 +72,8 @@ pub struct ClusterCache {
     pub retried_at: Option<Instant>,
     /// By the uid of each unready Topic: its generation, and when that was first observed.
     pub topics: HashMap<String, (i64, Instant)>,
+    /// The result of the last pass over Strimzi's resources, and the Cluster's `spec.strimzi` in it.
+    pub strimzi: Option<(Strimzi, Report)>,
     pub(crate) marks: Marks,
 }
 

@@ -26,6 +26,7 @@ pub mod recovery;
 pub mod release;
 mod results;
 pub mod run;
+mod strimzi;
 pub mod topics;
 pub mod users;
 mod watch;

@@ -104,6 +104,7 @@ pub fn context(args: &Args, client: Client, connector: Arc<dyn Connector>) -> an
         ),
         default_image,
         read_nodes: args.read_nodes,
+        serves_strimzi: args.strimzi,
         resync: Duration::from_secs(args.resync_seconds),
         cache: std::sync::Mutex::default(),
         client,
@@ -216,6 +217,7 @@ async fn run_controllers(context: &Arc<Context>, namespaces: &[String], stop: &S
     };
     tokio::select! {
         _ = all => {}
+        () = crate::strimzi::run(context, &scopes), if context.serves_strimzi => {}
         () = deadline => tracing::warn!("shutdown timed out, cancelling running reconciliations"),
     }
 }

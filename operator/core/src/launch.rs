@@ -47,7 +47,7 @@ impl Launch {
 }
 
 /// The operator, the API server and admission add to what a template has. The API server also drops `false`.
-fn is_part_of(part: &Value, whole: &Value) -> bool {
+pub(crate) fn is_part_of(part: &Value, whole: &Value) -> bool {
     match part {
         Value::Null => true,
         Value::Bool(false) => whole != &Value::Bool(true),

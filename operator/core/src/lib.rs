@@ -28,6 +28,7 @@ pub mod release;
 pub mod scheduling;
 pub mod schema;
 pub mod status;
+pub mod strimzi;
 pub mod teams;
 pub mod topic;
 pub mod topics;

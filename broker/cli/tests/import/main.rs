@@ -92,3 +92,18 @@ fn a_resource_outside_the_namespace_of_its_kafka_is_reported() {
     let (_, _, report) = import(&["-"], &input);
     assert_eq!(report.matches("its Kafka is in another namespace").count(), 1, "{report}");
 }
+
+#[test]
+fn a_cluster_that_keeps_the_manifests_has_their_ports_secrets_and_cas() {
+    let (code, resources, report) = import(&["-", "--keep-manifests"], STRIMZI);
+    let clusters: Vec<Value> =
+        resources.split("---\n").skip(1).map(|it| serde_saphyr::from_str(it).unwrap()).collect();
+    assert_eq!((code, clusters.len()), (0, 2), "{report}");
+    let spec = &clusters[0]["spec"];
+    assert_eq!(
+        spec["strimzi"],
+        json!({"cluster": "shop", "secretPrefix": "kafka-", "bootstrapPorts": {"cleartext": 9092}})
+    );
+    assert_eq!(spec["tls"]["clientsCa"]["secretName"], "shop-ottla-former-clients-ca");
+    assert!(!resources.contains("caSecretName") && report.contains("validityDays is not converted"));
+}

@@ -39,23 +39,63 @@ spec:
     port: 9095
     tls: true
     type: Internal
+  - name: routed
+    port: 9098
+    tls: true
+    type: Route
+  - name: sharded
+    port: 9099
+    tls: true
+    type: Internal
   podTemplate:
-    tolerations:
-    - key: kafka
-      operator: Exists
+    containerSecurityContext:
+      runAsGroup: 0
+    securityContext:
+      fsGroup: 1001
+  pools:
+  - firstId: 100
+    name: east
+    podTemplate:
+      annotations:
+        example.com/owner: shop
+      tolerations:
+      - key: kafka
+        operator: Exists
+    replicas: 2
+    resources:
+      requests:
+        cpu: "0.5"
+        memory: 4Gi
+    roles:
+    - broker
+    storage:
+      class: fast
+      size: 200Gi
+  - firstId: 200
+    name: west
+    podTemplate:
+      annotations:
+        example.com/owner: shop
+      tolerations:
+      - key: kafka
+        operator: Exists
+    replicas: 2
+    storage:
+      size: 50Gi
+  - firstId: 300
+    name: controllers
+    podTemplate:
+      annotations:
+        example.com/owner: shop
+      tolerations:
+      - key: kafka
+        operator: Exists
+    replicas: 3
+    roles:
+    - controller
   rack:
     topologyKey: topology.kubernetes.io/zone
-  replicas: 4
-  resources:
-    requests:
-      cpu: "0.5"
-      memory: 4Gi
-  storage:
-    class: fast
-    retention:
-      whenDeleted: Delete
-      whenScaled: Delete
-    size: 200Gi
+  replicas: 0
 ---
 apiVersion: ottla.dev/v1
 kind: Cluster

@@ -15,6 +15,8 @@ spec:
         configuration: {externalTrafficPolicy: Local, bootstrap: {nodePort: 32100}, maxConnections: 5}
       - {name: public, port: 9094, type: loadbalancer, tls: true, configuration: {loadBalancerSourceRanges: [192.0.2.0/24]}}
       - {name: private, port: 9095, type: loadbalancer, tls: true, configuration: {bootstrap: {annotations: {internal: "true"}}}}
+      - {name: routed, port: 9098, type: route, tls: true}
+      - {name: sharded, port: 9099, type: route, tls: true, configuration: {bootstrap: {labels: {shard: inner}}}}
       - {name: token, port: 9097, type: internal, tls: true, authentication: {type: custom, sasl: true}}
     authorization: {type: simple, superUsers: [CN=audit]}
     rack: {topologyKey: topology.kubernetes.io/zone}
@@ -26,7 +28,10 @@ spec:
       num.partitions: 6
       ssl.key.password: hunter2
     template:
+      kafkaContainer: {securityContext: {runAsGroup: 0}}
       pod:
+        metadata: {annotations: {example.com/owner: shop, prometheus.io/port: "9404"}}
+        securityContext: {fsGroup: 1001}
         tolerations: [{key: kafka, operator: Exists}]
         affinity:
           podAntiAffinity:

@@ -4439,6 +4439,37 @@ spec:
                 x-kubernetes-validations:
                 - message: ephemeral cannot be changed
                   rule: self.ephemeral == oldSelf.ephemeral
+              strimzi:
+                description: Serves Strimzi's KafkaTopics and KafkaUsers in this namespace and in those of the teams. Requires the chart value `operator.strimzi`.
+                nullable: true
+                properties:
+                  bootstrapPorts:
+                    additionalProperties:
+                      format: int32
+                      type: integer
+                    description: Ports of the Service `CLUSTER-kafka-bootstrap` by listener, where they differ from the listener's own.
+                    maxProperties: 10
+                    type: object
+                  cluster:
+                    description: Value of the resources' label `strimzi.io/cluster`. They are served once no Kafka of this name manages them.
+                    maxLength: 47
+                    pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                    type: string
+                  deletionPolicy:
+                    default: Retain
+                    description: With `Delete`, deleting a KafkaTopic or a KafkaUser deletes its topic or its access. So does removing Strimzi's CustomResourceDefinitions.
+                    enum:
+                    - Retain
+                    - Delete
+                    type: string
+                  secretPrefix:
+                    description: Prefix of the names of new users' Secrets.
+                    maxLength: 100
+                    pattern: ^([a-z0-9][-.a-z0-9]*)?$
+                    type: string
+                required:
+                - cluster
+                type: object
               teams:
                 description: Other namespaces whose resources may refer to this Cluster. Removing an entry revokes the access of its Users and keeps its topics.
                 items:
@@ -4781,7 +4812,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Reconciling, Stalled, Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a scale-down, RollbackPossible only after a change of the image, and LimitNear until all brokers have room again.
+                description: Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Reconciling, Stalled, Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a scale-down, RollbackPossible only after a change of the image, and LimitNear until all brokers have room again. VolumeLimitReached needs `autoGrow`, and StrimziServed needs `spec.strimzi`.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:

@@ -125,7 +125,7 @@ fn record_step(
             RefusalReason::SettingsRefused.with(error)
         }
         (Step::ResizeClaim { .. }, Err(error)) if error.is_refusal() => {
-            let advice = "revert spec.storage.size, or set spec.storage.updateStrategy to Replace";
+            let advice = "revert spec.storage.size or the size of its pool, or set spec.storage.updateStrategy to Replace";
             RefusalReason::StorageBlocked.with(format!("{error}; {advice}"))
         }
         (Step::GrowClaim { .. }, Err(error)) if error.is_refusal() => {

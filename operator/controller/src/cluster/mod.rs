@@ -35,6 +35,7 @@ use ottla_operator_core::cluster::{Cluster, ClusterStatus};
 use ottla_operator_core::observed::Observed;
 use ottla_operator_core::plan::{self, OperationKind, Plan, WaitReason};
 use ottla_operator_core::status::{self, RefusalReason};
+use ottla_operator_core::strimzi::Report;
 use ottla_operator_core::{conditions, decoding, events};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -101,13 +102,20 @@ async fn reconcile_inner(cached: &Cluster, context: &Context) -> Result<Action, 
     }
     let mut status = status::compute(&observed, &plan, &outcome, Timestamp::now());
     keep_recorded_fields(&mut status, cluster.status.as_ref());
+    let strimzi = crate::strimzi::report(context, &resource);
+    strimzi.update(&mut status, &resource, Timestamp::now());
     record_metrics(context, &key, &observed, &plan, &status);
     let is_unhealthy = !conditions::is_true(&status.conditions, "Healthy");
     write_status(context, &mut cluster, status).await?;
     if !plan.is_idle() {
         return Ok(Action::requeue(BUSY_REQUEUE));
     }
-    Ok(Action::requeue(if is_unhealthy { BUSY_REQUEUE * 5 } else { resync(context, &cluster) }))
+    let is_taking_over = resource.spec.strimzi.is_some() && strimzi != Report::Served;
+    Ok(Action::requeue(if is_unhealthy || is_taking_over {
+        BUSY_REQUEUE * 5
+    } else {
+        resync(context, &cluster)
+    }))
 }
 
 /// A certificate is renewed in the last third of its lifetime, which must not pass between two

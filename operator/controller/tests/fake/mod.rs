@@ -50,6 +50,7 @@ pub fn fixture() -> Fixture {
         default_image: "ottla:1".to_owned(),
         pull_secrets: Default::default(),
         read_nodes: false,
+        serves_strimzi: false,
         resync: Duration::from_secs(60),
         cache: Mutex::default(),
         client,

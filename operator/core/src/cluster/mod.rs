@@ -15,6 +15,7 @@ mod security;
 mod services;
 mod status;
 mod storage;
+mod strimzi;
 #[cfg(test)]
 mod tests;
 
@@ -38,6 +39,7 @@ pub use status::{
     TlsStatus,
 };
 pub use storage::{AutoGrow, Retention, RetentionPolicy, Storage, UpdateStrategy};
+pub use strimzi::Strimzi;
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use kube::{CustomResource, KubeSchema};
@@ -202,6 +204,11 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 500), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["namespace"]))]
     pub teams: Vec<crate::teams::Team>,
+
+    /// Serves Strimzi's KafkaTopics and KafkaUsers in this namespace and in those of the teams. Requires the chart
+    /// value `operator.strimzi`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub strimzi: Option<Strimzi>,
 
     /// Enables rack awareness, which spreads the replicas of each partition across racks or zones.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -17,7 +17,7 @@ pub use inter_broker::InterBroker;
 pub use routes::RouteState;
 pub use settings::{MountedContent, SecretMount, secret_mounts};
 
-use crate::cluster::{Cluster, Listener, TlsMode};
+use crate::cluster::{Cluster, Listener, Strimzi, TlsMode};
 use crate::names;
 use crate::observed::Observed;
 use kube::ResourceExt;
@@ -81,10 +81,12 @@ fn pod_host(cluster: &Cluster, broker: i32) -> String {
 pub fn internal_names(cluster: &Cluster) -> Vec<String> {
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     let domain = cluster.spec.cluster_domain.as_deref().unwrap_or("cluster.local");
-    let (headless, bootstrap) = (names::headless(&name), names::bootstrap(&name));
-    let services = [format!("*.{headless}"), headless, bootstrap.clone()];
+    let headless = names::headless(&name);
+    let mut bootstraps = vec![names::bootstrap(&name)];
+    bootstraps.extend(cluster.spec.strimzi.as_ref().map(Strimzi::bootstrap_service));
+    let services = [&[format!("*.{headless}"), headless][..], &bootstraps].concat();
     let hosts = services.iter().map(|service| names::service_host(service, &namespace));
     let mut all: Vec<String> = hosts.flat_map(|host| [format!("{host}.{domain}"), host]).collect();
-    all.extend([format!("{bootstrap}.{namespace}"), bootstrap]);
+    all.extend(bootstraps.into_iter().flat_map(|service| [format!("{service}.{namespace}"), service]));
     all
 }

@@ -1,7 +1,7 @@
 //! Services, the disruption budget and the network policy.
 
 use super::meta;
-use crate::cluster::{Cluster, Listener, ListenerType, ServiceTemplate};
+use crate::cluster::{Cluster, Listener, ListenerType, ServiceTemplate, Strimzi};
 use crate::names;
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::api::networking::v1::{
@@ -84,6 +84,20 @@ pub fn services(cluster: &Cluster) -> [Service; 2] {
         status: None,
     };
     [headless, bootstrap]
+}
+
+/// The bootstrap Service under Strimzi's name. `None` if it would have no port, or is the cluster's own.
+#[must_use]
+pub fn strimzi_bootstrap(cluster: &Cluster, strimzi: &Strimzi) -> Option<Service> {
+    let internal = cluster.spec.client_listeners().iter().filter(|it| it.kind == ListenerType::Internal);
+    let ports =
+        Vec::from_iter(internal.map(|it| ServicePort { port: strimzi.port_of(it), ..listener_port(it) }));
+    let name = strimzi.bootstrap_service();
+    (!ports.is_empty() && name != names::bootstrap(&cluster.name_any())).then(|| Service {
+        metadata: meta(cluster, name),
+        spec: Some(ServiceSpec { ports: Some(ports), ..common_service_spec(cluster) }),
+        status: None,
+    })
 }
 
 /// The Service of `spec.console`. A session works on every broker, so it needs no affinity.

@@ -12,12 +12,12 @@
 mod access;
 mod admission;
 mod client_settings;
-mod pkcs12;
+pub(crate) mod pkcs12;
 mod plan_user;
 mod record;
 mod revocation;
 mod secret;
-mod secret_metadata;
+pub(crate) mod secret_metadata;
 mod status;
 #[cfg(test)]
 mod tests;

@@ -15,7 +15,7 @@ const ITERATIONS: u32 = 2048;
 type Error = Box<dyn std::error::Error>;
 
 /// A store is salted, so it is kept until its certificates change. Its password stays even then.
-pub(super) fn add_stores(secret: &mut Secret, existing: Option<&Secret>) -> Result<(), Error> {
+pub(crate) fn add_stores(secret: &mut Secret, existing: Option<&Secret>) -> Result<(), Error> {
     for (alias, source, key) in [("ca", CA_CERTIFICATE, None), ("user", CERTIFICATE, Some(PRIVATE_KEY))] {
         let Some(certificates) = text(secret, source) else { continue };
         let (store_key, password_key) = (format!("{alias}.p12"), format!("{alias}.password"));

@@ -61,7 +61,7 @@ pub(super) fn check_template(user: &User) -> Result<(), String> {
 }
 
 /// Labels, annotations and owners that others have added are kept.
-pub(super) fn update(secret: &mut Secret, user: &User) {
+pub(crate) fn update(secret: &mut Secret, user: &User) {
     secret.metadata.name = Some(user.secret_name().to_owned());
     secret.metadata.namespace = user.namespace();
     let template = user.spec.secret_template.clone().unwrap_or_default();

@@ -7,6 +7,7 @@ mod metadata;
 mod pod_template;
 mod pools;
 mod schema_registry;
+mod strimzi;
 mod text;
 
 use crate::cluster::{Cluster, ClusterSpec, RestartUnit};
@@ -51,6 +52,7 @@ pub fn cluster(cluster: &Cluster) -> Vec<FieldError> {
     invalid.extend(metadata::check(spec));
     invalid.extend(authorities::check(cluster));
     invalid.extend(pools::check(spec));
+    invalid.extend(strimzi::check(cluster));
     invalid.extend(text::check(spec));
     invalid.extend(pod_template::check(cluster));
     invalid

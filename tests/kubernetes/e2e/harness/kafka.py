@@ -10,7 +10,7 @@ from confluent_kafka.admin import AdminClient
 LOGIN = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="p" user_node="p";'
 
 
-def _free_address(host):
+def free_address(host):
     with socket.create_server((host, 0)) as server:
         return f"{host}:{server.getsockname()[1]}"
 
@@ -22,10 +22,26 @@ def host_address(pod):
         return route.getsockname()[0]
 
 
+def _add_scram_listener(settings, folder, address, identity):
+    store = folder / "keystore.pem"
+    store.write_text("".join(file.read_text() for file in identity))
+    settings["listeners"] += f",SECURE://{address}"
+    settings["listener.security.protocol.map"] += ",SECURE:SASL_SSL"
+    own = {
+        "ssl.keystore.type": "PEM",
+        "ssl.keystore.location": store,
+        "sasl.enabled.mechanisms": "SCRAM-SHA-512",
+        "scram-sha-512.sasl.jaas.config": "org.apache.kafka.common.security.scram.ScramLoginModule required;",
+    }
+    settings.update({f"listener.name.secure.{key}": value for key, value in own.items()})
+
+
 @contextlib.contextmanager
-def running_kafka(folder, pod):
-    """Yields the address, which is on the route to `pod`. A resource without ACLs is open to everyone."""
-    address, controller = _free_address(host_address(pod)), _free_address("127.0.0.1")
+def running_kafka(folder, pod, scram=None):
+    """Yields the address, which is on the route to `pod`. A resource without ACLs is open to everyone.
+
+    `scram` adds a listener with TLS and passwords: its address, and the files of its certificate and key."""
+    address, controller = free_address(host_address(pod)), free_address("127.0.0.1")
     settings = {
         "node.id": 1,
         "process.roles": "broker,controller",
@@ -44,6 +60,8 @@ def running_kafka(folder, pod):
         "listener.name.controller.plain.sasl.jaas.config": LOGIN,
         "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
     }
+    if scram:
+        _add_scram_listener(settings, folder, *scram)
     config = folder / "server.properties"
     config.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
     java = ["java", "-Xmx512m", "-cp", f"{os.environ['OTTLA_KAFKA_LIBS']}/*"]

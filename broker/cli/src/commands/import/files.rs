@@ -1,8 +1,8 @@
 //! Reads Kubernetes objects from files, directories and stdin.
 
-use super::manifest::Manifest;
 use crate::input;
 use anyhow::Context;
+use ottla_strimzi::manifest::Manifest;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 

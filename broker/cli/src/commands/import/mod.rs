@@ -1,7 +1,6 @@
 //! `ottla import` converts the manifests of another operator, without contacting Kubernetes.
 
 mod files;
-mod manifest;
 mod strimzi;
 
 use crate::output::{self, count, note};
@@ -33,13 +32,17 @@ enum ImportCommand {
         /// Name of the Cluster. Defaults to the name of the Kafka, followed by -ottla.
         #[arg(long, value_name = "NAME", value_parser = strimzi::cluster_name)]
         cluster: Option<String>,
+        /// Print only the Cluster, which takes over Strimzi's CAs and serves the KafkaTopics and KafkaUsers.
+        #[arg(long)]
+        keep_manifests: bool,
     },
 }
 
 pub(crate) fn run(args: ImportArgs) -> anyhow::Result<()> {
-    let ImportCommand::Strimzi { filename, cluster } = args.command;
+    let ImportCommand::Strimzi { filename, cluster, keep_manifests } = args.command;
     let mut manifests = files::read(&filename)?;
-    let resources = strimzi::convert(&mut manifests, cluster.as_deref())?;
+    let resources =
+        strimzi::convert(&mut manifests, strimzi::Options { cluster: cluster.as_deref(), keep_manifests })?;
     for resource in &resources {
         let options = serde_saphyr::ser_options! { prefer_block_scalars: false };
         output::line("---")?;
@@ -51,6 +54,7 @@ pub(crate) fn run(args: ImportArgs) -> anyhow::Result<()> {
     strimzi::next_steps(&resources).for_each(|step| note!("note: {step}"));
     let failed = manifests.iter().filter(|manifest| manifest.has_failed()).count();
     ensure!(failed == 0, "{} could not be converted", count(failed, "resource"));
+    ensure!(!resources.is_empty() || !keep_manifests, "--keep-manifests needs a Kafka in the input");
     ensure!(!resources.is_empty(), "the input has no Kafka, KafkaTopic or KafkaUser to convert");
     Ok(())
 }

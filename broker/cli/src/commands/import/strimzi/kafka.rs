@@ -1,7 +1,8 @@
 //! Converts a Kafka and its KafkaNodePools to the spec of a Cluster.
 
-use super::{listeners, nodes, settings};
-use crate::commands::import::manifest::{Converted, Manifest, compact, scalar};
+use super::{listeners, nodes};
+use ottla_strimzi::manifest::{Converted, Manifest, compact, scalar};
+use ottla_strimzi::settings;
 use serde_json::{Value, json};
 
 /// The fields whose purpose Ottla serves in another way.
@@ -28,16 +29,12 @@ pub(super) fn convert(kafka: &mut Manifest, pools: Vec<&mut Manifest>, cluster: 
     if cluster == kafka.name() {
         kafka.note("in the same namespace, a Cluster of this name collides with Strimzi's CA Secrets; change --cluster");
     }
-    let templates =
-        pools.iter().map(|pool| pool.peek("/spec/template")).chain([kafka.peek("/spec/kafka/template")]);
-    let annotates_services = templates
-        .flat_map(|it| [&it["perPodService"], &it["externalBootstrapService"]])
-        .any(|service| service["metadata"]["annotations"].is_object());
+    let templates = templates(kafka, &pools);
     let mut spec = nodes::convert(kafka, pools)?;
-    spec["listeners"] = listeners::convert(kafka, annotates_services)?.into();
+    spec["listeners"] = listeners::convert(kafka, &templates)?.into();
     spec["authorization"] = authorization(kafka)?;
     spec["config"] = kafka.strings("/spec/kafka/config", settings::of_broker)?;
-    if spec["replicas"].as_i64() > Some(2) && spec["config"]["min.insync.replicas"].is_null() {
+    if nodes::brokers(&spec) > 2 && spec["config"]["min.insync.replicas"].is_null() {
         kafka.note("min.insync.replicas is not set, and defaults to 2 instead of 1");
     }
     if let Some(key) = kafka.text("/spec/kafka/rack/topologyKey")? {
@@ -54,6 +51,18 @@ pub(super) fn convert(kafka: &mut Manifest, pools: Vec<&mut Manifest>, cluster: 
         }
     }
     Ok(spec)
+}
+
+fn templates(kafka: &Manifest, pools: &[&mut Manifest]) -> listeners::Templates {
+    let templates =
+        pools.iter().map(|pool| pool.peek("/spec/template")).chain([kafka.peek("/spec/kafka/template")]);
+    let mut services =
+        templates.clone().flat_map(|it| [&it["perPodService"], &it["externalBootstrapService"]]);
+    let mut routes = templates.flat_map(|it| [&it["perPodRoute"], &it["externalBootstrapRoute"]]);
+    listeners::Templates {
+        annotate_services: services.any(|service| service["metadata"]["annotations"].is_object()),
+        mark_routes: routes.any(|route| route["metadata"].is_object()),
+    }
 }
 
 fn authorization(kafka: &mut Manifest) -> Converted<Value> {

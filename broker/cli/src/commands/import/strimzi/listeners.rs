@@ -1,16 +1,22 @@
 //! Converts the listeners of a Kafka. One whose login cannot be converted is left out instead of opened.
 
-use crate::commands::import::manifest::{Converted, Manifest, compact, missing};
+use ottla_strimzi::manifest::{Converted, Manifest, compact, missing};
 use serde_json::{Value, json};
 
 /// Only an open, internal listener can share this port with the brokers.
 const BROKER_PORT: i64 = 9092;
 const HTTP_PORT: i64 = 9644;
 
-pub(super) fn convert(kafka: &mut Manifest, annotates_services: bool) -> Converted<Vec<Value>> {
+/// Metadata in the templates of a Kafka or its pools, which may be what keeps an address private.
+pub(super) struct Templates {
+    pub annotate_services: bool,
+    pub mark_routes: bool,
+}
+
+pub(super) fn convert(kafka: &mut Manifest, templates: &Templates) -> Converted<Vec<Value>> {
     let mut listeners = Vec::new();
     for at in kafka.items("/spec/kafka/listeners")? {
-        listeners.extend(listener(kafka, &at, annotates_services)?);
+        listeners.extend(listener(kafka, &at, templates)?);
     }
     if listeners.is_empty() {
         return Err(
@@ -39,13 +45,13 @@ fn has_reserved_port(listener: &Value) -> bool {
     listener["port"] == HTTP_PORT || listener["port"] == BROKER_PORT && !is_open
 }
 
-fn listener(kafka: &mut Manifest, at: &str, annotates_services: bool) -> Converted<Option<Value>> {
+fn listener(kafka: &mut Manifest, at: &str, templates: &Templates) -> Converted<Option<Value>> {
     let of = |field: &str| format!("{at}/{field}");
     let Some(authentication) = authentication(kafka, &of("authentication"))? else {
         kafka.omit(at, "its authentication has no automatic equivalent; see docs/kubernetes/listeners.md");
         return Ok(None);
     };
-    let kind = kind(kafka, at, annotates_services)?;
+    let kind = kind(kafka, at, templates)?;
     let mut listener = json!({
         "name": kafka.required(&of("name"))?,
         "port": kafka.integer(&of("port"), 1024..=65_535)?.ok_or_else(|| missing(&of("port")))?,
@@ -54,7 +60,7 @@ fn listener(kafka: &mut Manifest, at: &str, annotates_services: bool) -> Convert
         "authentication": authentication,
         "networkPolicyPeers": kafka.take(&of("networkPolicyPeers")),
     });
-    if kind != "Internal" {
+    if matches!(kind, "NodePort" | "LoadBalancer") {
         listener["externalTrafficPolicy"] = kafka.text(&of("configuration/externalTrafficPolicy"))?.into();
     }
     if kind == "LoadBalancer" {
@@ -71,16 +77,20 @@ fn listener(kafka: &mut Manifest, at: &str, annotates_services: bool) -> Convert
     Ok(Some(compact(listener)))
 }
 
-fn kind(kafka: &mut Manifest, listener: &str, annotates_services: bool) -> Converted<&'static str> {
+fn kind(kafka: &mut Manifest, listener: &str, templates: &Templates) -> Converted<&'static str> {
     let at = format!("{listener}/type");
-    let is_annotated =
-        kafka.peek(listener)["configuration"].to_string().to_lowercase().contains("annotations");
+    let configuration = kafka.peek(listener)["configuration"].to_string().to_lowercase();
+    let is_annotated = configuration.contains("annotations");
     let why = match kafka.required(&at)?.as_str() {
         "internal" => return Ok("Internal"),
         "nodeport" => return Ok("NodePort"),
-        "loadbalancer" if !is_annotated && !annotates_services => return Ok("LoadBalancer"),
+        "loadbalancer" if !is_annotated && !templates.annotate_services => return Ok("LoadBalancer"),
         "loadbalancer" => "without its annotations, a LoadBalancer could be public",
-        "ingress" | "route" | "tlsroute" => "an Ingress or TLSRoute needs new host names",
+        "route" if !is_annotated && !configuration.contains("labels") && !templates.mark_routes => {
+            return Ok("Route");
+        }
+        "route" => "without its labels and annotations, a Route could be public",
+        "ingress" | "tlsroute" => "an Ingress or TLSRoute needs new host names",
         _ => "Ottla has no such type",
     };
     kafka.omit(&at, &format!("{why}, so the listener is Internal"));
@@ -94,11 +104,7 @@ fn authentication(kafka: &mut Manifest, at: &str) -> Converted<Option<Value>> {
     }
     Ok(match kafka.required(&format!("{at}/type"))?.as_str() {
         "scram-sha-512" => Some(json!({"type": "scram"})),
-        "tls" => {
-            let secret = format!("{}-clients-ca-cert", kafka.name());
-            kafka.note(format!("a listener trusts Secret {secret}; keep it with clientsCa.generateSecretOwnerReference: false"));
-            Some(json!({"type": "tls", "caSecretName": secret}))
-        }
+        "tls" => Some(json!({"type": "tls"})),
         _ => None,
     })
 }

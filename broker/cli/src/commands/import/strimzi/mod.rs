@@ -6,17 +6,25 @@
 mod kafka;
 mod listeners;
 mod nodes;
-mod settings;
+mod pods;
+mod takeover;
 mod topic;
 mod user;
 
-use super::manifest::{Converted, Manifest, compact};
 use anyhow::ensure;
+use ottla_strimzi::foreign_label;
+use ottla_strimzi::manifest::{Converted, Manifest, compact};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 const CLUSTER_LABEL: &str = "/metadata/labels/strimzi.io~1cluster";
 const KINDS: [&str; 4] = ["Kafka", "KafkaNodePool", "KafkaTopic", "KafkaUser"];
+
+#[derive(Clone, Copy)]
+pub(super) struct Options<'a> {
+    pub cluster: Option<&'a str>,
+    pub keep_manifests: bool,
+}
 
 pub(super) fn cluster_name(name: &str) -> Result<String, String> {
     let is_plain = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
@@ -27,11 +35,11 @@ pub(super) fn cluster_name(name: &str) -> Result<String, String> {
 }
 
 /// Returns the new resources, and leaves a report in each manifest.
-pub(super) fn convert(manifests: &mut [Manifest], cluster: Option<&str>) -> anyhow::Result<Vec<Value>> {
+pub(super) fn convert(manifests: &mut [Manifest], options: Options<'_>) -> anyhow::Result<Vec<Value>> {
     let supported = select(manifests);
     let names = Vec::from_iter(BTreeSet::from_iter(supported.iter().filter_map(|it| kafka_name(it))));
     ensure!(
-        cluster.is_none() || names.len() < 2,
+        options.cluster.is_none() || names.len() < 2,
         "--cluster would merge the clusters {}; omit it, or import one at a time",
         names.join(", ")
     );
@@ -39,15 +47,19 @@ pub(super) fn convert(manifests: &mut [Manifest], cluster: Option<&str>) -> anyh
         supported.iter().filter(|it| it.kind() == "Kafka").map(|it| it.original.clone()).collect();
     let (mut pools, others): (Vec<_>, Vec<_>) =
         supported.into_iter().partition(|it| it.kind() == "KafkaNodePool");
+    let remedy = if options.keep_manifests {
+        "list this one in the Cluster's spec.teams"
+    } else {
+        "move the result to the namespace of the Cluster"
+    };
     let mut resources = Vec::new();
     for manifest in others {
         let kafka = kafkas.iter().find(|kafka| belongs_to(manifest, kafka)).unwrap_or(&Value::Null);
         if kafka.is_null() && kafkas.iter().any(|it| it["metadata"]["name"].as_str() == kafka_name(manifest))
         {
-            manifest
-                .note("its Kafka is in another namespace; move the result to the namespace of the Cluster");
+            manifest.note(format!("its Kafka is in another namespace; {remedy}"));
         }
-        match resource(manifest, kafka, &mut pools, cluster) {
+        match resource(manifest, kafka, &mut pools, options) {
             Ok(resource) => resources.extend(resource),
             Err(error) => manifest.fail(&error),
         }
@@ -105,9 +117,9 @@ fn resource(
     manifest: &mut Manifest,
     kafka: &Value,
     pools: &mut Vec<&mut Manifest>,
-    cluster: Option<&str>,
+    options: Options<'_>,
 ) -> Converted<Option<Value>> {
-    let cluster = match (cluster, kafka_name(manifest)) {
+    let cluster = match (options.cluster, kafka_name(manifest)) {
         (Some(name), _) => name.to_owned(),
         (None, Some(name)) => {
             cluster_name(&format!("{name}-ottla")).map_err(|why| format!("{why}; use --cluster"))?
@@ -117,10 +129,17 @@ fn resource(
     let (kind, mut spec) = match manifest.kind() {
         "Kafka" => {
             let own = pools.extract_if(.., |pool| belongs_to(pool, kafka)).collect();
-            ("Cluster", kafka::convert(manifest, own, &cluster)?)
+            let mut spec = kafka::convert(manifest, own, &cluster)?;
+            if options.keep_manifests {
+                takeover::extend(&mut spec, manifest, &cluster);
+            } else {
+                takeover::trust_clients_ca(&mut spec, manifest);
+            }
+            ("Cluster", spec)
         }
+        _ if options.keep_manifests => return takeover::check(manifest, kafka).map(|()| None),
         "KafkaUser" => ("User", user::convert(manifest, kafka)?),
-        _ if topic::is_internal(manifest) => {
+        _ if ottla_strimzi::topic::is_internal(manifest) => {
             manifest.skip("names that begin with __ are reserved for internal topics");
             return Ok(None);
         }
@@ -137,15 +156,6 @@ fn resource(
     ))
 }
 
-/// Argo CD and Flux would prune an object that has their labels and is not in their manifests.
-fn foreign_label(key: &str, _value: &str) -> Option<String> {
-    let owners = ["strimzi.io/", "app.kubernetes.io/", "argoproj.io/", "fluxcd.io/", "helm.sh/"];
-    owners
-        .iter()
-        .any(|owner| key.contains(owner))
-        .then(|| "it belongs to the owner of the original".to_owned())
-}
-
 /// The manual steps that the resources call for.
 pub(super) fn next_steps(resources: &[Value]) -> impl Iterator<Item = &'static str> {
     const STEPS: [(&str, &str); 3] = [
@@ -156,5 +166,8 @@ pub(super) fn next_steps(resources: &[Value]) -> impl Iterator<Item = &'static s
             "deleting a KafkaTopic deletes its topic, unless it has the annotation strimzi.io/managed=false",
         ),
     ];
-    STEPS.into_iter().filter(|(kind, _)| resources.iter().any(|it| it["kind"] == *kind)).map(|(_, step)| step)
+    STEPS
+        .into_iter()
+        .filter(|(kind, _)| resources.iter().any(|it| it["kind"] == *kind && it["spec"]["strimzi"].is_null()))
+        .map(|(_, step)| step)
 }

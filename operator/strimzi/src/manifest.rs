@@ -8,9 +8,9 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 /// The error describes a field that makes the whole object unusable.
-pub(super) type Converted<T> = Result<T, String>;
+pub type Converted<T> = Result<T, String>;
 
-pub(super) struct Manifest {
+pub struct Manifest {
     pub original: Value,
     /// A field that was taken is null here.
     rest: Value,
@@ -176,7 +176,7 @@ impl fmt::Display for Manifest {
     }
 }
 
-pub(super) fn missing(at: &str) -> String {
+pub fn missing(at: &str) -> String {
     format!("{} is missing", field(at))
 }
 
@@ -190,7 +190,7 @@ fn field(pointer: &str) -> String {
 }
 
 /// A value in the notation of Kafka's settings. Helm writes a large number as `6.048e+08`.
-pub(super) fn scalar(value: &Value) -> Option<String> {
+pub fn scalar(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(number) if number.is_f64() => number.as_f64().map(|number| number.to_string()),
@@ -201,7 +201,7 @@ pub(super) fn scalar(value: &Value) -> Option<String> {
 }
 
 /// Drops the null fields of an object, and returns null if none remains.
-pub(super) fn compact(mut value: Value) -> Value {
+pub fn compact(mut value: Value) -> Value {
     let Some(fields) = value.as_object_mut() else { return value };
     fields.retain(|_, field| !field.is_null());
     if fields.is_empty() { Value::Null } else { value }

@@ -1,0 +1,165 @@
+//! Writes the counterpart, the Secret and the status of each KafkaTopic and KafkaUser.
+
+use super::api::{self, Scope};
+use crate::context::{Context, ReconcileError, ignore_not_found};
+use crate::dependents::concurrently;
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
+use kube::api::{Api, ApiResource, DynamicObject, Patch, PatchParams, PostParams};
+use ottla_operator_core::cluster::Cluster;
+use ottla_operator_core::decoding::Lenient;
+use ottla_operator_core::names;
+use ottla_operator_core::strimzi::{self, Claim, Decision, Kind, Managers, State, TOPIC_FINALIZER};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// Bounds the memory of pending requests, and the time for which the other controllers wait.
+const BATCH_SIZE: usize = 64;
+
+/// An error of one source does not stop the others.
+pub(super) async fn serve(
+    context: &Context,
+    scope: Scope<'_>,
+    kind: Kind,
+    clusters: &[&Cluster],
+    managers: &Managers,
+) -> Result<(), ReconcileError> {
+    // A source whose label was removed must still be detached.
+    let Some((resource, sources)) = api::list_strimzi(context, scope, kind.of_source(), "").await? else {
+        return Ok(());
+    };
+    let counterparts = api::list(context, scope, &api::of_ottla(kind.of_counterpart()), "").await?;
+    let name_of = |object: &DynamicObject| (object.namespace(), object.name_any());
+    let by_name: BTreeMap<_, _> = counterparts.iter().map(|it| (name_of(it), it)).collect();
+    let mut first_error = None;
+    for batch in sources.chunks(BATCH_SIZE) {
+        let mut requests = Vec::new();
+        for source in batch {
+            let existing = by_name.get(&name_of(source)).copied();
+            let claim = strimzi::claim(source, existing, clusters, managers);
+            requests.push(Pair { context, kind, resource: &resource, source, existing }.reconcile(claim));
+        }
+        // A conflict comes with a change, and so with another pass.
+        let mut errors = concurrently(requests).await.into_iter().filter_map(Result::err);
+        first_error = first_error.or(errors.find(|error| !error.is_conflict()));
+        tokio::task::yield_now().await;
+    }
+    first_error.map_or(Ok(()), Err)
+}
+
+struct Pair<'a> {
+    context: &'a Context,
+    kind: Kind,
+    /// The kind and version of the source.
+    resource: &'a ApiResource,
+    source: &'a DynamicObject,
+    existing: Option<&'a DynamicObject>,
+}
+
+impl Pair<'_> {
+    async fn reconcile(self, claim: Claim<'_>) -> Result<(), ReconcileError> {
+        let decision = match claim {
+            Claim::Foreign => return self.detach().await,
+            Claim::Contested => Decision::Leave(State::failed(
+                "ResourceConflict",
+                "several Clusters have this spec.strimzi.cluster",
+            )),
+            Claim::Served(cluster, strimzi) => {
+                strimzi::decide(self.kind, self.source, self.existing, cluster, strimzi)
+            }
+        };
+        match decision {
+            Decision::Leave(state) => self.leave(&state).await?,
+            Decision::Serve { .. } if self.source.metadata.deletion_timestamp.is_some() => {}
+            Decision::Serve { changed, warnings } => match self.apply(changed, &warnings).await {
+                Err(error) if error.is_refusal() => {
+                    self.leave(&State::failed("NotSupported", error.to_string())).await?
+                }
+                applied => applied?,
+            },
+        }
+        self.remove_finalizer().await
+    }
+
+    fn api(&self, resource: &ApiResource) -> Api<Lenient<DynamicObject>> {
+        api::api(self.context, self.source.metadata.namespace.as_deref(), resource)
+    }
+
+    /// Patches the source or its counterpart, which have the same name.
+    async fn patch(
+        &self,
+        resource: &ApiResource,
+        patch: Patch<Value>,
+    ) -> Result<Option<DynamicObject>, ReconcileError> {
+        let params =
+            PatchParams { force: matches!(patch, Patch::Apply(_)), ..PatchParams::apply(names::MANAGER) };
+        let written = self
+            .context
+            .write(&resource.kind, self.api(resource).patch(&self.source.name_any(), &params, &patch))
+            .await;
+        Ok(ignore_not_found(written)?.map(|Lenient(object)| object))
+    }
+
+    async fn apply(&self, changed: Option<Value>, warnings: &[String]) -> Result<(), ReconcileError> {
+        let written = match changed {
+            Some(changed) => {
+                self.patch(&api::of_ottla(self.kind.of_counterpart()), Patch::Apply(changed)).await?
+            }
+            None => None,
+        };
+        let Some(counterpart) = written.as_ref().or(self.existing) else { return Ok(()) };
+        // The User reports a conflict until it has seen the adopted Secret.
+        if self.adopt_secret(counterpart).await? {
+            return Ok(());
+        }
+        self.report(Some(counterpart), &State::of(counterpart), warnings).await
+    }
+
+    async fn adopt_secret(&self, user: &DynamicObject) -> Result<bool, ReconcileError> {
+        let Some(name) = strimzi::awaited_secret(user) else { return Ok(false) };
+        let secrets = self.context.api::<Secret>(user);
+        let adopted =
+            secrets.get_opt(name).await?.and_then(|secret| strimzi::adopt_user_secret(secret, user));
+        let Some(secret) = adopted else { return Ok(false) };
+        self.context.write("Secret", secrets.replace(name, &PostParams::default(), &secret)).await?;
+        Ok(true)
+    }
+
+    async fn leave(&self, state: &State) -> Result<(), ReconcileError> {
+        self.detach().await?;
+        self.report(None, state, &[]).await
+    }
+
+    async fn detach(&self) -> Result<(), ReconcileError> {
+        let Some(patch) = self.existing.and_then(strimzi::detach) else { return Ok(()) };
+        self.patch(&api::of_ottla(self.kind.of_counterpart()), Patch::Merge(patch)).await.map(drop)
+    }
+
+    async fn report(
+        &self,
+        served: Option<&DynamicObject>,
+        state: &State,
+        warnings: &[String],
+    ) -> Result<(), ReconcileError> {
+        let changed =
+            strimzi::source_status(self.kind, self.source, served, state, warnings, Timestamp::now());
+        let Some(patch) = changed.map(Patch::Merge) else { return Ok(()) };
+        let api = self.api(self.resource);
+        let name = self.source.name_any();
+        ignore_not_found(
+            self.context.write("status", api.patch_status(&name, &PatchParams::default(), &patch)).await,
+        )
+        .map(drop)
+    }
+
+    async fn remove_finalizer(&self) -> Result<(), ReconcileError> {
+        let others = Vec::from_iter(self.source.finalizers().iter().filter(|name| *name != TOPIC_FINALIZER));
+        if others.len() == self.source.finalizers().len() {
+            return Ok(());
+        }
+        let patch =
+            json!({"metadata": {"resourceVersion": self.source.resource_version(), "finalizers": others}});
+        self.patch(self.resource, Patch::Merge(patch)).await.map(drop)
+    }
+}

@@ -1,0 +1,135 @@
+//! Derives the Topic or User of a served source.
+
+use super::{COUNTERPART_LABEL, GROUP, Kind, State, annotation};
+use crate::cluster::{Cluster, Strimzi};
+use crate::launch::is_part_of;
+use crate::objects::stable_hash;
+use crate::topic::DeletionPolicy;
+use kube::ResourceExt;
+use kube::core::DynamicObject;
+use ottla_strimzi::manifest::{Converted, Manifest, compact, scalar};
+use ottla_strimzi::{settings, topic, user};
+use serde_json::{Value, json};
+
+/// The annotation that identifies what the operator has last applied.
+const APPLIED_HASH: &str = "ottla.dev/applied-hash";
+
+#[derive(Debug, PartialEq)]
+pub enum Decision {
+    Serve {
+        /// The counterpart for a server-side apply, unless the existing one is up to date.
+        changed: Option<Value>,
+        /// The fields that are not applied.
+        warnings: Vec<String>,
+    },
+    /// The counterpart keeps its spec, and is detached.
+    Leave(State),
+}
+
+#[must_use]
+pub fn decide(
+    kind: Kind,
+    source: &DynamicObject,
+    existing: Option<&DynamicObject>,
+    cluster: &Cluster,
+    strimzi: &Strimzi,
+) -> Decision {
+    let has_value =
+        |key, value: &str| annotation(source, key).is_some_and(|it| it.eq_ignore_ascii_case(value));
+    let mut manifest = Manifest::new(
+        json!({"metadata": {"name": source.name_any()}, "spec": source.data["spec"], "status": source.data["status"]}),
+        "".as_ref(),
+    );
+    if has_value("strimzi.io/pause-reconciliation", "true") {
+        return Decision::Leave(State::Paused);
+    }
+    if kind == Kind::Topic && (has_value("strimzi.io/managed", "false") || topic::is_internal(&manifest)) {
+        return Decision::Leave(State::Unmanaged);
+    }
+    if existing.is_some_and(|existing| !existing.labels().contains_key(COUNTERPART_LABEL)) {
+        let message =
+            format!("another {} has this name; delete that resource or this one", kind.of_counterpart());
+        return Decision::Leave(State::failed("ResourceConflict", message));
+    }
+    let present = existing.map_or(&Value::Null, |existing| &existing.data);
+    let converted = match kind {
+        Kind::Topic => topic_spec(&mut manifest, present, cluster),
+        Kind::User => user_spec(&mut manifest, present, strimzi),
+    };
+    let wanted = match converted {
+        Ok(spec) => resource(kind, source, spec, cluster, strimzi),
+        Err(message) => return Decision::Leave(State::failed("NotSupported", message)),
+    };
+    let applied = existing.and_then(|existing| annotation(existing, APPLIED_HASH));
+    let is_current = applied == wanted["metadata"]["annotations"][APPLIED_HASH].as_str()
+        && is_part_of(&wanted["spec"], &present["spec"]);
+    manifest.take("/metadata");
+    manifest.take("/status");
+    Decision::Serve { changed: (!is_current).then_some(wanted), warnings: manifest.report() }
+}
+
+fn topic_spec(manifest: &mut Manifest, present: &Value, cluster: &Cluster) -> Converted<Value> {
+    let mut config = manifest.peek("/spec/config").as_object().into_iter().flatten();
+    if let Some((key, _)) = config.find(|(_, value)| !value.is_null() && scalar(value).is_none()) {
+        return Err(format!("spec.config[{key}] must be a string, a number, a boolean or a list of those"));
+    }
+    // Strimzi creates a topic without the field with the brokers' default, and never changes its partitions. A topic
+    // that has existed starts with the least number, until its Topic has reported the real one.
+    let is_new = manifest.peek("/status/topicName").is_null();
+    let configured = cluster.spec.config.get("num.partitions").and_then(|text| text.parse().ok());
+    let known = present["spec"]["partitions"].as_i64().max(present["status"]["partitions"]["count"].as_i64());
+    let default = known.or(configured.filter(|_| is_new)).unwrap_or(1);
+    let mut spec = topic::convert(manifest, default, settings::of_served_topic)?;
+    // A Topic cannot gain or lose the field later.
+    if spec["topicName"].is_null() {
+        spec["topicName"] = manifest.name().into();
+    }
+    Ok(spec)
+}
+
+fn user_spec(manifest: &mut Manifest, present: &Value, strimzi: &Strimzi) -> Converted<Value> {
+    let mut spec = user::convert(manifest)?;
+    let kept = present["spec"]["secretName"].as_str().map(str::to_owned);
+    spec["secretName"] = kept.unwrap_or_else(|| user::secret_name(manifest, &strimzi.secret_prefix)).into();
+    spec["pkcs12"] = (spec["authentication"]["type"] == "tls").into();
+    // As with Strimzi, the Secret decides which password the user has.
+    spec["adoptionPolicy"] = "Adopt".into();
+    Ok(spec)
+}
+
+fn resource(
+    kind: Kind,
+    source: &DynamicObject,
+    mut spec: Value,
+    cluster: &Cluster,
+    strimzi: &Strimzi,
+) -> Value {
+    let other_namespace = cluster.namespace().filter(|_| cluster.namespace() != source.namespace());
+    spec["clusterRef"] = compact(json!({"name": cluster.name_any(), "namespace": other_namespace}));
+    spec["deletionPolicy"] = json!(strimzi.deletion_policy);
+    let version = source.types.as_ref().map(|types| &types.api_version);
+    let owner = json!({"apiVersion": version, "kind": kind.of_source(), "name": source.name_any(), "uid": source.uid()});
+    let mut resource = json!({
+        "apiVersion": "ottla.dev/v1",
+        "kind": kind.of_counterpart(),
+        "metadata": compact(json!({
+            "name": source.name_any(),
+            "labels": {COUNTERPART_LABEL: strimzi.cluster},
+            "ownerReferences": (strimzi.deletion_policy == DeletionPolicy::Delete).then_some([owner]),
+        })),
+        "spec": compact(spec),
+    });
+    resource["metadata"]["annotations"][APPLIED_HASH] = stable_hash(resource.to_string().as_bytes()).into();
+    resource
+}
+
+/// The merge patch after which a counterpart survives its source, unless it already does.
+#[must_use]
+pub fn detach(counterpart: &DynamicObject) -> Option<Value> {
+    let (sources, others): (Vec<_>, Vec<_>) =
+        counterpart.owner_references().iter().partition(|owner| owner.api_version.starts_with(GROUP));
+    (!sources.is_empty() && counterpart.labels().contains_key(COUNTERPART_LABEL)).then(|| json!({
+        "metadata": {"uid": counterpart.uid(), "ownerReferences": others, "annotations": {APPLIED_HASH: null}},
+        "spec": {"deletionPolicy": DeletionPolicy::Retain},
+    }))
+}
