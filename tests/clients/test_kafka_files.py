@@ -57,6 +57,8 @@ TEXT = [
     "\\q",
     "\\u12",
 ]
+# A line that begins with a separator. It follows escaped backslashes, which do not continue their line.
+KEYLESS_LINE = re.compile(r"(?<!\\)(\\\\)+\r?\n([ \t\f]|\\\r?\n)*[=:]")
 JAVA_BLANKS = "".join(map(chr, range(33)))
 
 
@@ -91,7 +93,7 @@ def test_a_file_means_what_it_means_to_kafka_however_it_is_saved(tmp_path, count
         path.write_bytes(text.encode(rng.choice(["latin-1", "utf-8", "utf-8-sig", "utf-16"])))
         ottla, expected = check(path), kafka.get("properties", {})
         # Java makes an empty property of a last line that has only a backslash.
-        expected = {key: value for key, value in expected.items() if key or value}
+        expected = {key: value for key, value in expected.items() if key or value or KEYLESS_LINE.search(text)}
         # Unlike Kafka, Ottla refuses an unknown key, and half of a surrogate pair.
         is_stricter = expected.keys() - {*BASE, *VALUES, "broker.rack"} or re.search(
             "[\ud800-\udfff]", "".join(expected.values())
