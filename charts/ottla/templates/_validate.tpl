@@ -48,10 +48,12 @@
     {{- if not (hasKey $.value .) -}}{{- fail (printf "%s: %s.%s: Required value" $.subject $.path .) -}}{{- end -}}
   {{- end -}}
 {{- end -}}
-{{- /* Templates cannot evaluate CEL. These are the two forms of rule that a typo breaks; the Job's dry run checks the others. */ -}}
+{{- /* Templates cannot evaluate CEL. These are the three forms of rule that a typo breaks; the Job's dry run checks the others. */ -}}
 {{- range $rule := get .schema "x-kubernetes-validations" | default list -}}
   {{- if and (eq $type "string") (hasPrefix "isQuantity(self)" $rule.rule) -}}
     {{- if not (regexMatch "^[0.]*[1-9][0-9.]*([KMGTPE]i|[kMGTPE]|[eE][0-9]+)?$" $.value) -}}{{- fail (printf "%s: %s" $invalid $rule.message) -}}{{- end -}}
+  {{- else if and (eq $type "object") (hasPrefix "self.replicas > 0 ||" $rule.rule) -}}
+    {{- if and (eq (toJson $.value.replicas) "0") (not $.value.pools) -}}{{- fail (printf "%s: %s" $.subject $rule.message) -}}{{- end -}}
   {{- else if and (eq $type "object") (hasPrefix "!self.exists(key," $rule.rule) -}}
     {{- range keys $.value -}}
       {{- if contains (squote .) $rule.rule -}}{{- fail (printf "%s: %s" $invalid $rule.message) -}}{{- end -}}
