@@ -19,6 +19,7 @@ pytestmark = [pytest.mark.ottla_only("Kafka has no move plans"), pytest.mark.tim
 
 CLUSTER_ADMIN = 10_005
 CLUSTER_DENIED = 31
+NOT_FOUND = 91
 BATCH_BYTES = 100_000
 FAST = 1_000_000_000
 
@@ -144,17 +145,19 @@ def test_reading_needs_describe_and_changes_need_alter_and_are_audited():
     moves = [{"topic": "t", "partition": index, "replicas": [1]} for index in range(2000)]
     requests = [
         {"describe_move_plans": {}},
+        {"balance": {"status": {}}},
         {"submit_move_plan": {"name": "small", "moves": []}},
         {"submit_move_plan": {"name": "large", "moves": moves}},
         {"alter_move_plan": {"name": "small", "action": "cancel"}},
+        {"approve_proposal": {"number": 1}},
     ]
     with broker, broker.wire() as wire:
-        for granted, allowed in [([], 0), ([acls.Acl(acls.DESCRIBE)], 1), ([acls.Acl(acls.ALTER)], 4)]:
+        for granted, allowed in [([], 0), ([acls.Acl(acls.DESCRIBE)], 2), ([acls.Acl(acls.ALTER)], 6)]:
             acls.replace(wire, granted)
             with acls.connect(broker) as alice:
                 answers = [call_private(alice, CLUSTER_ADMIN, request) for request in requests]
             codes = [answer.get("failed", {}).get("code") for answer in answers]
-            assert codes == [None] * allowed + [CLUSTER_DENIED] * (4 - allowed)
+            assert codes == ([None] * 5 + [NOT_FOUND])[:allowed] + [CLUSTER_DENIED] * (6 - allowed)
         eventually(lambda: all(text in audit.read_text() for text in ("large: 2000 partitions of t", "small: Cancel")))
 
 

@@ -7,7 +7,7 @@ SOURCE = Path(__file__).resolve().parents[2] / "broker/server/src"
 LOWEST_FIRST = """
     probe process network config metrics disk tls authorization rpc metadata quotas recovery replicas cleaner
     membership authentication fetcher coordinator groups transactions queues mirror activity console observability
-    bootstrap api broker lib
+    balancing bootstrap api broker lib
 """
 
 

@@ -1,6 +1,7 @@
 //! The administrative procedures and the wording that the CLI and the console share. They act only through a client.
 
 pub mod access;
+pub mod balance;
 pub mod change;
 pub mod escape;
 pub mod handover;

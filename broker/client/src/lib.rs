@@ -51,6 +51,7 @@ pub use ottla_protocol::cluster_admin::{
 };
 pub use ottla_security::sasl::{Login, Mechanism, Password};
 pub use ottla_security::tls::{ClientTls, TlsSettings};
+pub use ottla_types::balance;
 pub use ottla_types::move_plan::{
     DEFAULT_MOVE_BYTES_PER_SECOND, MAX_PLAN_MOVES, MAX_PLANS, MoveLimits, MovePlanAction, MovePlanState,
     MovePlanStatus, MoveWait, NewMovePlan, PlannedMove,

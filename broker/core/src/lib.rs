@@ -4,6 +4,7 @@
 //! returned as data. The same machines run in the server and in the simulation.
 
 pub mod authorizer;
+pub mod balance;
 pub mod controller;
 pub mod coordinator;
 pub mod diagnostics;

@@ -12,6 +12,7 @@ mod activity;
 mod api;
 mod authentication;
 mod authorization;
+mod balancing;
 mod bootstrap;
 mod broker;
 mod cleaner;

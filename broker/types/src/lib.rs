@@ -4,6 +4,7 @@
 
 pub mod acl;
 pub mod backoff;
+pub mod balance;
 mod error_code;
 pub mod fail_point;
 mod ids;

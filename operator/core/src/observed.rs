@@ -254,6 +254,8 @@ pub struct BrokersView {
     pub dormant_acls: Option<String>,
     /// The plans of the controller's reassignment executor, or `None` if the brokers or their level lack it.
     pub move_plans: Option<Vec<MovePlanStatus>>,
+    /// `None` if the balancer did not answer.
+    pub balance: Option<ottla_types::balance::Status>,
     /// The effect of each loss, or the error of that request. `None` if the brokers are too old to report it.
     pub tolerance: Option<Result<Tolerance, String>>,
     /// The limits that each broker is near. A broker that did not answer is missing.

@@ -1,7 +1,10 @@
 """A rebalancing on request, which the controller's executor carries out."""
 
+import json
+
 import pytest
 
+from harness.kubectl import Refused
 from harness.waiting import eventually
 
 pytestmark = pytest.mark.operator
@@ -41,3 +44,25 @@ def test_a_rebalancing_is_throttled_paused_cancelled_and_completed_under_load(ot
         held = [broker["replicas"] for broker in cluster.status()["brokers"]]
         assert max(held) - min(held) <= 1, held
         load.more()
+
+
+@pytest.mark.long
+def test_the_cluster_approves_exactly_one_proposal(other_cluster):
+    settings = {"ottla.balance.interval.ms": "1000", "ottla.balance.max.volume.percent": "100"}
+    cluster = other_cluster.create(**other_cluster.spec, replicas=1, config=settings, rollout={"spread": False})
+    cluster.wait_settled(1)
+    cluster.ottla("topic", "create", "t", "--partitions=2")
+    for partition in "01":
+        cluster.ottla("produce", "t", "--partition", partition, "x" * 50_000)
+    cluster.change(replicas=2)
+    cluster.wait_settled(2)
+    cluster.change(rebalance={"id": "typo", "proposal": 1})
+    cluster.wait_stalled("MovesRefused", "no proposal 1")
+    shown = eventually(lambda: json.loads(cluster.ottla("cluster", "rebalance", "--by=size", "-o", "json")))
+    number = shown["summary"]["number"]
+    with pytest.raises(Refused, match="change id together"):
+        cluster.change(rebalance={"proposal": number})
+    cluster.change(rebalance={"id": "sizes", "proposal": number})
+    eventually(lambda: cluster.status()["rebalance"]["phase"] == "Completed")
+    assert cluster.status()["rebalance"]["done"] == len(shown["moves"]) == 1
+    assert cluster.status()["balance"]["message"]

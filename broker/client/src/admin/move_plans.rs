@@ -33,7 +33,11 @@ impl Admin {
         self.change_plan(&format!("plan {name}"), &request).await
     }
 
-    async fn change_plan(&self, what: &str, request: &AdminRequest) -> Result<MovePlanStatus, ClientError> {
+    pub(super) async fn change_plan(
+        &self,
+        what: &str,
+        request: &AdminRequest,
+    ) -> Result<MovePlanStatus, ClientError> {
         match self.control(what, request).await? {
             AdminResponse::MovePlan(status) => Ok(status),
             other => Err(unexpected(what, &other)),

@@ -1,7 +1,7 @@
 //! The brokers with their disks and restart permits, and the replicas that are moving between them.
 
-use super::tolerance;
 use super::topics::settings;
+use super::{balance, tolerance};
 use crate::error::{Error, Result};
 use crate::gaps::Absence;
 use crate::view::format::{capitalized, count, number, or_dash};
@@ -11,8 +11,10 @@ use crate::view::{
 };
 use crate::visit::Visit;
 use maud::{Markup, html};
+use ottla_admin::balance::effort;
 use ottla_admin::{text, time};
 use ottla_client::activity::Query;
+use ottla_client::balance::Status;
 use ottla_client::{Admin, BrokerReport};
 use ottla_client::{
     BrokerStatus, ClientError, ConfigResource, LogDir, PermitDecision, PermitRequest, ResourceKind,
@@ -49,7 +51,11 @@ pub async fn list(visit: &Visit) -> Result<Page> {
             td.wrap { (restart(visit, &admin, broker).await) }
         } });
     }
-    let moves = moves(&admin).await.unwrap_or_else(|error| notice(Tone::Neutral, &error.message));
+    let balancer = admin
+        .balance_status()
+        .await
+        .unwrap_or_else(|error| Status { message: error.to_string(), ..Status::default() });
+    let moves = moves(&admin, &balancer).await.unwrap_or_else(|error| notice(Tone::Neutral, &error.message));
     let losses =
         tolerance::losses(&admin).await.unwrap_or_else(|error| notice(Tone::Neutral, &error.message));
     let body = html! {
@@ -58,6 +64,7 @@ pub async fn list(visit: &Visit) -> Result<Page> {
             @for row in rows { (row) }
         }))
         (section("What a loss would stop", losses))
+        @if status.brokers.len() > 1 { (section("Balance", balance::overview(&balancer))) }
         (section("Moves", moves))
     };
     Ok(Page::new("Brokers", body).live())
@@ -166,7 +173,7 @@ async fn restart(visit: &Visit, admin: &Admin, broker: &BrokerStatus) -> Markup 
     } }
 }
 
-async fn moves(admin: &Admin) -> Result<Markup> {
+async fn moves(admin: &Admin, balancer: &Status) -> Result<Markup> {
     let (mut plans, mut moving) =
         (admin.move_plans().await?.unwrap_or_default(), admin.reassignments().await?);
     plans.retain(|plan| !plan.state.is_finished());
@@ -183,7 +190,7 @@ async fn moves(admin: &Admin) -> Result<Markup> {
             ))
         }
         @if !plans.is_empty() {
-            (table(&["Plan", "State", "Progress", "#Rate limit"], html! {
+            (table(&["Plan", "State", "Progress", "#Rate limit", "#Left"], html! {
                 @for plan in &plans { tr {
                     td { (name(&plan.name)) small { (prose(&plan.reason)) } }
                     td {
@@ -197,6 +204,7 @@ async fn moves(admin: &Admin) -> Result<Markup> {
                         }
                     }
                     td.number { (format::rate(plan.bytes_per_second)) }
+                    td.number { (or_dash(balancer.remaining.get(&plan.name).copied().map(effort))) }
                 } }
             }))
         }

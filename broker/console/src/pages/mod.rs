@@ -1,6 +1,7 @@
 //! The path of every page and change. A change is a POST request to the path of the form that shows its effect.
 
 mod access;
+mod balance;
 mod brokers;
 mod groups;
 mod mirrors;
@@ -59,6 +60,7 @@ fn page(visit: &Visit) -> Handler<'_, Page> {
         ["groups", "dead-letters"] => groups::dead_letters::page(visit).boxed_local(),
         ["brokers"] => brokers::list(visit).boxed_local(),
         ["brokers", id] => brokers::page(visit, id).boxed_local(),
+        ["balance"] => balance::page(visit).boxed_local(),
         ["mirrors"] => mirrors::list(visit).boxed_local(),
         ["mirrors", "show"] => mirrors::page(visit).boxed_local(),
         ["transactions"] => transactions::list(visit).boxed_local(),
@@ -100,6 +102,7 @@ fn form(visit: &Visit) -> Result<(Handler<'_, Page>, Handler<'_, Done>)> {
         ["groups", "limit"] => both!(delivery::limit_form, delivery::limit),
         ["groups", "filter"] => both!(delivery::filter_form, delivery::filter),
         ["groups", "redrive"] => both!(dead_letters::redrive_form, dead_letters::redrive),
+        ["balance", "approve"] => both!(balance::page, balance::approve),
         ["transactions", "terminate"] => both!(transactions::terminate_form, transactions::terminate),
         ["transactions", "abort"] => both!(transactions::abort_form, transactions::abort),
         ["access", "password"] => both!(users::password_form, users::set_password),

@@ -34,7 +34,9 @@ fn operation_of(path: &str) -> Option<(Scope, Operation)> {
         ["groups", "reset"] => (Scope::Group, Operation::Read),
         ["groups", "delete"] => (Scope::Group, Operation::Delete),
         ["groups", "pause" | "limit" | "filter"] => (Scope::Group, Operation::AlterConfigs),
-        ["access", "password" | "delete"] | ["access", "acls", _] => (Scope::Cluster, Operation::Alter),
+        ["access", "password" | "delete"] | ["access", "acls", _] | ["balance", "approve"] => {
+            (Scope::Cluster, Operation::Alter)
+        }
         ["access", "quotas", _] => (Scope::Cluster, Operation::AlterConfigs),
         _ => return None,
     })
@@ -60,7 +62,7 @@ fn in_words(path: &str) -> Option<String> {
              on all transactional ids"
         }
         ["transactions", "terminate"] => "Write on the transactional id",
-        ["brokers" | "mirrors" | "access"] | ["access", "acls"] => "Describe on the cluster",
+        ["balance" | "brokers" | "mirrors" | "access"] | ["access", "acls"] => "Describe on the cluster",
         ["access", "quotas"] => "DescribeConfigs on the cluster",
         ["brokers", _] | ["access", "check"] => "Describe and DescribeConfigs on the cluster",
         _ => {
@@ -95,7 +97,9 @@ pub fn denial() -> Error {
 pub async fn look_up(visit: &Visit) {
     match segments(&visit.path)[..] {
         ["topics", topic, ..] => remember(visit, Scope::Topic, rights::on_topic(visit.admin(), topic)).await,
-        ["access", ..] => remember(visit, Scope::Cluster, rights::on_cluster(visit.admin())).await,
+        ["access" | "balance", ..] => {
+            remember(visit, Scope::Cluster, rights::on_cluster(visit.admin())).await
+        }
         _ => {}
     }
 }

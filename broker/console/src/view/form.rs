@@ -43,8 +43,11 @@ pub fn destroy(label: &str, back: &str) -> Markup {
 
 /// A link to the form of a change, unless the console is read-only or the user lacks the permission.
 pub fn link(visit: &Visit, label: &str, href: &str) -> Markup {
-    let is_offered = visit.may_change() && !needs::is_denied(visit, href);
-    html! { @if is_offered { a.button href=(href) { (label) } } }
+    html! { @if is_offered(visit, href) { a.button href=(href) { (label) } } }
+}
+
+pub fn is_offered(visit: &Visit, change: &str) -> bool {
+    visit.may_change() && !needs::is_denied(visit, change)
 }
 
 pub fn input(label: &str, name: &str, value: &str, hint: &str) -> Markup {

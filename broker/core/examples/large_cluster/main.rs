@@ -1,8 +1,11 @@
 //! Measures the controller of 100 brokers in three zones. `bench/controller` runs this for each number of partitions.
 
+mod balance;
 mod cluster;
 
 use cluster::{BROKERS, Cluster, ZONES};
+use ottla_core::balance::View;
+use ottla_core::metadata::{Image, StaticSettings};
 use ottla_types::{BrokerId, OFFSETS_TOPIC};
 use std::time::{Duration, Instant};
 
@@ -15,13 +18,16 @@ const SILENCE_MS: u64 = 5_000;
 
 fn main() {
     let argument = std::env::args().nth(1).and_then(|text| text.parse().ok());
-    let partitions: i32 = argument.expect("usage: large_cluster PARTITIONS");
+    let partitions: i32 = argument.expect("usage: large_cluster PARTITIONS [balance]");
     let empty_mb = resident_mb();
     let mut cluster = Cluster::start();
     cluster.create_topic(OFFSETS_TOPIC.to_owned(), PARTITIONS_PER_TOPIC, 3);
     for number in 1..partitions / PARTITIONS_PER_TOPIC {
         let replication_factor = if number % TOPICS_PER_UNREPLICATED == 1 { 1 } else { 3 };
         cluster.create_topic(format!("team.events-{number}"), PARTITIONS_PER_TOPIC, replication_factor);
+    }
+    if std::env::args().nth(2).is_some_and(|mode| mode == "balance") {
+        return plan_balance(&cluster.image);
     }
     let metadata_mb = resident_mb() - empty_mb;
     let survivors: Vec<BrokerId> = (0..BROKERS).filter(|id| id % ZONES != 0).map(BrokerId).collect();
@@ -33,6 +39,23 @@ fn main() {
     println!(
         "| {partitions} | {metadata_mb:.0} MB | {heartbeat:.1?} | {zone_loss:.2?} | {later_mb:.0} MB | {later_heartbeat:.1?} | {peak_mb:.0} MB |"
     );
+}
+
+fn plan_balance(image: &Image) {
+    let view = View { image, file: &StaticSettings::new(), now_ms: 0 };
+    let before_mb = resident_mb();
+    let mut balancer = balance::with_reports(view);
+    let started = cpu_time();
+    balancer.run_round(view);
+    let spent = cpu_time() - started;
+    let memory_mb = resident_mb() - before_mb;
+    let result = balancer.status(view).suggestion.map_or("none".to_owned(), |summary| {
+        format!(
+            "{} moves, from {}% to {}%",
+            summary.partitions, summary.imbalance_percent.before, summary.imbalance_percent.after
+        )
+    });
+    println!("| {} | {spent:.2?} | {memory_mb:.0} MB | {result} |", image.partition_count());
 }
 
 fn median_heartbeat(cluster: &mut Cluster, brokers: &[BrokerId]) -> Duration {

@@ -75,6 +75,7 @@ pub use reassign::{ReassignmentTarget, reassignments};
 pub use registration::RegisterBroker;
 pub use request::{ControllerResult, Reply, Request};
 pub use scram::ScramAlteration;
+pub(crate) use topics::brokers as placement_brokers;
 pub use topics::{
     Assignment, CreateTopic, CreatedTopic, DeleteTopicResult, NewPartitions, TopicRef, is_valid_topic_name,
 };
@@ -226,6 +227,7 @@ impl Controller {
                 self.reassign(moves, allow_replication_factor_change)
             }
             Request::SubmitMovePlan(plan) => self.submit_move_plan(plan),
+            Request::SubmitProposal { plan, expected } => self.submit_proposal(plan, &expected),
             Request::AlterMovePlan { name, action } => self.alter_move_plan(&name, action),
             Request::Mirror { name, at, command } => self.alter_mirror(&name, at, command),
             Request::DescribeMovePlans => self.describe_move_plans(),

@@ -21,7 +21,7 @@ use crate::permit::{AcquirePermit, PermitReply};
 use crate::quota::QuotaAlteration;
 use ottla_types::acl::{Acl, AclFilter};
 use ottla_types::move_plan::{MovePlanAction, MovePlanStatus, NewMovePlan};
-use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicId, TopicPartition};
+use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicId, TopicIdPartition, TopicPartition};
 use std::ops::Range;
 
 /// A request to the active controller. Most variants correspond to the Kafka API of the same name.
@@ -87,6 +87,12 @@ pub enum Request {
     },
     /// The requests about move plans are sent only at metadata version 4 or later.
     SubmitMovePlan(NewMovePlan),
+    /// Submits a plan of the balancer, which is sent only at metadata version 6 or later.
+    SubmitProposal {
+        plan: NewMovePlan,
+        /// The partition and the replicas from which each move starts. The move is skipped if they have changed.
+        expected: Vec<(TopicIdPartition, Vec<BrokerId>)>,
+    },
     AlterMovePlan {
         name: String,
         action: MovePlanAction,

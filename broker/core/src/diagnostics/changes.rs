@@ -79,7 +79,9 @@ impl Changes {
                     None => format!("{partition} cancelled"),
                 }),
             ),
-            Request::SubmitMovePlan(plan) => Self::new("submit move plan", [move_plan(plan)]),
+            Request::SubmitMovePlan(plan) | Request::SubmitProposal { plan, .. } => {
+                Self::new("submit move plan", [move_plan(plan)])
+            }
             Request::AlterMovePlan { name, action } => {
                 Self::new("alter move plan", [format!("{name}: {action:?}")])
             }

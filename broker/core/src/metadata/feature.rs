@@ -27,6 +27,9 @@ pub const PLACEMENT: i32 = 6;
 /// The first level at which the promotion of a mirror writes no marker of its own into the log.
 pub const UNMARKED_PROMOTION: i32 = 6;
 
+/// The first level at which every node knows the calls of the balancer. They store nothing new.
+pub const BALANCING: i32 = 6;
+
 /// The first level with mirrors, reset markers and read-only topics.
 pub const MIRRORS: i32 = ottla_types::mirror::FEATURE_LEVEL as i32;
 

@@ -120,6 +120,10 @@ impl<'a> Fleet<'a> {
         self.ids.iter().position(|known| *known == id)
     }
 
+    pub fn id(&self, broker: usize) -> BrokerId {
+        self.ids[broker]
+    }
+
     pub fn len(&self) -> usize {
         self.ids.len()
     }
@@ -224,13 +228,19 @@ impl<'a> Fleet<'a> {
             return None;
         }
         let is_movable = |set: &usize| {
-            let members = &self.sets[*set];
-            let count = |rack| members.iter().filter(|&&member| self.racks[member] == rack).count();
-            let is_pinned = self.pins_leaders && members[0] == from;
-            let keeps_diversity = old == new || count(new) < count(old);
-            !is_pinned && !members.contains(&to) && keeps_diversity && self.allows(*set, to)
+            let is_pinned = self.pins_leaders && self.sets[*set][0] == from;
+            !is_pinned && self.may_replace(*set, from, to)
         };
         self.sets_by_broker[from].iter().rev().copied().find(is_movable)
+    }
+
+    /// True if the set stays in its allowed racks, and spans the racks as well as before.
+    pub fn may_replace(&self, set: usize, from: usize, to: usize) -> bool {
+        let members = &self.sets[set];
+        let count = |rack| members.iter().filter(|&&member| self.racks[member] == rack).count();
+        let keeps_diversity =
+            self.racks[from] == self.racks[to] || count(self.racks[to]) < count(self.racks[from]);
+        keeps_diversity && !members.contains(&to) && self.allows(set, to)
     }
 
     pub fn replace(&mut self, set: usize, from: usize, to: usize) {

@@ -10,6 +10,7 @@
 mod directories;
 mod fleet;
 mod leaders;
+mod leveling;
 mod place;
 mod plan;
 mod stand_ins;
@@ -18,6 +19,7 @@ mod tests;
 
 pub use directories::{Directory, DirectoryMove, level_directories};
 pub use fleet::Move;
+pub use leveling::{Capacity, Freedom, Leveling, Weight};
 pub use place::{Demand, Placed, place, place_with_intentions};
 pub use plan::{change_replication_factor, drain, rebalance, spread};
 

@@ -17,6 +17,7 @@ pub use report::{
 };
 
 use bytes::Bytes;
+use ottla_types::balance;
 use ottla_types::mirror::{MirrorRequest, MirrorResponse};
 use ottla_types::move_plan::{MovePlanAction, MovePlanStatus, NewMovePlan};
 use ottla_types::tolerance::{Tolerance, TopicRules};
@@ -79,6 +80,10 @@ pub enum AdminRequest {
     SubmitMovePlan(NewMovePlan),
     /// Pauses, resumes, cancels or limits a move plan.
     AlterMovePlan { name: String, action: MovePlanAction },
+    /// Asks the controller's balancer.
+    Balance(balance::Query),
+    /// Submits the moves of a proposal as a move plan.
+    ApproveProposal(balance::Approval),
     /// Describes or changes mirrors.
     Mirror(MirrorRequest),
     /// Permanently removes a broker from the cluster.
@@ -134,6 +139,7 @@ pub enum AdminResponse {
     Backup(Bytes),
     Disconnected(Disconnected),
     Mirror(MirrorResponse),
+    Balance(Box<balance::Answer>),
     MovePlan(MovePlanStatus),
     MovePlans {
         plans: Vec<MovePlanStatus>,

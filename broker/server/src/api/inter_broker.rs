@@ -325,7 +325,7 @@ impl InterBrokerApi {
             return rejected(ErrorCode::InconsistentClusterId);
         }
         let result = match request.call {
-            ControllerCall::Control(_) if metadata.is_standalone() => {
+            ControllerCall::Control(_) | ControllerCall::Balance(_) if metadata.is_standalone() => {
                 Err(ErrorCode::ClusterAuthorizationFailed)
             }
             ControllerCall::QuorumStatus if !metadata.controller().is_local => Err(ErrorCode::NotController),

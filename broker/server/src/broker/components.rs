@@ -5,6 +5,7 @@ use crate::api::Admission;
 use crate::api::services::Services;
 use crate::authentication::Authenticator;
 use crate::authorization::Authorization;
+use crate::balancing::{self, LoadReporter};
 use crate::cleaner::Cleaner;
 use crate::config::BrokerConfig;
 use crate::groups::lag::LagMeter;
@@ -265,6 +266,16 @@ impl Base {
         let scrubber = Scrubber::new(config, clock, replicas.clone(), dirs.clone());
         tasks.spawn(pooled(scrubber.clone().run()));
         self.metrics.add_source(move |out| scrubber.write_metrics(out));
+
+        let load = Arc::new(LoadReporter {
+            config: config.clone(),
+            clock,
+            metadata: metadata.clone(),
+            replicas: replicas.clone(),
+            dirs: dirs.clone(),
+        });
+        tasks.spawn(pooled(load.clone().run()));
+        tasks.spawn(pooled(balancing::drive(metadata.clone(), self.metrics.clone(), move || load.pause())));
 
         tasks.spawn(pooled(services.groups.clone().follow_metadata()));
         tasks.spawn(pooled(services.groups.clone().run_timers()));

@@ -6,7 +6,8 @@
 use super::node::Event;
 use super::{Metadata, QuorumLeader};
 use crate::rpc::wire::{CallResult, ControllerCall, ForwardedResponse};
-use ottla_core::controller::{Reply, Request};
+use ottla_core::balance::{Call, Outcome};
+use ottla_core::controller::{ApiError, Reply, Request};
 use ottla_core::quorum::QuorumStatus;
 use ottla_types::{BrokerId, ErrorCode};
 use std::time::Duration;
@@ -67,6 +68,17 @@ impl Metadata {
         }
     }
 
+    /// Asks the balancer of the active controller. The quorum does not confirm its answers.
+    pub async fn call_balancer(&self, call: Call) -> Result<Outcome, ApiError> {
+        match self.call(ControllerCall::Balance(Box::new(call)), DEFAULT_TIMEOUT).await {
+            Ok((CallResult::Balance(result), _)) => *result,
+            Ok(_) => {
+                Err(ApiError::new(ErrorCode::UnknownServerError, "unexpected response from the controller"))
+            }
+            Err(code) => Err(ApiError::new(code, "no active controller has answered")),
+        }
+    }
+
     /// Runs `call` on the local node, without forwarding or retries.
     pub async fn call_local(&self, call: ControllerCall) -> Result<CallResult, ErrorCode> {
         match call {
@@ -75,6 +87,9 @@ impl Metadata {
                 Ok(CallResult::Control(Box::new(reply)))
             }
             ControllerCall::QuorumStatus => self.send_event(Event::Status).await.map(CallResult::Status),
+            ControllerCall::Balance(call) => {
+                Ok(CallResult::Balance(Box::new(self.call_local_balancer(*call).await?)))
+            }
         }
     }
 

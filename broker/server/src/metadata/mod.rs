@@ -4,6 +4,7 @@
 //! changes to the local replicas before it publishes the image, so a reader that sees a partition also finds
 //! its replica. The request that caused a change is answered after that.
 
+mod balancer;
 mod controller_client;
 pub mod controller_config;
 pub mod log_report;
@@ -48,6 +49,7 @@ pub struct Metadata {
     published: watch::Sender<u64>,
     events: UnboundedSender<Event>,
     me: BrokerId,
+    balancer: balancer::Seat,
     memory: Arc<Ledger>,
     pub topic_defaults: TopicDefaults,
     peers: Option<Arc<Peers>>,
@@ -74,6 +76,7 @@ impl Metadata {
             published,
             events,
             me: config.node_id,
+            balancer: balancer::Seat::new(config),
             memory: config.memory.ledger.clone(),
             topic_defaults: TopicDefaults::of(config),
             peers,

@@ -108,7 +108,7 @@ fn enqueue(requests: &mut Vec<oneshot::Sender<()>>) -> oneshot::Receiver<()> {
 #[derive(Debug)]
 pub struct LedPartition {
     pub key: ShareKey,
-    pub(super) replica: Arc<Partition>,
+    pub replica: Arc<Partition>,
     pub(super) since_epoch: LeaderEpoch,
     state: Mutex<State>,
     decompressed: Mutex<(Decompressed, Charge)>,

@@ -7,6 +7,7 @@ pub mod apply;
 pub mod fetch;
 pub mod flush;
 pub mod following;
+mod load;
 pub mod locking;
 pub mod maintenance;
 pub mod mirror;

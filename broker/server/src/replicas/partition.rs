@@ -7,6 +7,7 @@
 //! - A [`Leader`] exists only while the metadata names this broker as leader.
 //! - Every offset waiter completes when its offset is reached or the role ends, whichever is first.
 
+use super::load::LoadCounters;
 use super::ready::Subscribers;
 use super::refetches::Refetches;
 use super::residency::Loads;
@@ -161,6 +162,7 @@ pub struct Partition {
     pub is_uncleanable: AtomicBool,
     /// The number of passes in which compaction has removed records.
     pub compactions: AtomicU64,
+    pub load: LoadCounters,
     pub(super) outbox: Outbox,
 }
 
@@ -174,6 +176,7 @@ impl Partition {
         dirs: &DirActivities,
     ) -> Arc<Self> {
         let dir = ArcSwap::new(dir_of(&log, dirs));
+        let load = LoadCounters::new(lock_log(&log).map_or(0, |log| log.log_end_offset()));
         let role =
             Role::Follower { leader: BrokerId::NONE, leader_epoch: LeaderEpoch::NONE, high_watermark: 0 };
         let state = ReplicaState {
@@ -209,6 +212,7 @@ impl Partition {
             is_removed: AtomicBool::new(false),
             is_uncleanable: AtomicBool::new(false),
             compactions: AtomicU64::new(0),
+            load,
             outbox,
         })
     }

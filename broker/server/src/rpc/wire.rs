@@ -6,7 +6,8 @@
 
 use crate::network::RepeatLimit;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use ottla_core::controller::{Reply, Request};
+use ottla_core::balance;
+use ottla_core::controller::{ApiError, Reply, Request};
 use ottla_core::diagnostics::quote;
 use ottla_core::metadata::NodeId;
 use ottla_core::quorum::QuorumStatus;
@@ -115,6 +116,7 @@ pub struct ProbeTarget {
 pub enum ControllerCall {
     Control(Box<Request>),
     QuorumStatus,
+    Balance(Box<balance::Call>),
 }
 
 /// A [`ControllerCall`] forwarded to another broker.
@@ -130,6 +132,7 @@ pub struct ForwardedRequest {
 pub enum CallResult {
     Control(Box<Reply>),
     Status(QuorumStatus),
+    Balance(Box<Result<balance::Outcome, ApiError>>),
 
     /// The call was rejected, or its outcome is unknown.
     Failed(ErrorCode),

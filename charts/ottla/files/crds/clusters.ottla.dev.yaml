@@ -4104,6 +4104,13 @@ spec:
                     minimum: 1.0
                     nullable: true
                     type: integer
+                  proposal:
+                    description: Approves the proposal with this number, from `status.balance` or the CLI. Without it, the request evens out the numbers of replicas and leaders. A new number needs a new `id`.
+                    format: int32
+                    maximum: 999999999.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
                   state:
                     default: Running
                     description: '`Paused` stops the copying until the state is `Running` again. `Cancelled` reverts the moves in progress and ends the request, as does removing it.'
@@ -4115,6 +4122,9 @@ spec:
                 required:
                 - id
                 type: object
+                x-kubernetes-validations:
+                - message: change id together with proposal
+                  rule: self.id != oldSelf.id || !has(self.proposal) || has(oldSelf.proposal) && self.proposal == oldSelf.proposal
               recovery:
                 description: Recovers the cluster after volumes were lost or restored. The condition `Stalled` names the values to set. They apply to one incident only, and may stay in the spec afterwards.
                 nullable: true
@@ -4745,6 +4755,66 @@ spec:
             description: Most recently observed state of the cluster.
             nullable: true
             properties:
+              balance:
+                description: The suggestion of the balancer, and the bytes and time that moves have left. Absent while unknown.
+                nullable: true
+                properties:
+                  message:
+                    description: What the balancer does, or why it does nothing.
+                    type: string
+                  proposal:
+                    description: The moves that the balancer recommends.
+                    nullable: true
+                    properties:
+                      by:
+                        description: 'What the proposal evens out: `load`, `leaders` or `size`.'
+                        type: string
+                      bytes:
+                        description: Bytes to copy.
+                        format: int64
+                        type: integer
+                      number:
+                        description: The value for `spec.rebalance.proposal`.
+                        format: int64
+                        type: integer
+                      partitions:
+                        description: Number of partitions that change.
+                        format: int64
+                        type: integer
+                      percentAfter:
+                        description: The same after the moves.
+                        format: int64
+                        type: integer
+                      percentBefore:
+                        description: How far the highest broker is above the mean.
+                        format: int64
+                        type: integer
+                      seconds:
+                        description: Time for the copies at the default rate.
+                        format: int64
+                        type: integer
+                    required:
+                    - by
+                    - bytes
+                    - number
+                    - partitions
+                    - percentAfter
+                    - percentBefore
+                    - seconds
+                    type: object
+                  remainingBytes:
+                    description: Bytes that all unfinished move plans have yet to copy, if that is known.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  remainingSeconds:
+                    description: Time that the longest of them needs at its rate limit.
+                    format: int64
+                    nullable: true
+                    type: integer
+                required:
+                - message
+                type: object
               bootstrap:
                 description: Address for the `bootstrap.servers` setting of clients, on the first listener.
                 nullable: true

@@ -22,6 +22,7 @@ use ottla_operator_core::observed::BrokersView;
 use ottla_operator_core::observed::{LimitView, VolumeUsage};
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
+use ottla_types::balance;
 use ottla_types::mirror::{HandoverReport, HandoverRequest};
 use ottla_types::mirror::{MirrorAction, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
@@ -114,6 +115,16 @@ pub trait Brokers: Send + Sync {
     fn reassign(&self, moves: Vec<Move>) -> AdminFuture<'_, Refusals>;
     /// Stores a plan in the executor, in place of any with the same name.
     fn submit_move_plan(&self, plan: NewMovePlan) -> AdminFuture<'_, ()>;
+    /// Returns the balancer's suggestion, and the bytes that the move plans have left.
+    fn balance_status(&self) -> AdminFuture<'_, balance::Status>;
+    /// Improves moves by their load and size. The inner error says why the brokers cannot do so.
+    fn weigh_moves(
+        &self,
+        moves: Vec<Move>,
+        may_add_moves: bool,
+    ) -> AdminFuture<'_, Result<Vec<Move>, String>>;
+    /// Runs a proposal of the balancer.
+    fn approve(&self, approval: balance::Approval) -> AdminFuture<'_, ()>;
     /// Pauses, resumes, cancels or throttles a plan.
     fn alter_move_plan(&self, name: String, action: MovePlanAction) -> AdminFuture<'_, ()>;
     /// Triggers a preferred leader election for these partitions.

@@ -124,6 +124,11 @@ fn record_step(
         (Step::AlterSettings { .. }, Err(ReconcileError::Brokers(error))) => {
             RefusalReason::SettingsRefused.with(error)
         }
+        (Step::SubmitMoves(_) | Step::Approve(_), Err(ReconcileError::Brokers(error)))
+            if super::balance::is_refusal(&error) =>
+        {
+            RefusalReason::MovesRefused.with(error)
+        }
         (Step::ResizeClaim { .. }, Err(error)) if error.is_refusal() => {
             let advice = "revert spec.storage.size or the size of its pool, or set spec.storage.updateStrategy to Replace";
             RefusalReason::StorageBlocked.with(format!("{error}; {advice}"))
@@ -261,9 +266,8 @@ async fn apply_step(
             Ok(())
         }
         Step::PermitAll => context.write("permit all", admin()?.permit_all("hibernation".to_owned())).await,
-        Step::SubmitMoves(moves) => {
-            context.write("submit moves", admin()?.submit_move_plan(moves.clone())).await
-        }
+        Step::SubmitMoves(moves) => super::balance::submit(context, admin()?.as_ref(), moves.clone()).await,
+        Step::Approve(approval) => context.write("submit moves", admin()?.approve(approval.clone())).await,
         Step::AlterMoves { name, action } => {
             context.write("alter moves", admin()?.alter_move_plan((*name).to_owned(), *action)).await
         }

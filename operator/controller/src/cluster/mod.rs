@@ -1,6 +1,7 @@
 //! The Cluster reconciler: observe, plan, apply, and write the status.
 
 mod apply;
+mod balance;
 mod certificates;
 mod diagnose;
 mod image_check;

@@ -95,6 +95,7 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
     query_brokers(context, cluster, &mut observation).await;
     tolerance::read(&mut observation).await;
     limits::read(&mut observation).await;
+    super::balance::read(&mut observation).await;
     usage::read(cluster, &mut observation).await;
     // These only add detail, so missing permissions for them must not stop the reconciliation.
     for result in [

@@ -17,6 +17,7 @@ use ottla_operator_core::observed::PartitionView;
 use ottla_operator_core::observed::{LimitView, VolumeUsage};
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
+use ottla_types::balance;
 use ottla_types::mirror::{HandoverReport, HandoverRequest};
 use ottla_types::mirror::{MirrorAction, MirrorState, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
@@ -219,6 +220,18 @@ impl Brokers for FakeAdmin {
 
     fn submit_move_plan(&self, plan: NewMovePlan) -> AdminFuture<'_, ()> {
         self.this.done(format!("submit {} {}", plan.name, plan.moves.len()), ())
+    }
+
+    fn balance_status(&self) -> AdminFuture<'_, balance::Status> {
+        async { Ok(balance::Status::default()) }.boxed()
+    }
+
+    fn weigh_moves(&self, moves: Vec<Move>, _: bool) -> AdminFuture<'_, Result<Vec<Move>, String>> {
+        async { Ok(Ok(moves)) }.boxed()
+    }
+
+    fn approve(&self, approval: balance::Approval) -> AdminFuture<'_, ()> {
+        self.this.done(format!("approve {}", approval.number), ())
     }
 
     fn alter_move_plan(&self, name: String, action: MovePlanAction) -> AdminFuture<'_, ()> {

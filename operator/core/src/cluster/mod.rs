@@ -27,7 +27,9 @@ pub use listeners::{
 };
 pub use pods::{DisruptionBudget, EvictionPolicy, NetworkPolicySpec, PodTemplate};
 pub use pools::{Pool, PoolId, PoolStatus, PoolStorage, PoolTemplate, Role};
-pub use rebalance::{Rebalance, RebalancePhase, RebalanceState, RebalanceStatus};
+pub use rebalance::{
+    BalanceStatus, ProposalStatus, Rebalance, RebalancePhase, RebalanceState, RebalanceStatus,
+};
 pub use recovery::{Recovery, RecoveryAction, RecoveryPhase, RecoveryPlan, RecoveryStatus, VolumeReport};
 pub use references::{ReferenceKind, References};
 pub use rollout::{RestartUnit, Rollout, SingleReplica};

@@ -68,6 +68,9 @@ pub struct ClusterStatus {
     /// Progress of the latest request in `spec.rebalance`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebalance: Option<RebalanceStatus>,
+    /// The suggestion of the balancer, and the bytes and time that moves have left. Absent while unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub balance: Option<super::BalanceStatus>,
     /// Ids of new brokers onto which partitions are being rebalanced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub spreading: Vec<i32>,

@@ -38,7 +38,7 @@ mod zone_restarts;
 
 pub use growth::GrowthLimit;
 pub use listener_faults::ListenerFault;
-pub use move_plans::limits as move_limits;
+pub use move_plans::{limits as move_limits, weighing};
 pub(crate) use moves::placement_brokers;
 pub use operation::{Operation, OperationKind, WaitReason};
 pub use ottla_types::move_plan::PlannedMove as Move;
@@ -80,6 +80,7 @@ pub struct Plan {
     pub features: Option<FeaturesStatus>,
     /// The progress of a rebalancing to report in the status.
     pub rebalance: Option<RebalanceStatus>,
+    pub balance: Option<crate::cluster::BalanceStatus>,
     /// The StatefulSets to apply; none if the Cluster is paused, invalid or being deleted.
     pub shapes: BTreeMap<PoolId, StatefulSetShape>,
     /// This pool's StatefulSet is deleted without its pods and created again, because its claim template is
@@ -183,6 +184,8 @@ pub enum Step {
     RecordSpreading(Vec<i32>),
     /// Hands reassignments to the controller's executor, in place of any plan with the same name.
     SubmitMoves(NewMovePlan),
+    /// Runs a proposal of the brokers' balancer.
+    Approve(ottla_types::balance::Approval),
     /// Pauses, resumes, cancels or throttles a plan of the executor.
     AlterMoves { name: &'static str, action: MovePlanAction },
     /// Starts these partition reassignments, on brokers without the executor or ahead of a restart.
@@ -279,6 +282,7 @@ fn run_planners(observed: &Observed<'_>) -> Plan {
     plan.invalid.extend(pools::check(observed));
     plan.recovery = recovery::status(observed);
     plan.rebalance = rebalance::status(observed);
+    plan.balance = rebalance::balancer_status(observed);
     let namespace = cluster.namespace().unwrap_or_default();
     let mut size = size::decide(observed);
     plan.nominal_brokers = size.nominal_brokers(cluster);

@@ -9,6 +9,7 @@ use crate::observed::BrokersView;
 use crate::status::{Refusal, RefusalReason};
 use ottla_core::metadata::feature::{METADATA_VERSION, MOVE_PLANS};
 use ottla_core::placement;
+use ottla_types::balance::{Approval, BALANCE_PLAN};
 use ottla_types::move_plan::{
     MAX_PLAN_MOVES, MoveLimits, MovePlanAction, MovePlanStatus, NewMovePlan, PlannedMove,
 };
@@ -20,6 +21,8 @@ pub(super) struct MovePlan(&'static str);
 pub(super) const DRAIN: MovePlan = MovePlan("operator/drain");
 pub(super) const SPREAD: MovePlan = MovePlan("operator/spread");
 pub(super) const REBALANCE: MovePlan = MovePlan("operator/rebalance");
+/// The brokers start this plan, and the operator only cancels it.
+pub(super) const BALANCE: MovePlan = MovePlan(BALANCE_PLAN);
 
 impl MovePlan {
     pub(super) fn find(self, view: &BrokersView) -> Option<&MovePlanStatus> {
@@ -33,6 +36,10 @@ impl MovePlan {
     pub(super) fn submit(self, reason: String, mut moves: Vec<PlannedMove>, limits: MoveLimits) -> Step {
         moves.truncate(MAX_PLAN_MOVES);
         Step::SubmitMoves(NewMovePlan { name: self.0.to_owned(), reason, moves, limits })
+    }
+
+    pub(super) fn approve(self, number: u32, reason: String, limits: MoveLimits) -> Step {
+        Step::Approve(Approval { number, limits, name: Some(self.0.to_owned()), reason: Some(reason) })
     }
 
     pub(super) fn alter(self, action: MovePlanAction) -> Step {
@@ -52,6 +59,13 @@ impl MovePlan {
         }
         is_unfinished
     }
+}
+
+/// `Some` if the brokers should weigh the moves before they are submitted, with true if they may add others.
+#[must_use]
+pub fn weighing(new: &NewMovePlan) -> Option<bool> {
+    let is_scaling = [DRAIN.0, SPREAD.0].contains(&new.name.as_str());
+    (is_scaling && !new.moves.is_empty()).then(|| new.name == SPREAD.0)
 }
 
 /// The limits of `rollout`, in which the other arguments replace those that they set.

@@ -1,6 +1,6 @@
 //! Plans the reassignments that drain brokers and fill new ones, with the controller's placement algorithm.
 
-use super::move_plans::{self, DRAIN, MovePlan, REBALANCE, SPREAD};
+use super::move_plans::{self, BALANCE, DRAIN, MovePlan, REBALANCE, SPREAD};
 use super::scale_down::Verdict;
 use super::size::Size;
 use super::{Move, Operation, OperationKind, Plan, Step, WaitReason, racks};
@@ -8,7 +8,7 @@ use crate::cluster::Role;
 use crate::observed::{BrokersView, Observed, PartitionView, TopicRulesView};
 use ottla_core::placement::{self, AllowedRacks, Availability, Broker, PlacementError};
 use ottla_types::BrokerId;
-use ottla_types::move_plan::{MovePlanState, MovePlanStatus};
+use ottla_types::move_plan::{MAX_PLAN_MOVES, MovePlanState, MovePlanStatus};
 use std::collections::BTreeSet;
 
 pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
@@ -41,7 +41,7 @@ fn drain(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &mut Pl
         Operation::new(OperationKind::ScaleDown, None, Some(WaitReason::Moving), message, left);
     // These plans were computed for more brokers, and a paused one would keep its partitions from the drain.
     let is_reverting =
-        SPREAD.cancel(view, plan) | REBALANCE.cancel(view, plan) | cancel_other_move(observed, view, plan);
+        SPREAD.cancel(view, plan) | cancel_balancing(view, plan) | cancel_other_move(observed, view, plan);
     if left == 0 {
         DRAIN.cancel(view, plan);
         operation.message = format!("brokers {:?} are drained and are being removed", size.leaving);
@@ -64,6 +64,10 @@ fn drain(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &mut Pl
         }
     }
     plan.report(operation);
+}
+
+fn cancel_balancing(view: &BrokersView, plan: &mut Plan) -> bool {
+    REBALANCE.cancel(view, plan) | BALANCE.cancel(view, plan)
 }
 
 /// Identifies the sizes for which a drain was computed.
@@ -132,7 +136,8 @@ fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
         }
         return;
     };
-    let moves = even_moves(observed, view, rules);
+    let is_done = new.is_empty() && has_spread(view, &reason);
+    let moves = if is_done { Vec::new() } else { even_moves(observed, view, rules) };
     if recorded.is_empty() {
         // The ids are stored first, because a broker no longer counts as new once it hosts a replica.
         plan.steps.extend((!moves.is_empty()).then_some(Step::RecordSpreading(new)));
@@ -140,11 +145,19 @@ fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
         plan.steps.push(Step::RecordSpreading(Vec::new()));
     } else {
         operation.remaining = i32::try_from(moves.len().max(view.moving())).unwrap_or(i32::MAX);
-        if !REBALANCE.cancel(view, plan) {
+        if !cancel_balancing(view, plan) {
             plan.steps.extend(start(observed, view, SPREAD, reason, moves));
         }
         plan.report(operation);
     }
+}
+
+/// True once a whole plan has run. The brokers have weighed it, so it may have left the counts uneven on purpose.
+fn has_spread(view: &BrokersView, reason: &str) -> bool {
+    let Some(stored) = SPREAD.find(view).filter(|stored| stored.reason == reason) else { return false };
+    let is_whole =
+        stored.state == MovePlanState::Completed && stored.skipped == 0 && stored.total < MAX_PLAN_MOVES;
+    is_whole && DRAIN.find(view).is_none_or(|drain| drain.id < stored.id)
 }
 
 /// The moves that spread the replicas and the preferred leaders evenly.

@@ -3,7 +3,7 @@
 use super::move_plans::{self, REBALANCE};
 use super::size::Size;
 use super::{Operation, OperationKind, Plan, Step, WaitReason, moves};
-use crate::cluster::{RebalancePhase, RebalanceState, RebalanceStatus};
+use crate::cluster::{BalanceStatus, RebalancePhase, RebalanceState, RebalanceStatus};
 use crate::observed::{BrokersView, Observed};
 use ottla_types::move_plan::{MAX_PLAN_MOVES, MovePlanAction, MovePlanState, MovePlanStatus, REPAIR_PLAN};
 
@@ -34,6 +34,12 @@ pub(super) fn status(observed: &Observed<'_>) -> Option<RebalanceStatus> {
         };
     }
     Some(status)
+}
+
+pub(super) fn balancer_status(observed: &Observed<'_>) -> Option<BalanceStatus> {
+    let view = observed.brokers.as_ref().ok()?;
+    let unfinished = view.move_plans.iter().flatten().filter(|stored| !stored.state.is_finished());
+    Some(BalanceStatus::new(view.balance.as_ref()?, unfinished.count()))
 }
 
 fn progress(id: &str, stored: &MovePlanStatus) -> RebalanceStatus {
@@ -83,7 +89,9 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         None => {
             status.message = obstacle(observed, view, size, plan);
             if status.message.is_none() {
-                if let Some(rules) = plan.topic_rules(observed) {
+                if let Some(number) = request.proposal {
+                    plan.steps.push(REBALANCE.approve(number.unsigned_abs(), reason(&request.id), limits));
+                } else if let Some(rules) = plan.topic_rules(observed) {
                     let moves = move_plans::startable(view, moves::even_moves(observed, view, rules));
                     plan.steps.push(REBALANCE.submit(reason(&request.id), moves, limits));
                 } else {

@@ -1,11 +1,10 @@
 //! Checks that the replicas of a drain fit on the volumes that are to receive them.
 
 use crate::observed::{BrokersView, PartitionView};
+use ottla_core::balance::check_room;
 use ottla_core::placement::Move;
+use ottla_types::BrokerId;
 use std::collections::BTreeMap;
-
-/// The share of a volume's free space that a drain may take. Producers need the rest meanwhile.
-const MAX_PERCENT_OF_FREE: i64 = 90;
 
 pub(super) enum Shortage {
     Known(String),
@@ -24,14 +23,8 @@ pub(super) fn check(view: &BrokersView, moves: &[Move]) -> Result<(), Shortage> 
     for (broker, bytes) in incoming {
         let usage =
             view.brokers.get(&broker).and_then(|it| it.usage.as_ref()).ok_or(Shortage::Unknown(broker))?;
-        let room = usage.free_bytes / 100 * MAX_PERCENT_OF_FREE;
-        if bytes > room {
-            return Err(Shortage::Known(format!(
-                "broker {broker} would receive {} MiB, but has room for {} MiB; add storage or brokers",
-                bytes >> 20,
-                room >> 20
-            )));
-        }
+        check_room(BrokerId(broker), bytes.unsigned_abs(), usage.free_bytes.max(0).unsigned_abs())
+            .map_err(Shortage::Known)?;
     }
     Ok(())
 }

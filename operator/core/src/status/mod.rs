@@ -47,6 +47,8 @@ pub enum RefusalReason {
     InvalidSpec,
     /// The brokers refused a dynamic setting.
     SettingsRefused,
+    /// The brokers refused a move plan or an approval.
+    MovesRefused,
     /// An object with a name that the cluster needs belongs to another application.
     NameConflict,
     /// The API server refused a request: validation, quota, admission or RBAC.
@@ -101,6 +103,7 @@ impl RefusalReason {
         match self {
             Self::InvalidSpec => "InvalidSpec",
             Self::SettingsRefused => "SettingsRefused",
+            Self::MovesRefused => "MovesRefused",
             Self::NameConflict => "NameConflict",
             Self::RequestRefused => "RequestRefused",
             Self::FailedCreate => "FailedCreate",
@@ -167,6 +170,7 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
         step: operation.as_ref().map(|operation| step(operation, observed, before.step.as_ref(), now)),
         recovery: plan.recovery.clone(),
         rebalance: plan.rebalance.clone(),
+        balance: plan.balance.clone(),
         pools: pools::of(observed, plan),
         nominal_brokers: Some(plan.nominal_brokers)
             .filter(|_| !plan.shapes.is_empty())

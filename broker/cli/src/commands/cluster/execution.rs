@@ -9,7 +9,7 @@ use super::throttle::{self, Throttle};
 use crate::output::note;
 use crate::progress::Progress;
 use anyhow::bail;
-use ottla_client::{Admin, MoveLimits, NewMovePlan, PlannedMove};
+use ottla_client::{Admin, MoveLimits, NewMovePlan};
 use ottla_core::diagnostics::Examples;
 use ottla_core::placement::Move;
 use ottla_types::move_plan::DEFAULT_MAX_MOVES;
@@ -43,11 +43,7 @@ pub(super) async fn execute(
         note!("warning: the unfinished plan {} ({}) {effect}", other.name, other.reason);
     }
     let targets = targets(current, &moves);
-    plan.moves.extend(targets.iter().map(|(at, replicas)| PlannedMove {
-        topic: at.topic.clone(),
-        partition: at.partition,
-        replicas: replicas.iter().map(|id| id.0).collect(),
-    }));
+    plan.moves.extend(moves.iter().map(|planned| current.named(planned)));
     plans::execute(admin, plan).await?;
     await_metadata(admin, &targets).await
 }

@@ -9,6 +9,7 @@ pub(crate) mod health;
 pub(crate) mod moves;
 mod placement;
 mod plans;
+mod proposals;
 mod throttle;
 
 use crate::args::{ConnectArgs, OutputArgs};
@@ -97,6 +98,8 @@ enum ClusterCommand {
         #[arg(short, long = "topic", value_name = "TOPIC")]
         topics: Vec<String>,
         #[command(flatten)]
+        selection: proposals::ProposalArgs,
+        #[command(flatten)]
         args: moves::MoveArgs,
     },
     /// Cordon brokers, move all their replicas and verify that they are empty. Only prints the plan unless
@@ -164,7 +167,9 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<()> {
         }
         ClusterCommand::Quorum { connect, output } => quorum(&connect.admin().await?, &output).await,
         ClusterCommand::Features(args) => features::run(args).await,
-        ClusterCommand::Rebalance { topics, args } => moves::rebalance(topics, args).await,
+        ClusterCommand::Rebalance { topics, selection, args } => {
+            proposals::rebalance(topics, selection, args).await
+        }
         ClusterCommand::Drain { brokers, args } => moves::drain(brokers, args).await,
         ClusterCommand::Moves { cancel, output, connect } => moves::moves(cancel, output, connect).await,
         ClusterCommand::Plans(args) => plans::run(args).await,

@@ -27,7 +27,7 @@ const SEED: u64 = 0;
 pub(super) struct MoveArgs {
     /// Apply the plan instead of only printing it.
     #[arg(long)]
-    execute: bool,
+    pub execute: bool,
     /// Maximum number of concurrent partition reassignments.
     #[arg(long, default_value_t = DEFAULT_MAX_MOVES, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     parallel: u32,
@@ -36,9 +36,15 @@ pub(super) struct MoveArgs {
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     throttle: Option<u64>,
     #[command(flatten)]
-    output: OutputArgs,
+    pub output: OutputArgs,
     #[command(flatten)]
-    connect: ConnectArgs,
+    pub connect: ConnectArgs,
+}
+
+impl MoveArgs {
+    pub fn limits(&self) -> MoveLimits {
+        MoveLimits { max_moves: Some(self.parallel), bytes_per_second: self.throttle }
+    }
 }
 
 /// Returns a plan without moves. The same command gets the same name, so a rerun replaces its plan. The scope is
@@ -78,6 +84,9 @@ pub(super) async fn drain(leaving: Vec<i32>, args: MoveArgs) -> anyhow::Result<(
     let mut moves =
         placement::drain(&current.brokers, &current.replicas, &current.allowed_racks(), &ids, SEED)
             .context("cannot place the replicas on the remaining brokers")?;
+    if let Err(reason) = current.weigh(&admin, &mut moves).await? {
+        note!("warning: the plan ignores load and free space, because {reason}");
+    }
     // The drain must also wait for the replicas that are already leaving.
     let planned: BTreeSet<usize> = moves.iter().map(|to| to.partition).collect();
     for (partition, removing) in current.removing.iter().enumerate() {
@@ -167,7 +176,7 @@ async fn run_plan(
     } else if !args.execute {
         note!("dry run: nothing was changed; add --execute to apply this plan");
     }
-    let limits = MoveLimits { max_moves: Some(args.parallel), bytes_per_second: args.throttle };
+    let limits = args.limits();
     if args.execute { execute(admin, current, moves, NewMovePlan { limits, ..plan }).await } else { Ok(()) }
 }
 

@@ -2,10 +2,10 @@
 
 use crate::output::{count, note};
 use anyhow::bail;
-use ottla_client::Admin;
-use ottla_core::placement::{AllowedRacks, Availability, Broker};
+use ottla_client::{Admin, MAX_PLAN_MOVES, PlannedMove};
+use ottla_core::placement::{AllowedRacks, Availability, Broker, Move};
 use ottla_types::tolerance::TopicRules;
-use ottla_types::{BrokerId, TopicPartition};
+use ottla_types::{BrokerId, ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
 
 /// The placement once the reassignments in flight have completed. The lists of partitions are parallel.
@@ -57,6 +57,41 @@ impl Placement {
             );
         }
         Ok(current)
+    }
+
+    pub(super) fn named(&self, planned: &Move) -> PlannedMove {
+        let TopicPartition { topic, partition } = self.partitions[planned.partition].clone();
+        PlannedMove { topic, partition, replicas: planned.replicas.iter().map(|id| id.0).collect() }
+    }
+
+    /// Lets the controller choose the targets of a drain. The inner error says why it could not.
+    pub(super) async fn weigh(
+        &self,
+        admin: &Admin,
+        moves: &mut Vec<Move>,
+    ) -> anyhow::Result<Result<(), String>> {
+        if moves.is_empty() {
+            return Ok(Ok(()));
+        }
+        if moves.len() > MAX_PLAN_MOVES {
+            return Ok(Err(format!("it has more than {MAX_PLAN_MOVES} moves")));
+        }
+        let answer =
+            match admin.weigh_moves(moves.iter().map(|planned| self.named(planned)).collect(), false).await {
+                // A large request needs Alter, which a dry run does not.
+                Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
+                    Err(error.to_string())
+                }
+                answer => answer?,
+            };
+        Ok(answer.map(|weighed| {
+            let indexed = weighed.into_iter().filter_map(|PlannedMove { topic, partition, replicas }| {
+                let index = self.partitions.binary_search(&TopicPartition { topic, partition }).ok()?;
+                Some(Move { partition: index, replicas: ids(&replicas) })
+            });
+            *moves = indexed.collect();
+            moves.sort_unstable_by_key(|planned| planned.partition);
+        }))
     }
 
     pub(super) fn allowed_racks(&self) -> AllowedRacks<'_> {

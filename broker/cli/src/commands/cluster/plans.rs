@@ -6,6 +6,8 @@ use crate::output::{self, Table, note};
 use crate::progress::{self, Progress};
 use anyhow::{Context, bail};
 use clap::Args;
+use ottla_admin::balance;
+use ottla_client::balance::Status;
 use ottla_client::{
     Admin, MAX_PLAN_MOVES, MoveLimits, MovePlanAction, MovePlanState, MovePlanStatus, NewMovePlan,
 };
@@ -77,22 +79,35 @@ pub(super) async fn run(args: PlansArgs) -> anyhow::Result<()> {
             *plan = admin.alter_move_plan(&plan.name, action).await?;
         }
     }
-    show(&plans, &args.output)
+    show(&plans, &admin.balance_status().await?, &args.output)
 }
 
-fn show(plans: &[MovePlanStatus], output: &OutputArgs) -> anyhow::Result<()> {
+fn show(plans: &[MovePlanStatus], status: &Status, output: &OutputArgs) -> anyhow::Result<()> {
     if output.is_json() {
-        return Ok(output::json(&serde_json::to_value(plans)?)?);
+        let mut listed = serde_json::to_value(plans)?;
+        for (index, plan) in plans.iter().enumerate() {
+            listed[index]["remaining"] = serde_json::to_value(status.remaining.get(&plan.name))?;
+        }
+        return Ok(output::json(&listed)?);
+    }
+    if let Some(summary) = &status.suggestion {
+        note!("{}: see `ottla cluster rebalance --proposal {}`", status.message, summary.number);
     }
     if plans.is_empty() {
         note!("no plans in progress");
         return Ok(());
     }
-    let mut table = Table::new(&["PLAN", "STATE", "DONE", "MOVING", "PENDING", "SKIPPED", "RATE", "DETAIL"]);
+    let mut table =
+        Table::new(&["PLAN", "STATE", "DONE", "MOVING", "PENDING", "SKIPPED", "RATE", "LEFT", "DETAIL"]);
     for plan in plans {
         let mut row = vec![plan.name.clone(), plan.state.as_str().to_owned()];
         row.extend([plan.done, plan.moving, plan.pending, plan.skipped].map(|count| count.to_string()));
         row.push(format!("{}/s", progress::bytes(plan.bytes_per_second)));
+        row.push(match status.remaining.get(&plan.name) {
+            _ if plan.state.is_finished() => "-".to_owned(),
+            Some(effort) => balance::effort(*effort),
+            None => "unknown".to_owned(),
+        });
         row.push(
             plan.wait.map_or_else(|| plan.reason.replace(char::is_control, " "), |wait| wait.to_string()),
         );
@@ -125,7 +140,10 @@ pub(super) async fn execute(admin: &Admin, mut plan: NewMovePlan) -> anyhow::Res
     }
 }
 
-async fn await_completion(admin: &Admin, mut plan: MovePlanStatus) -> anyhow::Result<MovePlanStatus> {
+pub(super) async fn await_completion(
+    admin: &Admin,
+    mut plan: MovePlanStatus,
+) -> anyhow::Result<MovePlanStatus> {
     let (mut progress, mut reported) = (Progress::new(false), None);
     while !plan.state.is_finished() {
         let activity = (plan.state, plan.wait, plan.bytes_per_second);

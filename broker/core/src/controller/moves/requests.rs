@@ -22,12 +22,44 @@ impl Controller {
     }
 
     pub(in crate::controller) fn submit_move_plan(&mut self, new: NewMovePlan) -> ControllerResult {
+        let total = new.moves.len();
+        self.submit_moves(new, total)
+    }
+
+    /// A proposal never takes a partition from another plan, and never restores replicas that have changed.
+    pub(in crate::controller) fn submit_proposal(
+        &mut self,
+        mut new: NewMovePlan,
+        expected: &[(TopicIdPartition, Vec<BrokerId>)],
+    ) -> ControllerResult {
+        if let Some(other) = self.image.unfinished_plans().next() {
+            let is_repeated = other.name == new.name && other.reason == new.reason;
+            let message = format!("The plan {} is unfinished; wait for it, or cancel it.", other.name);
+            let result = if is_repeated {
+                Ok(self.plan_status(&self.image, other))
+            } else {
+                Err(ApiError::new(ErrorCode::PolicyViolation, message))
+            };
+            return ControllerResult::reply(Reply::MovePlan(result));
+        }
+        let total = new.moves.len();
+        let mut still_applies = expected.iter().map(|(key, replicas)| {
+            self.image
+                .partition(*key)
+                .is_some_and(|partition| !partition.is_reassigning() && partition.replicas == *replicas)
+        });
+        new.moves.retain(|_| still_applies.next() == Some(true));
+        self.submit_moves(new, total)
+    }
+
+    /// Those of the `total` moves that `new` lacks count as skipped.
+    fn submit_moves(&mut self, new: NewMovePlan, total: usize) -> ControllerResult {
         let resolved = self.check_plan(&new).and_then(|()| resolve(&self.image, &new));
         let targets = match resolved.and_then(|targets| self.check_room(&targets).map(|()| targets)) {
             Ok(targets) => targets,
             Err(error) => return ControllerResult::reply(Reply::MovePlan(Err(error))),
         };
-        let skipped = (new.moves.len() - targets.len()) as u32;
+        let skipped = (total - targets.len()) as u32;
         let NewMovePlan { name, reason, limits, .. } = new;
         let plan = MovePlanImage { name, reason, limits, skipped, ..MovePlanImage::default() };
         let mut draft = self.draft();

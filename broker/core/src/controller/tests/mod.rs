@@ -6,6 +6,7 @@ use crate::metadata::{MetadataRecord, PartitionImage, feature};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition, Uuid};
 
 mod acls;
+mod balance;
 mod brokers;
 mod capacity;
 mod configs;

@@ -14,7 +14,8 @@ pub(super) use names::check as check_name;
 pub use names::is_valid as is_valid_topic_name;
 
 pub use create_partitions::NewPartitions;
-pub(super) use place::{brokers, check_assignment};
+pub(crate) use place::brokers;
+pub(super) use place::check_assignment;
 
 use super::error::ApiError;
 use ottla_types::{BrokerId, TopicId};

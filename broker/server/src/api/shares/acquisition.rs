@@ -232,6 +232,9 @@ impl<'a> Acquisition<'a> {
             topic.metrics.fetch_requests.fetch_add(1, Relaxed);
             topic.metrics.bytes_out.fetch_add(entry.records.len() as u64, Relaxed);
         }
+        if let Some(newest) = grant.acquired.last() {
+            partition.replica.load.count_consumed(newest.offsets.start, entry.records.len() as u64);
+        }
         self.has_records = true;
         limits.max_records = if grant.is_alone { 0 } else { limits.max_records - grant.records };
         limits.hard_max_records -= grant.records;

@@ -6,6 +6,7 @@
 //!
 //! The modules above `rpc` check their own messages with [`assert_round_trip`]. Those names begin with [`UPPER`].
 
+mod balance;
 mod envelopes;
 mod mirrors;
 mod move_plans;
@@ -88,6 +89,7 @@ fn pinned() -> Vec<(Sample, String)> {
         recovery::samples(),
         move_plans::samples(),
         mirrors::samples(),
+        balance::samples(),
     ]
     .into_iter()
     .flatten()

@@ -2,7 +2,7 @@
 
 use super::{ANY, at_least, between, row};
 use crate::settings::Importance::Medium;
-use crate::settings::UpdateMode::{ClusterWide, ReadOnly};
+use crate::settings::UpdateMode::{ClusterWide, PerBroker, ReadOnly};
 use crate::settings::{CLEANUP_PAUSED, Kind, PLACEMENT_REPAIR, Setting, Valid};
 
 pub const ROWS: &[Setting] = &[
@@ -21,6 +21,14 @@ pub const ROWS: &[Setting] = &[
     .applied("Format of the audit log file: text or json."),
     row("ottla.audit.log.lines.per.second", Kind::Long, "100", between(0, 1_000_000), Medium, ReadOnly)
         .applied("Maximum decisions, and failed logins, logged per second for one client; 0 means no limit."),
+    row("ottla.balance", Kind::String, "suggest", Valid::OneOf(&["off", "suggest", "leaders", "full"]), Medium, ClusterWide)
+        .applied("Whether the controller only suggests a balancing, or moves leaders or also replicas by itself."),
+    row("ottla.balance.interval.ms", Kind::Long, "60000", between(200, 3_600_000), Medium, ClusterWide)
+        .applied("Time between two measurements of the load. All waits of the balancer are multiples of it."),
+    row("ottla.balance.max.volume.percent", Kind::Int, "80", between(1, 100), Medium, ClusterWide)
+        .applied("Share of a broker's volumes up to which balancing may fill them."),
+    row("ottla.balance.weight", Kind::Int, "100", between(1, 10_000), Medium, PerBroker)
+        .applied("Traffic that this broker should carry, in proportion to the weights of the others."),
     row("ottla.broker.reconnect.timeout.ms", Kind::Long, "4000", between(100, 3_600_000), Medium, ReadOnly)
         .applied("Time in which a broker whose connection broke, but whose port is open, must send a heartbeat."),
     row(CLEANUP_PAUSED, Kind::Boolean, "false", ANY, Medium, ClusterWide).applied(

@@ -21,6 +21,7 @@ use ottla_operator_core::observed::{
 };
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
+use ottla_types::balance;
 use ottla_types::mirror::{HandoverReport, HandoverRequest};
 use ottla_types::mirror::{MirrorAction, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
@@ -116,6 +117,7 @@ impl KafkaBrokers {
             under_min_isr: count(status.partitions.under_min_isr),
             dynamic,
             move_plans,
+            balance: None,
             features: Vec::new(),
             dormant_acls: None,
             tolerance: None,
@@ -317,6 +319,22 @@ impl Brokers for KafkaBrokers {
 
     fn submit_move_plan(&self, plan: NewMovePlan) -> AdminFuture<'_, ()> {
         async move { self.admin.submit_move_plan(plan).await.map(drop).map_err(text) }.boxed()
+    }
+
+    fn balance_status(&self) -> AdminFuture<'_, balance::Status> {
+        async move { self.admin.balance_status().await.map_err(text) }.boxed()
+    }
+
+    fn weigh_moves(
+        &self,
+        moves: Vec<Move>,
+        may_add_moves: bool,
+    ) -> AdminFuture<'_, Result<Vec<Move>, String>> {
+        async move { self.admin.weigh_moves(moves, may_add_moves).await.map_err(text) }.boxed()
+    }
+
+    fn approve(&self, approval: balance::Approval) -> AdminFuture<'_, ()> {
+        async move { self.admin.approve(approval).await.map(drop).map_err(text) }.boxed()
     }
 
     fn alter_move_plan(&self, name: String, action: MovePlanAction) -> AdminFuture<'_, ()> {

@@ -199,6 +199,7 @@ impl Model {
             under_min_isr: 0,
             tolerance: None,
             near_limits: BTreeMap::new(),
+            balance: None,
             dormant_acls: self.features.dormant_acls.clone(),
             move_plans: (self.features.level >= MOVE_PLANS).then(|| self.executor.view()),
             dynamic: self.dynamic.clone(),
@@ -385,6 +386,7 @@ impl Model {
                 assert!(self.features.level >= MOVE_PLANS, "the brokers have no executor");
                 self.executor.submit(moves.clone());
             }
+            Step::Approve(_) => panic!("the model has no balancer"),
             Step::AlterMoves { name, action } => self.executor.alter(name, *action, &mut self.partitions),
             Step::ElectPreferred(partitions) => {
                 for partition in &mut self.partitions {

@@ -4,7 +4,7 @@ use super::*;
 use ottla_types::move_plan::MovePlanState;
 
 pub(super) fn request(id: u8, state: RebalanceState) -> Rebalance {
-    Rebalance { id: id.to_string(), state, bytes_per_second: None, max_moves: None }
+    Rebalance { id: id.to_string(), proposal: None, state, bytes_per_second: None, max_moves: None }
 }
 
 /// Adds partitions on the first three brokers, if those are available.
@@ -49,6 +49,25 @@ fn scaling_submits_one_plan_whose_rate_follows_the_spec() {
         assert_eq!((replicas_on(&model, 3), model.executor.submissions), (expected, 1));
         assert_eq!(model.executor.view()[0].bytes_per_second, replicas as u64);
     }
+}
+
+#[test]
+fn a_scale_up_does_not_even_out_the_counts_that_the_brokers_have_weighed() {
+    let mut model = with_executor(3);
+    model.cluster.spec.replicas = 4;
+    for _ in 0..40 {
+        let mut plan = next(&model.observe());
+        for step in &mut plan.steps {
+            if let Step::SubmitMoves(new) = step {
+                new.moves.retain(|to| to.replicas.contains(&3));
+                new.moves.truncate(2);
+            }
+        }
+        model.apply(&plan, usize::MAX);
+        model.tick();
+    }
+    assert!(next(&model.observe()).is_idle());
+    assert_eq!((replicas_on(&model, 3), model.executor.submissions), (2, 1));
 }
 
 #[test]

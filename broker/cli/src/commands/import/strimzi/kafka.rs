@@ -13,7 +13,7 @@ const REPLACED: [(&str, &str); 10] = [
     ("/spec/kafka/metricsConfig", "brokers always serve Prometheus metrics"),
     ("/spec/kafka/tieredStorage", "Ottla has no tiered storage, so the volumes must hold all records"),
     ("/spec/kafkaExporter", "brokers report the lag of groups themselves"),
-    ("/spec/cruiseControl", "spec.rebalance requests a rebalancing"),
+    ("/spec/cruiseControl", "balancing is built in; see docs/operate/balance.md"),
     ("/spec/zookeeper", "the brokers form their own quorum"),
     (
         "/spec/entityOperator/topicOperator/watchedNamespace",

@@ -6,6 +6,7 @@
 mod activity;
 mod availability;
 mod backup;
+mod balance;
 mod disconnect;
 mod mirrors;
 mod move_plans;
@@ -17,6 +18,7 @@ use crate::api::Context;
 use crate::network::Response;
 use crate::process::blocking;
 use bytes::Bytes;
+use ottla_core::balance::Call;
 use ottla_core::controller::{self, MAX_PERMIT_MS, PermitReply, Reply, Request};
 use ottla_core::permit;
 use ottla_protocol::cluster_admin::{
@@ -67,7 +69,12 @@ fn decode(context: &Context, body: &Bytes) -> Result<AdminRequest, (ErrorCode, S
     let request = blocking::run_if(true, || wire::from_bytes(body)).ok();
     request
         .filter(|request| {
-            matches!(request, AdminRequest::SubmitMovePlan(_) | AdminRequest::DeclareManaged { .. })
+            matches!(
+                request,
+                AdminRequest::SubmitMovePlan(_)
+                    | AdminRequest::Balance(_)
+                    | AdminRequest::DeclareManaged { .. }
+            )
         })
         .ok_or_else(too_large)
 }
@@ -85,6 +92,7 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         | AdminRequest::DescribeTolerance {}
         | AdminRequest::DescribeTopicRules {}
         | AdminRequest::DescribeMovePlans {}
+        | AdminRequest::Balance(_)
         | AdminRequest::AskPermit(PermitRequest { dry_run: true, .. }) => &[Operation::Describe],
         AdminRequest::AskPermit(_)
         | AdminRequest::PermitAll { .. }
@@ -95,6 +103,7 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         | AdminRequest::SubmitMovePlan(_)
         | AdminRequest::Mirror(MirrorRequest::Alter { .. } | MirrorRequest::HandOver { .. })
         | AdminRequest::AlterMovePlan { .. }
+        | AdminRequest::ApproveProposal(_)
         | AdminRequest::Unregister { .. } => &[Operation::Alter],
     };
     let is_allowed = |operation| match request {
@@ -138,6 +147,10 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
         }
         AdminRequest::AlterMovePlan { name, action } => {
             return move_plans::forward(context, Request::AlterMovePlan { name, action }).await;
+        }
+        AdminRequest::Balance(query) => return balance::forward(context, Call::Query(query)).await,
+        AdminRequest::ApproveProposal(approval) => {
+            return balance::forward(context, Call::Prepare(approval)).await;
         }
         AdminRequest::Mirror(request) => return mirrors::handle(context, request).await,
         // The round trip to the controller also proves that this broker's metadata is current.

@@ -161,6 +161,9 @@ fn count(context: &Context, reader: Reader, slot: &Slot, result: &ReadResult) {
         let sent = if let Reader::Follower { .. } = reader {
             &metrics.replication_bytes_out
         } else {
+            if let (Some(replica), Some(slice)) = (&slot.replica, &result.slice) {
+                replica.load.count_consumed(slice.start, bytes);
+            }
             &metrics.bytes_out
         };
         sent.fetch_add(bytes, Relaxed);

@@ -174,6 +174,7 @@ impl<'a> Appends<'a> {
         let metrics = &target.topic.metrics;
         metrics.messages_in.fetch_add(u64::try_from(batch.batch().header.record_count).unwrap_or(0), Relaxed);
         metrics.bytes_in.fetch_add(target.bytes, Relaxed);
+        target.replica.load.count_produced(target.bytes);
         let entry = self.entry(&target);
         entry.error_code = ErrorCode::None.code();
         entry.base_offset = appended.base_offset;

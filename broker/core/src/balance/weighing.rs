@@ -1,0 +1,146 @@
+//! Applies the balancer's weights to the moves of a drain or a scale-up, and refuses those that do not fit.
+
+use super::model::Model;
+use super::{EVEN_PERCENT, MIN_BYTES_PER_SECOND};
+use crate::controller::ApiError;
+use crate::metadata::record::broker_list;
+use crate::placement::{Availability, Freedom, Move};
+use ottla_types::balance::Goal;
+use ottla_types::move_plan::{MAX_PLAN_MOVES, PlannedMove};
+use ottla_types::{BrokerId, ErrorCode, TopicIdPartition};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The share of a volume's free space that a drain may take. Producers need the rest meanwhile.
+const MAX_PERCENT_OF_FREE: u64 = 90;
+/// Sizes matter once a broker holds this much.
+const MIN_BYTES: u64 = 1 << 30;
+
+/// # Errors
+/// With a message for the user, if a broker cannot take the `incoming_bytes` of a drain or a scale-up.
+pub fn check_room(broker: BrokerId, incoming_bytes: u64, free_bytes: u64) -> Result<(), String> {
+    let room = free_bytes / 100 * MAX_PERCENT_OF_FREE;
+    if incoming_bytes <= room {
+        return Ok(());
+    }
+    Err(format!(
+        "broker {broker} would receive {} MiB, but has room for {} MiB; add storage or brokers",
+        incoming_bytes >> 20,
+        room >> 20
+    ))
+}
+
+pub(super) fn weigh(
+    mut model: Model<'_>,
+    moves: &[PlannedMove],
+    may_add_moves: bool,
+) -> Result<Vec<PlannedMove>, ApiError> {
+    let requested = resolve(&model, moves)?;
+    let planned = model.sets_after(&requested);
+    if !may_add_moves {
+        close_sources(&mut model, &requested);
+    }
+    let mut targets: BTreeMap<usize, Vec<BrokerId>> =
+        requested.into_iter().map(|to| (to.partition, to.replicas)).collect();
+    for (goal, minimum) in [(Goal::Load, MIN_BYTES_PER_SECOND), (Goal::Size, MIN_BYTES)] {
+        let mut weights = model.weights(goal);
+        let result = model.distribution(goal, &weights, &planned);
+        if result.highest_load() < minimum {
+            continue;
+        }
+        if result.imbalance_percent() > EVEN_PERCENT {
+            for (partition, weight) in weights.iter_mut().enumerate() {
+                let allowed = freedom(&model, partition, targets.contains_key(&partition), may_add_moves);
+                weight.freedom = weight.freedom.min(allowed);
+            }
+            // A move to the present targets makes its plan wait for a reassignment in flight.
+            targets.retain(|partition, replicas| *replicas == model.sets[*partition]);
+            targets.extend(
+                model.plan(goal, &weights, &planned).into_iter().map(|to| (to.partition, to.replicas)),
+            );
+        }
+        break;
+    }
+    let weighed: Vec<Move> = targets
+        .into_iter()
+        .take(MAX_PLAN_MOVES)
+        .map(|(partition, replicas)| Move { partition, replicas })
+        .collect();
+    check_fit(&model, &weighed).map_err(|message| ApiError::new(ErrorCode::PolicyViolation, message))?;
+    let named = weighed.iter().map(|to| PlannedMove {
+        topic: model.topic_name(to.partition),
+        partition: model.keys[to.partition].partition,
+        replicas: broker_list(&to.replicas),
+    });
+    Ok(named.collect())
+}
+
+fn resolve(model: &Model<'_>, moves: &[PlannedMove]) -> Result<Vec<Move>, ApiError> {
+    let invalid = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
+    if moves.len() > MAX_PLAN_MOVES {
+        return Err(invalid(format!("A plan is limited to {MAX_PLAN_MOVES} moves.")));
+    }
+    let mut resolved = Vec::new();
+    for PlannedMove { topic, partition, replicas } in moves {
+        let key =
+            model.image.topic_id(topic).map(|topic_id| TopicIdPartition { topic_id, partition: *partition });
+        let Some(index) = key.and_then(|key| model.index_of(key)) else { continue };
+        let replicas: Vec<BrokerId> = replicas.iter().copied().map(BrokerId).collect();
+        let known: BTreeSet<_> = replicas
+            .iter()
+            .filter(|id| model.image.broker(**id).is_some() || model.sets[index].contains(id))
+            .collect();
+        if replicas.is_empty() || known.len() != replicas.len() {
+            return Err(invalid(format!(
+                "The replicas of {topic}-{partition} must be different, registered brokers."
+            )));
+        }
+        resolved.push(Move { partition: index, replicas });
+    }
+    Ok(resolved)
+}
+
+/// The brokers that a drain empties are not cordoned yet in a dry run, and would look like the best targets.
+fn close_sources(model: &mut Model<'_>, moves: &[Move]) {
+    let removed =
+        moves.iter().flat_map(|to| model.sets[to.partition].iter().filter(|id| !to.replicas.contains(id)));
+    let sources: BTreeSet<BrokerId> = removed.copied().collect();
+    let targets: BTreeSet<BrokerId> = moves.iter().flat_map(|to| to.replicas.iter().copied()).collect();
+    for broker in &mut model.brokers {
+        // An empty broker that gets nothing is being drained too.
+        if sources.contains(&broker.id) || broker.replicas == 0 && !targets.contains(&broker.id) {
+            broker.availability = Availability::Cordoned;
+        }
+    }
+}
+
+fn freedom(model: &Model<'_>, partition: usize, is_requested: bool, may_add_moves: bool) -> Freedom {
+    let key = model.keys[partition];
+    let is_pending = model.image.unfinished_plans().any(|plan| plan.pending.contains_key(&key));
+    if model.image.reassigning().contains(&key) || !is_requested && (is_pending || !may_add_moves) {
+        Freedom::Fixed
+    } else if may_add_moves {
+        Freedom::Free
+    } else {
+        Freedom::NoNewCopies
+    }
+}
+
+/// Also counts what the other plans have yet to copy. `moves` are sorted by partition.
+fn check_fit(model: &Model<'_>, moves: &[Move]) -> Result<(), String> {
+    let mut transfers = model.transfers(moves);
+    let receivers: Vec<BrokerId> = transfers.incoming.keys().copied().collect();
+    for (key, other) in
+        model.image.unfinished_plans().flat_map(|plan| plan.moving.iter().chain(&plan.pending))
+    {
+        if moves.binary_search_by_key(key, |to| model.keys[to.partition]).is_err() {
+            transfers.add(model.image, model.measurements, *key, &other.target);
+        }
+    }
+    for broker in receivers {
+        // The moves to a broker that is down wait for it.
+        if let Some(volumes) = model.measurements.volumes(broker) {
+            check_room(broker, transfers.incoming[&broker], volumes.free_bytes)?;
+        }
+    }
+    Ok(())
+}

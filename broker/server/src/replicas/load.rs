@@ -1,0 +1,57 @@
+//! Counts the client traffic of a replica for balancing.
+
+use ottla_records::RecordBatch;
+use ottla_types::{Offset, TimestampMs};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicI64, AtomicU64};
+
+/// Older records belong to a mirror's first copy.
+const MIRROR_LAG_MS: i64 = 120_000;
+
+/// A read of old records, such as a backfill or a search, does not last and is not counted.
+#[derive(Debug, Default)]
+pub struct LoadCounters {
+    produced: AtomicU64,
+    consumed: AtomicU64,
+    /// The high watermarks at the last two samples. Records from the earlier one on are recent.
+    recent_offset: AtomicI64,
+    sampled_offset: AtomicI64,
+}
+
+/// The bytes since the previous sample.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Sample {
+    pub produced: u64,
+    pub consumed: u64,
+}
+
+impl LoadCounters {
+    /// What a log has at its opening is old.
+    pub fn new(log_end_offset: Offset) -> Self {
+        Self {
+            recent_offset: log_end_offset.into(),
+            sampled_offset: log_end_offset.into(),
+            ..Self::default()
+        }
+    }
+
+    pub fn count_produced(&self, bytes: u64) {
+        self.produced.fetch_add(bytes, Relaxed);
+    }
+
+    pub fn count_mirrored(&self, batches: &[RecordBatch], now: TimestampMs) {
+        let recent = batches.iter().filter(|batch| batch.header.max_timestamp >= now - MIRROR_LAG_MS);
+        self.count_produced(recent.map(|batch| batch.bytes.len() as u64).sum());
+    }
+
+    pub fn count_consumed(&self, first_offset: Offset, bytes: u64) {
+        if first_offset >= self.recent_offset.load(Relaxed) {
+            self.consumed.fetch_add(bytes, Relaxed);
+        }
+    }
+
+    pub fn sample(&self, high_watermark: Offset) -> Sample {
+        self.recent_offset.store(self.sampled_offset.swap(high_watermark, Relaxed), Relaxed);
+        Sample { produced: self.produced.swap(0, Relaxed), consumed: self.consumed.swap(0, Relaxed) }
+    }
+}

@@ -1,0 +1,35 @@
+//! Asks the brokers' balancer for its suggestion, and lets it weigh the moves of a scale-up or a drain.
+
+use super::observe::Observation;
+use crate::brokers::Brokers;
+use crate::context::{Context, ReconcileError};
+use ottla_operator_core::plan;
+use ottla_types::move_plan::NewMovePlan;
+use std::time::Duration;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) async fn read(observation: &mut Observation) {
+    let (Some(admin), Ok(view)) = (&observation.admin, &mut observation.brokers) else { return };
+    view.balance =
+        tokio::time::timeout(REQUEST_TIMEOUT, admin.balance_status()).await.ok().and_then(Result::ok);
+}
+
+pub(super) async fn submit(
+    context: &Context,
+    admin: &dyn Brokers,
+    mut new: NewMovePlan,
+) -> Result<(), ReconcileError> {
+    if let Some(may_add_moves) = plan::weighing(&new) {
+        match admin.weigh_moves(new.moves.clone(), may_add_moves).await? {
+            Ok(weighed) => new.moves = weighed,
+            Err(reason) => tracing::info!(plan = new.name, "the plan ignores the load, because {reason}"),
+        }
+    }
+    context.write("submit moves", admin.submit_move_plan(new)).await
+}
+
+/// Tells an answer of the controller, which ends with the name of its code, from a failure that a retry may overcome.
+pub(super) fn is_refusal(error: &str) -> bool {
+    ["POLICY_VIOLATION", "RESOURCE_NOT_FOUND", "UNSUPPORTED_VERSION"].iter().any(|code| error.contains(code))
+}
