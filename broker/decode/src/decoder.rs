@@ -123,12 +123,13 @@ impl Decoder {
         headers: impl Iterator<Item = Header<'a>>,
     ) -> Part<'a> {
         let column = self.column(side);
-        if column.format != Format::Auto {
+        // Reading the headers of every record would slow down a search that has no use for them.
+        let reads_headers = column.has_registry || column.file.is_some();
+        if column.format != Format::Auto || !reads_headers && !Frame::may_have_prefix(bytes) {
             return Part::plain(bytes, column.format);
         }
         let mut frame = Frame::of_prefix(bytes);
-        // Reading the headers of every record would slow down a search that has no use for them.
-        if column.has_registry || column.file.is_some() {
+        if reads_headers {
             let header = headers.filter(|(name, _)| *name == side.schema_header().as_bytes()).last();
             frame = header.and_then(|(_, value)| Frame::of_header(value?, bytes)).or(frame);
         }

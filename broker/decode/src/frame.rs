@@ -63,6 +63,10 @@ pub(crate) struct Frame<'a> {
 }
 
 impl<'a> Frame<'a> {
+    pub const fn may_have_prefix(bytes: &[u8]) -> bool {
+        matches!(bytes, [NUMBER_MARK, ..])
+    }
+
     pub fn of_prefix(bytes: &'a [u8]) -> Option<Self> {
         let (id, payload) = SchemaId::split(bytes)?;
         matches!(id, SchemaId::Number(1..MAX_LIKELY_ID)).then_some(Self { id, header_rest: None, payload })

@@ -58,6 +58,7 @@ impl<'a> Part<'a> {
 
     /// A quick test for the usual keys and headers, which are shown as they are and have no escapes.
     #[must_use]
+    #[inline(never)] // A caller that is optimized for size would test one byte at a time.
     pub fn is_simple_text(&self) -> bool {
         let is_simple = |byte: u8| matches!(byte, b' '..=b'~') & (byte != b'\\');
         matches!(self.method, Method::Plain(Format::Auto))

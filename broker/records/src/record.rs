@@ -235,6 +235,7 @@ fn read_record<'a>(rest: &mut &'a [u8]) -> Result<RecordRef<'a>, &'static str> {
     })
 }
 
+#[inline(always)]
 fn read_header<'a>(rest: &mut &'a [u8]) -> Result<(&'a [u8], Option<&'a [u8]>), &'static str> {
     let key = read_nullable(rest).ok_or("a header's key is truncated")?.ok_or("a header's key is null")?;
     let value = read_nullable(rest).ok_or("a header's value is truncated")?;
@@ -242,6 +243,7 @@ fn read_header<'a>(rest: &mut &'a [u8]) -> Result<(&'a [u8], Option<&'a [u8]>), 
 }
 
 /// Returns `None` if the field is truncated and `Some(None)` for null, which in Kafka is any negative length.
+#[inline(always)]
 fn read_nullable<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     let length = varint::read_i32(rest)?;
     match usize::try_from(length) {

@@ -1,7 +1,7 @@
 //! The zigzag variable-length integers of the record format (Kafka's `ByteUtils`).
 
 /// Consumes a varint; `None` if it is truncated or longer than five bytes.
-#[inline]
+#[inline(always)]
 pub(crate) fn read_i32(bytes: &mut &[u8]) -> Option<i32> {
     let raw = read_raw(bytes, 5)? as u32;
     Some((raw >> 1).cast_signed() ^ -((raw & 1).cast_signed()))
@@ -14,7 +14,7 @@ pub(crate) fn read_i64(bytes: &mut &[u8]) -> Option<i64> {
     Some((raw >> 1).cast_signed() ^ -((raw & 1).cast_signed()))
 }
 
-#[inline]
+#[inline(always)]
 fn read_raw(bytes: &mut &[u8], max_len: usize) -> Option<u64> {
     // Most values fit into a single byte.
     if let Some((first, rest)) = bytes.split_first()

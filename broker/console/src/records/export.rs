@@ -119,7 +119,7 @@ impl Export {
 
 impl FileType {
     fn line(self, topic: &str, partition: i32, seen: &Seen<'_>) -> String {
-        let record = &seen.record;
+        let record = seen.record;
         let header_bytes = HEADER_BYTES.saturating_mul(record.header_count as usize);
         let fits = record.encoded.len().saturating_add(header_bytes) <= MAX_RECORD_BYTES;
         let has_contents = fits && !seen.batch.is_control();

@@ -80,7 +80,7 @@ impl Query {
     }
 
     pub fn selects(&self, seen: &Seen<'_>) -> bool {
-        (seen.label.is_none() || self.shows_uncommitted) && self.filter.matches(&seen.record, seen.decoder)
+        (seen.label.is_none() || self.shows_uncommitted) && self.filter.matches(seen.record, seen.decoder)
     }
 
     pub fn visible(&self, bounds: &Bounds) -> Range<i64> {

@@ -22,7 +22,7 @@ pub type Visitor<'a> = &'a mut dyn FnMut(Seen<'_>) -> ControlFlow<()>;
 pub struct Seen<'a> {
     pub offset: i64,
     pub time_ms: i64,
-    pub record: RecordRef<'a>,
+    pub record: &'a RecordRef<'a>,
     pub batch: &'a BatchHeader,
     /// The reason why a `read_committed` consumer does not get the record.
     pub label: Option<&'static str>,
@@ -92,7 +92,10 @@ impl Scan<'_> {
         let is_paced = self.gateway.has_producers();
         let records_per_check = if decoder.has_schemas() { 1 } else { RECORDS_PER_CHECK };
         let mut turn = None;
-        for record in records.refs().skip(*passed) {
+        let mut unread = records.refs();
+        unread.by_ref().take(*passed).for_each(drop);
+        // The record is only borrowed, because this crate is optimized for size, which makes each move slow.
+        while let Some(record) = &unread.next() {
             if passed.is_multiple_of(records_per_check) {
                 let elapsed = began.elapsed();
                 if elapsed > *turn.get_or_insert_with(|| TURN + elapsed * TURN_TO_SETUP) {
@@ -102,12 +105,11 @@ impl Scan<'_> {
                     pace::rest_if_due();
                 }
             }
-            let record = record?;
+            let record = record.as_ref().map_err(BatchError::clone)?;
             let offset = batch.base_offset.saturating_add(record.offset_delta.into());
             if self.range.contains(&offset) {
-                let missing = |side| {
-                    Some(Stop::MissingSchema(side, part_of(&record, side, decoder)?.missing_schema()?))
-                };
+                let missing =
+                    |side| Some(Stop::MissingSchema(side, part_of(record, side, decoder)?.missing_schema()?));
                 if reading.has_registry()
                     && let Some(stop) = missing(Side::Key).or_else(|| missing(Side::Value))
                 {

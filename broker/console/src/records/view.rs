@@ -106,7 +106,7 @@ impl Row {
             let decoded = if batch.is_control() {
                 Decoded::Text(&[])
             } else {
-                part_of(&record, side, decoder)?.decode()
+                part_of(record, side, decoder)?.decode()
             };
             Some(Preview::of(&decoded))
         };

@@ -139,9 +139,10 @@ impl Term {
     }
 
     pub fn matches(&self, record: &RecordRef<'_>, decoder: &Decoder) -> bool {
-        let test = |side, path: &[String]| self.test_part(part_of(record, side, decoder), path);
-        let test_header =
-            |value: Option<&[u8]>| self.test_part(value.map(|bytes| Part::plain(bytes, Format::Auto)), &[]);
+        let test = |side, path: &[String]| self.test_part(part_of(record, side, decoder).as_ref(), path);
+        let test_header = |value: Option<&[u8]>| {
+            self.test_part(value.map(|bytes| Part::plain(bytes, Format::Auto)).as_ref(), &[])
+        };
         match &self.field {
             Field::Key(path) => test(Side::Key, path),
             Field::Value(path) => test(Side::Value, path),
@@ -159,7 +160,7 @@ impl Term {
 
     /// Without a schema or an escape, a word is shown only if it is stored. One pass then covers all parts.
     fn rules_out(&self, record: &RecordRef<'_>, decoder: &Decoder) -> bool {
-        let is_literal = |side| part_of(record, side, decoder).is_none_or(|part| part.is_literal());
+        let is_literal = |side| part_of(record, side, decoder).as_ref().is_none_or(Part::is_literal);
         self.is_word
             && is_literal(Side::Key)
             && is_literal(Side::Value)
@@ -171,7 +172,7 @@ impl Term {
         self.relation == Relation::Contains && self.operand.is_empty()
     }
 
-    fn test_part(&self, part: Option<Part<'_>>, path: &[String]) -> bool {
+    fn test_part(&self, part: Option<&Part<'_>>, path: &[String]) -> bool {
         let Some(part) = part else {
             return path.is_empty() && self.operand == "null" && self.test_text(b"null");
         };
@@ -190,7 +191,7 @@ impl Term {
             }
     }
 
-    fn test_whole(&self, part: Part<'_>) -> bool {
+    fn test_whole(&self, part: &Part<'_>) -> bool {
         let bytes = part.bytes;
         if self.test_hex(bytes) {
             return true;
