@@ -50,6 +50,8 @@ spec:
   podTemplate:
     containerSecurityContext:
       runAsGroup: 0
+      runAsNonRoot: false
+      runAsUser: 0
     securityContext:
       fsGroup: 1001
   pools:

@@ -28,7 +28,7 @@ spec:
       num.partitions: 6
       ssl.key.password: hunter2
     template:
-      kafkaContainer: {securityContext: {runAsGroup: 0}}
+      kafkaContainer: {securityContext: {runAsGroup: 0, runAsUser: 0}}
       pod:
         metadata: {annotations: {example.com/owner: shop, prometheus.io/port: "9404"}}
         securityContext: {fsGroup: 1001}

@@ -10,6 +10,13 @@ pub(super) fn convert(manifest: &mut Manifest, at: &str) -> Converted<Value> {
     template["annotations"] =
         manifest.strings(&format!("{at}/pod/metadata/annotations"), foreign_annotation)?;
     template["containerSecurityContext"] = manifest.take(&format!("{at}/kafkaContainer/securityContext"));
+    for field in ["securityContext", "containerSecurityContext"] {
+        let context = &mut template[field];
+        // Unlike Strimzi's pods, those of a Cluster do not start as root by default.
+        if context["runAsUser"] == 0 && context["runAsNonRoot"].is_null() {
+            context["runAsNonRoot"] = false.into();
+        }
+    }
     Ok(compact(template))
 }
 
