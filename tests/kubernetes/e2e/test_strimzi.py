@@ -2,6 +2,7 @@
 
 import base64
 import functools
+import json
 
 import pytest
 from confluent_kafka import KafkaException
@@ -111,6 +112,23 @@ def test_a_certificate_comes_with_its_key_store(served):
     assert served.namespace.get("secret", "old-cluster-ca-cert")["data"].keys() == {"ca.crt", "ca.p12", "ca.password"}
 
 
+def test_an_acl_that_is_added_to_the_user_is_removed(served):
+    home = served.namespace
+    specs = {"some": strimzi.user_spec("scram-sha-512", "a"), "none": {"authentication": SCRAM}}
+    home.apply([resource("KafkaUser", name, spec) for name, spec in specs.items()])
+    for name in specs:
+        wait_ready(home, "kafkauser", name)
+
+    def acls():
+        return {name: home.get("users.ottla.dev", name)["spec"]["acls"] for name in specs}
+
+    before = acls()
+    for name in specs:
+        patch = {"spec": {"acls": [*before[name], {**before["some"][0], "operations": ["All"]}]}}
+        home.run("patch", "users.ottla.dev", name, "--type=merge", "-p", json.dumps(patch))
+    eventually(lambda: acls() == before)
+
+
 def test_a_deletion_takes_effect_only_if_the_cluster_opts_in(served):
     home = served.namespace
     manifests = [
@@ -129,7 +147,30 @@ def test_a_deletion_takes_effect_only_if_the_cluster_opts_in(served):
         wait_ready(home, "kafkauser", "app")
         send(client, "app")
         assert served.read("app") == ["x"] * 6
+        home.run("annotate", "kafkauser", "app", "strimzi.io/pause-reconciliation=true")
+        eventually(lambda: condition(home.get("kafkauser", "app"), "ReconciliationPaused")[0] == "True")
     eventually(lambda: not home.find("topic", "app") and not home.find("secret", "kafka-app"), 90)
     assert "app" not in served.ottla("topic", "list").split()
     with pytest.raises(KafkaException, match="AUTHENTICATION"):
         send(client, "app")
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "annotate kafkatopic {} strimzi.io/managed=false",
+        "annotate kafkatopic {} strimzi.io/pause-reconciliation=true",
+        "label kafkatopic {} strimzi.io/cluster-",
+    ],
+)
+def test_a_topic_that_is_released_just_before_its_deletion_keeps_its_records(served, name, command):
+    home = served.namespace
+    served.change(strimzi={"deletionPolicy": "Delete"})
+    with home.having([resource("KafkaTopic", name, {})]):
+        wait_ready(home, "kafkatopic", name)
+        served.ottla("produce", name, "kept")
+        home.delete("topics.ottla.dev", name)
+        eventually(lambda: is_ready(home.get("topics.ottla.dev", name)))
+        home.run(*command.format(name).split())
+    eventually(lambda: not home.find("kafkatopic", name))
+    assert served.read(name) == ["kept"]

@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, ListParams};
 use kube::runtime::watcher::{self, Event, watcher};
+use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::decoding::Lenient;
 use ottla_operator_core::strimzi::{
     CLUSTER_LABEL, COUNTERPART_LABEL, ENTITY_OPERATORS, GROUP, Kind, Managers, VERSIONS,
@@ -60,11 +61,17 @@ pub(super) async fn list(
     }
 }
 
+/// Lists the Clusters that have opted in, and are not being deleted.
 pub(super) async fn list_clusters(
     context: &Context,
     scope: Scope<'_>,
-) -> Result<Vec<DynamicObject>, ReconcileError> {
-    list(context, scope, &of_ottla("Cluster"), "").await
+) -> Result<Vec<Cluster>, ReconcileError> {
+    let api: Api<Lenient<Cluster>> = match scope {
+        Some(namespace) => Api::namespaced(context.client.clone(), namespace),
+        None => Api::all(context.client.clone()),
+    };
+    let all = api.list(&ListParams::default()).await?.into_iter().map(|Lenient(cluster)| cluster);
+    Ok(all.filter(|it| it.spec.strimzi.is_some() && it.metadata.deletion_timestamp.is_none()).collect())
 }
 
 /// Lists one of Strimzi's kinds in a version that is served. `None` if its definition is not installed.
@@ -72,10 +79,9 @@ pub(super) async fn list_strimzi(
     context: &Context,
     scope: Scope<'_>,
     kind: &str,
-    labels: &str,
 ) -> Result<Option<(ApiResource, Vec<DynamicObject>)>, ReconcileError> {
     for resource in of_strimzi(kind) {
-        if let Some(objects) = ignore_not_found(list(context, scope, &resource, labels).await)? {
+        if let Some(objects) = ignore_not_found(list(context, scope, &resource, "").await)? {
             return Ok(Some((resource, objects)));
         }
     }
@@ -88,7 +94,7 @@ pub(super) async fn read_managers(
 ) -> Result<Managers, ReconcileError> {
     let mut managers = Managers::default();
     // A Kafka in any namespace can watch one of ours.
-    if let Some((_, kafkas)) = list_strimzi(context, None, "Kafka", "").await? {
+    if let Some((_, kafkas)) = list_strimzi(context, None, "Kafka").await? {
         kafkas.iter().for_each(|kafka| managers.add_kafka(kafka));
     }
     for &scope in scopes {

@@ -7,7 +7,7 @@ mod bootstrap;
 mod sources;
 
 use crate::context::{Context, ReconcileError, key};
-use crate::{dependents, watch};
+use crate::watch;
 use api::Scope;
 use futures::{FutureExt, StreamExt, stream};
 use kube::ResourceExt;
@@ -32,64 +32,80 @@ pub(crate) async fn run(context: &Context, scopes: &[Scope<'_>]) {
     let changed = Notify::new();
     let note_changes = stream::select_all(changes).for_each(|()| async { changed.notify_one() }).boxed();
     let passes = async {
+        let mut last = None;
         loop {
             let started = Instant::now();
-            let result = pass(context, scopes).await;
+            let result = pass(context, scopes, &mut last).await;
             if let Err(error) = &result {
                 tracing::warn!(%error, "cannot serve Strimzi's resources, retrying");
             }
             // The other controllers share this thread.
             sleep(started.elapsed().clamp(MIN_PAUSE, POLL_INTERVAL)).await;
             let interval = if matches!(result, Ok(true)) { context.resync } else { POLL_INTERVAL };
-            _ = timeout(interval, changed.notified()).await;
+            let has_changed = timeout(interval, changed.notified()).await.is_ok();
+            last.take_if(|served| has_changed || served.at.elapsed() >= context.resync);
         }
     };
     futures::future::join(note_changes, passes).await;
 }
 
+/// A pass that has served all sources. Until something changes, a poll need not read them again.
+struct Served {
+    at: Instant,
+    managers: Managers,
+}
+
 /// Returns true if no Cluster waits for anything.
-async fn pass(context: &Context, scopes: &[Scope<'_>]) -> Result<bool, ReconcileError> {
+async fn pass(
+    context: &Context,
+    scopes: &[Scope<'_>],
+    last: &mut Option<Served>,
+) -> Result<bool, ReconcileError> {
     let mut clusters = Vec::new();
     for &scope in scopes {
-        let mut opted_in = api::list_clusters(context, scope).await?;
-        opted_in.retain(|cluster| cluster.data["spec"]["strimzi"].is_object());
-        for listed in opted_in {
-            let namespace = listed.namespace().unwrap_or_default();
-            clusters.extend(dependents::read_cluster(&context.client, &namespace, &listed.name_any()).await?);
-        }
+        clusters.extend(api::list_clusters(context, scope).await?);
     }
-    clusters.retain(|cluster| cluster.metadata.deletion_timestamp.is_none());
-    let served = serve_sources(context, scopes, &Vec::from_iter(&clusters)).await;
+    let failed = |error: &ReconcileError| Report::Failed(error.to_string());
+    let managers = api::read_managers(context, scopes).await.inspect_err(|error| {
+        clusters.iter().for_each(|cluster| store_report(context, cluster, failed(error)));
+    })?;
+    last.take_if(|served| served.managers != managers);
+    let result = match last {
+        Some(_) => Ok(()),
+        None => serve_sources(context, scopes, &Vec::from_iter(&clusters), &managers).await,
+    };
     let mut is_settled = true;
     for cluster in &clusters {
         let Some(strimzi) = &cluster.spec.strimzi else { continue };
-        let failed = |error: &ReconcileError| Report::Failed(error.to_string());
-        let report = match &served {
-            Ok(managers) => bootstrap::take_over(context, cluster, strimzi, managers)
-                .await
-                .unwrap_or_else(|error| failed(&error)),
-            Err(error) => failed(error),
-        };
+        // Clients need the Service and the CA even if one of the sources fails.
+        let taken_over = bootstrap::take_over(context, cluster, strimzi, &managers).await;
+        let report = result.as_ref().and(taken_over.as_ref()).map_or_else(failed, Report::clone);
         is_settled &= report == Report::Served;
-        context.with_cache(&key_of(cluster), |cache| cache.strimzi = Some((strimzi.clone(), report)));
+        store_report(context, cluster, report);
     }
-    served.map(|_| is_settled)
+    result?;
+    last.get_or_insert(Served { at: Instant::now(), managers });
+    Ok(is_settled)
 }
 
 async fn serve_sources(
     context: &Context,
     scopes: &[Scope<'_>],
     clusters: &[&Cluster],
-) -> Result<Managers, ReconcileError> {
-    let managers = api::read_managers(context, scopes).await?;
-    let mut first_error = None;
+    managers: &Managers,
+) -> Result<(), ReconcileError> {
+    let mut result = Ok(());
     for &scope in scopes {
         for kind in Kind::ALL {
-            first_error =
-                first_error.or(sources::serve(context, scope, kind, clusters, &managers).await.err());
+            result = result.and(sources::serve(context, scope, kind, clusters, managers).await);
         }
     }
-    first_error.map_or(Ok(managers), Err)
+    result
+}
+
+fn store_report(context: &Context, cluster: &Cluster, report: Report) {
+    context
+        .with_cache(&key_of(cluster), |cache| cache.strimzi = cluster.spec.strimzi.clone().zip(Some(report)));
 }
 
 /// The result of the last pass that saw the present `spec.strimzi`.

@@ -6,12 +6,14 @@ use crate::dependents::concurrently;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use kube::api::{Api, ApiResource, DynamicObject, Patch, PatchParams, PostParams};
+use kube::api::{
+    Api, ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions,
+};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::decoding::Lenient;
 use ottla_operator_core::names;
-use ottla_operator_core::strimzi::{self, Claim, Decision, Kind, Managers, State, TOPIC_FINALIZER};
-use serde_json::{Value, json};
+use ottla_operator_core::strimzi::{self, Claim, Decision, DeletionStep, Kind, Managers, State};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Bounds the memory of pending requests, and the time for which the other controllers wait.
@@ -26,7 +28,7 @@ pub(super) async fn serve(
     managers: &Managers,
 ) -> Result<(), ReconcileError> {
     // A source whose label was removed must still be detached.
-    let Some((resource, sources)) = api::list_strimzi(context, scope, kind.of_source(), "").await? else {
+    let Some((resource, sources)) = api::list_strimzi(context, scope, kind.of_source()).await? else {
         return Ok(());
     };
     let counterparts = api::list(context, scope, &api::of_ottla(kind.of_counterpart()), "").await?;
@@ -59,6 +61,11 @@ struct Pair<'a> {
 
 impl Pair<'_> {
     async fn reconcile(self, claim: Claim<'_>) -> Result<(), ReconcileError> {
+        if self.kind == Kind::Topic
+            && let Some(step) = strimzi::deletion_step(self.source, self.existing, &claim)
+        {
+            self.take(step).await?;
+        }
         let decision = match claim {
             Claim::Foreign => return self.detach().await,
             Claim::Contested => Decision::Leave(State::failed(
@@ -70,16 +77,16 @@ impl Pair<'_> {
             }
         };
         match decision {
-            Decision::Leave(state) => self.leave(&state).await?,
+            Decision::Leave(state) => self.leave(&claim, &state).await?,
             Decision::Serve { .. } if self.source.metadata.deletion_timestamp.is_some() => {}
             Decision::Serve { changed, warnings } => match self.apply(changed, &warnings).await {
                 Err(error) if error.is_refusal() => {
-                    self.leave(&State::failed("NotSupported", error.to_string())).await?
+                    self.leave(&claim, &State::failed("NotSupported", error.to_string())).await?
                 }
                 applied => applied?,
             },
         }
-        self.remove_finalizer().await
+        Ok(())
     }
 
     fn api(&self, resource: &ApiResource) -> Api<Lenient<DynamicObject>> {
@@ -126,8 +133,10 @@ impl Pair<'_> {
         Ok(true)
     }
 
-    async fn leave(&self, state: &State) -> Result<(), ReconcileError> {
-        self.detach().await?;
+    async fn leave(&self, claim: &Claim<'_>, state: &State) -> Result<(), ReconcileError> {
+        if !matches!(claim, Claim::Served(_, strimzi) if strimzi::owns_counterpart(self.kind, strimzi)) {
+            self.detach().await?;
+        }
         self.report(None, state, &[]).await
     }
 
@@ -153,13 +162,22 @@ impl Pair<'_> {
         .map(drop)
     }
 
-    async fn remove_finalizer(&self) -> Result<(), ReconcileError> {
-        let others = Vec::from_iter(self.source.finalizers().iter().filter(|name| *name != TOPIC_FINALIZER));
-        if others.len() == self.source.finalizers().len() {
-            return Ok(());
+    async fn take(&self, step: DeletionStep) -> Result<(), ReconcileError> {
+        let topics = api::of_ottla(self.kind.of_counterpart());
+        match step {
+            DeletionStep::PatchSource(patch) => {
+                self.patch(self.resource, Patch::Merge(patch)).await.map(drop)
+            }
+            DeletionStep::RetainTopic(patch) => self.patch(&topics, Patch::Merge(patch)).await.map(drop),
+            DeletionStep::DeleteTopic(patch) => {
+                let Some(topic) = self.patch(&topics, Patch::Merge(patch)).await? else { return Ok(()) };
+                let unchanged =
+                    Preconditions { uid: topic.uid(), resource_version: topic.resource_version() };
+                let params = DeleteParams::default().preconditions(unchanged);
+                let deleted =
+                    self.context.write("Topic", self.api(&topics).delete(&topic.name_any(), &params)).await;
+                ignore_not_found(deleted).map(drop)
+            }
         }
-        let patch =
-            json!({"metadata": {"resourceVersion": self.source.resource_version(), "finalizers": others}});
-        self.patch(self.resource, Patch::Merge(patch)).await.map(drop)
     }
 }

@@ -22,7 +22,7 @@ pub enum Decision {
         /// The fields that are not applied.
         warnings: Vec<String>,
     },
-    /// The counterpart keeps its spec, and is detached.
+    /// The counterpart keeps its spec. It is detached, unless [`owns_counterpart`] holds.
     Leave(State),
 }
 
@@ -34,18 +34,10 @@ pub fn decide(
     cluster: &Cluster,
     strimzi: &Strimzi,
 ) -> Decision {
-    let has_value =
-        |key, value: &str| annotation(source, key).is_some_and(|it| it.eq_ignore_ascii_case(value));
-    let mut manifest = Manifest::new(
-        json!({"metadata": {"name": source.name_any()}, "spec": source.data["spec"], "status": source.data["status"]}),
-        "".as_ref(),
-    );
-    if has_value("strimzi.io/pause-reconciliation", "true") {
-        return Decision::Leave(State::Paused);
+    if let Some(state) = exemption(kind, source) {
+        return Decision::Leave(state);
     }
-    if kind == Kind::Topic && (has_value("strimzi.io/managed", "false") || topic::is_internal(&manifest)) {
-        return Decision::Leave(State::Unmanaged);
-    }
+    let mut manifest = manifest_of(source);
     if existing.is_some_and(|existing| !existing.labels().contains_key(COUNTERPART_LABEL)) {
         let message =
             format!("another {} has this name; delete that resource or this one", kind.of_counterpart());
@@ -62,10 +54,45 @@ pub fn decide(
     };
     let applied = existing.and_then(|existing| annotation(existing, APPLIED_HASH));
     let is_current = applied == wanted["metadata"]["annotations"][APPLIED_HASH].as_str()
-        && is_part_of(&wanted["spec"], &present["spec"]);
+        && is_part_of(&wanted["spec"], &present["spec"])
+        && acl_count(&wanted) == acl_count(present);
+    if cluster.spec.paused && !is_current {
+        let message = format!("spec.paused is set in the Cluster {}", cluster.name_any());
+        return Decision::Leave(State::Waiting { reason: "ClusterPaused".to_owned(), message });
+    }
     manifest.take("/metadata");
     manifest.take("/status");
     Decision::Serve { changed: (!is_current).then_some(wanted), warnings: manifest.report() }
+}
+
+/// An ACL that was added by hand leaves the wanted spec a part of the present one.
+fn acl_count(resource: &Value) -> usize {
+    resource["spec"]["acls"].as_array().map_or(0, Vec::len)
+}
+
+fn manifest_of(source: &DynamicObject) -> Manifest {
+    Manifest::new(
+        json!({"metadata": {"name": source.name_any()}, "spec": source.data["spec"], "status": source.data["status"]}),
+        "".as_ref(),
+    )
+}
+
+/// The state of a source that is not to be applied.
+pub(super) fn exemption(kind: Kind, source: &DynamicObject) -> Option<State> {
+    let has_value =
+        |key, value: &str| annotation(source, key).is_some_and(|it| it.eq_ignore_ascii_case(value));
+    if has_value("strimzi.io/pause-reconciliation", "true") {
+        return Some(State::Paused);
+    }
+    let is_unmanaged = kind == Kind::Topic
+        && (has_value("strimzi.io/managed", "false") || topic::is_internal(&manifest_of(source)));
+    is_unmanaged.then_some(State::Unmanaged)
+}
+
+/// True if Kubernetes is to delete the counterpart together with its source, even a paused or invalid one.
+#[must_use]
+pub fn owns_counterpart(kind: Kind, strimzi: &Strimzi) -> bool {
+    kind == Kind::User && strimzi.deletion_policy == DeletionPolicy::Delete
 }
 
 fn topic_spec(manifest: &mut Manifest, present: &Value, cluster: &Cluster) -> Converted<Value> {
@@ -106,7 +133,8 @@ fn resource(
 ) -> Value {
     let other_namespace = cluster.namespace().filter(|_| cluster.namespace() != source.namespace());
     spec["clusterRef"] = compact(json!({"name": cluster.name_any(), "namespace": other_namespace}));
-    spec["deletionPolicy"] = json!(strimzi.deletion_policy);
+    let is_owned = owns_counterpart(kind, strimzi);
+    spec["deletionPolicy"] = json!(if is_owned { DeletionPolicy::Delete } else { DeletionPolicy::Retain });
     let version = source.types.as_ref().map(|types| &types.api_version);
     let owner = json!({"apiVersion": version, "kind": kind.of_source(), "name": source.name_any(), "uid": source.uid()});
     let mut resource = json!({
@@ -115,10 +143,14 @@ fn resource(
         "metadata": compact(json!({
             "name": source.name_any(),
             "labels": {COUNTERPART_LABEL: strimzi.cluster},
-            "ownerReferences": (strimzi.deletion_policy == DeletionPolicy::Delete).then_some([owner]),
+            "ownerReferences": is_owned.then_some([owner]),
         })),
         "spec": compact(spec),
     });
+    // A server-side apply replaces only the lists that it has.
+    if kind == Kind::User && acl_count(&resource) == 0 {
+        resource["spec"]["acls"] = json!([]);
+    }
     resource["metadata"]["annotations"][APPLIED_HASH] = stable_hash(resource.to_string().as_bytes()).into();
     resource
 }

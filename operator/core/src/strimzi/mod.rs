@@ -2,17 +2,20 @@
 //! *counterparts*), to which all rules of those kinds apply. The reasons are in decision 0070.
 //!
 //! Invariants:
-//! - A source, its Secret and its status are not written while a Strimzi cluster may manage it.
-//! - A source owns its counterpart only while it is served with the deletion policy `Delete`.
+//! - A source, its Secret and its status are not written while a Strimzi cluster may manage it, except to remove our
+//!   finalizer.
+//! - A KafkaUser owns its User only while it is served with the deletion policy `Delete`. A KafkaTopic owns nothing.
 
 mod counterpart;
+mod deletion;
 mod ownership;
 mod secrets;
 mod status;
 #[cfg(test)]
 mod tests;
 
-pub use counterpart::{Decision, decide, detach};
+pub use counterpart::{Decision, decide, detach, owns_counterpart};
+pub use deletion::{DeletionStep, deletion_step};
 pub use ownership::{Claim, Managers, claim};
 pub use secrets::{adopt_user_secret, awaited_secret, ca_secret};
 pub use status::{Report, State, source_status};
@@ -29,8 +32,6 @@ pub const CLUSTER_LABEL: &str = "strimzi.io/cluster";
 pub const COUNTERPART_LABEL: &str = "ottla.dev/strimzi-cluster";
 /// Selects the pods of Strimzi's Topic and User Operators.
 pub const ENTITY_OPERATORS: &str = "app.kubernetes.io/name=entity-operator,strimzi.io/cluster";
-/// Nobody else would remove this finalizer once Strimzi is gone.
-pub const TOPIC_FINALIZER: &str = "strimzi.io/topic-operator";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {

@@ -8,7 +8,7 @@ use kube::core::DynamicObject;
 use std::collections::BTreeMap;
 
 /// What shows that Strimzi still manages the resources of a cluster, by their namespace and the cluster's name.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct Managers(BTreeMap<(String, String), String>);
 
 impl Managers {
@@ -58,7 +58,6 @@ pub fn claim<'a>(
     let (Some(name), Some(namespace)) = (source.labels().get(CLUSTER_LABEL), source.namespace()) else {
         return Claim::Foreign;
     };
-    let reference = counterpart.map(|counterpart| &counterpart.data["spec"]["clusterRef"]);
     let mut is_managed = managers.find(&namespace, name).is_some();
     let mut candidates = Vec::new();
     for &cluster in clusters {
@@ -66,9 +65,7 @@ pub fn claim<'a>(
         let home = cluster.namespace().unwrap_or_default();
         if home == namespace || cluster.spec.teams.iter().any(|team| team.namespace == namespace) {
             is_managed |= managers.find(&home, name).is_some();
-            let is_present = reference.is_some_and(|it| {
-                it["name"] == cluster.name_any() && it["namespace"].as_str().unwrap_or(&namespace) == home
-            });
+            let is_present = counterpart.is_some_and(|counterpart| refers_to(counterpart, cluster));
             candidates.push(((!is_present, home != namespace), cluster, strimzi));
         }
     }
@@ -79,4 +76,10 @@ pub fn claim<'a>(
         [(first, ..), (second, ..), ..] if first == second => Claim::Contested,
         [(_, cluster, strimzi), ..] => Claim::Served(cluster, strimzi),
     }
+}
+
+pub(super) fn refers_to(counterpart: &DynamicObject, cluster: &Cluster) -> bool {
+    let reference = &counterpart.data["spec"]["clusterRef"];
+    let namespace = reference["namespace"].as_str().or(counterpart.metadata.namespace.as_deref());
+    reference["name"] == cluster.name_any() && namespace == cluster.metadata.namespace.as_deref()
 }

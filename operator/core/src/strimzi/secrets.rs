@@ -28,9 +28,9 @@ pub fn adopt_user_secret(mut secret: Secret, user: &DynamicObject) -> Option<Sec
         .owner_references()
         .iter()
         .any(|owner| owner.kind == Kind::User.of_source() && owner.name == name);
-    // A backup tool or an administrator may have removed the owner.
+    // A backup tool or an administrator may have removed the owner, or created the Secret in advance.
     let is_labelled = label("strimzi.io/kind") == Some(Kind::User.of_source())
-        && label(crate::names::INSTANCE_LABEL) == Some(&name)
+        && label(crate::names::INSTANCE_LABEL).is_none_or(|instance| instance == name)
         && secret.labels().get(CLUSTER_LABEL) == user.labels().get(COUNTERPART_LABEL);
     if !(is_owned || is_labelled) || cluster_of_secret(&secret.metadata).is_some() {
         return None;

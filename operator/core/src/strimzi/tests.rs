@@ -88,23 +88,54 @@ fn an_omitted_number_of_partitions_changes_no_existing_topic() {
 }
 
 #[test]
-fn a_counterpart_depends_on_its_source_only_with_the_policy_delete() {
-    let mut topic = source(json!({"partitions": 2}));
-    let [retained, owned] =
-        ["Retain", "Delete"].map(|policy| applied(decision(Kind::Topic, &topic, None, policy)));
-    assert!(retained.owner_references().is_empty() && detach(&retained).is_none());
+fn only_a_user_depends_on_its_source_and_only_with_the_policy_delete() {
+    let empty = source(json!({}));
+    for (kind, policy) in [(Kind::User, "Retain"), (Kind::Topic, "Retain"), (Kind::Topic, "Delete")] {
+        let retained = applied(decision(kind, &empty, None, policy));
+        assert!(retained.owner_references().is_empty() && detach(&retained).is_none());
+        assert_eq!(retained.data["spec"]["deletionPolicy"], "Retain");
+    }
+    let owned = applied(decision(Kind::User, &empty, None, "Delete"));
     assert_eq!(detach(&owned).unwrap()["spec"]["deletionPolicy"], "Retain");
-    assert_eq!(
-        decision(Kind::Topic, &topic, Some(&owned), "Delete"),
-        Decision::Serve { changed: None, warnings: vec![] }
-    );
-    let foreign = source(json!({}));
     assert!(matches!(
-        decision(Kind::Topic, &topic, Some(&foreign), "Delete"),
+        decision(Kind::User, &empty, Some(&owned), "Delete"),
+        Decision::Serve { changed: None, .. }
+    ));
+    assert!(matches!(
+        decision(Kind::Topic, &empty, Some(&empty), "Delete"),
         Decision::Leave(State::Failed { .. })
     ));
-    topic.annotations_mut().insert("strimzi.io/managed".to_owned(), "false".to_owned());
-    assert_eq!(decision(Kind::Topic, &topic, Some(&owned), "Delete"), Decision::Leave(State::Unmanaged));
+}
+
+#[test]
+fn the_last_state_of_a_deleted_topic_decides_about_its_records() {
+    let mut held = source(json!({}));
+    let mut topic = applied(decision(Kind::Topic, &held, None, "Delete"));
+    topic.metadata.namespace = held.namespace();
+    let step = |source: &DynamicObject, topic: Option<&DynamicObject>, name, policy| {
+        let cluster = cluster("shop", name, policy);
+        deletion_step(source, topic, &claim(source, topic, &[&cluster], &Managers::default()))
+    };
+    let Some(DeletionStep::PatchSource(patch)) = step(&held, None, "demo", "Delete") else { panic!() };
+    held.metadata.finalizers = read(patch["metadata"]["finalizers"].clone());
+    assert_eq!(step(&held, Some(&topic), "demo", "Delete"), None);
+    held.metadata.deletion_timestamp = read(json!("2027-01-01T00:00:00Z"));
+    assert!(matches!(step(&held, Some(&topic), "demo", "Delete"), Some(DeletionStep::DeleteTopic(_))));
+
+    let release =
+        Some(DeletionStep::PatchSource(json!({"metadata": {"resourceVersion": null, "finalizers": []}})));
+    let [mut unmanaged, mut paused, mut unlabelled] = [0; 3].map(|_| held.clone());
+    unmanaged.annotations_mut().insert("strimzi.io/managed".to_owned(), "false".to_owned());
+    paused.annotations_mut().insert("strimzi.io/pause-reconciliation".to_owned(), "true".to_owned());
+    unlabelled.labels_mut().clear();
+    for kept in [&unmanaged, &paused, &unlabelled] {
+        assert_eq!(step(kept, Some(&topic), "demo", "Delete"), release);
+    }
+    assert_eq!(step(&held, Some(&topic), "demo", "Retain"), release);
+    assert_eq!(step(&held, Some(&topic), "other", "Delete"), release);
+    assert_eq!(step(&held, None, "demo", "Delete"), release);
+    topic.data["spec"]["deletionPolicy"] = "Delete".into();
+    assert!(matches!(step(&paused, Some(&topic), "demo", "Delete"), Some(DeletionStep::RetainTopic(_))));
 }
 
 #[test]
@@ -122,6 +153,11 @@ fn only_the_secret_of_the_same_user_is_adopted() {
         adopt_user_secret(read(json!({"metadata": metadata, "data": {"password": "cA=="}})), &user)
     };
     assert_eq!(adopt("b"), None);
+    for (cluster, is_adopted) in [("old", true), ("other", false)] {
+        let prepared =
+            read(json!({"metadata": {"labels": {"strimzi.io/kind": "KafkaUser", CLUSTER_LABEL: cluster}}}));
+        assert_eq!(adopt_user_secret(prepared, &user).is_some(), is_adopted);
+    }
     let secret = adopt("a").unwrap();
     assert_eq!((&*secret.name_any(), crate::certificates::text(&secret, "password")), ("kafka-a", Some("p")));
     assert!(
@@ -148,4 +184,13 @@ fn a_source_is_ready_only_for_the_current_generation_and_its_status_is_written_o
         json!({"observedGeneration": 4, "username": "CN=a", "conditions": conditions})
     );
     assert_eq!(patch(&user, Timestamp::MAX), None);
+}
+
+#[test]
+fn a_paused_cluster_gets_no_new_counterpart() {
+    let mut cluster = cluster("shop", "demo", "Retain");
+    cluster.spec.paused = true;
+    let decided =
+        decide(Kind::Topic, &source(json!({})), None, &cluster, cluster.spec.strimzi.as_ref().unwrap());
+    assert!(matches!(decided, Decision::Leave(State::Waiting { .. })), "{decided:?}");
 }

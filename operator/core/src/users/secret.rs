@@ -5,6 +5,7 @@ use super::status::{Reason, UserState};
 use super::{UsersView, pkcs12, secret_metadata, validate};
 use crate::certificates::{self, text};
 use crate::dependent::Dependent;
+use crate::strimzi;
 use crate::user::{Method, SecretKeyRef, User};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -85,8 +86,16 @@ fn own_secret<'a>(user: &User, view: &'a UsersView) -> Result<Option<&'a Secret>
         Some(secret) if !secret_metadata::is_own(secret, user) => "exists and was not created for this User",
         existing => return Ok(existing),
     };
-    Err(Reason::SecretConflict
-        .because(format!("Secret {name} {why}; create the User with another spec.secretName")))
+    let remedy = match user.labels().get(strimzi::COUNTERPART_LABEL) {
+        Some(cluster) if !validate::is_cluster_secret(name) => format!(
+            "to hand it over, label it strimzi.io/kind=KafkaUser {}={cluster} {}={}",
+            strimzi::CLUSTER_LABEL,
+            crate::names::INSTANCE_LABEL,
+            user.name_any()
+        ),
+        _ => "create the User with another spec.secretName".to_owned(),
+    };
+    Err(Reason::SecretConflict.because(format!("Secret {name} {why}; {remedy}")))
 }
 
 fn with_values(user: &User, existing: Option<&Secret>, values: BTreeMap<&str, String>) -> Secret {
