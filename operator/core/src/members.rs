@@ -84,7 +84,7 @@ impl Observed<'_> {
             pod: self.pods.get(&id),
             claim: self.claims.get(&id),
             registration: self.brokers.as_ref().ok().and_then(|view| view.brokers.get(&id)),
-            is_wanted: pool.ids(self.cluster.spec.replicas_of(pool)).contains(&id),
+            is_wanted: self.cluster.spec.wants(id),
             is_in_set: self.set_of(id).is_some_and(|set| pool.ids(set.replicas).contains(&id)),
         }
     }

@@ -138,3 +138,27 @@ def test_a_pool_does_not_take_the_name_of_another_cluster(other_cluster):
         assert neighbour.uids() == before
     finally:
         neighbour.namespace.delete("cluster", neighbour.name)
+
+
+def names_on(cluster, node):
+    return {name for name, pod in cluster.pods().items() if pod["spec"].get("nodeName") == node}
+
+
+@pytest.mark.long
+@pytest.mark.nodes
+def test_a_node_with_a_controller_and_a_broker_is_drained_while_both_pools_change(other_cluster, make_load, nodes):
+    cluster = other_cluster
+    cluster.create(**cluster.spec, rack={}, pools=[CONTROLLERS]).wait_settled(6, 240)
+    eventually(lambda: cluster.status()["voters"] == [200, 201, 202], 120)
+    node, elsewhere = (cluster.pods()[f"{cluster.name}-{number}"]["spec"]["nodeName"] for number in (1, 0))
+    assert len(names_on(cluster, node)) == 2
+    before = cluster.uids()
+    with make_load(cluster, rate=100, node=elsewhere) as load:
+        cluster.change(podTemplate={"labels": {"new": "label"}})
+        nodes.drain(node, timeout=240)
+        assert not names_on(cluster, node)
+        load.more()
+        nodes.uncordon(node)
+        cluster.wait_settled(6, 300)
+        load.more()
+    assert not before.items() & cluster.uids().items()

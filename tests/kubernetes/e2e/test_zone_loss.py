@@ -265,7 +265,12 @@ def wait_zone_tolerant(cluster):
     eventually(is_tolerant, PATIENCE, what="the cluster tolerates the loss of a zone")
 
 
-def test_each_zone_can_fail_without_a_loss_and_with_a_short_pause(zoned, nodes):
+@pytest.mark.parametrize("is_moved", [False, True], ids=["as-installed", "after-a-move"])
+def test_each_zone_can_fail_without_a_loss_and_with_a_short_pause(zoned, nodes, is_moved):
+    if is_moved:
+        pool = {"name": "new", "firstId": 100, "replicas": BROKERS}
+        zoned.change(replicas=0, pools=[pool], rollout={"clientRefreshSeconds": 0})
+        zoned.wait_settled(BROKERS, 600)
     settings = {"bootstrap.servers": listener(zoned, "outside")["bootstrap"], "log_level": 0}
     zones, pauses = nodes_by_zone(), {}
     assert len(zones) == 3

@@ -10,7 +10,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) async fn read(cluster: &Cluster, observation: &mut Observation) {
     let (Some(admin), Ok(view)) = (&observation.admin, &mut observation.brokers) else { return };
     let spec = &cluster.spec;
-    let is_draining = view.brokers.keys().any(|id| spec.wanted_ids().all(|wanted| wanted != *id));
+    let is_draining = view.brokers.keys().any(|id| !spec.wants(*id));
     let may_grow = spec.pool_ids().any(|pool| spec.for_pool(pool).storage.auto_grow.is_some());
     if !is_draining && !may_grow && spec.storage.update_strategy != UpdateStrategy::Replace {
         return;

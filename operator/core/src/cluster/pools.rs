@@ -215,6 +215,12 @@ impl ClusterSpec {
         self.pool_ids().flat_map(|pool| pool.ids(self.replicas_of(pool)))
     }
 
+    #[must_use]
+    pub fn wants(&self, id: i32) -> bool {
+        let pool = PoolId::of(id);
+        pool.ids(self.replicas_of(pool)).contains(&id)
+    }
+
     /// Those of [`Self::wanted_ids`] that hold partitions.
     pub fn wanted_brokers(&self) -> impl Iterator<Item = i32> + Clone {
         self.wanted_ids().filter(|id| !self.is_controller_only(*id))

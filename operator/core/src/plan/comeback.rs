@@ -130,7 +130,7 @@ fn has_untried_launch(observed: &Observed<'_>, broker: i32, plan: &Plan) -> bool
 
 fn may_replace(observed: &Observed<'_>) -> bool {
     let spec = &observed.cluster.spec;
-    spec.storage.update_strategy == UpdateStrategy::Replace && spec.total_replicas() >= replace::MIN_BROKERS
+    spec.storage.update_strategy == UpdateStrategy::Replace && replace::has_enough_brokers(spec)
 }
 
 /// True if the claim records that the nodes of the spec do not reach its volume. That record tells a pod that the

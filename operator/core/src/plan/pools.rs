@@ -69,7 +69,7 @@ pub(super) fn await_arrivals(observed: &Observed<'_>, size: &mut Size, plan: &Pl
     let has_work = size.leaving.iter().any(|id| observed.member(*id).registration.is_some());
     // More brokers cannot help a topic whose replication factor exceeds the spec.
     let is_final = matches!(size.review.verdict, Verdict::Blocked(WaitReason::ReplicationFactor, _));
-    if observed.cluster.spec.pools.is_empty() || !has_work || is_final {
+    if !has_work || is_final {
         return;
     }
     let awaited =
@@ -80,17 +80,19 @@ pub(super) fn await_arrivals(observed: &Observed<'_>, size: &mut Size, plan: &Pl
     size.review.loss = None;
 }
 
-/// Why an empty or returning broker cannot take replicas yet.
+/// Why a broker cannot take replicas yet.
 fn obstacle(observed: &Observed<'_>, member: Member<'_>, plan: &Plan) -> Option<String> {
     let was_leaving =
         observed.cluster.status.as_ref().is_some_and(|status| status.leaving.contains(&member.id));
     match member.registration {
+        // A new topic may already have given replicas to such a broker.
+        _ if racks::is_changing(observed, member.id) => Some("it does not have its rack yet".to_owned()),
+        _ if observed.cluster.spec.pools.is_empty() => None,
         Some(broker) if broker.is_cordoned && was_leaving => Some("it is being uncordoned".to_owned()),
         Some(broker) if broker.replicas > 0 => None,
         _ if !observed.is_available(member.id) => {
             Some(member.pod.and_then(|pod| pod.problem.clone()).unwrap_or_else(|| "not ready yet".to_owned()))
         }
-        _ if racks::is_changing(observed, member.id) => Some("it does not have its rack yet".to_owned()),
         _ => Some(plan.listener_faults.iter().find(|fault| fault.broker == Some(member.id))?.message()),
     }
 }

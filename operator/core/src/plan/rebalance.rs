@@ -2,7 +2,7 @@
 
 use super::move_plans::{self, REBALANCE};
 use super::size::Size;
-use super::{Operation, OperationKind, Plan, Step, WaitReason, moves};
+use super::{Operation, OperationKind, Plan, Step, WaitReason, moves, racks};
 use crate::cluster::{BalanceStatus, RebalancePhase, RebalanceState, RebalanceStatus};
 use crate::observed::{BrokersView, Observed};
 use ottla_types::move_plan::{MAX_PLAN_MOVES, MovePlanAction, MovePlanState, MovePlanStatus, REPAIR_PLAN};
@@ -121,6 +121,8 @@ fn obstacle(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &Pla
         format!("the operation {} has ended", operation.kind.as_str())
     } else if is_scaling || has_plans || view.moving() > 0 {
         "the other reassignments have ended".to_owned()
+    } else if racks::is_any_changing(observed) {
+        "all brokers have their racks".to_owned()
     } else if let Some(broker) = plan.listener_faults.iter().find_map(|fault| fault.broker) {
         format!("clients can reach broker {broker}")
     } else {

@@ -12,7 +12,7 @@ use super::size::Size;
 use super::{
     Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, claims, deleted_claims, roll,
 };
-use crate::cluster::{PoolId, SingleReplica, UpdateStrategy};
+use crate::cluster::{ClusterSpec, PoolId, SingleReplica, UpdateStrategy};
 use crate::observed::{BrokersView, ClaimView, Observed};
 use crate::status::RefusalReason;
 use crate::{conditions, quantity};
@@ -20,8 +20,8 @@ use std::collections::BTreeMap;
 
 /// The share of a new volume that a broker's present replicas may fill.
 const MAX_FILL: f64 = 0.9;
-/// With fewer brokers, the metadata quorum does not survive the loss of a volume.
-pub(super) const MIN_BROKERS: i32 = 3;
+/// With fewer brokers, the metadata quorum or the partitions do not survive the loss of a volume.
+const MIN_BROKERS: usize = 3;
 const MOVED_REASON: &str = "the volume is replaced because no node of spec.podTemplate reaches it";
 const REASON: &str = "the volume is replaced to match spec.storage";
 const DELETED_REASON: &str = "the volume is replaced because its claim was deleted";
@@ -179,13 +179,17 @@ fn check_cluster<'a>(observed: &'a Observed<'_>) -> Result<&'a BrokersView, Bloc
     }
 }
 
+pub(super) fn has_enough_brokers(spec: &ClusterSpec) -> bool {
+    spec.wanted_brokers().count() >= MIN_BROKERS
+}
+
 fn infeasible_reason(
     observed: &Observed<'_>,
     view: &BrokersView,
     due: &BTreeMap<i32, String>,
 ) -> Option<String> {
     let spec = &observed.cluster.spec;
-    if spec.total_replicas() < MIN_BROKERS {
+    if !has_enough_brokers(spec) {
         return Some("replacing a volume needs at least 3 brokers; raise spec.replicas".to_owned());
     }
     due.keys().find_map(|broker| {

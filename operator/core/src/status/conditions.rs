@@ -100,7 +100,12 @@ fn ready(status: &ClusterStatus, observed: &Observed<'_>) -> Verdict {
         }
         Ok(_) => {
             let bootstrap = status.bootstrap.as_deref().unwrap_or_default();
-            (true, "Ready", format!("{ready} brokers serve clients at {bootstrap}"))
+            let serving = observed
+                .pods
+                .iter()
+                .filter(|(id, pod)| pod.is_ready && !spec.is_controller_only(**id))
+                .count();
+            (true, "Ready", format!("{serving} brokers serve clients at {bootstrap}"))
         }
     }
 }

@@ -196,6 +196,22 @@ fn dedicated_controllers_get_no_client_and_need_their_feature_level() {
     assert_eq!(Vec::from_iter(names), ["http"]);
 }
 
+#[test]
+fn dedicated_controllers_do_not_let_a_single_broker_give_up_its_volume() {
+    let mut model = cluster(1);
+    model.features.level = 6;
+    model.status().features = None;
+    set_sizes(&mut model, 1, 3, json!({"roles": ["controller"], "storage": {"class": "fast"}}));
+    model.run(20);
+    let before = (uids(&model), model.observe().claims[&0].uid.clone());
+    assert_eq!(before.0.len(), 4);
+    model.cluster.spec.storage.update_strategy = crate::cluster::UpdateStrategy::Replace;
+    model.cluster.spec.storage.class = Some("fast".to_owned());
+    model.run(20);
+    assert!(next(&model.observe()).storage_blocked.unwrap().contains("needs at least 3 brokers"));
+    assert_eq!((uids(&model), model.observe().claims[&0].uid.clone()), before);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
 

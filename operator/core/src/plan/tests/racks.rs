@@ -92,3 +92,17 @@ fn a_new_broker_is_filled_only_once_it_has_its_rack() {
     observed.brokers.as_mut().unwrap().brokers.get_mut(&3).unwrap().rack = None;
     assert!(!begins(next(&observed)));
 }
+
+#[test]
+fn a_drain_waits_for_the_rack_of_a_broker_that_already_has_replicas() {
+    let mut model = settled(json!({"replicas": 4, "rack": {}}));
+    model.cluster.spec.replicas = 3;
+    let mut observed = model.observe();
+    assert!(next(&observed).steps.contains(&Step::RecordLeaving(vec![3])));
+    let broker = observed.brokers.as_mut().unwrap().brokers.get_mut(&2).unwrap();
+    assert!(broker.replicas > 0);
+    broker.rack = None;
+    let plan = next(&observed);
+    assert_eq!(plan.steps, []);
+    assert!(matches!(plan.disruption, Some(Disruption::Restart(_))), "{:?}", plan.operation);
+}
