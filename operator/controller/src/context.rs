@@ -146,6 +146,8 @@ pub enum ReconcileError {
     Kube(#[from] kube::Error),
     #[error("{0}")]
     Brokers(String),
+    #[error("{0}")]
+    MovesRefused(String),
     #[error("this replica no longer holds the leader election Lease")]
     NotLeader,
 }
@@ -168,7 +170,7 @@ impl ReconcileError {
             Self::Kube(kube::Error::Api(status)) if status.code == 409 => "conflict",
             Self::Kube(kube::Error::Api(status)) if status.code == 403 => "forbidden",
             Self::Kube(_) => "kubernetes",
-            Self::Brokers(_) => "brokers",
+            Self::Brokers(_) | Self::MovesRefused(_) => "brokers",
             Self::NotLeader => "not_leading",
         }
     }

@@ -11,6 +11,7 @@ pub use connector::KafkaConnector;
 pub(crate) use credentials::connect;
 pub use credentials::{CredentialCache, Credentials};
 
+use crate::context::ReconcileError;
 use futures::future::BoxFuture;
 use ottla_client::activity::{ManagedKind, ManagedResources};
 use ottla_client::{PermitDecision, PermitRequest};
@@ -79,6 +80,9 @@ pub type Refusals = BTreeMap<String, String>;
 /// The result of an admin request. After an error, the request may or may not have taken effect.
 pub type AdminFuture<'a, T> = BoxFuture<'a, Result<T, String>>;
 
+/// Like [`AdminFuture`], but tells [`ReconcileError::MovesRefused`] from a failure that a retry may overcome.
+pub type MovesFuture<'a, T> = BoxFuture<'a, Result<T, ReconcileError>>;
+
 /// An admin client for one cluster.
 pub trait Brokers: Send + Sync {
     /// Describes all brokers, partitions, reassignments and cluster-wide dynamic settings.
@@ -114,7 +118,7 @@ pub trait Brokers: Send + Sync {
     /// Starts partition reassignments. Errors are keyed by `topic-partition`.
     fn reassign(&self, moves: Vec<Move>) -> AdminFuture<'_, Refusals>;
     /// Stores a plan in the executor, in place of any with the same name.
-    fn submit_move_plan(&self, plan: NewMovePlan) -> AdminFuture<'_, ()>;
+    fn submit_move_plan(&self, plan: NewMovePlan) -> MovesFuture<'_, ()>;
     /// Returns the balancer's suggestion, and the bytes that the move plans have left.
     fn balance_status(&self) -> AdminFuture<'_, balance::Status>;
     /// Improves moves by their load and size. The inner error says why the brokers cannot do so.
@@ -122,9 +126,9 @@ pub trait Brokers: Send + Sync {
         &self,
         moves: Vec<Move>,
         may_add_moves: bool,
-    ) -> AdminFuture<'_, Result<Vec<Move>, String>>;
+    ) -> MovesFuture<'_, Result<Vec<Move>, String>>;
     /// Runs a proposal of the balancer.
-    fn approve(&self, approval: balance::Approval) -> AdminFuture<'_, ()>;
+    fn approve(&self, approval: balance::Approval) -> MovesFuture<'_, ()>;
     /// Pauses, resumes, cancels or throttles a plan.
     fn alter_move_plan(&self, name: String, action: MovePlanAction) -> AdminFuture<'_, ()>;
     /// Triggers a preferred leader election for these partitions.

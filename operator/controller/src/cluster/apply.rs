@@ -124,11 +124,7 @@ fn record_step(
         (Step::AlterSettings { .. }, Err(ReconcileError::Brokers(error))) => {
             RefusalReason::SettingsRefused.with(error)
         }
-        (Step::SubmitMoves(_) | Step::Approve(_), Err(ReconcileError::Brokers(error)))
-            if super::balance::is_refusal(&error) =>
-        {
-            RefusalReason::MovesRefused.with(error)
-        }
+        (_, Err(ReconcileError::MovesRefused(error))) => RefusalReason::MovesRefused.with(error),
         (Step::ResizeClaim { .. }, Err(error)) if error.is_refusal() => {
             let advice = "revert spec.storage.size or the size of its pool, or set spec.storage.updateStrategy to Replace";
             RefusalReason::StorageBlocked.with(format!("{error}; {advice}"))

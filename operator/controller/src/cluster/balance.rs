@@ -28,8 +28,3 @@ pub(super) async fn submit(
     }
     context.write("submit moves", admin.submit_move_plan(new)).await
 }
-
-/// Tells an answer of the controller, which ends with the name of its code, from a failure that a retry may overcome.
-pub(super) fn is_refusal(error: &str) -> bool {
-    ["POLICY_VIOLATION", "RESOURCE_NOT_FOUND", "UNSUPPORTED_VERSION"].iter().any(|code| error.contains(code))
-}

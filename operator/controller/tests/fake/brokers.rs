@@ -2,12 +2,12 @@
 
 use super::Log;
 use super::mirrors::FakeMirrors;
-use futures::FutureExt;
+use futures::{FutureExt, TryFutureExt};
 use ottla_client::activity::{ManagedKind, ManagedResources};
 use ottla_client::{PermitDecision, PermitRequest, Reasons};
 use ottla_operator::brokers::{
-    AdminFuture, Brokers, ClusterMetadata, ConfigChange, Connector, Credentials, NewPartitions, NewTopic,
-    Refusals, Target,
+    AdminFuture, Brokers, ClusterMetadata, ConfigChange, Connector, Credentials, MovesFuture, NewPartitions,
+    NewTopic, Refusals, Target,
 };
 use ottla_operator_core::cluster::FeatureLevel;
 use ottla_operator_core::config::Properties;
@@ -218,20 +218,20 @@ impl Brokers for FakeAdmin {
         self.this.done(format!("move {}", moves.len()), Refusals::new())
     }
 
-    fn submit_move_plan(&self, plan: NewMovePlan) -> AdminFuture<'_, ()> {
-        self.this.done(format!("submit {} {}", plan.name, plan.moves.len()), ())
+    fn submit_move_plan(&self, plan: NewMovePlan) -> MovesFuture<'_, ()> {
+        self.this.done(format!("submit {} {}", plan.name, plan.moves.len()), ()).err_into().boxed()
     }
 
     fn balance_status(&self) -> AdminFuture<'_, balance::Status> {
         async { Ok(balance::Status::default()) }.boxed()
     }
 
-    fn weigh_moves(&self, moves: Vec<Move>, _: bool) -> AdminFuture<'_, Result<Vec<Move>, String>> {
+    fn weigh_moves(&self, moves: Vec<Move>, _: bool) -> MovesFuture<'_, Result<Vec<Move>, String>> {
         async { Ok(Ok(moves)) }.boxed()
     }
 
-    fn approve(&self, approval: balance::Approval) -> AdminFuture<'_, ()> {
-        self.this.done(format!("approve {}", approval.number), ())
+    fn approve(&self, approval: balance::Approval) -> MovesFuture<'_, ()> {
+        self.this.done(format!("approve {}", approval.number), ()).err_into().boxed()
     }
 
     fn alter_move_plan(&self, name: String, action: MovePlanAction) -> AdminFuture<'_, ()> {

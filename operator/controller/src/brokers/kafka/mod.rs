@@ -4,9 +4,10 @@
 mod tests;
 
 use super::{
-    AdminFuture, Brokers, ClusterMetadata, ConfigChange, NewPartitions, NewTopic, PERMIT_DURATION_MS,
-    PERMIT_PREFIX, Refusals,
+    AdminFuture, Brokers, ClusterMetadata, ConfigChange, MovesFuture, NewPartitions, NewTopic,
+    PERMIT_DURATION_MS, PERMIT_PREFIX, Refusals,
 };
+use crate::context::ReconcileError;
 use futures::FutureExt;
 use ottla_client::activity::{ManagedKind, ManagedResources};
 use ottla_client::{
@@ -37,6 +38,15 @@ const MAX_BATCH_PARTITIONS: i32 = 10_000;
 
 pub(super) fn text(error: ClientError) -> String {
     error.to_string()
+}
+
+fn moves_error(error: ClientError) -> ReconcileError {
+    match error.code() {
+        Some(ErrorCode::PolicyViolation | ErrorCode::ResourceNotFound | ErrorCode::UnsupportedVersion) => {
+            ReconcileError::MovesRefused(text(error))
+        }
+        _ => ReconcileError::Brokers(text(error)),
+    }
 }
 
 pub(super) struct KafkaBrokers {
@@ -317,8 +327,8 @@ impl Brokers for KafkaBrokers {
         .boxed()
     }
 
-    fn submit_move_plan(&self, plan: NewMovePlan) -> AdminFuture<'_, ()> {
-        async move { self.admin.submit_move_plan(plan).await.map(drop).map_err(text) }.boxed()
+    fn submit_move_plan(&self, plan: NewMovePlan) -> MovesFuture<'_, ()> {
+        async move { self.admin.submit_move_plan(plan).await.map(drop).map_err(moves_error) }.boxed()
     }
 
     fn balance_status(&self) -> AdminFuture<'_, balance::Status> {
@@ -329,12 +339,12 @@ impl Brokers for KafkaBrokers {
         &self,
         moves: Vec<Move>,
         may_add_moves: bool,
-    ) -> AdminFuture<'_, Result<Vec<Move>, String>> {
-        async move { self.admin.weigh_moves(moves, may_add_moves).await.map_err(text) }.boxed()
+    ) -> MovesFuture<'_, Result<Vec<Move>, String>> {
+        async move { self.admin.weigh_moves(moves, may_add_moves).await.map_err(moves_error) }.boxed()
     }
 
-    fn approve(&self, approval: balance::Approval) -> AdminFuture<'_, ()> {
-        async move { self.admin.approve(approval).await.map(drop).map_err(text) }.boxed()
+    fn approve(&self, approval: balance::Approval) -> MovesFuture<'_, ()> {
+        async move { self.admin.approve(approval).await.map(drop).map_err(moves_error) }.boxed()
     }
 
     fn alter_move_plan(&self, name: String, action: MovePlanAction) -> AdminFuture<'_, ()> {
