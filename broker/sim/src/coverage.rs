@@ -38,6 +38,8 @@ pub enum Path {
     ReplicaReturned,
     /// The controller completed a move of a plan.
     PlannedMoveDone,
+    /// The controller accepted moves that the balancer had proposed.
+    PlannedMoveApproved,
     AcknowledgementConfirmed,
     Redelivered,
     DeliveredAfterDelay,

@@ -1,7 +1,10 @@
 //! Submits and steers move plans, which then run during the faults and the administrator's other changes.
 
 use super::admin::broker_ids;
+use super::session::sleep_ms;
+use crate::coverage::Path;
 use crate::history::SharedHistory;
+use ottla_client::balance::{Approval, Goal};
 use ottla_client::{Admin, MoveLimits, MovePlanAction, NewMovePlan, PlannedMove};
 use ottla_core::metadata::{Image, MovePlanImage};
 use ottla_types::TopicPartition;
@@ -15,7 +18,8 @@ pub fn is_own(plan: &MovePlanImage) -> bool {
     plan.name.starts_with(NAME_PREFIX)
 }
 
-/// Alters an unfinished plan of the administrator, or submits one that may replace or overlap another.
+/// Alters an unfinished plan of the administrator, approves a proposal, or submits a plan that
+/// may replace or overlap another.
 pub async fn submit_or_alter(admin: &Admin, image: &Image, history: &SharedHistory) {
     let limits = MoveLimits {
         max_moves: Some(random_range(1..5)),
@@ -31,7 +35,7 @@ pub async fn submit_or_alter(admin: &Admin, image: &Image, history: &SharedHisto
             _ => MovePlanAction::Resume,
         };
         _ = admin.alter_move_plan(&plan.name, action).await;
-    } else {
+    } else if approve_proposal(admin, limits, history).await.is_none() {
         let name = format!("{NAME_PREFIX}{}", random_range(0..2));
         let plan = NewMovePlan { name, reason: String::new(), moves: random_moves(image), limits };
         for planned in &plan.moves {
@@ -39,6 +43,22 @@ pub async fn submit_or_alter(admin: &Admin, image: &Image, history: &SharedHisto
         }
         _ = admin.submit_move_plan(plan).await;
     }
+}
+
+/// The workloads use few of the partitions, so their traffic is uneven. The rack invariant stays in force, because a
+/// proposal must keep the racks by itself.
+async fn approve_proposal(admin: &Admin, limits: MoveLimits, history: &SharedHistory) -> Option<()> {
+    let goal = [Goal::Load, Goal::Leaders, Goal::Size].into_iter().choose(&mut rng())?;
+    let summary = admin.propose(goal).await.ok()?.ok()?.summary;
+    if summary.partitions == 0 || random_bool(0.3) {
+        return None;
+    }
+    // Faults can outdate the proposal meanwhile.
+    sleep_ms(random_range(0..1_000)).await;
+    let name = Some(format!("{NAME_PREFIX}balance"));
+    admin.approve(Approval { name, ..Approval::new(summary.number, limits) }).await.ok()?;
+    history.lock().coverage.count(Path::PlannedMoveApproved);
+    Some(())
 }
 
 /// Lets every plan of the administrator run at the default pace.

@@ -2,7 +2,7 @@
 
 use crate::network::{HostId, SharedNetwork, address};
 use crate::process::{Process, Volume};
-use crate::scenario::{Disaster, Fault, LOG_DIRS, SESSION_TIMEOUT_MS, Scenario};
+use crate::scenario::{Disaster, Fault, LOG_DIRS, Operation, SESSION_TIMEOUT_MS, Scenario};
 use crate::system::{HostClock, now_ms};
 use ottla_server::config::{BrokerConfig, Sources};
 use ottla_server::observability::logging::Levels;
@@ -233,6 +233,9 @@ fn configuration(id: BrokerId, machine: HostId, scenario: &Scenario) -> BrokerCo
     }
     if scenario.has_queue || scenario.has_service() {
         flags.extend(QUEUE_SETTINGS.iter().map(ToString::to_string));
+    }
+    if scenario.operations.contains(&Operation::MovePlan) {
+        flags.push("ottla.balance.interval.ms=500".to_owned());
     }
     if scenario.has_log_maintenance() {
         flags.extend(MAINTENANCE_SETTINGS.iter().map(ToString::to_string));
