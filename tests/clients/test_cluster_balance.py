@@ -11,7 +11,7 @@ from confluent_kafka import Producer
 
 from harness.brokers import Ottla
 from harness.cluster import Cluster
-from harness.mirror import metrics_text
+from harness.mirror import Mirror, metrics_text
 from harness.waiting import eventually
 
 pytestmark = [pytest.mark.ottla_only("Kafka has no balancer"), pytest.mark.timeout(300)]
@@ -139,6 +139,26 @@ def test_sizes_are_proposed_and_tracked_and_a_backfill_is_no_load():
         ottla(cluster, "cluster plans --throttle 100000000")
         waiting.join()
         assert sorted(row["LeaderId"] for row in cluster.partitions("t").values()) == [1, 2, 3]
+
+
+def test_the_first_copy_of_a_mirror_is_no_load_and_a_follower_is_no_consumer():
+    with Cluster(1) as source, Cluster(3, SETTINGS) as target:
+        source.create("t", 1, 1, {"min.insync.replicas": "1"})
+        producer = Producer({"bootstrap.servers": source.bootstrap})
+        for _ in range(10):
+            producer.produce("t", bytes(500_000))
+        assert producer.flush(60) == 0
+
+        def traffic():
+            return sorted(broker["bytes_per_second"]["before"] for broker in proposal(target, "load")["brokers"])
+
+        Mirror(target, source).create().start("t").wait_copied("t")
+        eventually(lambda: all(broker["bytes"]["before"] > 5e6 for broker in proposal(target, "size")["brokers"]))
+        assert traffic() == [0, 0, 0]
+        with producing(source, [10_000]):
+            eventually(lambda: all(traffic()))
+        follower, _, leader = traffic()
+        assert leader == 3 * follower
 
 
 @pytest.mark.long

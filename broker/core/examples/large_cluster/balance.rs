@@ -15,7 +15,7 @@ pub fn with_reports(view: View<'_>) -> Balancer {
             let is_busy = broker.0 < 33 && index % 10 < 3;
             (key, (500 + mix(index) % 1_000) * if is_busy { 81 } else { 1 })
         }));
-        let traffic = |rate| Traffic { produced: rate, read_from_leader: rate, read_from_followers: 0 };
+        let traffic = |rate| Traffic { produced: rate, read_from_leader: rate, ..Traffic::default() };
         let report = Report {
             broker,
             weight: 100,

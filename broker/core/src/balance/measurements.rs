@@ -1,6 +1,7 @@
 //! What the balancer knows from the brokers' reports. It has at most a few entries for each partition of the image.
 
 use super::{Histories, History, Report, Traffic, View, Volumes};
+use crate::memory::Use;
 use crate::metadata::Image;
 use ottla_types::{BrokerId, TopicIdPartition, broker_key};
 use std::cmp::Reverse;
@@ -13,6 +14,8 @@ const KEPT_HISTORIES: usize = 500;
 
 #[derive(Debug, Default)]
 pub(super) struct Measurements {
+    /// Reports are refused while this is set.
+    pub lacks_memory: bool,
     brokers: BTreeMap<BrokerId, Reported>,
     /// The value of `ottla.balance.max.volume.percent` at the last report.
     max_volume_percent: u64,
@@ -99,6 +102,9 @@ impl Measurements {
     }
 
     fn check(&self, view: View<'_>, subject: &str, has_subject: fn(&Reported) -> bool) -> Result<(), String> {
+        if self.lacks_memory {
+            return Err(format!("the controller lacks memory for balancing; {}", Use::Balancer.remedy()));
+        }
         let oldest_ms = view.now_ms.saturating_sub(REPORT_ROUNDS * view.interval_ms());
         for broker in view.image.data_brokers().filter(|broker| broker.is_active()) {
             if !self

@@ -39,6 +39,8 @@ const REST: u32 = 6 * HOUR;
 const EVEN_PERCENT: u32 = 10;
 /// Traffic matters once a broker has this much.
 const MIN_BYTES_PER_SECOND: u64 = 5_000_000;
+/// The memory for the measurements of a partition, and for its copies during planning.
+const PARTITION_BYTES: usize = 1_024;
 
 /// What the balancer reads of the world.
 #[derive(Debug, Clone, Copy)]
@@ -67,10 +69,26 @@ pub struct Balancer {
 }
 
 impl Balancer {
+    /// Returns the memory to count for the balancer. If it needs more than `limit_bytes`, it forgets everything.
+    pub fn fit_into(&mut self, image: &Image, limit_bytes: usize) -> usize {
+        let gets_reports = image.data_brokers().nth(1).is_some();
+        let needed_bytes = if gets_reports { image.partition_count() * PARTITION_BYTES } else { 0 };
+        let lacks_memory = needed_bytes > limit_bytes;
+        if lacks_memory {
+            *self = Self::default();
+        }
+        self.measurements.lacks_memory = lacks_memory;
+        if lacks_memory { 0 } else { needed_bytes }
+    }
+
     /// # Errors
     /// If a proposal is unknown, or moves do not fit.
     pub fn handle(&mut self, view: View<'_>, call: Call) -> Result<Outcome, ApiError> {
         match call {
+            // After a refusal, the broker keeps its histories.
+            Call::Report(_) if self.measurements.lacks_memory => {
+                Err(ApiError::new(ErrorCode::PolicyViolation, "The controller lacks memory for balancing."))
+            }
             Call::Report(report) => Ok(Outcome::Histories(self.measurements.receive(view, report))),
             Call::Query(query) => self.answer(view, query).map(Outcome::Answer),
             Call::Prepare(approval) => Ok(Outcome::Request(Box::new(self.prepare(view, approval)?))),
@@ -127,7 +145,7 @@ impl Balancer {
     fn check_settled(&self, view: View<'_>) -> Result<(), String> {
         let image = view.image;
         if Mode::of(view) == Mode::Off {
-            return Err("ottla.balance is off".to_owned());
+            return Err("the setting ottla.balance is off".to_owned());
         }
         if image.data_brokers().count() < 2 {
             return Err("the cluster has only one broker".to_owned());
@@ -138,11 +156,7 @@ impl Balancer {
         if !image.reassigning().is_empty() {
             return Err("partitions are being reassigned".to_owned());
         }
-        if let Some(down) =
-            image.data_brokers().find(|broker| !broker.is_active() && image.replica_count(broker.id) > 0)
-        {
-            return Err(format!("broker {} is down", down.id));
-        }
+        check_brokers(image)?;
         self.measurements.check_traffic(view)?;
         self.last_round_ms.map(drop).ok_or_else(|| "the first reports are being evaluated".to_owned())
     }
@@ -151,8 +165,12 @@ impl Balancer {
     fn prepare(&self, view: View<'_>, approval: Approval) -> Result<Request, ApiError> {
         let stored = self.proposals.find(approval.number)?;
         let refusal = |message: String| ApiError::new(ErrorCode::PolicyViolation, message);
+        check_brokers(view.image).map_err(refusal)?;
         self.measurements.check_sizes(view).map_err(refusal)?;
         for (broker, bytes) in stored.transfers(view.image, &self.measurements).incoming {
+            if !view.image.is_active(broker) {
+                return Err(refusal(format!("broker {broker} is down")));
+            }
             if bytes > self.measurements.room(broker) {
                 return Err(refusal(format!(
                     "The proposal would now fill broker {broker} too far; ask for a new one."
@@ -161,4 +179,18 @@ impl Balancer {
         }
         Ok(stored.request(approval))
     }
+}
+
+fn check_brokers(image: &Image) -> Result<(), String> {
+    let has_racks = image.data_brokers().any(|broker| broker.rack.is_some());
+    for broker in image.data_brokers() {
+        if !broker.is_active() && image.replica_count(broker.id) > 0 {
+            return Err(format!("broker {} is down", broker.id));
+        }
+        // The planner would take it for a rack of its own.
+        if has_racks && broker.rack.is_none() && broker.is_active() && broker.accepts_replicas() {
+            return Err(format!("broker {} has no rack", broker.id));
+        }
+    }
+    Ok(())
 }

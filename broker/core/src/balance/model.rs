@@ -5,7 +5,7 @@ use super::measurements::Measurements;
 use super::{History, Traffic, View};
 use crate::controller::placement_brokers;
 use crate::metadata::Image;
-use crate::placement::{Availability, Broker, Capacity, Freedom, Leveling, Move, Weight};
+use crate::placement::{Availability, Broker, Capacity, Freedom, LeaderChange, Leveling, Move, Weight};
 use ottla_types::balance::Goal;
 use ottla_types::{BrokerId, TopicId, TopicIdPartition, is_internal_topic, topic_key};
 use std::collections::BTreeMap;
@@ -22,6 +22,8 @@ pub(super) struct Model<'a> {
     pub keys: Vec<TopicIdPartition>,
     pub sets: Vec<Vec<BrokerId>>,
     rules: BTreeMap<TopicId, Rules>,
+    /// The sizes of each broker's replicas.
+    held_bytes: BTreeMap<BrokerId, u64>,
 }
 
 struct Rules {
@@ -33,8 +35,15 @@ struct Rules {
 impl<'a> Model<'a> {
     pub fn new(View { image, file, .. }: View<'a>, measurements: &'a Measurements) -> Self {
         let brokers = placement_brokers(image, None);
-        let mut model =
-            Self { image, measurements, brokers, keys: Vec::new(), sets: Vec::new(), rules: BTreeMap::new() };
+        let mut model = Self {
+            image,
+            measurements,
+            brokers,
+            keys: Vec::new(),
+            sets: Vec::new(),
+            rules: BTreeMap::new(),
+            held_bytes: BTreeMap::new(),
+        };
         for topic in image.topics().values() {
             let max_delay_ms: u64 = image.topic_config(
                 &topic.name,
@@ -45,7 +54,12 @@ impl<'a> Model<'a> {
             let keeps_leaders = is_internal_topic(&topic.name) || max_delay_ms > 0;
             model.rules.insert(topic.id, Rules { racks: image.allowed_racks(&topic.name), keeps_leaders });
             for (partition, state) in (0..).zip(&topic.partitions) {
-                model.keys.push(TopicIdPartition { topic_id: topic.id, partition });
+                let key = TopicIdPartition { topic_id: topic.id, partition };
+                let bytes = measurements.size(key).unwrap_or(0);
+                for broker in state.replicas.iter().filter(|broker| !state.adding.contains(broker)) {
+                    *model.held_bytes.entry(*broker).or_default() += bytes;
+                }
+                model.keys.push(key);
                 model.sets.push(state.target_replicas());
             }
         }
@@ -93,22 +107,39 @@ impl<'a> Model<'a> {
         let weights = self.keys.iter().zip(&self.sets).map(|(key, replicas)| {
             let size = self.measurements.size(*key);
             let bytes = size.unwrap_or(0);
+            let traffic = traffic_of(key).unwrap_or_default();
             let (replica, leader) = match goal {
                 Goal::Size => (bytes, 0),
-                Goal::Load | Goal::Leaders => {
-                    split(traffic_of(key).unwrap_or_default(), replicas.len() as u64)
-                }
+                Goal::Load | Goal::Leaders => split(traffic, replicas.len() as u64),
             };
-            let freedom =
-                if size.is_none() || goal == Goal::Leaders { Freedom::NoNewCopies } else { Freedom::Free };
-            Weight { replica, leader, bytes, freedom, keeps_leader: self.rules[&key.topic_id].keeps_leaders }
+            // A move would cancel the repair that returns a displaced partition to its racks.
+            let freedom = if self.image.displaced().contains_key(key) {
+                Freedom::Fixed
+            } else if size.is_none() || goal == Goal::Leaders {
+                Freedom::NoNewCopies
+            } else {
+                Freedom::Free
+            };
+            let leader_change = if self.rules[&key.topic_id].keeps_leaders {
+                LeaderChange::Forbidden
+            } else if traffic.is_queue {
+                // The next leader delivers the acquired records again.
+                LeaderChange::Costly
+            } else {
+                LeaderChange::Cheap
+            };
+            Weight { replica, leader, bytes, freedom, leader_change }
         });
         weights.collect()
     }
 
     fn share(&self, goal: Goal, broker: BrokerId) -> f64 {
         match goal {
-            Goal::Size => self.measurements.volumes(broker).unwrap_or_default().total_bytes.max(1) as f64,
+            Goal::Size => {
+                // The space that other files take is not available to replicas.
+                let free_bytes = self.measurements.volumes(broker).unwrap_or_default().free_bytes;
+                free_bytes.saturating_add(self.held_bytes.get(&broker).copied().unwrap_or(0)).max(1) as f64
+            }
             Goal::Load | Goal::Leaders => f64::from(self.measurements.weight(broker)),
         }
     }

@@ -1,11 +1,9 @@
 //! Decides in each round whether to suggest a proposal, and whether to execute one without an approval.
 
 use super::model::Model;
-use super::proposals::{Stored, worthwhile_moves};
 use super::{Balancer, EVEN_PERCENT, HOUR, History, MIN_BYTES_PER_SECOND, REST, View};
 use crate::controller::Request;
 use crate::metadata::Image;
-use crate::placement::Freedom;
 use ottla_types::balance::{Approval, BALANCE_PLAN, Goal, Status};
 use ottla_types::move_plan::{MoveLimits, MovePlanState};
 use ottla_types::{BrokerEpoch, BrokerId, broker_key};
@@ -14,6 +12,8 @@ use ottla_types::{BrokerEpoch, BrokerId, broker_key};
 const UNEVEN_PERCENT: u32 = 20;
 /// The rounds for which all brokers must have been in sync before the balancer acts.
 const CALM_ROUNDS: u32 = 10;
+/// An imbalance lasts across a pause of this many rounds, such as that between the runs of a job.
+const PAUSE_ROUNDS: u32 = 15;
 
 /// The values of `ottla.balance`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +42,8 @@ impl Mode {
 pub(super) struct Policy {
     /// Rises in each uneven round and falls in each other one, so that noise does not reset it. At most an hour.
     uneven_rounds: u32,
+    /// The remaining rounds of a pause that still count as uneven.
+    pause_rounds: u32,
     calm_rounds: u32,
     last_broker_epoch: Option<BrokerEpoch>,
     /// The id of the cancelled plan, and the rounds since its cancellation.
@@ -65,15 +67,21 @@ impl Policy {
     }
 
     fn count(&mut self, is_uneven: bool) {
-        self.uneven_rounds =
-            if is_uneven { HOUR.min(self.uneven_rounds + 1) } else { self.uneven_rounds.saturating_sub(1) };
+        self.pause_rounds = if is_uneven { PAUSE_ROUNDS } else { self.pause_rounds.saturating_sub(1) };
+        self.uneven_rounds = if self.pause_rounds > 0 {
+            HOUR.min(self.uneven_rounds + 1)
+        } else {
+            self.uneven_rounds.saturating_sub(1)
+        };
     }
 
-    fn hindrance(&self, mode: Mode, goal: Goal) -> Option<&'static str> {
+    fn hindrance(&self, mode: Mode, goal: Goal, has_recent_moves: bool) -> Option<&'static str> {
         if mode != Mode::Full && goal != Goal::Leaders {
             Some("a proposal waits for approval")
         } else if self.cancelled.is_some_and(|(_, rounds)| rounds < REST) {
             Some("automatic balancing pauses, because its last plan was cancelled")
+        } else if has_recent_moves {
+            Some("automatic balancing waits, because some of these partitions have moved lately")
         } else if self.calm_rounds < CALM_ROUNDS {
             Some("automatic balancing waits until all brokers have been in sync for a while")
         } else if self.uneven_rounds < HOUR {
@@ -126,16 +134,27 @@ impl Balancer {
         let mut summaries =
             goals.into_iter().map(|goal| self.proposals.compute(&model, goal).summary.clone());
         self.status.suggestion = summaries.find(|summary| summary.partitions > 0);
-        let goal = self.status.suggestion.as_ref()?.goal;
-        if let Some(hindrance) = self.policy.hindrance(mode, goal) {
+        let summary = self.status.suggestion.as_ref()?;
+        let stored = self.proposals.find(summary.number).ok()?;
+        let is_resting = |key| self.measurements.histories.get(key).is_some_and(History::is_resting);
+        if let Some(hindrance) = self.policy.hindrance(mode, summary.goal, stored.keys.iter().any(is_resting))
+        {
             hindrance.clone_into(&mut self.status.message);
             return None;
         }
-        "automatic balancing leaves out the partitions that have moved lately"
-            .clone_into(&mut self.status.message);
-        let request = automatic_plan(&model, goal)?;
+        "automatic balancing is starting".clone_into(&mut self.status.message);
         self.policy.uneven_rounds = 0;
-        Some(request)
+        let reason = format!(
+            "proposal {}, by {}, from {}% above the mean to {}%",
+            summary.number,
+            summary.goal.as_str(),
+            summary.imbalance_percent.before,
+            summary.imbalance_percent.after
+        );
+        Some(stored.request(Approval {
+            reason: Some(reason),
+            ..Approval::new(summary.number, MoveLimits::default())
+        }))
     }
 }
 
@@ -144,31 +163,4 @@ fn is_filling_unevenly(model: &Model<'_>) -> bool {
     model.brokers.iter().any(|broker| is_full(broker.id))
         && model.distribution(Goal::Size, &model.weights(Goal::Size), &model.sets).imbalance_percent()
             > EVEN_PERCENT
-}
-
-fn automatic_plan(model: &Model<'_>, goal: Goal) -> Option<Request> {
-    let mut weights = model.weights(goal);
-    for (key, weight) in model.keys.iter().zip(&mut weights) {
-        if model.measurements.histories.get(key).is_some_and(History::is_resting) {
-            weight.freedom = Freedom::Fixed;
-        }
-    }
-    let moves = worthwhile_moves(model, goal, &weights);
-    if moves.is_empty() {
-        return None;
-    }
-    let stored = Stored::new(model, goal, &moves);
-    let summary = &stored.shown.summary;
-    let reason = format!(
-        "by {}, from {}% above the mean to {}%",
-        goal.as_str(),
-        summary.imbalance_percent.before,
-        summary.imbalance_percent.after
-    );
-    Some(
-        stored.request(Approval {
-            reason: Some(reason),
-            ..Approval::new(summary.number, MoveLimits::default())
-        }),
-    )
 }

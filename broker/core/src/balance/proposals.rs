@@ -30,7 +30,7 @@ pub(super) struct Proposals(VecDeque<Stored>);
 pub(super) struct Stored {
     pub shown: Proposal,
     /// Parallel to the moves.
-    keys: Vec<TopicIdPartition>,
+    pub keys: Vec<TopicIdPartition>,
     is_of_this_round: bool,
 }
 
@@ -90,7 +90,7 @@ impl Proposals {
     }
 }
 
-pub(super) fn worthwhile_moves(model: &Model<'_>, goal: Goal, weights: &[Weight]) -> Vec<Move> {
+fn worthwhile_moves(model: &Model<'_>, goal: Goal, weights: &[Weight]) -> Vec<Move> {
     let before = model.distribution(goal, weights, &model.sets);
     if before.imbalance_percent() <= EVEN_PERCENT {
         return Vec::new();
@@ -106,7 +106,7 @@ fn broker_ids(ids: &[i32]) -> Vec<BrokerId> {
 }
 
 impl Stored {
-    pub fn new(model: &Model<'_>, goal: Goal, moves: &[Move]) -> Self {
+    fn new(model: &Model<'_>, goal: Goal, moves: &[Move]) -> Self {
         let sets = model.sets_after(moves);
         let measure = |goal: Goal| {
             let weights = model.weights(goal);

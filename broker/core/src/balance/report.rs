@@ -51,6 +51,8 @@ pub struct Traffic {
     pub produced: u64,
     pub read_from_leader: u64,
     pub read_from_followers: u64,
+    /// Some of the readers are share groups.
+    pub is_queue: bool,
 }
 
 impl Traffic {
@@ -59,6 +61,7 @@ impl Traffic {
             produced: combine(self.produced, other.produced),
             read_from_leader: combine(self.read_from_leader, other.read_from_leader),
             read_from_followers: combine(self.read_from_followers, other.read_from_followers),
+            is_queue: self.is_queue || other.is_queue,
         }
     }
 

@@ -75,7 +75,8 @@ pub(super) fn weigh(
 }
 
 fn resolve(model: &Model<'_>, moves: &[PlannedMove]) -> Result<Vec<Move>, ApiError> {
-    let invalid = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
+    // A client takes INVALID_REQUEST for the answer of a broker that has no balancer.
+    let invalid = |message: String| ApiError::new(ErrorCode::InvalidReplicaAssignment, message);
     if moves.len() > MAX_PLAN_MOVES {
         return Err(invalid(format!("A plan is limited to {MAX_PLAN_MOVES} moves.")));
     }

@@ -28,6 +28,8 @@ pub enum Use {
     Cleaner,
     Mirrors,
     Console,
+    /// The measurements and the planning of the active controller.
+    Balancer,
 }
 
 /// How a use grows beyond its minimum.
@@ -42,7 +44,7 @@ pub(super) enum Borrowing {
 }
 
 impl Use {
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::Topics,
         Self::Settings,
         Self::Acls,
@@ -61,6 +63,7 @@ impl Use {
         Self::Cleaner,
         Self::Mirrors,
         Self::Console,
+        Self::Balancer,
     ];
 
     /// The uses whose growth the controller admits for all brokers.
@@ -88,6 +91,7 @@ impl Use {
             Self::Cleaner => "cleaner",
             Self::Mirrors => "mirrors",
             Self::Console => "console",
+            Self::Balancer => "balancer",
         }
     }
 
@@ -120,6 +124,7 @@ impl Use {
             Self::Cleaner => "lower log.cleaner.dedupe.buffer.size",
             Self::Mirrors => "pause some mirrors",
             Self::Console => "run fewer searches",
+            Self::Balancer => "delete unused topics",
         }
     }
 
@@ -143,7 +148,7 @@ impl Use {
     /// The memory that this use can have whatever the others hold.
     pub(super) const fn minimum_bytes(self, limit_bytes: usize) -> usize {
         let per_kibibyte = match self {
-            Self::Segments => 0,
+            Self::Segments | Self::Balancer => 0,
             Self::Acls | Self::Users => 2,
             Self::Settings | Self::Console => 4,
             Self::Offsets
@@ -177,7 +182,8 @@ impl Use {
             | Self::FetchSessions
             | Self::Responses
             | Self::Replication
-            | Self::Cleaner => return None,
+            | Self::Cleaner
+            | Self::Balancer => return None,
         };
         Some(limit_bytes / 1024 * per_kibibyte)
     }
@@ -214,7 +220,8 @@ impl Use {
             | Self::Replication
             | Self::Cleaner
             | Self::Mirrors
-            | Self::Console => Borrowing::Brief,
+            | Self::Console
+            | Self::Balancer => Borrowing::Brief,
         }
     }
 }

@@ -19,7 +19,7 @@ mod tests;
 
 pub use directories::{Directory, DirectoryMove, level_directories};
 pub use fleet::Move;
-pub use leveling::{Capacity, Freedom, Leveling, Weight};
+pub use leveling::{Capacity, Freedom, LeaderChange, Leveling, Weight};
 pub use place::{Demand, Placed, place, place_with_intentions};
 pub use plan::{change_replication_factor, drain, rebalance, spread};
 

@@ -8,7 +8,7 @@ use crate::replicas::Replicas;
 use ottla_core::balance::{Call, Histories, Outcome, Report, Traffic, View, Volumes};
 use ottla_core::metadata::{Image, feature};
 use ottla_storage::LogDirs;
-use ottla_types::{TopicIdPartition, broker_key};
+use ottla_types::{ErrorCode, TopicIdPartition, broker_key};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,6 +38,7 @@ impl LoadReporter {
         let mut traffic = None;
         let mut histories = Histories::new();
         let mut informed_term = None;
+        let mut is_refused = false;
         loop {
             self.metadata.wait_until(|image| self.is_needed(image)).await;
             let image = self.metadata.image();
@@ -50,7 +51,8 @@ impl LoadReporter {
                 traffic = Some(blocking::run_if(is_heavy, || self.sample_traffic(elapsed_ms)));
             }
             let is_whole = ends_interval || term != informed_term;
-            if is_whole || image.unfinished_plans().next().is_some() {
+            let has_news = is_whole || image.unfinished_plans().next().is_some();
+            if ends_interval || has_news && !is_refused {
                 let report = blocking::run_if(is_heavy, || Report {
                     broker: self.config.node_id,
                     weight: image.broker_config(
@@ -63,10 +65,10 @@ impl LoadReporter {
                     traffic: traffic.as_ref().filter(|_| is_whole).cloned(),
                     histories: if term == informed_term { Histories::new() } else { histories.clone() },
                 });
+                let outcome = self.metadata.call_balancer(Call::Report(report)).await;
                 informed_term = None;
-                if let Ok(Outcome::Histories(returned)) =
-                    self.metadata.call_balancer(Call::Report(report)).await
-                {
+                is_refused = outcome.as_ref().is_err_and(|error| error.code == ErrorCode::PolicyViolation);
+                if let Ok(Outcome::Histories(returned)) = outcome {
                     informed_term = term;
                     // A controller that was elected during the call has not received the histories yet.
                     if ends_interval && term == Some(self.metadata.controller().term) {
@@ -92,7 +94,8 @@ impl LoadReporter {
         let samples = self.replicas.partitions().into_iter().filter_map(|replica| {
             let state = replica.lock_unless_hung()?;
             let sample = replica.load.sample(state.high_watermark());
-            let mut traffic = Traffic { produced: rate(sample.produced), ..Traffic::default() };
+            let mut traffic =
+                Traffic { produced: rate(sample.produced), is_queue: sample.is_queue, ..Traffic::default() };
             // A replica that was produced to has led during the interval.
             if state.leader().is_ok() || sample.produced > 0 {
                 traffic.read_from_leader = rate(sample.consumed);
@@ -123,7 +126,12 @@ impl LoadReporter {
 
     fn volumes(&self) -> Option<Volumes> {
         let mut sum = Volumes::default();
-        for dir in self.dirs.describe().iter().filter(|dir| dir.takes_partitions && dir.offline.is_none()) {
+        for dir in self
+            .dirs
+            .describe_without_logs()
+            .iter()
+            .filter(|dir| dir.takes_partitions && dir.offline.is_none())
+        {
             sum.total_bytes += u64::try_from(dir.total_bytes).ok()?;
             sum.free_bytes += u64::try_from(dir.free_bytes).ok()?;
         }

@@ -5,6 +5,7 @@ use crate::config::BrokerConfig;
 use crate::process::blocking;
 use ottla_core::balance::{Balancer, Call, Outcome, View};
 use ottla_core::controller::{ApiError, Request};
+use ottla_core::memory::{Claimant, Use};
 use ottla_core::metadata::StaticSettings;
 use ottla_types::ErrorCode;
 use ottla_types::balance::Status;
@@ -54,13 +55,17 @@ impl Metadata {
     async fn with_balancer<T>(&self, work: impl FnOnce(&mut Balancer, View<'_>) -> T) -> Option<T> {
         let mut current = self.balancer.current.lock().await;
         let leader = self.controller();
-        current.take_if(|(term, _)| *term != leader.term);
+        current.take_if(|(term, _)| *term != leader.term || !leader.is_local);
         if !leader.is_local {
+            self.memory.set(Use::Balancer, 0);
             return None;
         }
         let (_, balancer) = current.get_or_insert_with(|| (leader.term, Box::default()));
+        let image = self.image();
+        let limit_bytes = self.memory.limit_of(Use::Balancer, Claimant::New);
+        self.memory.set(Use::Balancer, balancer.fit_into(&image, limit_bytes));
         let now_ms = self.balancer.started.elapsed().as_millis() as u64;
-        Some(work(balancer, View { image: &self.image(), file: &self.balancer.file, now_ms }))
+        Some(work(balancer, View { image: &image, file: &self.balancer.file, now_ms }))
     }
 }
 

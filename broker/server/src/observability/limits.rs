@@ -19,7 +19,7 @@ const NEAR_PERCENT: usize = 80;
 const REACHED_PERCENT: usize = 99;
 const RECENT: Duration = Duration::from_secs(60);
 /// These uses adapt to any limit, and refuse nothing.
-const UNWATCHED: [Use; 3] = [Use::Segments, Use::Replication, Use::Cleaner];
+const UNWATCHED: [Use; 4] = [Use::Segments, Use::Replication, Use::Cleaner, Use::Balancer];
 /// The uses that count their refusals. The others show them only in their level.
 const WITH_REFUSALS: [Use; 8] = [
     Use::Members,

@@ -1,18 +1,15 @@
 //! Counts the client traffic of a replica for balancing.
 
-use ottla_records::RecordBatch;
-use ottla_types::{Offset, TimestampMs};
+use ottla_types::Offset;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicI64, AtomicU64};
-
-/// Older records belong to a mirror's first copy.
-const MIRROR_LAG_MS: i64 = 120_000;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
 
 /// A read of old records, such as a backfill or a search, does not last and is not counted.
 #[derive(Debug, Default)]
 pub struct LoadCounters {
     produced: AtomicU64,
     consumed: AtomicU64,
+    is_queue: AtomicBool,
     /// The high watermarks at the last two samples. Records from the earlier one on are recent.
     recent_offset: AtomicI64,
     sampled_offset: AtomicI64,
@@ -23,6 +20,8 @@ pub struct LoadCounters {
 pub struct Sample {
     pub produced: u64,
     pub consumed: u64,
+    /// A share group has acquired records.
+    pub is_queue: bool,
 }
 
 impl LoadCounters {
@@ -39,19 +38,23 @@ impl LoadCounters {
         self.produced.fetch_add(bytes, Relaxed);
     }
 
-    pub fn count_mirrored(&self, batches: &[RecordBatch], now: TimestampMs) {
-        let recent = batches.iter().filter(|batch| batch.header.max_timestamp >= now - MIRROR_LAG_MS);
-        self.count_produced(recent.map(|batch| batch.bytes.len() as u64).sum());
-    }
-
     pub fn count_consumed(&self, first_offset: Offset, bytes: u64) {
         if first_offset >= self.recent_offset.load(Relaxed) {
             self.consumed.fetch_add(bytes, Relaxed);
         }
     }
 
+    pub fn count_acquired(&self, first_offset: Offset, bytes: u64) {
+        self.is_queue.store(true, Relaxed);
+        self.count_consumed(first_offset, bytes);
+    }
+
     pub fn sample(&self, high_watermark: Offset) -> Sample {
         self.recent_offset.store(self.sampled_offset.swap(high_watermark, Relaxed), Relaxed);
-        Sample { produced: self.produced.swap(0, Relaxed), consumed: self.consumed.swap(0, Relaxed) }
+        Sample {
+            produced: self.produced.swap(0, Relaxed),
+            consumed: self.consumed.swap(0, Relaxed),
+            is_queue: self.is_queue.swap(false, Relaxed),
+        }
     }
 }

@@ -112,7 +112,6 @@ impl Partition {
             state.forget_deleted_transactions();
         }
         self.write_mirrored(&mut state, &append.batches, now)?;
-        self.load.count_mirrored(&append.batches, now.wall_ms);
         LocalCopy::of(&state).ok_or_else(changed)
     }
 

@@ -230,7 +230,7 @@ impl LogDirs {
 
     #[must_use]
     pub fn describe(&self) -> Vec<LogDirDescription> {
-        let mut views: Vec<LogDirDescription> = self.dirs.iter().map(Dir::view).collect();
+        let mut views = self.describe_without_logs();
         for (partition, hosted) in self.logs() {
             let bytes = self.lock_unless_hung(&hosted).map(|log| log.size_bytes());
             views[hosted.dir].logs.extend(bytes.map(|bytes| (partition, bytes)));
@@ -239,6 +239,12 @@ impl LogDirs {
             view.future = self.futures_in(index);
         }
         views
+    }
+
+    /// Like [`Self::describe`], but locks no log.
+    #[must_use]
+    pub fn describe_without_logs(&self) -> Vec<LogDirDescription> {
+        self.dirs.iter().map(Dir::view).collect()
     }
 }
 

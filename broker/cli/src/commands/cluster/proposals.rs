@@ -60,8 +60,10 @@ pub(super) async fn rebalance(
         return Ok(());
     }
     if !args.execute {
+        let throttle =
+            args.limits().bytes_per_second.map_or(String::new(), |rate| format!(" --throttle {rate}"));
         note!(
-            "dry run: nothing was changed; to apply this plan, run `ottla cluster rebalance --proposal {number} --execute`"
+            "dry run: nothing was changed; to apply this plan, run `ottla cluster rebalance --proposal {number}{throttle} --execute`"
         );
         return Ok(());
     }

@@ -49,6 +49,14 @@ impl Controller {
                 .is_some_and(|partition| !partition.is_reassigning() && partition.replicas == *replicas)
         });
         new.moves.retain(|_| still_applies.next() == Some(true));
+        // An approval that is repeated must not replace the record of the plan that has run.
+        if total > 0 && new.moves.is_empty() {
+            let message = "All partitions of the proposal have changed since it was made; ask for a new one.";
+            return ControllerResult::reply(Reply::MovePlan(Err(ApiError::new(
+                ErrorCode::PolicyViolation,
+                message,
+            ))));
+        }
         self.submit_moves(new, total)
     }
 

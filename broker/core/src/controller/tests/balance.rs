@@ -18,7 +18,10 @@ struct World {
     file: StaticSettings,
     keys: Vec<TopicIdPartition>,
     rates: Vec<u64>,
+    queues: Vec<i32>,
     free_bytes: u64,
+    /// Other files have filled the volume of this broker.
+    filled: Option<i32>,
     kept: BTreeMap<i32, Histories>,
     minute: u64,
     /// The controller's clock stands almost still, so that no session expires.
@@ -49,6 +52,8 @@ impl World {
             file: [("ottla.balance".to_owned(), mode.to_owned())].into(),
             keys,
             rates: (0..60).map(|index| if index < 6 { 15 * MB } else { 10 * MB / 54 }).collect(),
+            queues: Vec::new(),
+            filled: None,
             free_bytes: 900 * GB,
             kept: BTreeMap::new(),
             minute: 0,
@@ -98,13 +103,21 @@ impl World {
             .iter()
             .zip(&self.rates)
             .filter(|(key, _)| partition(&self.controller, **key).leader.0 == id);
-        let traffic = |rate| Traffic { produced: rate, read_from_leader: rate, read_from_followers: 0 };
+        let traffic = |key: &TopicIdPartition, rate| Traffic {
+            produced: rate,
+            read_from_leader: rate,
+            read_from_followers: 0,
+            is_queue: self.queues.contains(&key.partition),
+        };
         let report = Report {
             broker: BrokerId(id),
             weight: 100,
-            volumes: Some(Volumes { total_bytes: 1_000 * GB, free_bytes: self.free_bytes }),
+            volumes: Some(Volumes {
+                total_bytes: 1_000 * GB,
+                free_bytes: if self.filled == Some(id) { 0 } else { self.free_bytes },
+            }),
             sizes: led.clone().map(|(key, _)| (*key, if key.partition < 6 { 30 * GB } else { GB })).collect(),
-            traffic: Some(led.map(|(key, rate)| (*key, traffic(*rate))).collect()),
+            traffic: Some(led.map(|(key, rate)| (*key, traffic(key, *rate))).collect()),
             histories: self.kept.remove(&id).unwrap_or_default(),
         };
         let Ok(Outcome::Histories(histories)) = self.call(Call::Report(report)) else { panic!() };
@@ -303,7 +316,7 @@ fn a_late_approval_leaves_a_recreated_topic_alone() {
     let proposal = world.propose(Goal::Load);
     world.send(Request::DeleteTopics { topics: vec![TopicRef::Name("t".into())] });
     create(&mut world.controller, "t", &[&[1, 2, 3][..]; 60], &[]);
-    assert_eq!(world.approve(&proposal).unwrap().skipped, proposal.moves.len());
+    assert!(world.approve(&proposal).unwrap_err().to_string().contains("have changed"));
     world.balancer = Balancer::default();
     assert_eq!(world.approve(&proposal).unwrap_err().code, ErrorCode::ResourceNotFound);
 }
@@ -365,4 +378,80 @@ fn a_weighed_scale_up_leaves_nothing_to_balance() {
     world.finish_moves();
     assert!(world.busiest() <= 110);
     assert_eq!(world.propose(Goal::Load).moves, []);
+}
+
+#[test]
+fn queues_keep_their_leaders_while_other_partitions_can_move() {
+    for queues in [[0, 1], [2, 3], [4, 5]] {
+        let mut world = World::new("suggest", 0);
+        world.queues = queues.into();
+        world.pass(1);
+        let moved = world.propose(Goal::Leaders).moves.into_iter().map(|to| to.partition);
+        let others = Vec::from_iter((0..6).filter(|index| !queues.contains(index)));
+        assert_eq!(Vec::from_iter(moved.filter(|index| *index < 6)), others);
+    }
+}
+
+#[test]
+fn a_destination_is_not_overloaded_in_any_order_of_the_moves() {
+    let mut world = World::new("suggest", 0);
+    world.rates[..6].copy_from_slice(&[20, 20, 20, 20, 20, 0].map(|rate| rate * MB));
+    world.pass(1);
+    let proposal = world.propose(Goal::Load);
+    let mean = proposal.brokers.iter().map(|broker| broker.bytes_per_second.before).sum::<u64>() / 6;
+    for broker in &proposal.brokers[3..] {
+        let copies = |set: &[i32]| {
+            set.iter().position(|id| *id == broker.id).map_or(0, |at| if at == 0 { 4_u64 } else { 1 })
+        };
+        // The broker gets all that it is to receive before it loses anything.
+        let gains = proposal.moves.iter().map(|to| {
+            copies(&to.replicas.after).saturating_sub(copies(&to.replicas.before))
+                * world.rates[to.partition as usize]
+        });
+        let highest = broker.bytes_per_second.before + gains.sum::<u64>();
+        assert!((mean / 2..=mean * 12 / 10).contains(&highest), "{broker:?}: {highest} of {mean}");
+    }
+}
+
+#[test]
+fn a_balancer_without_memory_says_so_and_comes_back() {
+    let mut world = measured("suggest");
+    assert_eq!(world.balancer.fit_into(world.controller.image(), 60_000), 0);
+    assert!(world.status().message.starts_with("the controller lacks memory"));
+    assert_eq!(world.balancer.fit_into(world.controller.image(), 70_000), 60 * 1_024);
+    world.pass(1);
+    assert!(world.status().suggestion.is_some());
+}
+
+#[test]
+fn a_job_that_runs_every_few_minutes_is_balanced_as_it_was_announced() {
+    let mut world = measured("full");
+    let announced = world.status().suggestion.unwrap().number;
+    let busy = world.rates.clone();
+    for minute in 1..60 {
+        world.rates = if minute % 10 == 0 { busy.clone() } else { vec![0; 60] };
+        world.pass(1);
+    }
+    let plan = world.controller.image().unfinished_plans().next().unwrap();
+    assert!(plan.reason.starts_with(&format!("proposal {announced},")), "{}", plan.reason);
+}
+
+#[test]
+fn a_volume_that_other_files_have_filled_is_relieved() {
+    let mut world = World::new("suggest", 0);
+    world.filled = Some(4);
+    world.pass(1);
+    assert_eq!(world.status().suggestion.unwrap().goal, Goal::Size);
+    let bytes = world.propose(Goal::Size).brokers[3].bytes;
+    assert!(bytes.after < bytes.before / 2, "{bytes:?}");
+}
+
+#[test]
+fn a_broker_without_a_rack_stops_proposals_and_approvals() {
+    let mut world = measured("suggest");
+    let proposal = world.propose(Goal::Load);
+    world.send(Request::RegisterBroker(RegisterBroker { rack: None, ..registration(7) }));
+    world.send(Request::BrokerHeartbeat(heartbeat(&world.controller, 7)));
+    assert_eq!(world.status().message, "broker 7 has no rack");
+    assert!(world.approve(&proposal).unwrap_err().to_string().contains("broker 7 has no rack"));
 }

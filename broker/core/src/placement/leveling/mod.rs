@@ -21,6 +21,8 @@ const TARGET_LEVEL: f64 = 1.04;
 /// Each pass moves only replicas with this part of a broker's fair weight. Light ones must not fill the gaps that the
 /// heavy ones need, and the lightest are not worth a move.
 const MIN_RELIEFS: [f64; 3] = [5e-2, 2e-3, 1e-4];
+/// The moves of the last passes are dropped unless they lower [`Scale::excess`] by this much.
+const MIN_GAIN_OF_PASS: f64 = 0.02;
 /// These bound the size of a plan and the time of the search.
 const MAX_STEPS: usize = 10_000;
 const MAX_EVALUATIONS: u64 = 10_000_000;
@@ -35,6 +37,16 @@ pub enum Freedom {
     Free,
 }
 
+/// How much a new leader would disturb the partition's clients.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum LeaderChange {
+    #[default]
+    Cheap,
+    /// Other leaders and small copies come first.
+    Costly,
+    Forbidden,
+}
+
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Weight {
     /// What each replica adds to its broker.
@@ -44,7 +56,7 @@ pub struct Weight {
     /// The cost of a copy.
     pub bytes: u64,
     pub freedom: Freedom,
-    pub keeps_leader: bool,
+    pub leader_change: LeaderChange,
 }
 
 impl Weight {
@@ -80,11 +92,17 @@ impl Leveling<'_> {
     #[must_use]
     pub fn plan(&self) -> Vec<Move> {
         let mut scale = Scale::new(self);
+        let mut moves = scale.fleet.moves(self.current);
+        let mut excess = scale.excess();
         for min_relief in MIN_RELIEFS {
             scale.min_relief = min_relief;
             scale.relieve_all();
+            if excess - scale.excess() >= MIN_GAIN_OF_PASS {
+                moves = scale.fleet.moves(self.current);
+                excess = scale.excess();
+            }
         }
-        scale.fleet.moves(self.current)
+        moves
     }
 }
 
@@ -143,6 +161,12 @@ impl<'a> Scale<'a> {
 
     fn level(&self, active_broker: usize) -> f64 {
         self.loads[active_broker] as f64 / self.share(active_broker)
+    }
+
+    /// How far the brokers are above the mean, in parts of the mean. The highest one counts twice.
+    fn excess(&self) -> f64 {
+        let excesses = || self.fleet.open().map(|broker| (self.level(broker) / self.mean - 1.0).max(0.0));
+        excesses().sum::<f64>() + excesses().fold(0.0, f64::max)
     }
 
     fn lowest_first(&self) -> Vec<usize> {

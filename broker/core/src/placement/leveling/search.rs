@@ -1,6 +1,6 @@
 //! Finds the step that relieves a broker most for the bytes that it copies.
 
-use super::{Freedom, Scale, Step};
+use super::{Freedom, LeaderChange, MIN_RELIEFS, Scale, Step};
 use std::cmp::Reverse;
 
 /// The search ends after this many sets that allow a step.
@@ -16,6 +16,8 @@ const MIN_GAP: f64 = 0.01;
 const STEP_BYTES: f64 = (256 << 20) as f64;
 /// The cost of starting a copy, however small the replica is.
 const COPY_BYTES: f64 = 4.0 * STEP_BYTES;
+/// The cost of [`LeaderChange::Costly`].
+const DISTURBANCE_BYTES: f64 = 16.0 * COPY_BYTES;
 
 impl Scale<'_> {
     /// Returns false if nothing could be taken off the broker.
@@ -27,7 +29,11 @@ impl Scale<'_> {
         }
         let mut openings = Vec::new();
         for &(Reverse(weight), set) in self.heaviest[from].iter().take(CHAIN_LIMIT) {
-            if weight as f64 >= self.min_weight(from) {
+            let is_costly = self.fleet.sets[set][0] == from
+                && self.input.weights[set].leader_change == LeaderChange::Costly;
+            // The small gains of the later passes are not worth that.
+            let may_open = !is_costly || self.min_relief >= MIN_RELIEFS[0];
+            if may_open && weight as f64 >= self.min_weight(from) {
                 self.list_steps(set, from, lowest_first, &mut openings);
             }
         }
@@ -91,7 +97,7 @@ impl Scale<'_> {
         let weight = &self.input.weights[set];
         let members = &self.fleet.sets[set];
         let is_leader = members[0] == from;
-        if is_leader && weight.keeps_leader {
+        if is_leader && weight.leader_change == LeaderChange::Forbidden {
             return;
         }
         for (position, &member) in members.iter().enumerate() {
@@ -133,7 +139,10 @@ impl Scale<'_> {
             gain += self.gain(members[0], -from_leader);
         }
         let adds_copy = self.needs_copy(set, to) && !self.needs_copy(set, replaced);
-        let cost = if adds_copy { COPY_BYTES + weight.bytes as f64 } else { STEP_BYTES };
+        let mut cost = if adds_copy { COPY_BYTES + weight.bytes as f64 } else { STEP_BYTES };
+        if (takes_lead || position == 0) && weight.leader_change == LeaderChange::Costly {
+            cost += DISTURBANCE_BYTES;
+        }
         (gain > 2.0 * shifted * self.mean * MIN_GAP).then(|| gain / cost)
     }
 

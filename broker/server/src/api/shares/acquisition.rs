@@ -233,7 +233,7 @@ impl<'a> Acquisition<'a> {
             topic.metrics.bytes_out.fetch_add(entry.records.len() as u64, Relaxed);
         }
         if let Some(newest) = grant.acquired.last() {
-            partition.replica.load.count_consumed(newest.offsets.start, entry.records.len() as u64);
+            partition.replica.load.count_acquired(newest.offsets.start, entry.records.len() as u64);
         }
         self.has_records = true;
         limits.max_records = if grant.is_alone { 0 } else { limits.max_records - grant.records };

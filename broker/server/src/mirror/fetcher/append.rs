@@ -217,6 +217,9 @@ impl Stream {
         }
         let bytes: usize = append.batches.iter().map(|batch| batch.bytes.len()).sum();
         link.observed.copied_bytes.fetch_add(bytes as u64, Relaxed);
+        if before.end >= self.backlog_end {
+            self.replica.load.count_produced(bytes as u64);
+        }
         self.unreplicated_bytes =
             bytes + if before.high_watermark < before.end { self.unreplicated_bytes } else { 0 };
         (self.position, self.stalls) = (self.copy.end, 0);

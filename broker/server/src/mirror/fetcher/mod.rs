@@ -54,6 +54,8 @@ struct Stream {
     source_epoch: LeaderEpoch,
     source_start: Offset,
     source_end: Offset,
+    /// The end of the source when this stream began. Copying the records before it is no lasting load.
+    backlog_end: Offset,
     /// The bytes appended since the followers last had the whole log.
     unreplicated_bytes: usize,
     /// The rounds of upkeep for which the source has had later offsets, and returned no records.

@@ -119,6 +119,7 @@ impl SourceFetcher {
                 skipped_to: 0,
                 source_start: 0,
                 source_end: 0,
+                backlog_end: 0,
                 unreplicated_bytes: 0,
                 stalls: 0,
                 confirmed_ms,
@@ -175,6 +176,7 @@ impl SourceFetcher {
         self.retain(streams, |stream| {
             let (fetched, _) = response.partitions.get(&stream.replica.id).ok_or_else(unanswered)?;
             (stream.source_start, stream.source_end) = (stream.offset_in(&starts)?, stream.offset_in(&ends)?);
+            stream.backlog_end = stream.source_end;
             stream.skip_to(stream.source_start);
             let probe = EndProbe {
                 error: fetched.error,

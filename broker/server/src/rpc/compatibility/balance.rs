@@ -16,7 +16,7 @@ pub(super) fn samples() -> Vec<Sample> {
         sizes: vec![(PARTITION, 7)],
         traffic: Some(vec![(
             PARTITION,
-            Traffic { produced: 1, read_from_leader: 2, read_from_followers: 3 },
+            Traffic { produced: 1, read_from_leader: 2, read_from_followers: 3, is_queue: true },
         )]),
         histories: histories.clone(),
     };
