@@ -166,7 +166,9 @@ def test_a_new_controller_moves_leaders_by_itself_once_that_is_chosen():
     with Cluster(3, {"ottla.balance.interval.ms": 500, "ottla.balance": "leaders"}) as cluster:
         create(cluster, [[1, 2, 3]] * 3)
         with producing(cluster, [500_000] * 3):
-            cluster.brokers[cluster.controller()].restart()
+            controller = cluster.brokers[cluster.controller()]
+            controller.kill()
+            controller.restart()
             eventually(
                 lambda: sorted(row["ReplicaNodes"][0] for row in cluster.partitions("t").values()) == [1, 2, 3], 150
             )

@@ -242,6 +242,22 @@ def plans(tour: Tour) -> None:
     tour.show("cluster drain", "3")
 
 
+def proposals(tour: Tour) -> None:
+    # 0.4.0 has no balancer.
+    if "--proposal" not in tour.ottla("cluster rebalance --help").stdout:
+        return
+    tour.do("config set brokers ottla.balance.interval.ms=1000 ottla.balance.max.volume.percent=100")
+    for partition in range(2):
+        tour.do(f"produce unbalanced value --partition {partition}")
+    tour.show("cluster rebalance", "--by size", lambda proposal: proposal["moves"] and proposal["obstacle"])
+
+    def has_imbalance() -> bool:
+        tour.scrape()
+        return "ottla_balance_imbalance_ratio" in tour.metrics.sampled
+
+    eventually(has_imbalance, WAIT_SECONDS)
+
+
 def compaction(tour: Tour) -> None:
     tour.create("compacted", [1], cleanup_policy="compact", segment_ms=1, min_cleanable_dirty_ratio=0)
     for _ in range(3):
@@ -294,7 +310,8 @@ def stopped_broker(tour: Tour) -> None:
     moves = [{"topic": "moving", "partition": 0, "replicas": [1, 3]}]
     with tour.cluster.brokers[1].wire() as wire:
         assert "move_plan" in call_private(wire, 10_005, {"submit_move_plan": {"name": "tour", "moves": moves}})
-    tour.show("cluster plans", "--parallel 1 --throttle 1000000", lambda plans: plans[0]["wait"])
+    limits = "--parallel 1 --throttle 1000000"
+    tour.show("cluster plans", limits, lambda plans: plans[0]["wait"] and plans[0].get("remaining", "not in 0.4.0"))
     tour.show("cluster info", until=lambda info: info["fenced_brokers"])
     tour.show("topic describe", "orders", lambda topics: topics[0]["partitions"][0]["offline_replicas"])
     for name in ("status", "cluster health"):
@@ -333,6 +350,7 @@ def log_files(tour: Tour) -> None:
 STEPS = [
     healthy_cluster,
     plans,
+    proposals,
     topics,
     groups,
     queues,

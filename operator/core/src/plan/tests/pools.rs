@@ -198,9 +198,9 @@ fn dedicated_controllers_get_no_client_and_need_their_feature_level() {
 
 #[test]
 fn dedicated_controllers_do_not_let_a_single_broker_give_up_its_volume() {
-    let mut model = cluster(1);
-    model.features.level = 6;
-    model.status().features = None;
+    let mut model = Model::new(spec(json!({"replicas": 1, "image": "ottla:6"})));
+    model.settle();
+    model.with_partitions(3, 1);
     set_sizes(&mut model, 1, 3, json!({"roles": ["controller"], "storage": {"class": "fast"}}));
     model.run(20);
     let before = (uids(&model), model.observe().claims[&0].uid.clone());
