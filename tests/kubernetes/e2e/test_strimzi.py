@@ -174,3 +174,14 @@ def test_a_topic_that_is_released_just_before_its_deletion_keeps_its_records(ser
         home.run(*command.format(name).split())
     eventually(lambda: not home.find("kafkatopic", name))
     assert served.read(name) == ["kept"]
+
+
+def test_a_user_keeps_its_password_if_the_policy_changes_just_before_its_deletion(served, name):
+    home = served.namespace
+    served.change(strimzi={"deletionPolicy": "Delete"})
+    with home.having([resource("KafkaUser", name, strimzi.user_spec("scram-sha-512", name))]):
+        wait_ready(home, "kafkauser", name)
+        served.change(strimzi={"deletionPolicy": "Retain"})
+    eventually(lambda: not home.find("kafkauser", name))
+    assert wait_ready(home, "users.ottla.dev", name)["spec"]["deletionPolicy"] == "Retain"
+    assert not home.get("secret", f"kafka-{name}")["metadata"].get("ownerReferences")

@@ -2,7 +2,7 @@
 
 use super::api::{self, Scope};
 use crate::context::{Context, ReconcileError, ignore_not_found};
-use crate::dependents::concurrently;
+use crate::dependents::{concurrently, read_cluster};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -27,7 +27,7 @@ pub(super) async fn serve(
     clusters: &[&Cluster],
     managers: &Managers,
 ) -> Result<(), ReconcileError> {
-    // A source whose label was removed must still be detached.
+    // A source whose label was removed must still lose its finalizer.
     let Some((resource, sources)) = api::list_strimzi(context, scope, kind.of_source()).await? else {
         return Ok(());
     };
@@ -40,7 +40,10 @@ pub(super) async fn serve(
         for source in batch {
             let existing = by_name.get(&name_of(source)).copied();
             let claim = strimzi::claim(source, existing, clusters, managers);
-            requests.push(Pair { context, kind, resource: &resource, source, existing }.reconcile(claim));
+            let deletion = strimzi::deletion_step(kind, source, existing, &claim, &sources);
+            requests.push(
+                Pair { context, kind, resource: &resource, source, existing }.reconcile(claim, deletion),
+            );
         }
         // A conflict comes with a change, and so with another pass.
         let mut errors = concurrently(requests).await.into_iter().filter_map(Result::err);
@@ -60,14 +63,12 @@ struct Pair<'a> {
 }
 
 impl Pair<'_> {
-    async fn reconcile(self, claim: Claim<'_>) -> Result<(), ReconcileError> {
-        if self.kind == Kind::Topic
-            && let Some(step) = strimzi::deletion_step(self.source, self.existing, &claim)
-        {
-            self.take(step).await?;
+    async fn reconcile(self, claim: Claim<'_>, deletion: Option<DeletionStep>) -> Result<(), ReconcileError> {
+        if let Some(step) = deletion {
+            self.take(step, &claim).await?;
         }
         let decision = match claim {
-            Claim::Foreign => return self.detach().await,
+            Claim::Foreign => return Ok(()),
             Claim::Contested => Decision::Leave(State::failed(
                 "ResourceConflict",
                 "several Clusters have this spec.strimzi.cluster",
@@ -77,11 +78,11 @@ impl Pair<'_> {
             }
         };
         match decision {
-            Decision::Leave(state) => self.leave(&claim, &state).await?,
+            Decision::Leave(state) => self.report(None, &state, &[]).await?,
             Decision::Serve { .. } if self.source.metadata.deletion_timestamp.is_some() => {}
             Decision::Serve { changed, warnings } => match self.apply(changed, &warnings).await {
                 Err(error) if error.is_refusal() => {
-                    self.leave(&claim, &State::failed("NotSupported", error.to_string())).await?
+                    self.report(None, &State::failed("NotSupported", error.to_string()), &[]).await?
                 }
                 applied => applied?,
             },
@@ -133,18 +134,6 @@ impl Pair<'_> {
         Ok(true)
     }
 
-    async fn leave(&self, claim: &Claim<'_>, state: &State) -> Result<(), ReconcileError> {
-        if !matches!(claim, Claim::Served(_, strimzi) if strimzi::owns_counterpart(self.kind, strimzi)) {
-            self.detach().await?;
-        }
-        self.report(None, state, &[]).await
-    }
-
-    async fn detach(&self) -> Result<(), ReconcileError> {
-        let Some(patch) = self.existing.and_then(strimzi::detach) else { return Ok(()) };
-        self.patch(&api::of_ottla(self.kind.of_counterpart()), Patch::Merge(patch)).await.map(drop)
-    }
-
     async fn report(
         &self,
         served: Option<&DynamicObject>,
@@ -162,22 +151,34 @@ impl Pair<'_> {
         .map(drop)
     }
 
-    async fn take(&self, step: DeletionStep) -> Result<(), ReconcileError> {
-        let topics = api::of_ottla(self.kind.of_counterpart());
+    async fn take(&self, step: DeletionStep, claim: &Claim<'_>) -> Result<(), ReconcileError> {
+        let counterparts = api::of_ottla(self.kind.of_counterpart());
         match step {
             DeletionStep::PatchSource(patch) => {
                 self.patch(self.resource, Patch::Merge(patch)).await.map(drop)
             }
-            DeletionStep::RetainTopic(patch) => self.patch(&topics, Patch::Merge(patch)).await.map(drop),
-            DeletionStep::DeleteTopic(patch) => {
-                let Some(topic) = self.patch(&topics, Patch::Merge(patch)).await? else { return Ok(()) };
-                let unchanged =
-                    Preconditions { uid: topic.uid(), resource_version: topic.resource_version() };
-                let params = DeleteParams::default().preconditions(unchanged);
-                let deleted =
-                    self.context.write("Topic", self.api(&topics).delete(&topic.name_any(), &params)).await;
-                ignore_not_found(deleted).map(drop)
+            DeletionStep::PatchCounterpart(patch) => {
+                self.patch(&counterparts, Patch::Merge(patch)).await.map(drop)
             }
+            DeletionStep::DeleteCounterpart => self.delete(&counterparts, claim).await,
         }
+    }
+
+    async fn delete(&self, resource: &ApiResource, claim: &Claim<'_>) -> Result<(), ReconcileError> {
+        let (Claim::Served(cluster, _), Some(counterpart)) = (claim, self.existing) else { return Ok(()) };
+        // The Cluster was read before the source, so its policy may have changed before the source was deleted.
+        let namespace = cluster.namespace().unwrap_or_default();
+        let latest = read_cluster(&self.context.client, &namespace, &cluster.name_any()).await?;
+        if latest.is_none_or(|latest| latest.metadata.generation != cluster.metadata.generation) {
+            return Ok(());
+        }
+        let unchanged =
+            Preconditions { uid: counterpart.uid(), resource_version: counterpart.resource_version() };
+        let params = DeleteParams::default().preconditions(unchanged);
+        let deleted = self
+            .context
+            .write(&resource.kind, self.api(resource).delete(&counterpart.name_any(), &params))
+            .await;
+        ignore_not_found(deleted).map(drop)
     }
 }

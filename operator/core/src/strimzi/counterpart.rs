@@ -1,6 +1,6 @@
 //! Derives the Topic or User of a served source.
 
-use super::{COUNTERPART_LABEL, GROUP, Kind, State, annotation};
+use super::{COUNTERPART_LABEL, Kind, State, annotation};
 use crate::cluster::{Cluster, Strimzi};
 use crate::launch::is_part_of;
 use crate::objects::stable_hash;
@@ -22,7 +22,7 @@ pub enum Decision {
         /// The fields that are not applied.
         warnings: Vec<String>,
     },
-    /// The counterpart keeps its spec. It is detached, unless [`owns_counterpart`] holds.
+    /// The counterpart keeps its spec.
     Leave(State),
 }
 
@@ -89,12 +89,6 @@ pub(super) fn exemption(kind: Kind, source: &DynamicObject) -> Option<State> {
     is_unmanaged.then_some(State::Unmanaged)
 }
 
-/// True if Kubernetes is to delete the counterpart together with its source, even a paused or invalid one.
-#[must_use]
-pub fn owns_counterpart(kind: Kind, strimzi: &Strimzi) -> bool {
-    kind == Kind::User && strimzi.deletion_policy == DeletionPolicy::Delete
-}
-
 fn topic_spec(manifest: &mut Manifest, present: &Value, cluster: &Cluster) -> Converted<Value> {
     let mut config = manifest.peek("/spec/config").as_object().into_iter().flatten();
     if let Some((key, _)) = config.find(|(_, value)| !value.is_null() && scalar(value).is_none()) {
@@ -133,18 +127,13 @@ fn resource(
 ) -> Value {
     let other_namespace = cluster.namespace().filter(|_| cluster.namespace() != source.namespace());
     spec["clusterRef"] = compact(json!({"name": cluster.name_any(), "namespace": other_namespace}));
-    let is_owned = owns_counterpart(kind, strimzi);
-    spec["deletionPolicy"] = json!(if is_owned { DeletionPolicy::Delete } else { DeletionPolicy::Retain });
-    let version = source.types.as_ref().map(|types| &types.api_version);
-    let owner = json!({"apiVersion": version, "kind": kind.of_source(), "name": source.name_any(), "uid": source.uid()});
+    // The deletion of a namespace should end its users' access. A Topic gets `Delete` only once its source is deleted.
+    spec["deletionPolicy"] =
+        json!(if kind == Kind::User { strimzi.deletion_policy } else { DeletionPolicy::Retain });
     let mut resource = json!({
         "apiVersion": "ottla.dev/v1",
         "kind": kind.of_counterpart(),
-        "metadata": compact(json!({
-            "name": source.name_any(),
-            "labels": {COUNTERPART_LABEL: strimzi.cluster},
-            "ownerReferences": is_owned.then_some([owner]),
-        })),
+        "metadata": {"name": source.name_any(), "labels": {COUNTERPART_LABEL: strimzi.cluster}},
         "spec": compact(spec),
     });
     // A server-side apply replaces only the lists that it has.
@@ -153,15 +142,4 @@ fn resource(
     }
     resource["metadata"]["annotations"][APPLIED_HASH] = stable_hash(resource.to_string().as_bytes()).into();
     resource
-}
-
-/// The merge patch after which a counterpart survives its source, unless it already does.
-#[must_use]
-pub fn detach(counterpart: &DynamicObject) -> Option<Value> {
-    let (sources, others): (Vec<_>, Vec<_>) =
-        counterpart.owner_references().iter().partition(|owner| owner.api_version.starts_with(GROUP));
-    (!sources.is_empty() && counterpart.labels().contains_key(COUNTERPART_LABEL)).then(|| json!({
-        "metadata": {"uid": counterpart.uid(), "ownerReferences": others, "annotations": {APPLIED_HASH: null}},
-        "spec": {"deletionPolicy": DeletionPolicy::Retain},
-    }))
 }

@@ -1,69 +1,111 @@
-//! Decides whether the deletion of a KafkaTopic deletes its records.
+//! Decides whether the deletion of a source deletes its topic or its access.
 //!
-//! The Topic has the policy `Retain` and no owner. A finalizer holds the deleted KafkaTopic, so that the decision is made
-//! on its last state. The garbage collector would miss an annotation that was added just before the deletion.
+//! A finalizer holds the deleted source, so that the decision is made on the last state of the source and the Cluster.
+//! With an owner reference, the garbage collector would miss a change that was made just before the deletion.
 
 use super::counterpart::exemption;
-use super::{COUNTERPART_LABEL, Claim, Kind};
+use super::ownership::refers_to;
+use super::{CLUSTER_LABEL, COUNTERPART_LABEL, Claim, Kind};
 use crate::dependent::Dependent;
 use crate::topic::{DeletionPolicy, Topic};
+use crate::user::User;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
 use serde_json::{Value, json};
 
-const OWN_FINALIZER: &str = "ottla.dev/strimzi-topic";
+const OWN_FINALIZER: &str = "ottla.dev/strimzi";
 /// Nobody else would remove this finalizer once Strimzi is gone.
 const STRIMZI_FINALIZER: &str = "strimzi.io/topic-operator";
 
-/// Each step has a merge patch, which fails if its object has changed.
+/// The patches are merge patches. Each step must fail if its object has changed.
 #[derive(Debug, PartialEq, Eq)]
 pub enum DeletionStep {
-    /// Changes the finalizers of the KafkaTopic.
+    /// Changes the finalizers of the source.
     PatchSource(Value),
-    /// Patches the Topic, and then deletes it.
-    DeleteTopic(Value),
-    /// Undoes the patch of a deletion that was interrupted, and is no longer wanted.
-    RetainTopic(Value),
+    /// Changes the deletion policy of the counterpart.
+    PatchCounterpart(Value),
+    /// Applies only if the spec of the Cluster is still the same.
+    DeleteCounterpart,
 }
 
+/// `sources` are all of this kind.
 #[must_use]
 pub fn deletion_step(
+    kind: Kind,
     source: &DynamicObject,
     existing: Option<&DynamicObject>,
     claim: &Claim<'_>,
+    sources: &[DynamicObject],
 ) -> Option<DeletionStep> {
-    let topic = existing.filter(|topic| topic.labels().contains_key(COUNTERPART_LABEL));
-    let is_deleted = source.metadata.deletion_timestamp.is_some();
-    let deletes_records = deletes_records(source, topic, claim);
+    let counterpart = existing.filter(|it| it.labels().contains_key(COUNTERPART_LABEL));
+    let propagates = propagates(kind, source, counterpart, claim);
     let is_held = source.finalizers().iter().any(|name| name == OWN_FINALIZER);
-    if let Some(topic) = topic.filter(|_| is_held && is_deleted) {
-        if deletes_records {
-            let step = DeletionStep::DeleteTopic(policy_patch(topic, DeletionPolicy::Delete));
-            return topic.metadata.deletion_timestamp.is_none().then_some(step);
+    if let Some(counterpart) = counterpart.filter(|_| is_held) {
+        if propagates && is_deleted(source) {
+            let is_handed_over = kind == Kind::Topic && has_successor(source, sources);
+            return delete(
+                kind,
+                counterpart,
+                if is_handed_over { DeletionPolicy::Retain } else { DeletionPolicy::Delete },
+            );
         }
-        if topic.data["spec"]["deletionPolicy"] == json!(DeletionPolicy::Delete) {
-            return Some(DeletionStep::RetainTopic(policy_patch(topic, DeletionPolicy::Retain)));
+        if !propagates && let Some(step) = set_policy(kind, counterpart, DeletionPolicy::Retain) {
+            return Some(step);
         }
     }
-    let mut finalizers = finalizers_with(source, OWN_FINALIZER, deletes_records && !is_deleted);
+    let mut finalizers = finalizers_with(source, OWN_FINALIZER, propagates && !is_deleted(source));
     finalizers.retain(|name| *name != STRIMZI_FINALIZER || matches!(claim, Claim::Foreign));
     let patch = json!({"metadata": {"resourceVersion": source.resource_version(), "finalizers": finalizers}});
     (finalizers != source.finalizers()).then_some(DeletionStep::PatchSource(patch))
 }
 
-fn deletes_records(source: &DynamicObject, topic: Option<&DynamicObject>, claim: &Claim<'_>) -> bool {
-    let Claim::Served(cluster, strimzi) = claim else { return false };
-    strimzi.deletion_policy == DeletionPolicy::Delete
-        && exemption(Kind::Topic, source).is_none()
-        && topic.is_none_or(|topic| super::ownership::refers_to(topic, cluster))
+const fn is_deleted(object: &DynamicObject) -> bool {
+    object.metadata.deletion_timestamp.is_some()
 }
 
-fn policy_patch(topic: &DynamicObject, policy: DeletionPolicy) -> Value {
-    let finalizers = finalizers_with(topic, Topic::FINALIZER, policy == DeletionPolicy::Delete);
-    json!({
-        "metadata": {"resourceVersion": topic.resource_version(), "finalizers": finalizers},
+/// People pause a KafkaTopic to protect its records, but nobody expects a deleted KafkaUser to keep its access.
+fn propagates(
+    kind: Kind,
+    source: &DynamicObject,
+    counterpart: Option<&DynamicObject>,
+    claim: &Claim<'_>,
+) -> bool {
+    let Claim::Served(cluster, strimzi) = claim else { return false };
+    strimzi.deletion_policy == DeletionPolicy::Delete
+        && (kind == Kind::User || exemption(kind, source).is_none())
+        && counterpart.is_none_or(|counterpart| refers_to(counterpart, cluster))
+}
+
+/// A KafkaTopic that is new or paused has no Topic yet that could protect the records.
+fn has_successor(source: &DynamicObject, sources: &[DynamicObject]) -> bool {
+    fn target(it: &DynamicObject) -> [Option<&str>; 3] {
+        let topic = it.data["status"]["topicName"].as_str().or(it.data["spec"]["topicName"].as_str());
+        let cluster = it.labels().get(CLUSTER_LABEL).map(String::as_str);
+        [topic.or(it.metadata.name.as_deref()), it.metadata.namespace.as_deref(), cluster]
+    }
+    let own = target(source);
+    sources.iter().any(|other| !is_deleted(other) && target(other) == own)
+}
+
+fn delete(kind: Kind, counterpart: &DynamicObject, policy: DeletionPolicy) -> Option<DeletionStep> {
+    // A User applies its policy to its Secret, and to the record that revokes a team's access.
+    let is_observed =
+        counterpart.data["status"]["observedGeneration"].as_i64() == counterpart.metadata.generation;
+    let is_due = !is_deleted(counterpart) && (kind == Kind::Topic || is_observed);
+    set_policy(kind, counterpart, policy).or(is_due.then_some(DeletionStep::DeleteCounterpart))
+}
+
+fn set_policy(kind: Kind, counterpart: &DynamicObject, policy: DeletionPolicy) -> Option<DeletionStep> {
+    if is_deleted(counterpart) || counterpart.data["spec"]["deletionPolicy"] == json!(policy) {
+        return None;
+    }
+    // The reconcilers add their finalizers only while they reach the brokers.
+    let name = if kind == Kind::Topic { Topic::FINALIZER } else { User::FINALIZER };
+    let finalizers = finalizers_with(counterpart, name, policy == DeletionPolicy::Delete);
+    Some(DeletionStep::PatchCounterpart(json!({
+        "metadata": {"resourceVersion": counterpart.resource_version(), "finalizers": finalizers},
         "spec": {"deletionPolicy": policy},
-    })
+    })))
 }
 
 fn finalizers_with<'a>(object: &'a DynamicObject, name: &'a str, is_wanted: bool) -> Vec<&'a str> {

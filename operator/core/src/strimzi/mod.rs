@@ -4,7 +4,7 @@
 //! Invariants:
 //! - A source, its Secret and its status are not written while a Strimzi cluster may manage it, except to remove our
 //!   finalizer.
-//! - A KafkaUser owns its User only while it is served with the deletion policy `Delete`. A KafkaTopic owns nothing.
+//! - No source owns its counterpart, so the garbage collector deletes none.
 
 mod counterpart;
 mod deletion;
@@ -14,7 +14,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-pub use counterpart::{Decision, decide, detach, owns_counterpart};
+pub use counterpart::{Decision, decide};
 pub use deletion::{DeletionStep, deletion_step};
 pub use ownership::{Claim, Managers, claim};
 pub use secrets::{adopt_user_secret, awaited_secret, ca_secret};

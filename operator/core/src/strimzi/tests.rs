@@ -88,54 +88,70 @@ fn an_omitted_number_of_partitions_changes_no_existing_topic() {
 }
 
 #[test]
-fn only_a_user_depends_on_its_source_and_only_with_the_policy_delete() {
+fn a_counterpart_has_no_owner_and_replaces_no_other_resource() {
     let empty = source(json!({}));
-    for (kind, policy) in [(Kind::User, "Retain"), (Kind::Topic, "Retain"), (Kind::Topic, "Delete")] {
-        let retained = applied(decision(kind, &empty, None, policy));
-        assert!(retained.owner_references().is_empty() && detach(&retained).is_none());
-        assert_eq!(retained.data["spec"]["deletionPolicy"], "Retain");
+    for (kind, policy) in [(Kind::User, "Delete"), (Kind::Topic, "Retain")] {
+        let own = applied(decision(kind, &empty, None, "Delete"));
+        assert!(own.owner_references().is_empty());
+        assert_eq!(own.data["spec"]["deletionPolicy"], policy);
+        assert!(matches!(
+            decision(kind, &empty, Some(&own), "Delete"),
+            Decision::Serve { changed: None, .. }
+        ));
+        assert!(matches!(
+            decision(kind, &empty, Some(&empty), "Delete"),
+            Decision::Leave(State::Failed { .. })
+        ));
     }
-    let owned = applied(decision(Kind::User, &empty, None, "Delete"));
-    assert_eq!(detach(&owned).unwrap()["spec"]["deletionPolicy"], "Retain");
-    assert!(matches!(
-        decision(Kind::User, &empty, Some(&owned), "Delete"),
-        Decision::Serve { changed: None, .. }
-    ));
-    assert!(matches!(
-        decision(Kind::Topic, &empty, Some(&empty), "Delete"),
-        Decision::Leave(State::Failed { .. })
-    ));
+}
+
+/// Serves a source with `Delete`, and then changes and deletes it before the operator looks again.
+fn fate(kind: Kind, change: fn(&mut Vec<DynamicObject>, &mut Cluster)) -> String {
+    let mut sources = vec![source(json!({}))];
+    let mut cluster = cluster("shop", "demo", "Delete");
+    let mut counterpart = applied(decision(kind, &sources[0], None, "Delete"));
+    counterpart.metadata.namespace = sources[0].namespace();
+    let mut is_there = true;
+    for round in 0..6 {
+        if round == 1 {
+            change(&mut sources, &mut cluster);
+            sources[0].metadata.deletion_timestamp = read(json!("2027-01-01T00:00:00Z"));
+        }
+        let existing = is_there.then_some(&counterpart);
+        let claim = claim(&sources[0], existing, &[&cluster], &Managers::default());
+        match deletion_step(kind, &sources[0], existing, &claim, &sources) {
+            Some(DeletionStep::PatchSource(patch)) => {
+                sources[0].metadata.finalizers = read(patch["metadata"]["finalizers"].clone())
+            }
+            Some(DeletionStep::PatchCounterpart(patch)) => {
+                counterpart.data["spec"]["deletionPolicy"] = patch["spec"]["deletionPolicy"].clone()
+            }
+            Some(DeletionStep::DeleteCounterpart) => is_there = false,
+            None => assert!(sources[0].finalizers().is_empty()),
+        }
+    }
+    let policy = counterpart.data["spec"]["deletionPolicy"].as_str().unwrap();
+    format!("{} with {policy}", if is_there { "kept" } else { "deleted" })
 }
 
 #[test]
-fn the_last_state_of_a_deleted_topic_decides_about_its_records() {
-    let mut held = source(json!({}));
-    let mut topic = applied(decision(Kind::Topic, &held, None, "Delete"));
-    topic.metadata.namespace = held.namespace();
-    let step = |source: &DynamicObject, topic: Option<&DynamicObject>, name, policy| {
-        let cluster = cluster("shop", name, policy);
-        deletion_step(source, topic, &claim(source, topic, &[&cluster], &Managers::default()))
-    };
-    let Some(DeletionStep::PatchSource(patch)) = step(&held, None, "demo", "Delete") else { panic!() };
-    held.metadata.finalizers = read(patch["metadata"]["finalizers"].clone());
-    assert_eq!(step(&held, Some(&topic), "demo", "Delete"), None);
-    held.metadata.deletion_timestamp = read(json!("2027-01-01T00:00:00Z"));
-    assert!(matches!(step(&held, Some(&topic), "demo", "Delete"), Some(DeletionStep::DeleteTopic(_))));
-
-    let release =
-        Some(DeletionStep::PatchSource(json!({"metadata": {"resourceVersion": null, "finalizers": []}})));
-    let [mut unmanaged, mut paused, mut unlabelled] = [0; 3].map(|_| held.clone());
-    unmanaged.annotations_mut().insert("strimzi.io/managed".to_owned(), "false".to_owned());
-    paused.annotations_mut().insert("strimzi.io/pause-reconciliation".to_owned(), "true".to_owned());
-    unlabelled.labels_mut().clear();
-    for kept in [&unmanaged, &paused, &unlabelled] {
-        assert_eq!(step(kept, Some(&topic), "demo", "Delete"), release);
+fn the_last_state_of_the_source_and_the_cluster_decides_a_deletion() {
+    fn annotate(source: &mut DynamicObject, key: &str, value: bool) {
+        source.annotations_mut().insert(format!("strimzi.io/{key}"), value.to_string());
     }
-    assert_eq!(step(&held, Some(&topic), "demo", "Retain"), release);
-    assert_eq!(step(&held, Some(&topic), "other", "Delete"), release);
-    assert_eq!(step(&held, None, "demo", "Delete"), release);
-    topic.data["spec"]["deletionPolicy"] = "Delete".into();
-    assert!(matches!(step(&paused, Some(&topic), "demo", "Delete"), Some(DeletionStep::RetainTopic(_))));
+    let fates = |change| Kind::ALL.map(|kind| fate(kind, change));
+    let [kept, deleted] = ["kept with Retain", "deleted with Delete"];
+    assert_eq!(fates(|_, _| {}), [deleted, deleted]);
+    assert_eq!(fates(|all, _| annotate(&mut all[0], "managed", false)), [kept, deleted]);
+    assert_eq!(fates(|all, _| annotate(&mut all[0], "pause-reconciliation", true)), [kept, deleted]);
+    assert_eq!(fates(|all, _| all[0].labels_mut().clear()), [kept, kept]);
+    assert_eq!(fates(|_, it| *it = cluster("shop", "demo", "Retain")), [kept, kept]);
+    assert_eq!(fates(|_, it| *it = cluster("shop", "other", "Delete")), [kept, kept]);
+    assert_eq!(
+        fate(Kind::Topic, |all, _| all.push(source(json!({"topicName": "a"})))),
+        "deleted with Retain"
+    );
+    assert_eq!(fate(Kind::Topic, |all, _| all.push(source(json!({"topicName": "b"})))), deleted);
 }
 
 #[test]
