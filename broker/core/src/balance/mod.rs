@@ -144,9 +144,7 @@ impl Balancer {
     /// A proposal is only as good as the assignments and the reports from which it starts.
     fn check_settled(&self, view: View<'_>) -> Result<(), String> {
         let image = view.image;
-        if Mode::of(view) == Mode::Off {
-            return Err("the setting ottla.balance is off".to_owned());
-        }
+        check_enabled(view)?;
         if image.data_brokers().count() < 2 {
             return Err("the cluster has only one broker".to_owned());
         }
@@ -165,11 +163,12 @@ impl Balancer {
     fn prepare(&self, view: View<'_>, approval: Approval) -> Result<Request, ApiError> {
         let stored = self.proposals.find(approval.number)?;
         let refusal = |message: String| ApiError::new(ErrorCode::PolicyViolation, message);
-        check_brokers(view.image).map_err(refusal)?;
+        check_enabled(view).and_then(|()| check_brokers(view.image)).map_err(refusal)?;
         self.measurements.check_sizes(view).map_err(refusal)?;
         for (broker, bytes) in stored.transfers(view.image, &self.measurements).incoming {
-            if !view.image.is_active(broker) {
-                return Err(refusal(format!("broker {broker} is down")));
+            // The other moves alone could leave the brokers less even than they are.
+            if !view.image.broker(broker).is_some_and(|it| it.is_active() && it.accepts_replicas()) {
+                return Err(refusal(format!("Broker {broker} is down or cordoned; ask for a new proposal.")));
             }
             if bytes > self.measurements.room(broker) {
                 return Err(refusal(format!(
@@ -179,6 +178,10 @@ impl Balancer {
         }
         Ok(stored.request(approval))
     }
+}
+
+fn check_enabled(view: View<'_>) -> Result<(), String> {
+    if Mode::of(view) == Mode::Off { Err("the setting ottla.balance is off".to_owned()) } else { Ok(()) }
 }
 
 fn check_brokers(image: &Image) -> Result<(), String> {

@@ -42,6 +42,7 @@ impl Mode {
 pub(super) struct Policy {
     /// Rises in each uneven round and falls in each other one, so that noise does not reset it. At most an hour.
     uneven_rounds: u32,
+    counted_goal: Option<Goal>,
     /// The remaining rounds of a pause that still count as uneven.
     pause_rounds: u32,
     calm_rounds: u32,
@@ -66,9 +67,14 @@ impl Policy {
             });
     }
 
-    fn count(&mut self, is_uneven: bool) {
+    /// An imbalance that no move could help must not shorten the wait for the next one.
+    fn count(&mut self, is_uneven: bool, suggested: Option<Goal>) {
+        if suggested.is_some() && suggested != self.counted_goal {
+            self.counted_goal = suggested;
+            self.uneven_rounds = 0;
+        }
         self.pause_rounds = if is_uneven { PAUSE_ROUNDS } else { self.pause_rounds.saturating_sub(1) };
-        self.uneven_rounds = if self.pause_rounds > 0 {
+        self.uneven_rounds = if suggested.is_some() && self.pause_rounds > 0 {
             HOUR.min(self.uneven_rounds + 1)
         } else {
             self.uneven_rounds.saturating_sub(1)
@@ -113,10 +119,8 @@ impl Balancer {
         let model = Model::new(view, &self.measurements);
         let is_filling = self.measurements.check_sizes(view).is_ok() && is_filling_unevenly(&model);
         let latest = model.distribution(Goal::Load, &model.latest_traffic(), &model.sets);
-        self.policy.count(
-            is_filling
-                || latest.highest_load() >= MIN_BYTES_PER_SECOND && latest.imbalance_percent() > EVEN_PERCENT,
-        );
+        let is_uneven = is_filling
+            || latest.highest_load() >= MIN_BYTES_PER_SECOND && latest.imbalance_percent() > EVEN_PERCENT;
         let peak = model.distribution(Goal::Load, &model.weights(Goal::Load), &model.sets);
         self.status.imbalance_percent = Some(peak.imbalance_percent());
         let mut goals = Vec::from_iter(is_filling.then_some(Goal::Size));
@@ -134,6 +138,7 @@ impl Balancer {
         let mut summaries =
             goals.into_iter().map(|goal| self.proposals.compute(&model, goal).summary.clone());
         self.status.suggestion = summaries.find(|summary| summary.partitions > 0);
+        self.policy.count(is_uneven, self.status.suggestion.as_ref().map(|summary| summary.goal));
         let summary = self.status.suggestion.as_ref()?;
         let stored = self.proposals.find(summary.number).ok()?;
         let is_resting = |key| self.measurements.histories.get(key).is_some_and(History::is_resting);

@@ -17,8 +17,8 @@ use ottla_types::{BrokerId, ErrorCode, TopicIdPartition};
 use std::collections::VecDeque;
 
 const KEPT_PROPOSALS: usize = 8;
-/// A plan must take this part of a broker's fair weight off the high brokers.
-const MIN_GAIN: f64 = 0.02;
+/// A plan that hardly relieves the highest broker must take this part of a broker's fair weight off the high brokers.
+const MIN_GAIN: f64 = 0.1;
 /// An earlier proposal stays until a new one is this much better, so that people have time to approve it.
 const STEADY_PERCENT: u32 = 5;
 
@@ -97,7 +97,8 @@ fn worthwhile_moves(model: &Model<'_>, goal: Goal, weights: &[Weight]) -> Vec<Mo
     }
     let moves = model.plan(goal, weights, &model.sets);
     let after = model.distribution(goal, weights, &model.sets_after(&moves));
-    let lowers_highest = after.imbalance_percent() + STEADY_PERCENT <= before.imbalance_percent();
+    let lowers_highest =
+        after.imbalance_percent() <= EVEN_PERCENT.max(before.imbalance_percent() - STEADY_PERCENT);
     if lowers_highest || before.excess() - after.excess() >= MIN_GAIN { moves } else { Vec::new() }
 }
 

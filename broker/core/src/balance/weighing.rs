@@ -39,32 +39,17 @@ pub(super) fn weigh(
     if !may_add_moves {
         close_sources(&mut model, &requested);
     }
-    let mut targets: BTreeMap<usize, Vec<BrokerId>> =
-        requested.into_iter().map(|to| (to.partition, to.replicas)).collect();
-    for (goal, minimum) in [(Goal::Load, MIN_BYTES_PER_SECOND), (Goal::Size, MIN_BYTES)] {
-        let mut weights = model.weights(goal);
-        let result = model.distribution(goal, &weights, &planned);
-        if result.highest_load() < minimum {
-            continue;
-        }
-        if result.imbalance_percent() > EVEN_PERCENT {
-            for (partition, weight) in weights.iter_mut().enumerate() {
-                let allowed = freedom(&model, partition, targets.contains_key(&partition), may_add_moves);
-                weight.freedom = weight.freedom.min(allowed);
-            }
-            // A move to the present targets makes its plan wait for a reassignment in flight.
-            targets.retain(|partition, replicas| *replicas == model.sets[*partition]);
-            targets.extend(
-                model.plan(goal, &weights, &planned).into_iter().map(|to| (to.partition, to.replicas)),
-            );
-        }
-        break;
+    let goals = [(Goal::Load, MIN_BYTES_PER_SECOND), (Goal::Size, MIN_BYTES)];
+    let relevant = goals.into_iter().find_map(|(goal, minimum)| {
+        let result = model.distribution(goal, &model.weights(goal), &planned);
+        (result.highest_load() >= minimum).then(|| (goal, result.imbalance_percent()))
+    });
+    let goal = relevant.filter(|(_, percent)| *percent > EVEN_PERCENT).map(|(goal, _)| goal);
+    let mut weighed = improve(&model, &requested, goal, may_add_moves);
+    // Another broker may have the room that the chosen one lacks.
+    if goal != Some(Goal::Size) && check_fit(&model, &weighed).is_err() {
+        weighed = improve(&model, &requested, Some(Goal::Size), may_add_moves);
     }
-    let weighed: Vec<Move> = targets
-        .into_iter()
-        .take(MAX_PLAN_MOVES)
-        .map(|(partition, replicas)| Move { partition, replicas })
-        .collect();
     check_fit(&model, &weighed).map_err(|message| ApiError::new(ErrorCode::PolicyViolation, message))?;
     let named = weighed.iter().map(|to| PlannedMove {
         topic: model.topic_name(to.partition),
@@ -72,6 +57,27 @@ pub(super) fn weigh(
         replicas: broker_list(&to.replicas),
     });
     Ok(named.collect())
+}
+
+/// Returns the moves sorted by partition.
+fn improve(model: &Model<'_>, requested: &[Move], goal: Option<Goal>, may_add_moves: bool) -> Vec<Move> {
+    let mut targets = BTreeMap::from_iter(requested.iter().map(|to| (to.partition, to.replicas.clone())));
+    if let Some(goal) = goal {
+        let mut weights = model.weights(goal);
+        for (partition, weight) in weights.iter_mut().enumerate() {
+            let allowed = freedom(model, partition, targets.contains_key(&partition), may_add_moves);
+            weight.freedom = weight.freedom.min(allowed);
+        }
+        // A move to the present targets makes its plan wait for a reassignment in flight.
+        targets.retain(|partition, replicas| *replicas == model.sets[*partition]);
+        let planned = model.plan(goal, &weights, &model.sets_after(requested));
+        targets.extend(planned.into_iter().map(|to| (to.partition, to.replicas)));
+    }
+    targets
+        .into_iter()
+        .take(MAX_PLAN_MOVES)
+        .map(|(partition, replicas)| Move { partition, replicas })
+        .collect()
 }
 
 fn resolve(model: &Model<'_>, moves: &[PlannedMove]) -> Result<Vec<Move>, ApiError> {

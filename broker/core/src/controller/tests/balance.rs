@@ -455,3 +455,31 @@ fn a_broker_without_a_rack_stops_proposals_and_approvals() {
     assert_eq!(world.status().message, "broker 7 has no rack");
     assert!(world.approve(&proposal).unwrap_err().to_string().contains("broker 7 has no rack"));
 }
+
+#[test]
+fn a_drain_avoids_a_full_broker_if_another_has_room() {
+    let mut world = World::new("suggest", 0);
+    world.keys.extend(create(&mut world.controller, "single", &[&[1][..]], &[]));
+    world.rates.push(0);
+    world.filled = Some(4);
+    world.pass(1);
+    let moves = vec![PlannedMove { topic: "single".into(), partition: 0, replicas: vec![4] }];
+    let Answer::Moves(weighed) = world.ask(Query::Weigh { moves, may_add_moves: false }) else { panic!() };
+    assert!(matches!(weighed[0].replicas[..], [5 | 6]), "{weighed:?}");
+}
+
+#[test]
+fn an_imbalance_that_leaders_cannot_mend_does_not_hasten_the_next_plan() {
+    let mut world = measured("leaders");
+    world.pass(60);
+    world.finish_moves();
+    world.pass(400);
+    let led = Vec::from_iter((0..6).filter(|index| world.replicas(*index)[0] == 1));
+    for index in led {
+        world.rates[index as usize] *= 20;
+    }
+    world.pass(50);
+    assert_eq!(world.started, [60]);
+    world.pass(30);
+    assert_eq!(world.started.len(), 2);
+}
