@@ -48,10 +48,10 @@
   resources: [certificates]
   verbs: [get, create, patch, delete]
 {{- if .Values.operator.strimzi }}
-{{- /* Admission may demand the right to delete an object from whoever changes its owners. */}}
 - apiGroups: [ottla.dev]
   resources: [topics, users]
   verbs: [create, delete]
+{{- /* Admission may demand the right to delete an object from whoever changes its owners. */}}
 - apiGroups: [""]
   resources: [secrets]
   verbs: [delete]

@@ -71,17 +71,24 @@ fn propagates(
     claim: &Claim<'_>,
 ) -> bool {
     let Claim::Served(cluster, strimzi) = claim else { return false };
+    // A Topic that an earlier KafkaTopic of this name has left behind may stand for another topic.
+    let is_same_topic =
+        counterpart.is_none_or(|it| it.data["spec"]["topicName"].as_str() == topic_name(source));
     strimzi.deletion_policy == DeletionPolicy::Delete
-        && (kind == Kind::User || exemption(kind, source).is_none())
+        && (kind == Kind::User || is_same_topic && exemption(kind, source).is_none())
         && counterpart.is_none_or(|counterpart| refers_to(counterpart, cluster))
+}
+
+fn topic_name(source: &DynamicObject) -> Option<&str> {
+    let named = source.data["status"]["topicName"].as_str().or(source.data["spec"]["topicName"].as_str());
+    named.or(source.metadata.name.as_deref())
 }
 
 /// A KafkaTopic that is new or paused has no Topic yet that could protect the records.
 fn has_successor(source: &DynamicObject, sources: &[DynamicObject]) -> bool {
     fn target(it: &DynamicObject) -> [Option<&str>; 3] {
-        let topic = it.data["status"]["topicName"].as_str().or(it.data["spec"]["topicName"].as_str());
         let cluster = it.labels().get(CLUSTER_LABEL).map(String::as_str);
-        [topic.or(it.metadata.name.as_deref()), it.metadata.namespace.as_deref(), cluster]
+        [topic_name(it), it.metadata.namespace.as_deref(), cluster]
     }
     let own = target(source);
     sources.iter().any(|other| !is_deleted(other) && target(other) == own)

@@ -142,6 +142,7 @@ fn the_last_state_of_the_source_and_the_cluster_decides_a_deletion() {
     let fates = |change| Kind::ALL.map(|kind| fate(kind, change));
     let [kept, deleted] = ["kept with Retain", "deleted with Delete"];
     assert_eq!(fates(|_, _| {}), [deleted, deleted]);
+    assert_eq!(fate(Kind::Topic, |all, _| all[0].data["spec"]["topicName"] = "b".into()), kept);
     assert_eq!(fates(|all, _| annotate(&mut all[0], "managed", false)), [kept, deleted]);
     assert_eq!(fates(|all, _| annotate(&mut all[0], "pause-reconciliation", true)), [kept, deleted]);
     assert_eq!(fates(|all, _| all[0].labels_mut().clear()), [kept, kept]);
