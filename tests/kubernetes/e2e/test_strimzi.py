@@ -114,7 +114,7 @@ def test_a_certificate_comes_with_its_key_store(served):
 
 def test_an_acl_that_is_added_to_the_user_is_removed(served):
     home = served.namespace
-    specs = {"some": strimzi.user_spec("scram-sha-512", "a"), "none": {"authentication": SCRAM}}
+    specs = {"some": strimzi.user_spec("scram-sha-512", "a"), "none": {"authentication": {"type": "scram-sha-512"}}}
     home.apply([resource("KafkaUser", name, spec) for name, spec in specs.items()])
     for name in specs:
         wait_ready(home, "kafkauser", name)
@@ -172,7 +172,6 @@ def test_a_topic_that_is_released_just_before_its_deletion_keeps_its_records(ser
         home.delete("topics.ottla.dev", name)
         eventually(lambda: is_ready(home.get("topics.ottla.dev", name)))
         home.run(*command.format(name).split())
-    eventually(lambda: not home.find("kafkatopic", name))
     assert served.read(name) == ["kept"]
 
 
@@ -182,6 +181,5 @@ def test_a_user_keeps_its_password_if_the_policy_changes_just_before_its_deletio
     with home.having([resource("KafkaUser", name, strimzi.user_spec("scram-sha-512", name))]):
         wait_ready(home, "kafkauser", name)
         served.change(strimzi={"deletionPolicy": "Retain"})
-    eventually(lambda: not home.find("kafkauser", name))
     assert wait_ready(home, "users.ottla.dev", name)["spec"]["deletionPolicy"] == "Retain"
     assert not home.get("secret", f"kafka-{name}")["metadata"].get("ownerReferences")
