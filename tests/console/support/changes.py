@@ -22,6 +22,7 @@ CHANGES = {
     "/groups/limit": {"id": "mailers", "limit": 1},
     "/groups/filter": {"id": "mailers", "filter": "type=unwanted"},
     "/groups/redrive": {"id": "mailers", "plan": "[]"},
+    "/balance/approve": {"proposal": 1},
     "/transactions/terminate": {"id": "ledger-writer"},
     "/transactions/abort": {"topic": "ledger", "partition": 0, "offset": 40},
     "/access/password": {"id": "support", "password": "unwanted"},

@@ -49,6 +49,7 @@ SCREENS = {
     "dead-letters": Screen("/groups/dead-letters?id=mailers", "4 records"),
     "redrive": Screen("/groups/redrive?id=mailers", "4 records"),
     "brokers": Screen("/brokers", "product-images"),
+    "balance": Screen("/balance?by=size", "Balance"),
     "broker": Screen("/brokers/2", "eu-west-1b"),
     "mirrors": Screen("/mirrors", "old-datacenter"),
     "mirror": Screen("/mirrors/show?id=old-datacenter", "legacy.returns"),
