@@ -2,6 +2,7 @@
 
 import contextlib
 import signal
+import time
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
@@ -262,6 +263,21 @@ def test_the_survivor_of_a_lost_quorum_stays_ready():
         eventually(lambda: "cut off from the controller" in readiness(survivor), 30)
         others[0].kill()
         eventually(lambda: readiness(survivor) == "ok", 30)
+
+
+def test_a_leader_that_resumes_after_its_session_refuses_writes_before_any_heartbeat():
+    with Cluster(settings=SETTINGS) as cluster:
+        controller, second, number = roles(cluster)
+        create(cluster, [number, second, controller])
+        write(cluster)
+        leader = cluster.brokers[number]
+        expiries = leader.output(500).count("controller session expired")
+        leader.signal(signal.SIGSTOP)
+        time.sleep(SETTINGS["broker.session.timeout.ms"] / 1000 + 1)
+        leader.signal(signal.SIGCONT)
+        # Its next heartbeat succeeds, so a check that followed it would never see the expiry.
+        eventually(lambda: leader.output(500).count("controller session expired") > expiries)
+        assert write(cluster) == 2
 
 
 def test_without_a_quorum_stored_records_stay_readable(cluster):

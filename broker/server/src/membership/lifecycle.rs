@@ -207,6 +207,10 @@ impl Lifecycle {
                     },
                 }
             }
+            // A process that resumes after a pause must not go on leading while this heartbeat times out.
+            if !self.metadata.is_standalone() {
+                self.check_session();
+            }
             let request = self.heartbeat_request();
             reported_offset = request.metadata_offset;
             self.heartbeat(request).await;
@@ -257,6 +261,10 @@ impl Lifecycle {
             Ok(_) => {}
             Err(error) => tracing::debug!(%error, "heartbeat failed"),
         }
+        self.check_session();
+    }
+
+    fn check_session(&self) {
         let session = self.config.broker_session_timeout;
         if self.registration.isolation.check(Instant::now().into_std(), session) {
             self.fail_pending_produces();
