@@ -178,7 +178,11 @@ pub(crate) async fn read_cluster(
 
 /// The same objects, for requests whose responses must not fail to decode.
 pub(crate) fn lenient<K: Object>(api: &Api<K>) -> Api<Lenient<K>> {
-    Api::namespaced(api.clone().into_client(), api.namespace().unwrap_or_default())
+    let client = api.clone().into_client();
+    match api.namespace() {
+        Some(namespace) => Api::namespaced(client, namespace),
+        None => Api::all(client),
+    }
 }
 
 /// Lists all resources of a kind in a namespace. There are none if its CRD is not installed.

@@ -1,6 +1,7 @@
 //! Lists and watches Strimzi's resources and their counterparts.
 
 use crate::context::{Context, ReconcileError, ignore_not_found};
+use crate::dependents::list_pages;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use k8s_openapi::api::core::v1::Pod;
@@ -66,12 +67,12 @@ pub(super) async fn list_clusters(
     context: &Context,
     scope: Scope<'_>,
 ) -> Result<Vec<Cluster>, ReconcileError> {
-    let api: Api<Lenient<Cluster>> = match scope {
+    let api: Api<Cluster> = match scope {
         Some(namespace) => Api::namespaced(context.client.clone(), namespace),
         None => Api::all(context.client.clone()),
     };
-    let all = api.list(&ListParams::default()).await?.into_iter().map(|Lenient(cluster)| cluster);
-    Ok(all.filter(|it| it.spec.strimzi.is_some() && it.metadata.deletion_timestamp.is_none()).collect())
+    let serves = |it: &Cluster| it.spec.strimzi.is_some() && it.metadata.deletion_timestamp.is_none();
+    list_pages(&api, ListParams::default(), |cluster| Some(cluster).filter(serves)).await
 }
 
 /// Lists one of Strimzi's kinds in a version that is served. `None` if its definition is not installed.

@@ -5,6 +5,7 @@
 
 use super::counterpart::exemption;
 use super::ownership::refers_to;
+use super::status::is_observed;
 use super::{CLUSTER_LABEL, COUNTERPART_LABEL, Claim, Kind};
 use crate::dependent::Dependent;
 use crate::topic::{DeletionPolicy, Topic};
@@ -96,9 +97,7 @@ fn has_successor(source: &DynamicObject, sources: &[DynamicObject]) -> bool {
 
 fn delete(kind: Kind, counterpart: &DynamicObject, policy: DeletionPolicy) -> Option<DeletionStep> {
     // A User applies its policy to its Secret, and to the record that revokes a team's access.
-    let is_observed =
-        counterpart.data["status"]["observedGeneration"].as_i64() == counterpart.metadata.generation;
-    let is_due = !is_deleted(counterpart) && (kind == Kind::Topic || is_observed);
+    let is_due = !is_deleted(counterpart) && (kind == Kind::Topic || is_observed(counterpart));
     set_policy(kind, counterpart, policy).or(is_due.then_some(DeletionStep::DeleteCounterpart))
 }
 

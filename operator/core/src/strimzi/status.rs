@@ -32,8 +32,7 @@ impl State {
     #[must_use]
     pub fn of(counterpart: &DynamicObject) -> Self {
         let status = &counterpart.data["status"];
-        let is_current = status["observedGeneration"].as_i64() == counterpart.metadata.generation;
-        let Some(ready) = condition(status, "Ready").filter(|_| is_current) else {
+        let Some(ready) = condition(status, "Ready").filter(|_| is_observed(counterpart)) else {
             return Self::Waiting {
                 reason: "Reconciling".to_owned(),
                 message: "the spec is being applied".to_owned(),
@@ -161,4 +160,9 @@ impl Report {
         );
         conditions::stamp(&mut status.conditions, now);
     }
+}
+
+/// True if the status of the counterpart describes its present spec.
+pub(super) fn is_observed(counterpart: &DynamicObject) -> bool {
+    counterpart.data["status"]["observedGeneration"].as_i64() == counterpart.metadata.generation
 }
