@@ -97,8 +97,10 @@ def test_an_approved_proposal_evens_out_six_brokers_under_transactions():
     with cluster:
         create(cluster, [[1, 2, 3]] * 6 + [[(index + step) % 6 + 1 for step in range(3)] for index in range(54)])
         with producing(cluster, [40_500] * 6 + [430] * 54, is_transactional=True):
-            eventually(lambda: proposal(cluster, "load")["summary"]["imbalance_percent"]["before"] > 150)
+            # A report can fall between two sends of a transaction. After 50 of them, that is an error of 2%.
+            eventually(lambda: proposal(cluster, "load")["brokers"][0]["bytes"]["before"] > 50 * 6 * 40_500, 120)
             shown = proposal(cluster, "load")
+            assert shown["summary"]["imbalance_percent"]["before"] > 150
             print(ottla(cluster, f"cluster rebalance --proposal {shown['summary']['number']} --execute"))
             result = busiest(cluster)
         print(shown["summary"], result)

@@ -9,7 +9,7 @@ const DAY: u32 = 24 * HOUR;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
-    /// The number of rounds since the partition's first traffic.
+    /// The number of rounds since the first traffic of the partition's topic.
     pub(super) rounds: u32,
     /// The moving average over an hour.
     average: Traffic,
@@ -22,9 +22,14 @@ pub struct History {
 }
 
 impl History {
+    /// The history of a partition that has had no traffic in the last `rounds`.
+    pub(super) fn idle(rounds: u32, replicas: &[BrokerId]) -> Self {
+        Self { rounds, placement: hash_of(replicas), ..Self::default() }
+    }
+
     pub(super) fn record(&mut self, traffic: Traffic, replicas: &[BrokerId]) {
-        let placement = replicas.iter().fold(0, |hash, broker| mix(hash ^ broker.0 as u64)) as u32;
-        if self.rounds > 0 && placement != self.placement {
+        let placement = hash_of(replicas);
+        if placement != self.placement {
             self.rests_until_round = self.rounds + REST;
         }
         self.placement = placement;
@@ -46,4 +51,8 @@ impl History {
     pub(super) const fn is_resting(&self) -> bool {
         self.rounds < self.rests_until_round
     }
+}
+
+fn hash_of(replicas: &[BrokerId]) -> u32 {
+    replicas.iter().fold(0, |hash, broker| mix(hash ^ broker.0 as u64)) as u32
 }

@@ -84,13 +84,28 @@ impl Measurements {
         for &(key, traffic) in self.brokers.values().flat_map(|broker| broker.traffic.iter().flatten()) {
             let sum = self.latest.entry(key).or_default();
             *sum = sum.combine(traffic, u64::saturating_add);
-            self.histories.entry(key).or_default();
         }
+        self.begin_histories(image);
         self.histories.retain(|key, history| {
             let Some(partition) = image.partition(*key) else { return false };
             history.record(self.latest.get(key).copied().unwrap_or_default(), &partition.replicas);
             history.peak().total() > 0
         });
+    }
+
+    /// The partitions of a topic are averaged over the same rounds. Otherwise, one that happened to get the first
+    /// record early would weigh less than its equals.
+    fn begin_histories(&mut self, image: &Image) {
+        for &key in self.latest.keys() {
+            if !self.histories.contains_key(&key)
+                && let Some(partition) = image.partition(key)
+            {
+                let of_topic = |partition: i32| TopicIdPartition { partition, ..key };
+                let sibling = self.histories.range(of_topic(0)..=of_topic(i32::MAX)).next();
+                let rounds = sibling.map_or(0, |(_, history)| history.rounds);
+                self.histories.insert(key, History::idle(rounds, &partition.replicas));
+            }
+        }
     }
 
     pub fn check_sizes(&self, view: View<'_>) -> Result<(), String> {
