@@ -47,9 +47,18 @@ pub enum Query {
     /// Improves moves that were planned by counts, and fails if they do not fit into the volumes.
     Weigh {
         moves: Vec<PlannedMove>,
-        /// The result may also move replicas that `moves` leave where they are.
-        may_add_moves: bool,
+        purpose: Purpose,
     },
+}
+
+/// What the moves of [`Query::Weigh`] are for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Purpose {
+    /// The result may also move replicas that the moves leave where they are.
+    Spread {},
+    /// The result copies no further replicas, and none to `brokers`, which need not be cordoned yet.
+    Drain { brokers: Vec<i32> },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

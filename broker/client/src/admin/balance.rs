@@ -6,7 +6,7 @@ use super::Admin;
 use super::control::unexpected;
 use crate::error::ClientError;
 use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
-use ottla_types::balance::{Answer, Approval, Goal, Proposal, Query, Status};
+use ottla_types::balance::{Answer, Approval, Goal, Proposal, Purpose, Query, Status};
 use ottla_types::move_plan::{MovePlanStatus, PlannedMove};
 
 const WHAT: &str = "balancing";
@@ -41,9 +41,9 @@ impl Admin {
     pub async fn weigh_moves(
         &self,
         moves: Vec<PlannedMove>,
-        may_add_moves: bool,
+        purpose: Purpose,
     ) -> Result<Result<Vec<PlannedMove>, String>, ClientError> {
-        match self.ask_balancer(Query::Weigh { moves, may_add_moves }).await? {
+        match self.ask_balancer(Query::Weigh { moves, purpose }).await? {
             Answer::Moves(moves) => Ok(Ok(moves)),
             other => reason(other).map(Err),
         }

@@ -119,12 +119,10 @@ impl Balancer {
                 self.propose(view, goal).map_or_else(Answer::Unknown, Answer::Proposal)
             }
             Query::Show { number } => Answer::Proposal(self.proposals.find(number)?.shown.clone()),
-            Query::Weigh { moves, may_add_moves } => match self.measurements.check_sizes(view) {
-                Ok(()) => Answer::Moves(weighing::weigh(
-                    Model::new(view, &self.measurements),
-                    &moves,
-                    may_add_moves,
-                )?),
+            Query::Weigh { moves, purpose } => match self.measurements.check_sizes(view) {
+                Ok(()) => {
+                    Answer::Moves(weighing::weigh(Model::new(view, &self.measurements), &moves, &purpose)?)
+                }
                 Err(reason) => Answer::Unknown(reason),
             },
         })
@@ -165,11 +163,11 @@ impl Balancer {
         let refusal = |message: String| ApiError::new(ErrorCode::PolicyViolation, message);
         check_enabled(view).and_then(|()| check_brokers(view.image)).map_err(refusal)?;
         self.measurements.check_sizes(view).map_err(refusal)?;
+        // The other moves alone could leave the brokers less even than they are.
+        if let Some(broker) = stored.closed_target(view.image) {
+            return Err(refusal(format!("Broker {broker} is down or cordoned; ask for a new proposal.")));
+        }
         for (broker, bytes) in stored.transfers(view.image, &self.measurements).incoming {
-            // The other moves alone could leave the brokers less even than they are.
-            if !view.image.broker(broker).is_some_and(|it| it.is_active() && it.accepts_replicas()) {
-                return Err(refusal(format!("Broker {broker} is down or cordoned; ask for a new proposal.")));
-            }
             if bytes > self.measurements.room(broker) {
                 return Err(refusal(format!(
                     "The proposal would now fill broker {broker} too far; ask for a new one."

@@ -119,8 +119,8 @@ impl Balancer {
         let model = Model::new(view, &self.measurements);
         let is_filling = self.measurements.check_sizes(view).is_ok() && is_filling_unevenly(&model);
         let latest = model.distribution(Goal::Load, &model.latest_traffic(), &model.sets);
-        let is_uneven = is_filling
-            || latest.highest_load() >= MIN_BYTES_PER_SECOND && latest.imbalance_percent() > EVEN_PERCENT;
+        let is_traffic_uneven =
+            latest.highest_load() >= MIN_BYTES_PER_SECOND && latest.imbalance_percent() > EVEN_PERCENT;
         let peak = model.distribution(Goal::Load, &model.weights(Goal::Load), &model.sets);
         self.status.imbalance_percent = Some(peak.imbalance_percent());
         let mut goals = Vec::from_iter(is_filling.then_some(Goal::Size));
@@ -138,7 +138,8 @@ impl Balancer {
         let mut summaries =
             goals.into_iter().map(|goal| self.proposals.compute(&model, goal).summary.clone());
         self.status.suggestion = summaries.find(|summary| summary.partitions > 0);
-        self.policy.count(is_uneven, self.status.suggestion.as_ref().map(|summary| summary.goal));
+        let suggested = self.status.suggestion.as_ref().map(|summary| summary.goal);
+        self.policy.count(is_traffic_uneven || suggested == Some(Goal::Size), suggested);
         let summary = self.status.suggestion.as_ref()?;
         let stored = self.proposals.find(summary.number).ok()?;
         let is_resting = |key| self.measurements.histories.get(key).is_some_and(History::is_resting);

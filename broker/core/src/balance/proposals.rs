@@ -77,7 +77,7 @@ impl Proposals {
             if fits
                 && !earlier.is_empty()
                 && !moves.is_empty()
-                && result(&earlier) <= result(&moves) + STEADY_PERCENT
+                && is_nearly_as_good(result(&earlier), result(&moves))
             {
                 moves = earlier;
             }
@@ -88,6 +88,12 @@ impl Proposals {
         self.0.truncate(KEPT_PROPOSALS);
         &self.0[0].shown
     }
+}
+
+/// Compares the imbalances that two plans leave.
+const fn is_nearly_as_good(earlier_percent: u32, new_percent: u32) -> bool {
+    let misses_balance = earlier_percent > EVEN_PERCENT && new_percent <= EVEN_PERCENT;
+    earlier_percent <= new_percent + STEADY_PERCENT && !misses_balance
 }
 
 fn worthwhile_moves(model: &Model<'_>, goal: Goal, weights: &[Weight]) -> Vec<Move> {
@@ -154,14 +160,25 @@ impl Stored {
         self.keys.iter().copied().zip(&self.shown.moves)
     }
 
-    /// True if no move would be skipped.
+    /// True if all moves can run as they were shown.
     fn applies(&self, image: &Image) -> bool {
-        self.each_move().all(|(key, proposed)| {
+        let is_unchanged = self.each_move().all(|(key, proposed)| {
+            let expected = broker_ids(&proposed.replicas.before);
+            image.partition(key).is_some_and(|partition| partition.replicas == expected)
+        });
+        is_unchanged && self.closed_target(image).is_none()
+    }
+
+    /// A broker that is to get a replica or a leadership, but is down or cordoned.
+    pub fn closed_target(&self, image: &Image) -> Option<BrokerId> {
+        let targets = self.shown.moves.iter().flat_map(|proposed| {
             let Change { before, after } = &proposed.replicas;
-            let mut new = after.iter().filter(|id| !before.contains(id));
-            image.partition(key).is_some_and(|partition| partition.replicas == broker_ids(before))
-                && new.all(|id| image.broker(BrokerId(*id)).is_some_and(|broker| broker.accepts_replicas()))
-        })
+            let new_leader = after.first().filter(|id| before.first() != Some(id));
+            after.iter().filter(|id| !before.contains(id)).chain(new_leader)
+        });
+        let is_open =
+            |id: BrokerId| image.broker(id).is_some_and(|it| it.is_active() && it.accepts_replicas());
+        targets.copied().map(BrokerId).find(|id| !is_open(*id))
     }
 
     fn moves(&self, model: &Model<'_>) -> Vec<Move> {

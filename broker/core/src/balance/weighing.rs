@@ -5,7 +5,7 @@ use super::{EVEN_PERCENT, MIN_BYTES_PER_SECOND};
 use crate::controller::ApiError;
 use crate::metadata::record::broker_list;
 use crate::placement::{Availability, Freedom, Move};
-use ottla_types::balance::Goal;
+use ottla_types::balance::{Goal, Purpose};
 use ottla_types::move_plan::{MAX_PLAN_MOVES, PlannedMove};
 use ottla_types::{BrokerId, ErrorCode, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,12 +32,15 @@ pub fn check_room(broker: BrokerId, incoming_bytes: u64, free_bytes: u64) -> Res
 pub(super) fn weigh(
     mut model: Model<'_>,
     moves: &[PlannedMove],
-    may_add_moves: bool,
+    purpose: &Purpose,
 ) -> Result<Vec<PlannedMove>, ApiError> {
     let requested = resolve(&model, moves)?;
     let planned = model.sets_after(&requested);
-    if !may_add_moves {
-        close_sources(&mut model, &requested);
+    let may_add_moves = matches!(purpose, Purpose::Spread {});
+    if let Purpose::Drain { brokers } = purpose {
+        for broker in model.brokers.iter_mut().filter(|broker| brokers.contains(&broker.id.0)) {
+            broker.availability = Availability::Cordoned;
+        }
     }
     let goals = [(Goal::Load, MIN_BYTES_PER_SECOND), (Goal::Size, MIN_BYTES)];
     let relevant = goals.into_iter().find_map(|(goal, minimum)| {
@@ -45,12 +48,16 @@ pub(super) fn weigh(
         (result.highest_load() >= minimum).then(|| (goal, result.imbalance_percent()))
     });
     let goal = relevant.filter(|(_, percent)| *percent > EVEN_PERCENT).map(|(goal, _)| goal);
-    let mut weighed = improve(&model, &requested, goal, may_add_moves);
-    // Another broker may have the room that the chosen one lacks.
-    if goal != Some(Goal::Size) && check_fit(&model, &weighed).is_err() {
-        weighed = improve(&model, &requested, Some(Goal::Size), may_add_moves);
+    let fitting = |goal: Option<Goal>| {
+        let improved = improve(&model, &requested, goal, may_add_moves);
+        check_fit(&model, &improved).map(|()| improved)
+    };
+    let weighed = match fitting(goal) {
+        // Another broker may have the room that the chosen one lacks.
+        Err(_) if goal != Some(Goal::Size) => fitting(Some(Goal::Size)),
+        result => result,
     }
-    check_fit(&model, &weighed).map_err(|message| ApiError::new(ErrorCode::PolicyViolation, message))?;
+    .map_err(|message| ApiError::new(ErrorCode::PolicyViolation, message))?;
     let named = weighed.iter().map(|to| PlannedMove {
         topic: model.topic_name(to.partition),
         partition: model.keys[to.partition].partition,
@@ -104,20 +111,6 @@ fn resolve(model: &Model<'_>, moves: &[PlannedMove]) -> Result<Vec<Move>, ApiErr
         resolved.push(Move { partition: index, replicas });
     }
     Ok(resolved)
-}
-
-/// The brokers that a drain empties are not cordoned yet in a dry run, and would look like the best targets.
-fn close_sources(model: &mut Model<'_>, moves: &[Move]) {
-    let removed =
-        moves.iter().flat_map(|to| model.sets[to.partition].iter().filter(|id| !to.replicas.contains(id)));
-    let sources: BTreeSet<BrokerId> = removed.copied().collect();
-    let targets: BTreeSet<BrokerId> = moves.iter().flat_map(|to| to.replicas.iter().copied()).collect();
-    for broker in &mut model.brokers {
-        // An empty broker that gets nothing is being drained too.
-        if sources.contains(&broker.id) || broker.replicas == 0 && !targets.contains(&broker.id) {
-            broker.availability = Availability::Cordoned;
-        }
-    }
 }
 
 fn freedom(model: &Model<'_>, partition: usize, is_requested: bool, may_add_moves: bool) -> Freedom {

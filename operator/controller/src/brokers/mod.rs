@@ -125,7 +125,7 @@ pub trait Brokers: Send + Sync {
     fn weigh_moves(
         &self,
         moves: Vec<Move>,
-        may_add_moves: bool,
+        purpose: balance::Purpose,
     ) -> MovesFuture<'_, Result<Vec<Move>, String>>;
     /// Runs a proposal of the balancer.
     fn approve(&self, approval: balance::Approval) -> MovesFuture<'_, ()>;

@@ -262,7 +262,9 @@ async fn apply_step(
             Ok(())
         }
         Step::PermitAll => context.write("permit all", admin()?.permit_all("hibernation".to_owned())).await,
-        Step::SubmitMoves(moves) => super::balance::submit(context, admin()?.as_ref(), moves.clone()).await,
+        Step::SubmitMoves(moves) => {
+            super::balance::submit(context, cluster, admin()?.as_ref(), moves.clone()).await
+        }
         Step::Approve(approval) => context.write("submit moves", admin()?.approve(approval.clone())).await,
         Step::AlterMoves { name, action } => {
             context.write("alter moves", admin()?.alter_move_plan((*name).to_owned(), *action)).await

@@ -3,6 +3,7 @@
 use super::observe::Observation;
 use crate::brokers::Brokers;
 use crate::context::{Context, ReconcileError};
+use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::plan;
 use ottla_types::move_plan::NewMovePlan;
 use std::time::Duration;
@@ -17,11 +18,12 @@ pub(super) async fn read(observation: &mut Observation) {
 
 pub(super) async fn submit(
     context: &Context,
+    cluster: &Cluster,
     admin: &dyn Brokers,
     mut new: NewMovePlan,
 ) -> Result<(), ReconcileError> {
-    if let Some(may_add_moves) = plan::weighing(&new) {
-        match admin.weigh_moves(new.moves.clone(), may_add_moves).await? {
+    if let Some(purpose) = plan::weighing(&new, cluster) {
+        match admin.weigh_moves(new.moves.clone(), purpose).await? {
             Ok(weighed) => new.moves = weighed,
             Err(reason) => tracing::info!(plan = new.name, "the plan ignores the load, because {reason}"),
         }

@@ -226,7 +226,11 @@ impl Brokers for FakeAdmin {
         async { Ok(balance::Status::default()) }.boxed()
     }
 
-    fn weigh_moves(&self, moves: Vec<Move>, _: bool) -> MovesFuture<'_, Result<Vec<Move>, String>> {
+    fn weigh_moves(
+        &self,
+        moves: Vec<Move>,
+        _: balance::Purpose,
+    ) -> MovesFuture<'_, Result<Vec<Move>, String>> {
         async { Ok(Ok(moves)) }.boxed()
     }
 

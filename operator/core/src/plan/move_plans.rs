@@ -4,12 +4,12 @@
 //! operator therefore needs no record of what it has submitted.
 
 use super::{Plan, Step};
-use crate::cluster::Rollout;
+use crate::cluster::{Cluster, Rollout};
 use crate::observed::BrokersView;
 use crate::status::{Refusal, RefusalReason};
 use ottla_core::metadata::feature::{METADATA_VERSION, MOVE_PLANS};
 use ottla_core::placement;
-use ottla_types::balance::{Approval, BALANCE_PLAN};
+use ottla_types::balance::{Approval, BALANCE_PLAN, Purpose};
 use ottla_types::move_plan::{
     MAX_PLAN_MOVES, MoveLimits, MovePlanAction, MovePlanStatus, NewMovePlan, PlannedMove,
 };
@@ -61,11 +61,17 @@ impl MovePlan {
     }
 }
 
-/// `Some` if the brokers should weigh the moves before they are submitted, with true if they may add others.
+/// `Some` if the brokers should weigh the moves before they are submitted.
 #[must_use]
-pub fn weighing(new: &NewMovePlan) -> Option<bool> {
-    let is_scaling = [DRAIN.0, SPREAD.0].contains(&new.name.as_str());
-    (is_scaling && !new.moves.is_empty()).then(|| new.name == SPREAD.0)
+pub fn weighing(new: &NewMovePlan, cluster: &Cluster) -> Option<Purpose> {
+    if new.moves.is_empty() {
+        None
+    } else if new.name == DRAIN.0 {
+        let recorded = cluster.status.iter().flat_map(|status| &status.leaving);
+        Some(Purpose::Drain { brokers: recorded.copied().collect() })
+    } else {
+        (new.name == SPREAD.0).then_some(Purpose::Spread {})
+    }
 }
 
 /// The limits of `rollout`, in which the other arguments replace those that they set.

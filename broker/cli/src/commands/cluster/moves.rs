@@ -84,7 +84,7 @@ pub(super) async fn drain(leaving: Vec<i32>, args: MoveArgs) -> anyhow::Result<(
     let mut moves =
         placement::drain(&current.brokers, &current.replicas, &current.allowed_racks(), &ids, SEED)
             .context("cannot place the replicas on the remaining brokers")?;
-    if let Err(reason) = current.weigh(&admin, &mut moves).await? {
+    if let Err(reason) = current.weigh(&admin, &leaving, &mut moves).await? {
         note!("warning: the plan ignores load and free space, because {reason}");
     }
     // The drain must also wait for the replicas that are already leaving.

@@ -4,6 +4,7 @@ use crate::output::{count, note};
 use anyhow::bail;
 use ottla_client::{Admin, MAX_PLAN_MOVES, PlannedMove};
 use ottla_core::placement::{AllowedRacks, Availability, Broker, Move};
+use ottla_types::balance::Purpose;
 use ottla_types::tolerance::TopicRules;
 use ottla_types::{BrokerId, ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
@@ -68,6 +69,7 @@ impl Placement {
     pub(super) async fn weigh(
         &self,
         admin: &Admin,
+        leaving: &[i32],
         moves: &mut Vec<Move>,
     ) -> anyhow::Result<Result<(), String>> {
         if moves.is_empty() {
@@ -76,8 +78,10 @@ impl Placement {
         if moves.len() > MAX_PLAN_MOVES {
             return Ok(Err(format!("it has more than {MAX_PLAN_MOVES} moves")));
         }
+        let purpose = Purpose::Drain { brokers: leaving.to_vec() };
         let answer =
-            match admin.weigh_moves(moves.iter().map(|planned| self.named(planned)).collect(), false).await {
+            match admin.weigh_moves(moves.iter().map(|planned| self.named(planned)).collect(), purpose).await
+            {
                 // A large request needs Alter, which a dry run does not.
                 Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
                     Err(error.to_string())

@@ -117,7 +117,9 @@ impl World {
                 free_bytes: if self.filled == Some(id) { 0 } else { self.free_bytes },
             }),
             sizes: led.clone().map(|(key, _)| (*key, if key.partition < 6 { 30 * GB } else { GB })).collect(),
-            traffic: Some(led.map(|(key, rate)| (*key, traffic(key, *rate))).collect()),
+            traffic: Some(
+                led.filter(|(_, rate)| **rate > 0).map(|(key, rate)| (*key, traffic(key, *rate))).collect(),
+            ),
             histories: self.kept.remove(&id).unwrap_or_default(),
         };
         let Ok(Outcome::Histories(histories)) = self.call(Call::Report(report)) else { panic!() };
@@ -357,7 +359,7 @@ fn a_drain_is_weighed_without_further_copies_and_must_fit() {
         let replicas = world.replicas(partition).into_iter().map(|id| if id == 1 { 4 } else { id }).collect();
         PlannedMove { topic: "t".into(), partition, replicas }
     }));
-    let query = Query::Weigh { moves: moves.clone(), may_add_moves: false };
+    let query = Query::Weigh { moves: moves.clone(), purpose: Purpose::Drain { brokers: vec![1] } };
     let Answer::Moves(weighed) = world.ask(query.clone()) else { panic!() };
     let members = |moves: &[PlannedMove]| {
         Vec::from_iter(moves.iter().map(|to| BTreeSet::from_iter(to.replicas.clone())))
@@ -373,7 +375,9 @@ fn a_drain_is_weighed_without_further_copies_and_must_fit() {
 fn a_weighed_scale_up_leaves_nothing_to_balance() {
     let mut world = measured("suggest");
     let moves = vec![PlannedMove { topic: "t".into(), partition: 0, replicas: vec![4, 2, 3] }];
-    let Answer::Moves(weighed) = world.ask(Query::Weigh { moves, may_add_moves: true }) else { panic!() };
+    let Answer::Moves(weighed) = world.ask(Query::Weigh { moves, purpose: Purpose::Spread {} }) else {
+        panic!()
+    };
     world.run(weighed);
     world.finish_moves();
     assert!(world.busiest() <= 110);
@@ -464,7 +468,11 @@ fn a_drain_avoids_a_full_broker_if_another_has_room() {
     world.filled = Some(4);
     world.pass(1);
     let moves = vec![PlannedMove { topic: "single".into(), partition: 0, replicas: vec![4] }];
-    let Answer::Moves(weighed) = world.ask(Query::Weigh { moves, may_add_moves: false }) else { panic!() };
+    let Answer::Moves(weighed) =
+        world.ask(Query::Weigh { moves, purpose: Purpose::Drain { brokers: vec![1] } })
+    else {
+        panic!()
+    };
     assert!(matches!(weighed[0].replicas[..], [5 | 6]), "{weighed:?}");
 }
 
@@ -482,4 +490,54 @@ fn an_imbalance_that_leaders_cannot_mend_does_not_hasten_the_next_plan() {
     assert_eq!(world.started, [60]);
     world.pass(30);
     assert_eq!(world.started.len(), 2);
+}
+
+#[test]
+fn partitions_with_equal_bytes_weigh_the_same_whichever_began_first() {
+    let mut world = World::new("suggest", 0);
+    world.rates.fill(0);
+    for rates in [[3, 0, 0, 0, 0, 3], [0; 6], [27, 30, 30, 30, 30, 27]] {
+        world.rates[..6].copy_from_slice(&rates.map(|rate| rate * MB));
+        world.pass(1);
+    }
+    let after = world.propose(Goal::Load).brokers.into_iter().map(|broker| broker.bytes_per_second.after);
+    assert_eq!(Vec::from_iter(after), [60 * MB; 6]);
+}
+
+#[test]
+fn a_full_volume_does_not_make_a_burst_last() {
+    let mut world = World::new("leaders", 0);
+    world.filled = Some(4);
+    world.pass(30);
+    world.rates.fill(0);
+    world.pass(120);
+    assert!(world.started.is_empty());
+}
+
+#[test]
+fn a_broker_that_was_cordoned_after_the_proposal_gets_no_leaders() {
+    let mut world = measured("suggest");
+    let proposal = world.propose(Goal::Leaders);
+    world.send(Request::BrokerHeartbeat(BrokerHeartbeat {
+        cordoned: Some(true),
+        ..heartbeat(&world.controller, 2)
+    }));
+    assert!(world.approve(&proposal).unwrap_err().to_string().contains("Broker 2 is down or cordoned"));
+    for goal in [Goal::Load, Goal::Size, Goal::Leaders] {
+        let number = world.propose(goal).summary.number;
+        world.call(Call::Prepare(Approval::new(number, MoveLimits::default()))).unwrap();
+    }
+}
+
+#[test]
+fn a_drain_uses_an_empty_broker_unless_that_is_drained_too() {
+    let mut world = World::new("suggest", 0);
+    world.send(Request::DeleteTopics { topics: vec![TopicRef::Name("t".into())] });
+    world.keys = create(&mut world.controller, "t", &[&[1][..]], &[]);
+    world.filled = Some(4);
+    world.pass(1);
+    let moves = vec![PlannedMove { topic: "t".into(), partition: 0, replicas: vec![4] }];
+    let purpose = Purpose::Drain { brokers: vec![1, 2, 3, 5] };
+    let Answer::Moves(weighed) = world.ask(Query::Weigh { moves, purpose }) else { panic!() };
+    assert_eq!(weighed[0].replicas, [6]);
 }

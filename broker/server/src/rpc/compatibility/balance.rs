@@ -54,7 +54,8 @@ pub(super) fn samples() -> Vec<Sample> {
         Query::Propose { goal: Goal::Load },
         Query::Propose { goal: Goal::Leaders },
         Query::Show { number: 7 },
-        Query::Weigh { moves: Vec::new(), may_add_moves: true },
+        Query::Weigh { moves: Vec::new(), purpose: Purpose::Spread {} },
+        Query::Weigh { moves: Vec::new(), purpose: Purpose::Drain { brokers: vec![4] } },
     ];
     let answers = [
         Answer::Status(status),

@@ -338,9 +338,9 @@ impl Brokers for KafkaBrokers {
     fn weigh_moves(
         &self,
         moves: Vec<Move>,
-        may_add_moves: bool,
+        purpose: balance::Purpose,
     ) -> MovesFuture<'_, Result<Vec<Move>, String>> {
-        async move { self.admin.weigh_moves(moves, may_add_moves).await.map_err(moves_error) }.boxed()
+        async move { self.admin.weigh_moves(moves, purpose).await.map_err(moves_error) }.boxed()
     }
 
     fn approve(&self, approval: balance::Approval) -> MovesFuture<'_, ()> {
