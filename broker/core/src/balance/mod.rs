@@ -21,7 +21,7 @@ mod weighing;
 pub use history::History;
 pub use policy::Mode;
 pub use report::{Call, Histories, Outcome, Report, Traffic, Volumes};
-pub use weighing::check_room;
+pub use weighing::{check_room, scaling_room};
 
 use crate::controller::{ApiError, Request};
 use crate::metadata::{Image, StaticSettings};

@@ -15,10 +15,16 @@ const MAX_PERCENT_OF_FREE: u64 = 90;
 /// Sizes matter once a broker holds this much.
 const MIN_BYTES: u64 = 1 << 30;
 
+/// The bytes that a drain or a scale-up may copy to a broker.
+#[must_use]
+pub const fn scaling_room(free_bytes: u64) -> u64 {
+    free_bytes / 100 * MAX_PERCENT_OF_FREE
+}
+
 /// # Errors
 /// With a message for the user, if a broker cannot take the `incoming_bytes` of a drain or a scale-up.
 pub fn check_room(broker: BrokerId, incoming_bytes: u64, free_bytes: u64) -> Result<(), String> {
-    let room = free_bytes / 100 * MAX_PERCENT_OF_FREE;
+    let room = scaling_room(free_bytes);
     if incoming_bytes <= room {
         return Ok(());
     }

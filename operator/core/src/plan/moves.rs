@@ -3,7 +3,7 @@
 use super::move_plans::{self, BALANCE, DRAIN, MovePlan, REBALANCE, SPREAD};
 use super::scale_down::Verdict;
 use super::size::Size;
-use super::{Move, Operation, OperationKind, Plan, Step, WaitReason, racks};
+use super::{Move, Operation, OperationKind, Plan, Step, WaitReason, racks, room};
 use crate::cluster::Role;
 use crate::observed::{BrokersView, Observed, PartitionView, TopicRulesView};
 use ottla_core::placement::{self, AllowedRacks, Availability, Broker, PlacementError};
@@ -97,13 +97,10 @@ pub(super) fn drain_moves(
     if !shrunk.is_empty() {
         return Ok(shrunk);
     }
-    placement::drain(
-        &placement_brokers(view, leaving_ids),
-        &assignments,
-        &allowed_racks(view, rules),
-        &leaving,
-        seed(observed),
-    )
+    let brokers = placement_brokers(view, leaving_ids);
+    let allowed = allowed_racks(view, rules);
+    let by_counts = placement::drain(&brokers, &assignments, &allowed, &leaving, seed(observed))?;
+    Ok(room::fit(view, &brokers, &assignments, &allowed, by_counts))
 }
 
 fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {

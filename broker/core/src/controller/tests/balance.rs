@@ -541,3 +541,16 @@ fn a_drain_uses_an_empty_broker_unless_that_is_drained_too() {
     let Answer::Moves(weighed) = world.ask(Query::Weigh { moves, purpose }) else { panic!() };
     assert_eq!(weighed[0].replicas, [6]);
 }
+
+#[test]
+fn a_full_broker_is_spared_even_a_copy_that_is_too_small_to_matter_for_balance() {
+    let mut world = World::new("suggest", 0);
+    world.keys.extend(create(&mut world.controller, "single", &[&[1][..]; 7], &[]));
+    world.rates = vec![0; 67];
+    world.filled = Some(2);
+    world.pass(1);
+    let moves = vec![PlannedMove { topic: "single".into(), partition: 6, replicas: vec![2] }];
+    let purpose = Purpose::Drain { brokers: vec![1] };
+    let Answer::Moves(weighed) = world.ask(Query::Weigh { moves, purpose }) else { panic!() };
+    assert!(matches!(weighed[0].replicas[..], [3..=6]), "{weighed:?}");
+}

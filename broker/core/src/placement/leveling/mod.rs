@@ -8,6 +8,7 @@
 //! - No step reduces rack diversity, or gives anything to a broker that is not active.
 //! - The new replicas of a broker fit into its room. A replica that leaves frees nothing until its move has ended.
 
+mod overflow;
 mod search;
 
 use super::fleet::Fleet;
@@ -92,6 +93,7 @@ impl Leveling<'_> {
     #[must_use]
     pub fn plan(&self) -> Vec<Move> {
         let mut scale = Scale::new(self);
+        scale.redirect_overflow();
         let mut moves = scale.fleet.moves(self.current);
         let mut excess = scale.excess();
         for min_relief in MIN_RELIEFS {
@@ -103,6 +105,14 @@ impl Leveling<'_> {
             }
         }
         moves
+    }
+
+    /// Like [`Self::plan`], but only gives the planned copies that exceed a broker's room to other brokers.
+    #[must_use]
+    pub fn fit(&self) -> Vec<Move> {
+        let mut scale = Scale::new(self);
+        scale.redirect_overflow();
+        scale.fleet.moves(self.current)
     }
 }
 

@@ -121,7 +121,7 @@ impl Scale<'_> {
         }
     }
 
-    fn may_receive(&self, set: usize, replaced: usize, to: usize) -> bool {
+    pub(super) fn may_receive(&self, set: usize, replaced: usize, to: usize) -> bool {
         let fits = self.incoming_bytes[to] + self.input.weights[set].bytes < self.input.capacities[to].room;
         self.fleet.may_replace(set, replaced, to) && (fits || !self.needs_copy(set, to))
     }

@@ -83,6 +83,24 @@ fn nothing_leaves_while_the_new_pool_cannot_start() {
 }
 
 #[test]
+fn a_drain_spares_a_full_broker_if_the_others_have_room() {
+    for full in 0..5 {
+        let mut model = cluster(6);
+        model.cluster.spec.replicas = 5;
+        let mut observed = model.observe();
+        let view = observed.brokers.as_mut().unwrap();
+        view.brokers.get_mut(&full).unwrap().usage.as_mut().unwrap().free_bytes = 0;
+        let plan = next(&observed);
+        let Some(Step::SubmitMoves(drain)) = plan.steps.last() else { panic!("{plan:?}") };
+        assert_eq!(drain.moves.len(), 6);
+        for to in &drain.moves {
+            let before = model.partitions.iter().find(|partition| partition.topic == to.topic).unwrap();
+            assert_eq!((to.replicas.contains(&full), to.replicas.contains(&5)), (before.is_on(full), false));
+        }
+    }
+}
+
+#[test]
 fn a_pool_that_is_too_small_is_refused() {
     let mut model = cluster(3);
     set_sizes(&mut model, 0, 3, json!({"storage": {"size": "10Mi"}}));
