@@ -36,7 +36,12 @@ impl<'a> ImageView<'a> {
 impl ClusterView for ImageView<'_> {
     fn broker(&self, broker: BrokerId) -> Option<BrokerView<'_>> {
         let broker = self.image.broker(broker)?;
-        Some(BrokerView { epoch: broker.epoch, is_active: broker.is_active(), rack: broker.rack.as_deref() })
+        Some(BrokerView {
+            epoch: broker.epoch,
+            is_active: broker.is_active(),
+            rack: broker.rack.as_deref(),
+            is_quorum_only: broker.is_exclusive_controller(),
+        })
     }
 
     fn partitions_of(&self, broker: BrokerId, each: &mut dyn FnMut(PartitionView<'_>) -> bool) {

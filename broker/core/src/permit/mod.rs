@@ -5,8 +5,9 @@
 //! metadata log. [`end`] detects that the holder has rejoined every ISR or that the permit has expired.
 //!
 //! Invariants:
-//! - [`decide`] grants one permit at a time, or several within one rack if the policy allows it. A further permit
-//!   is checked as if all holders were down, and cannot be forced.
+//! - [`decide`] grants one permit at a time, or several within one rack if the policy allows it. A node that only
+//!   votes may also stop beside a broker that has no vote.
+//! - A further permit is checked as if all holders were down, and cannot be forced.
 //! - A permit is valid for one broker epoch.
 //! - Without `force`, no partition that could keep `min.insync.replicas` falls below it.
 
@@ -56,6 +57,8 @@ pub struct BrokerView<'a> {
     /// Neither fenced nor in controlled shutdown.
     pub is_active: bool,
     pub rack: Option<&'a str>,
+    /// `ottla.quorum.only` is set.
+    pub is_quorum_only: bool,
 }
 
 /// A partition, as the decision sees it.
@@ -178,7 +181,10 @@ pub fn decide(view: &impl ClusterView, policy: &PermitPolicy, request: &AcquireP
     fail_point!("permit-twice", let others = Vec::<&PermitView>::new());
     let wait_for =
         |other: &PermitView| refuse(Blocker::OtherPermit { holder: other.holder, epoch: other.epoch });
-    let may_overlap = |other: &PermitView| policy.same_rack && in_same_rack(view, other.holder, broker);
+    let may_overlap = |other: &PermitView| {
+        policy.same_rack && in_same_rack(view, other.holder, broker)
+            || have_separate_roles(view, other.holder, request.broker)
+    };
     if let Some(other) = others.iter().find(|other| !may_overlap(other)) {
         return wait_for(other);
     }
@@ -208,6 +214,13 @@ fn hosts_replicas(view: &impl ClusterView, broker: BrokerId) -> bool {
 
 fn in_same_rack(view: &impl ClusterView, holder: BrokerId, broker: BrokerView<'_>) -> bool {
     broker.rack.is_some() && view.broker(holder).is_some_and(|holder| holder.rack == broker.rack)
+}
+
+/// A controller and a broker often share a machine, which could otherwise never be emptied for maintenance.
+fn have_separate_roles(view: &impl ClusterView, one: BrokerId, other: BrokerId) -> bool {
+    let only_votes = |id: BrokerId| view.broker(id).is_some_and(|node| node.is_quorum_only);
+    let only_serves = |id: BrokerId| !only_votes(id) && !view.voters().contains(&id);
+    only_votes(one) && only_serves(other) || only_votes(other) && only_serves(one)
 }
 
 /// Collects the blockers for stopping `broker`, assuming that the `holders` of permits are down too.

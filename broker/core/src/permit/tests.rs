@@ -12,6 +12,7 @@ struct Cluster {
     partitions: Vec<Partition>,
     permits: Vec<PermitView>,
     voters: Vec<i32>,
+    quorum_only: Vec<i32>,
 }
 
 fn ids(ids: &[i32]) -> Vec<BrokerId> {
@@ -53,7 +54,12 @@ impl Cluster {
 impl ClusterView for Cluster {
     fn broker(&self, broker: BrokerId) -> Option<BrokerView<'_>> {
         let &(epoch, is_active, rack) = self.brokers.get(&broker.0)?;
-        Some(BrokerView { epoch: BrokerEpoch(epoch), is_active, rack })
+        Some(BrokerView {
+            epoch: BrokerEpoch(epoch),
+            is_active,
+            rack,
+            is_quorum_only: self.quorum_only.contains(&broker.0),
+        })
     }
 
     fn partitions_of(&self, broker: BrokerId, each: &mut dyn FnMut(PartitionView<'_>) -> bool) {
@@ -97,6 +103,27 @@ fn a_broker_may_stop_if_every_partition_keeps_its_minimum() {
         cluster.ask(1),
         Verdict::Grant { broker_epoch: BrokerEpoch(10), overridden: Blockers::default() }
     );
+}
+
+#[test]
+fn one_controller_and_one_broker_without_a_vote_may_stop_together() {
+    let mut cluster = Cluster::of(6).with(&[1, 2, 3], &[1, 2, 3], 2);
+    cluster.voters = vec![4, 5, 6];
+    cluster.quorum_only = vec![4, 5, 6];
+    let allowed = |cluster: Cluster| Vec::from_iter((1..=6).filter(|id| granted(&cluster.ask(*id))));
+    assert_eq!(allowed(cluster.clone().with_permit(1, 10)), [4, 5, 6]);
+    assert_eq!(allowed(cluster.clone().with_permit(4, 10)), [1, 2, 3]);
+    assert!(allowed(cluster.clone().with_permit(1, 10).with_permit(4, 10)).is_empty());
+
+    cluster.brokers.get_mut(&6).unwrap().1 = false;
+    assert_eq!(
+        reason(cluster.clone().with_permit(1, 10).ask(4)),
+        Blocker::Quorum { remaining: 1, voters: 3 }
+    );
+    // Broker 3 stands in for the lost controller.
+    cluster.voters = vec![3, 4, 5];
+    assert_eq!(allowed(cluster.clone().with_permit(4, 10)), [1, 2]);
+    assert!(allowed(cluster.with_permit(3, 10)).is_empty());
 }
 
 #[test]
