@@ -9,7 +9,7 @@
 //! | Service | `prod-console` | the web console, with `spec.console` |
 //! | PersistentVolumeClaim | `data-prod-0` ... | a broker's records |
 //! | ConfigMap | `prod-config` | `server.properties` |
-//! | PodDisruptionBudget | `prod` | at most one unavailable broker |
+//! | PodDisruptionBudget | `prod`, `prod-controllers` | at most one unavailable broker, and one dedicated controller |
 //! | ServiceAccount | `prod-broker` | an identity without permissions |
 //! | NetworkPolicy | `prod` | ingress to the listeners, the console and the HTTP port only |
 //! | Service, Ingress, TLSRoute, Route | `prod-<listener>-bootstrap`, `prod-<listener>-0` ... | access from outside |
@@ -114,6 +114,12 @@ pub const OPERATOR_IDENTITY: &str = "operator";
 #[must_use]
 pub fn stateful_set(cluster: &str) -> String {
     cluster.to_owned()
+}
+
+/// The PodDisruptionBudget of the dedicated controllers, and that of all other pods.
+#[must_use]
+pub fn disruption_budgets(cluster: &str) -> [String; 2] {
+    [format!("{cluster}-controllers"), stateful_set(cluster)]
 }
 
 #[must_use]

@@ -155,7 +155,8 @@ def test_a_node_with_a_controller_and_a_broker_is_drained_while_both_pools_chang
     before = cluster.uids()
     with make_load(cluster, rate=100, node=elsewhere) as load:
         cluster.change(podTemplate={"labels": {"new": "label"}})
-        nodes.drain(node, timeout=240)
+        # A pod that got no permit would outlast this timeout.
+        nodes.drain(node, timeout=120)
         assert not names_on(cluster, node)
         load.more()
         nodes.uncordon(node)

@@ -46,8 +46,9 @@ pub(super) async fn apply_supporting(
     let config = objects::config_map(cluster, &plan.config);
     let spec = &cluster.spec;
     let listeners = json!([spec.listeners, plan.external, plan.certificate, plan.ca_bundle, plan.holds_pods]);
+    let budgets = objects::disruption_budgets(cluster);
     let hash = objects::stable_hash(
-        json!([config, spec.console, spec.services, spec.network_policy, spec.disruption_budget, listeners])
+        json!([config, spec.console, spec.services, spec.network_policy, budgets, listeners])
             .to_string()
             .as_bytes(),
     );
@@ -69,12 +70,7 @@ pub(super) async fn apply_supporting(
     let headless = apply_if_managed(context, cluster, headless, outcome).await?;
     outcome.lacks_bootstrap =
         apply_if_managed(context, cluster, bootstrap, outcome).await? == Applied::Unavailable;
-    let budget = objects::disruption_budget(cluster);
-    if spec.disruption_budget.as_ref().is_none_or(|budget| budget.enabled) {
-        apply_if_managed(context, cluster, budget, outcome).await?;
-    } else {
-        record(outcome, remove::<PodDisruptionBudget>(context, cluster, &budget.name_any()).await)?;
-    }
+    apply_budgets(context, cluster, &budgets, outcome).await?;
     if cluster.spec.network_policy.enabled {
         apply_if_managed(context, cluster, objects::network_policy(cluster), outcome).await?;
     } else {
@@ -87,6 +83,23 @@ pub(super) async fn apply_supporting(
     let is_complete = outcome.errors.is_empty() && outcome.refusals.is_empty();
     context.with_cache(&key, |cache| cache.applied = is_complete.then(|| (hash, Instant::now())));
     Ok(config == Applied::Current && account != Applied::Unavailable && headless != Applied::Unavailable)
+}
+
+async fn apply_budgets(
+    context: &Context,
+    cluster: &Cluster,
+    wanted: &[PodDisruptionBudget],
+    outcome: &mut PlanOutcome,
+) -> Result<(), ReconcileError> {
+    for budget in wanted {
+        apply_if_managed(context, cluster, budget.clone(), outcome).await?;
+    }
+    for name in names::disruption_budgets(&cluster.name_any()) {
+        if wanted.iter().all(|budget| budget.name_any() != name) {
+            record(outcome, remove::<PodDisruptionBudget>(context, cluster, &name).await)?;
+        }
+    }
+    Ok(())
 }
 
 async fn apply_listeners(

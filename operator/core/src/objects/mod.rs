@@ -4,6 +4,7 @@
 //! The restart hash is computed from the Cluster rather than from the pod template, so an operator upgrade
 //! that builds pods differently restarts no broker.
 
+mod budgets;
 mod certificates;
 mod external;
 mod image_check;
@@ -20,11 +21,12 @@ mod stateful_set;
 #[cfg(test)]
 mod tests;
 
+pub use budgets::disruption_budgets;
 pub use certificates::{Certificate, ca_bundle, listener_bundle, listener_certificate, secret};
 pub use external::{ExternalObjects, Route, TlsRoute, listener_type};
 pub use image_check::{checked_levels, image_check};
 pub use managed_metadata::ManagedMetadata;
-pub use network::{console_service, disruption_budget, network_policy, services, strimzi_bootstrap};
+pub use network::{console_service, network_policy, services, strimzi_bootstrap};
 pub use ownership::{is_managed, is_owned, volume_owner};
 pub use pod::restart_hash;
 pub use pull_secrets::PullSecrets;

@@ -1,4 +1,4 @@
-//! Services, the disruption budget and the network policy.
+//! Services and the network policy.
 
 use super::meta;
 use crate::cluster::{Cluster, Listener, ListenerType, ServiceTemplate, Strimzi};
@@ -7,7 +7,6 @@ use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::api::networking::v1::{
     NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort, NetworkPolicySpec,
 };
-use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
@@ -110,27 +109,6 @@ pub fn console_service(cluster: &Cluster) -> Service {
     Service {
         metadata: meta(cluster, names::console(&cluster.name_any())),
         spec: Some(ServiceSpec { ports: Some(vec![https]), ..common_service_spec(cluster) }),
-        status: None,
-    }
-}
-
-/// Allows at most one unavailable broker. A broker is ready only while all its replicas are in sync, so an
-/// eviction waits until the previous broker has caught up.
-#[must_use]
-pub fn disruption_budget(cluster: &Cluster) -> PodDisruptionBudget {
-    let name = cluster.name_any();
-    let budget = cluster.spec.disruption_budget.clone().unwrap_or_default();
-    let mut metadata = meta(cluster, names::stateful_set(&name));
-    metadata.labels.get_or_insert_default().extend(budget.labels);
-    metadata.annotations = Some(budget.annotations).filter(|all| !all.is_empty());
-    PodDisruptionBudget {
-        metadata,
-        spec: Some(PodDisruptionBudgetSpec {
-            max_unavailable: Some(IntOrString::Int(budget.max_unavailable)),
-            selector: Some(selector(&name)),
-            unhealthy_pod_eviction_policy: Some(format!("{:?}", budget.unhealthy_pod_eviction_policy)),
-            ..PodDisruptionBudgetSpec::default()
-        }),
         status: None,
     }
 }

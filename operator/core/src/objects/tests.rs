@@ -88,13 +88,33 @@ fn the_stateful_set_always_retains_its_claims() {
 }
 
 #[test]
+fn controllers_have_their_own_budget_once_they_hold_all_votes() {
+    let budgets = |replicas: i32, enabled: bool| {
+        let pools = json!([
+            {"name": "nvme", "firstId": 100, "replicas": 3},
+            {"name": "quorum", "firstId": 200, "replicas": replicas, "roles": ["controller"]},
+        ]);
+        let all =
+            disruption_budgets(&cluster(json!({"pools": pools, "disruptionBudget": {"enabled": enabled}})));
+        let selected = all
+            .into_iter()
+            .map(|it| (it.metadata.name, it.spec.unwrap().selector.unwrap().match_expressions));
+        json!(Vec::from_iter(selected))
+    };
+    let pool_is = |operator| json!([{"key": "ottla.dev/pool", "operator": operator, "values": ["quorum"]}]);
+    assert_eq!(budgets(2, true), json!([["prod", null]]));
+    assert_eq!(budgets(3, true), json!([["prod-controllers", pool_is("In")], ["prod", pool_is("NotIn")]]));
+    assert_eq!(budgets(3, false), json!([]));
+}
+
+#[test]
 fn the_cluster_owns_all_its_objects() {
     let cluster = cluster(json!({}));
     let [headless, bootstrap] = services(&cluster);
     let metas = [
         headless.metadata,
         bootstrap.metadata,
-        disruption_budget(&cluster).metadata,
+        disruption_budgets(&cluster).remove(0).metadata,
         network_policy(&cluster).metadata,
         service_account(&cluster).metadata,
         config_map(&cluster, &ClusterConfig::default()).metadata,
