@@ -265,7 +265,7 @@ def test_the_survivor_of_a_lost_quorum_stays_ready():
         eventually(lambda: readiness(survivor) == "ok", 30)
 
 
-def test_a_leader_that_resumes_after_its_session_refuses_writes_before_any_heartbeat():
+def test_a_leader_that_resumes_after_its_session_notices_the_expiry_before_any_heartbeat():
     with Cluster(settings=SETTINGS) as cluster:
         controller, second, number = roles(cluster)
         create(cluster, [number, second, controller])

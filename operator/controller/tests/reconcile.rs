@@ -4,6 +4,7 @@
 
 mod any_resource;
 mod api_faults;
+mod budgets;
 mod cleanup_records;
 mod console;
 mod deleted_claims;

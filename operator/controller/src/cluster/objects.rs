@@ -85,6 +85,7 @@ pub(super) async fn apply_supporting(
     Ok(config == Applied::Current && account != Applied::Unavailable && headless != Applied::Unavailable)
 }
 
+/// After a failure, a pod may have two budgets, which forbids its eviction. It never loses its last one.
 async fn apply_budgets(
     context: &Context,
     cluster: &Cluster,
@@ -92,7 +93,14 @@ async fn apply_budgets(
     outcome: &mut PlanOutcome,
 ) -> Result<(), ReconcileError> {
     for budget in wanted {
-        apply_if_managed(context, cluster, budget.clone(), outcome).await?;
+        if apply_if_managed(context, cluster, budget.clone(), outcome).await? == Applied::Current {
+            continue;
+        }
+        let of_all_pods = objects::budget_of_all_pods(cluster);
+        if of_all_pods.name_any() != budget.name_any() {
+            apply_if_managed(context, cluster, of_all_pods, outcome).await?;
+        }
+        return Ok(());
     }
     for name in names::disruption_budgets(&cluster.name_any()) {
         if wanted.iter().all(|budget| budget.name_any() != name) {

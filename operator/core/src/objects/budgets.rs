@@ -7,9 +7,7 @@ use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec}
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
-
-/// With fewer dedicated controllers, brokers vote too, and must not be evicted beside a controller.
-const MIN_SEPARATE_CONTROLLERS: usize = 3;
+use ottla_core::controller::membership::MIN_SPREAD_SEATS;
 
 /// Each budget allows at most one unavailable pod. A broker is ready only while all its replicas are in sync, so an
 /// eviction waits until the previous broker has caught up.
@@ -23,8 +21,9 @@ pub fn disruption_budgets(cluster: &Cluster) -> Vec<PodDisruptionBudget> {
     if spec.disruption_budget.as_ref().is_some_and(|budget| !budget.enabled) {
         return Vec::new();
     }
-    if spec.wanted_ids().filter(|id| spec.is_controller_only(*id)).count() < MIN_SEPARATE_CONTROLLERS {
-        return vec![budget(cluster, of_brokers, None)];
+    // With fewer dedicated controllers, brokers vote too, and must not be evicted beside a controller.
+    if spec.wanted_ids().filter(|id| spec.is_controller_only(*id)).count() < MIN_SPREAD_SEATS {
+        return vec![budget_of_all_pods(cluster)];
     }
     let controller_pools = spec.pools.iter().filter(|pool| !pool.has_role(Role::Broker));
     let pool_is = |operator: &str| LabelSelectorRequirement {
@@ -36,6 +35,13 @@ pub fn disruption_budgets(cluster: &Cluster) -> Vec<PodDisruptionBudget> {
         budget(cluster, of_controllers, Some(pool_is("In"))),
         budget(cluster, of_brokers, Some(pool_is("NotIn"))),
     ]
+}
+
+/// The brokers' budget, in the form that also covers dedicated controllers.
+#[must_use]
+pub fn budget_of_all_pods(cluster: &Cluster) -> PodDisruptionBudget {
+    let [_, of_brokers] = names::disruption_budgets(&cluster.name_any());
+    budget(cluster, of_brokers, None)
 }
 
 fn budget(cluster: &Cluster, name: String, pools: Option<LabelSelectorRequirement>) -> PodDisruptionBudget {

@@ -21,7 +21,7 @@ mod stateful_set;
 #[cfg(test)]
 mod tests;
 
-pub use budgets::disruption_budgets;
+pub use budgets::{budget_of_all_pods, disruption_budgets};
 pub use certificates::{Certificate, ca_bundle, listener_bundle, listener_certificate, secret};
 pub use external::{ExternalObjects, Route, TlsRoute, listener_type};
 pub use image_check::{checked_levels, image_check};

@@ -16,6 +16,8 @@ pub(crate) mod selection;
 #[cfg(test)]
 mod tests;
 
+pub use selection::MIN_SPREAD_SEATS;
+
 use crate::metadata::{Image, Membership, NodeId};
 use crate::quorum::{Member, MembershipChange, QuorumStatus};
 use nodes::Nodes;

@@ -13,7 +13,7 @@ use ottla_types::limits;
 use std::collections::BTreeSet;
 
 /// The fewest voters that can be spread over racks.
-const MIN_SPREAD_SEATS: usize = 3;
+pub const MIN_SPREAD_SEATS: usize = 3;
 
 /// Stands for the rack of all nodes that have none, if others have one. No broker registers an empty name.
 pub(crate) const UNKNOWN_RACK: &str = "";
