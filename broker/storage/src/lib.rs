@@ -33,14 +33,14 @@ pub use dirs::{
 };
 pub use disk::{
     CacheTest, Capabilities, Completed, Descriptors, DeviceCounters, DeviceWork, DirEntry, Disk, DiskFile,
-    DiskLock, FsDisk, Mounts, is_unsupported, read_full_at, write_all_at,
+    DiskLock, FsDisk, MemoryFile, Mounts, is_unsupported, read_full_at, write_all_at,
 };
 pub use epoch_cache::LeaderEpochCache;
 pub use error::{AppendError, DiskError, LogError, OpenError, ReadError, is_out_of_descriptors};
 pub use log::{
-    AbortedTransaction, AppendInfo, AppendOrigin, FirstUnread, FlushPlan, Log, LogSlice, Recovery,
-    RecoveryReport, SetAsidePlan, Suspicion, TimestampOffset, Verified, VerifyPlan, sync_log_start,
-    sync_through, sync_together, verify_range,
+    AbortedTransaction, AppendInfo, AppendOrigin, FirstUnread, FlushPlan, LocalRetention, Log, LogSlice,
+    Recovery, RecoveryReport, RemoteBase, SetAsidePlan, Suspicion, TimestampOffset, Verified, VerifyPlan,
+    sync_log_start, sync_through, sync_together, verify_range,
 };
 pub use log_dir::LogDir;
 pub use metadata_log::{Entry as MetadataEntry, MetadataLog, MetadataLogError, RecoveredMetadata};

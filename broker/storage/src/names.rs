@@ -33,6 +33,10 @@ pub const STRAY_DIR: &str = "-stray";
 pub const CUT_DIR: &str = "-cut";
 /// The prefix of the empty file whose name records the segments that a log must have.
 pub(crate) const BOUNDS: &str = ".ottla_bounds.";
+/// The prefix of the empty file whose name records the tier id and the log start offset of a tiered log.
+pub(crate) const TIER: &str = ".ottla_tier.";
+/// The directory, within a log directory, for objects that were read from the bucket.
+pub const TIER_CACHE_DIR: &str = ".ottla_tier_cache";
 /// The prefix of an empty file that is named after the base offset of a damaged segment.
 pub(crate) const DAMAGED: &str = ".ottla_damaged.";
 pub const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";

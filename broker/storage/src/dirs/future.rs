@@ -119,7 +119,7 @@ impl LogDirs {
         let path = log_dir.path().join(unique_dir_name(partition, names::FUTURE_DIR));
         let (config, start, truncations) = {
             let log = current.log.lock();
-            (Arc::clone(log.config()), log.log_start_offset(), log.truncations())
+            (Arc::clone(log.config()), log.local_start_offset(), log.truncations())
         };
         let topic_id = current.topic_id.unwrap_or_default();
         let create = || -> Result<Log, MoveError> {
@@ -177,7 +177,7 @@ impl LogDirs {
         let mut copy = future.log.lock();
         let slice = {
             let mut log = current.lock();
-            let (start, end) = (log.log_start_offset(), log.log_end_offset());
+            let (start, end) = (log.local_start_offset(), log.log_end_offset());
             if log.truncations() != future.truncations || copy.log_end_offset() < start {
                 // The copy may have diverged from the current log, or retention has overtaken it.
                 copy.truncate_fully_and_start_at(start, now)?;
@@ -231,7 +231,8 @@ impl LogDirs {
         if old.truncations() != future.truncations || is_behind {
             return Ok(None);
         }
-        copy.delete_records_before(old.log_start_offset())?;
+        copy.delete_records_before(old.local_start_offset())?;
+        copy.inherit_remote(&old)?;
         copy.set_purged_offset(old.purged_offset())?;
         copy.set_writable_epoch(old.writable_epoch())?;
         copy.set_config(Arc::clone(old.config()));

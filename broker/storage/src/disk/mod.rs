@@ -203,7 +203,7 @@ pub fn write_all_at(file: &dyn DiskFile, bytes: &[u8], position: u64) -> io::Res
 
 /// The read-only content of a [`crate::LogSlice`] that is in no segment.
 #[derive(Debug)]
-pub(crate) struct MemoryFile(pub Vec<u8>);
+pub struct MemoryFile(pub Vec<u8>);
 
 impl DiskFile for MemoryFile {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {

@@ -28,6 +28,17 @@ impl Log {
         Ok(entries.into_iter().map(listed).collect())
     }
 
+    /// Like [`Self::aborted_transactions`], with the offset of each marker.
+    pub fn aborted_with_markers(
+        &mut self,
+        offsets: Range<Offset>,
+    ) -> Result<Vec<(AbortedTransaction, Offset)>, ReadError> {
+        let listed = |AbortedEntry { producer_id, first_offset, last_offset, .. }| {
+            (AbortedTransaction { producer_id, first_offset }, last_offset)
+        };
+        Ok(self.aborted_entries(offsets)?.into_iter().map(listed).collect())
+    }
+
     /// The index entries of the transactions that overlap `offsets`.
     pub(super) fn aborted_entries(&mut self, offsets: Range<Offset>) -> Result<Vec<AbortedEntry>, DiskError> {
         let mut found = Vec::new();

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Bounds {
-    /// The log start offset. The first segment begins at or below it.
+    /// The local start offset. The first segment begins at or below it.
     pub start: Offset,
     /// The last segment begins at or above this offset.
     pub active: Offset,
@@ -52,12 +52,12 @@ pub fn sync_log_start(log: &Mutex<Log>, now: TimestampMs) -> Result<(), LogError
     let (start, truncations, log_dir, dirs) = {
         let mut log = log.lock();
         log.check_online()?;
-        if log.durable_start_offset() >= log.offsets.start() {
+        if log.durable_start_offset() >= log.log_start_offset() {
             return Ok(());
         }
         log.record_start(now)?;
         let parent = log.sync.is_first_sync().then(|| log.log_dir.path().to_owned());
-        (log.offsets.start(), log.truncations(), log.log_dir.clone(), [Some(log.dir.clone()), parent])
+        (log.log_start_offset(), log.truncations(), log.log_dir.clone(), [Some(log.dir.clone()), parent])
     };
     let synced = dirs.iter().flatten().try_for_each(|dir| log_dir.disk().sync_dir(dir).during("sync", dir));
     let mut log = log.lock();
@@ -72,7 +72,7 @@ impl Log {
     /// The part of the log start offset that is known to survive a power loss; see [`sync_log_start`].
     #[must_use]
     pub fn durable_start_offset(&self) -> Offset {
-        self.bounds.durable_start.min(self.offsets.start())
+        self.bounds.durable_start.min(self.log_start_offset())
     }
 
     pub(super) fn is_metadata_log(&self) -> bool {

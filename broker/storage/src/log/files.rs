@@ -3,6 +3,7 @@
 use super::Log;
 use super::bounds::Bounds;
 use super::parts::{ProducerSnapshots, Segments};
+use super::remote::Remote;
 use crate::disk::DirEntry;
 use crate::error::DiskError;
 use crate::names;
@@ -30,6 +31,7 @@ impl Log {
         let mut left = Leftovers::default();
         let (mut segments, mut snapshots, mut bounds) = (Vec::new(), Vec::new(), Vec::new());
         let (mut indexes, mut temporary) = (BTreeMap::new(), BTreeSet::new());
+        let mut remotes = BTreeSet::new();
         for entry in entries.iter().filter(|entry| !entry.is_dir && names::is_log_file(&entry.name)) {
             let name = &entry.name;
             if let Some(base_offset) = names::segment_offset(name, names::LOG) {
@@ -38,6 +40,8 @@ impl Log {
                 snapshots.push(offset);
             } else if let Some(found) = Bounds::parse(name) {
                 bounds.push(found);
+            } else if let Some(found) = Remote::parse(name) {
+                remotes.insert(found);
             } else if let Some(offset) = name.strip_prefix(names::DAMAGED) {
                 left.suspects.extend(offset.parse::<Offset>().ok());
                 left.evidence.push(name.clone());
@@ -48,6 +52,8 @@ impl Log {
                 indexes.extend(names::SEGMENT_SUFFIXES.into_iter().find_map(key).zip(Some(entry.len_bytes)));
             }
         }
+        self.remote = remotes.pop_last().map(Box::new);
+        temporary.extend(remotes.into_iter().map(Remote::file_name));
         match bounds[..] {
             [only] => (self.bounds.recorded, self.bounds.last_gap) = (Some(only), only.last_gap),
             // A backup was copied over the log, so that none of the records need describe it.

@@ -43,9 +43,10 @@ impl Log {
         Ok(())
     }
 
-    /// The log start offset according to the bounds and to the directory's checkpoint.
+    /// The local start offset according to the log's own records and to the directory's checkpoint.
     pub(super) fn recorded_start(&self, checkpointed: Offset) -> Offset {
-        self.bounds.recorded.map_or(checkpointed, |bounds| bounds.start.max(checkpointed))
+        let log_start = self.remote.as_ref().map_or(checkpointed, |remote| remote.start.max(checkpointed));
+        self.bounds.recorded.map_or(log_start, |bounds| bounds.start.max(log_start))
     }
 
     pub(super) fn no_segments(&self) -> OpenError {

@@ -18,6 +18,7 @@ mod files;
 mod flush;
 mod group_sync;
 mod integrity;
+mod offload;
 mod open;
 mod parts;
 mod placeholders;
@@ -27,6 +28,7 @@ mod promotion;
 mod purged;
 mod read;
 mod recovery;
+mod remote;
 mod retention;
 mod set_aside;
 mod swap;
@@ -46,10 +48,12 @@ pub(crate) use clean::{CleanPlan, SourceSegment};
 pub use cleanable::LogToClean;
 pub use flush::{FlushPlan, sync_through};
 pub use group_sync::sync_together;
+pub use offload::LocalRetention;
 pub use open::{Recovery, RecoveryReport};
 pub(crate) use prefix::IntactPrefix;
 pub(crate) use producers::marker_of;
 pub use read::LogSlice;
+pub use remote::RemoteBase;
 pub use set_aside::SetAsidePlan;
 pub use timestamps::TimestampOffset;
 pub use unread::FirstUnread;
@@ -81,6 +85,8 @@ pub struct Log {
     state: LogState,
     segments: Segments,
     offsets: Offsets,
+    /// `None` unless the log is tiered.
+    remote: Option<Box<remote::Remote>>,
     purged_offset: Offset,
     bounds: BoundsState,
     suspicion: Suspicion,
@@ -146,11 +152,6 @@ impl Log {
         self.config = config;
     }
 
-    #[must_use]
-    pub fn log_start_offset(&self) -> Offset {
-        self.offsets.start()
-    }
-
     /// The offset that the next record will be assigned.
     #[must_use]
     pub fn log_end_offset(&self) -> Offset {
@@ -186,7 +187,8 @@ impl Log {
     }
 
     /// The number of truncations so far. Work done without the lock compares it to detect that it is stale.
-    pub(crate) fn truncations(&self) -> u64 {
+    #[must_use]
+    pub fn truncations(&self) -> u64 {
         self.sync.truncations()
     }
 

@@ -78,6 +78,9 @@ impl Log {
         let left = log.register_files(&entries);
         log.remove_files(&left.obsolete)?;
         log.bounds.durable_start = recovery.log_start_offset;
+        if let Some(remote) = &mut log.remote {
+            remote.start = remote.start.max(recovery.log_start_offset);
+        }
         log.was_compacted = log.log_dir.cleaned_to(&log.partition).is_some();
         let recovery =
             Recovery { log_start_offset: log.recorded_start(recovery.log_start_offset), ..recovery };
@@ -162,6 +165,7 @@ impl Log {
             state: LogState::Open,
             segments: Segments::default(),
             offsets: Offsets::default(),
+            remote: None,
             purged_offset: 0,
             bounds: BoundsState::default(),
             suspicion: Suspicion::default(),

@@ -54,7 +54,7 @@ impl Log {
     /// Forgets the open transactions below `limit` whose records are all deleted. A copied one may never
     /// get its marker, because the source has deleted that too, or because the leader of a stop did not know it.
     pub fn forget_deleted_transactions(&mut self, limit: Offset) -> Result<(), LogError> {
-        let deleted = self.producers.transactions_below(limit.min(self.offsets.start()));
+        let deleted = self.producers.transactions_below(limit.min(self.log_start_offset()));
         if deleted.is_empty() {
             return Ok(());
         }

@@ -54,7 +54,7 @@ impl Log {
         self.recover_txn_indexes(limit).map_err(read_error)?;
         report.walked_bytes = self.load_producers(limit).map_err(read_error)?;
         self.find_first_epochs().map_err(read_error)?;
-        self.epochs.truncate_from_start(self.offsets.start());
+        self.epochs.truncate_from_start(self.log_start_offset());
         if self.epochs.is_dirty() && self.offsets.end() > 0 {
             match self.save_epochs() {
                 // The next append retries the write.

@@ -62,7 +62,9 @@ impl Log {
             self.roll(now)?;
         }
         let mut count = self.segments_below_start();
-        if self.config.delete {
+        // Records expire from the front, and the leader decides about those in the bucket.
+        let may_expire = self.config.delete && !self.has_remote_records();
+        if may_expire {
             count = count.max(self.expired_segments(now)?).max(self.surplus_segments());
         }
         while count > 0 && self.segment_end(count - 1) > high_watermark {
@@ -71,14 +73,17 @@ impl Log {
         if count == 0 {
             return Ok(false);
         }
-        let before = self.offsets.start();
+        let before = self.log_start_offset();
+        if may_expire {
+            self.raise_remote_start(self.segment_end(count - 1))?;
+        }
         let deleted = self.delete_first_segments(count, now);
         self.debug_check();
         self.report_disk_error(deleted)?;
         if self.log_dir.is_full() {
             self.take_deleted_files(now).remove(&**self.log_dir.disk());
         }
-        Ok(self.offsets.start() != before)
+        Ok(self.log_start_offset() != before)
     }
 
     /// The size of the log from `offset` on, assuming that the records of a segment have equal sizes.
@@ -144,15 +149,17 @@ impl Log {
         if offset > self.offsets.end() {
             return Err(self.out_of_range(offset).into());
         }
+        self.raise_remote_start(offset)?;
         self.raise_log_start(offset);
         self.debug_check();
-        Ok(self.offsets.start())
+        Ok(self.log_start_offset())
     }
 
+    /// Raises the local start offset, which is also the log start offset unless the log is tiered.
     pub(super) fn raise_log_start(&mut self, offset: Offset) {
-        if offset > self.offsets.start() {
+        if offset > self.offsets.start() || self.remote.is_some() {
             self.offsets.advance_start(offset);
-            self.epochs.truncate_from_start(offset);
+            self.epochs.truncate_from_start(self.log_start_offset());
         }
     }
 
@@ -215,7 +222,7 @@ impl Log {
         count
     }
 
-    fn delete_first_segments(&mut self, count: usize, now: TimestampMs) -> Result<(), DiskError> {
+    pub(super) fn delete_first_segments(&mut self, count: usize, now: TimestampMs) -> Result<(), DiskError> {
         if count < self.segments.len() {
             return self.delete_closed_segments(count, now);
         }
@@ -259,7 +266,7 @@ impl Log {
             // The `.log` file is first, or a crash could leave its records without their transaction index.
             self.delete_segment_later(segment.base_offset, segment.suffixes(), now)?;
         }
-        self.epochs.truncate_from_start(self.offsets.start());
+        self.epochs.truncate_from_start(self.log_start_offset());
         self.save_epochs_if_dirty();
         self.retain_snapshots(|offset| offset >= start);
         Ok(())

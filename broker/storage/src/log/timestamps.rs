@@ -2,8 +2,7 @@
 
 use super::Log;
 use crate::error::ReadError;
-use crate::segment::BatchPosition;
-use ottla_records::RecordBatch;
+use ottla_records::{BatchError, RecordBatch};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 use std::ops::Range;
 
@@ -20,8 +19,19 @@ pub struct TimestampOffset {
     pub leader_epoch: LeaderEpoch,
 }
 
+impl TimestampOffset {
+    /// The first record of `batch`, from the offset `from` on, whose timestamp is at least `target`.
+    #[must_use]
+    pub fn find_in(batch: RecordBatch, target: TimestampMs, from: Offset) -> Option<Self> {
+        let header = batch.header;
+        let fallback = (header.max_timestamp, header.base_offset.max(from));
+        let (timestamp, offset) = first_record(&batch, target, from).unwrap_or(Some(fallback))?;
+        Some(Self { timestamp, offset, leader_epoch: header.leader_epoch.into() })
+    }
+}
+
 impl Log {
-    /// The first record at or above the log start offset whose timestamp is at least `target`.
+    /// The first record at or above the local start offset whose timestamp is at least `target`.
     pub fn offset_for_timestamp(
         &mut self,
         target: TimestampMs,
@@ -50,12 +60,8 @@ impl Log {
         }
         while let Some(found) = segment.find_timestamp(dir, target, from, interval_bytes)? {
             let batch = segment.read_batch(dir, found.position, &found.header)?;
-            if let Some((timestamp, offset)) = first_record(batch, &found, target, from) {
-                return Ok(Some(TimestampOffset {
-                    timestamp,
-                    offset,
-                    leader_epoch: found.header.leader_epoch.into(),
-                }));
+            if let Some(record) = batch.and_then(|batch| TimestampOffset::find_in(batch, target, from)) {
+                return Ok(Some(record));
             }
             // The batch's matching records are below the log start offset or were compacted away.
             from = from.max(found.header.next_offset());
@@ -123,18 +129,15 @@ fn max_record_timestamp(batch: Option<RecordBatch>, from: Offset) -> Option<Time
 }
 
 fn first_record(
-    batch: Option<RecordBatch>,
-    found: &BatchPosition,
+    batch: &RecordBatch,
     target: TimestampMs,
     from: Offset,
-) -> Option<(TimestampMs, Offset)> {
-    let fallback = Some((found.header.max_timestamp, found.header.base_offset.max(from)));
-    let Ok(records) = batch?.records(MAX_DECOMPRESSED_BYTES) else { return fallback };
-    for record in records {
-        let Ok(record) = record else { return fallback };
+) -> Result<Option<(TimestampMs, Offset)>, BatchError> {
+    for record in batch.records(MAX_DECOMPRESSED_BYTES)? {
+        let record = record?;
         if record.timestamp >= target && record.offset >= from {
-            return Some((record.timestamp, record.offset));
+            return Ok(Some((record.timestamp, record.offset)));
         }
     }
-    None
+    Ok(None)
 }

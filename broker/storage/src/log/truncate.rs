@@ -19,13 +19,20 @@ impl Log {
             self.save_epochs_if_dirty();
             return Ok(());
         }
+        if offset < self.segments[0].base_offset && offset > self.log_start_offset() {
+            // The records below the offset stay in the bucket.
+            let epochs = self.epochs().to_vec();
+            self.restart_local_log(offset, now)?;
+            self.add_remote_epochs(&epochs);
+            return Ok(());
+        }
         if offset < self.segments[0].base_offset {
             return self.truncate_fully_and_start_at(offset, now);
         }
         let truncated = self.truncate_segments(offset);
         self.debug_check();
         self.report_read_error(truncated)?;
-        Ok(())
+        Ok(self.limit_remote()?)
     }
 
     fn truncate_segments(&mut self, offset: Offset) -> Result<(), ReadError> {
@@ -103,10 +110,15 @@ impl Log {
     /// Discards all records and continues at `offset`, for a follower that is outside the leader's log.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
         self.check_online()?;
+        self.raise_remote_start(offset)?;
+        self.restart_local_log(offset, now)
+    }
+
+    fn restart_local_log(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
         let restarted = self.restart_at(offset, now);
         self.debug_check();
         self.report_disk_error(restarted)?;
-        Ok(())
+        Ok(self.limit_remote()?)
     }
 
     pub(super) fn restart_at(&mut self, offset: Offset, now: TimestampMs) -> Result<(), DiskError> {

@@ -9,6 +9,7 @@ mod eviction;
 mod marker;
 mod promotion;
 mod rejected;
+mod replay;
 mod snapshot;
 mod transactions;
 mod unreplicated;

@@ -1,4 +1,4 @@
-//! The log start offset and the log end offset.
+//! The local start offset and the log end offset.
 
 use ottla_types::Offset;
 

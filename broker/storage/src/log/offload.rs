@@ -1,0 +1,108 @@
+//! Local retention, which deletes the segments of a tiered log whose records are in the bucket.
+
+use super::Log;
+use crate::error::LogError;
+use ottla_types::{Offset, TimestampMs, fail_point};
+
+/// Local retention closes no smaller segment because of its size.
+const MIN_ROLL_BYTES: u64 = 1 << 20;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LocalRetention {
+    /// `local.retention.ms`.
+    pub max_age_ms: Option<i64>,
+    /// `local.retention.bytes`.
+    pub max_bytes: Option<u64>,
+    /// A segment stays for this long after its last write, whatever the limits are.
+    pub min_age_ms: i64,
+}
+
+impl Log {
+    /// Deletes the uploaded segments that exceed `retention`. Only whole segments can be deleted, so this also closes
+    /// an active segment that has used half of a limit.
+    pub fn offload(&mut self, retention: LocalRetention, now: TimestampMs) -> Result<(), LogError> {
+        self.check_online()?;
+        if self.remote.is_none() {
+            return Ok(());
+        }
+        let count = self.offloadable_segments(retention, now)?;
+        if count > 0 {
+            let deleted = self.delete_first_segments(count, now);
+            self.debug_check();
+            self.report_disk_error(deleted)?;
+        }
+        let active = self.segments.active();
+        let is_large =
+            retention.max_bytes.is_some_and(|bytes| active.size_bytes > (bytes / 2).max(MIN_ROLL_BYTES));
+        let is_old = retention.max_age_ms.is_some_and(|age_ms| now - active.created_ms > age_ms / 2);
+        // While uploads are behind, further segments would free nothing.
+        if (is_large || is_old) && !self.awaits_upload() && !self.log_dir.is_full() {
+            self.roll(now)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the removal of the files that wait for `file.delete.delay.ms`, to be run without the lock.
+    pub fn hasten_deletions(&mut self) -> impl FnOnce() + use<> {
+        let files = self.deleted_files.take_due(TimestampMs::MAX);
+        let disk = self.log_dir.disk().clone();
+        move || files.remove(&*disk)
+    }
+
+    /// The size of the segments that begin at or after `offset`. Unlike an estimate, it is never too high.
+    #[must_use]
+    pub fn whole_segment_bytes_from(&self, offset: Offset) -> u64 {
+        self.segments
+            .iter()
+            .filter(|segment| segment.base_offset >= offset)
+            .map(|segment| segment.size_bytes)
+            .sum()
+    }
+
+    /// True if a closed segment has records that are not in the bucket.
+    #[must_use]
+    pub fn awaits_upload(&self) -> bool {
+        self.tiered_end_offset() < self.segments.active().base_offset
+    }
+
+    /// The number of segments that [`Self::offload`] would delete. It may run in a [`crate::cache_only`] attempt.
+    pub fn offloadable_segments(
+        &mut self,
+        retention: LocalRetention,
+        now: TimestampMs,
+    ) -> Result<usize, LogError> {
+        let tiered_end = self.tiered_end_offset();
+        fail_point!("tier-offloads-before-upload", let tiered_end = self.segments.active().base_offset);
+        let closed = self.segments.len() - 1;
+        let takes_active = self.log_dir.is_full() && self.segments.active().size_bytes > 0;
+        let candidates = closed + usize::from(takes_active);
+        let mut later_bytes = self.size_bytes();
+        for index in 0..candidates {
+            let segment = &self.segments[index];
+            let is_held = retention.min_age_ms > 0 && now - segment.modified_ms < retention.min_age_ms;
+            if is_held || self.segment_end(index) > tiered_end {
+                return Ok(index);
+            }
+            later_bytes -= segment.size_bytes;
+            let is_surplus =
+                retention.max_bytes.is_some_and(|bytes| later_bytes >= bytes || segment.size_bytes > bytes);
+            if !is_surplus && !self.is_older(index, retention.max_age_ms, now)? {
+                return Ok(index);
+            }
+        }
+        Ok(candidates)
+    }
+
+    /// The time of the last write counts too, so that a record with a future timestamp cannot fill the disk.
+    fn is_older(&mut self, index: usize, age_ms: Option<i64>, now: TimestampMs) -> Result<bool, LogError> {
+        let Some(age_ms) = age_ms else { return Ok(false) };
+        let interval_bytes = self.config.index_interval_bytes;
+        let (dir, segment) = self.segment(index);
+        if now - segment.modified_ms > age_ms {
+            return Ok(true);
+        }
+        let largest = segment.max_timestamp(dir, interval_bytes);
+        let (timestamp, _) = self.report_read_error(largest)?;
+        Ok(timestamp >= 0 && now - timestamp > age_ms)
+    }
+}

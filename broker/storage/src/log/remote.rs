@@ -1,0 +1,188 @@
+//! The part of a tiered log that precedes its segments, and is only in the bucket.
+//!
+//! Everywhere else in this crate, the start of a log is its *local* start offset. A tiered log adds an earlier log
+//! start offset, and keeps the leader epochs from there on. Like the [bounds](super::bounds), that offset is recorded
+//! in the name of an empty file. It is raised before the local start and lowered after it, so that a crash never makes
+//! the log claim records that were not uploaded.
+
+use super::Log;
+use crate::error::{DiskError, IoContext, LogError};
+use crate::names;
+use crate::producer_state::ProducerStates;
+use crate::segment::remove_if_exists;
+use crate::stored;
+use ottla_types::{LeaderEpoch, Offset, TimestampMs};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Remote {
+    tier_id: u64,
+    /// The offset in the name of the file, which the directory's checkpoint can exceed after a power loss.
+    recorded_start: Offset,
+    pub start: Offset,
+    /// The bucket is known to have the records below this offset. It is not stored.
+    tiered_end: Offset,
+}
+
+impl Remote {
+    pub fn parse(name: &str) -> Option<Self> {
+        let (tier_id, start) = name.strip_prefix(names::TIER)?.split_once('.')?;
+        let start = start.parse().ok().filter(|start| *start >= 0)?;
+        let remote = Self { tier_id: tier_id.parse().ok()?, recorded_start: start, start, tiered_end: 0 };
+        (remote.file_name() == name).then_some(remote)
+    }
+
+    pub fn file_name(self) -> String {
+        format!("{}{}.{}", names::TIER, self.tier_id, self.recorded_start)
+    }
+}
+
+/// All that a log needs to continue at an offset without having the earlier records.
+#[derive(Debug, Clone)]
+pub struct RemoteBase {
+    pub tier_id: u64,
+    pub log_start_offset: Offset,
+    pub local_start_offset: Offset,
+    pub epochs: Vec<(LeaderEpoch, Offset)>,
+    pub producers: ProducerStates,
+}
+
+impl Log {
+    /// The first offset in either tier.
+    #[must_use]
+    pub fn log_start_offset(&self) -> Offset {
+        self.remote.as_ref().map_or(self.offsets.start(), |remote| remote.start.min(self.offsets.start()))
+    }
+
+    /// The first offset that [`Self::read`] can return.
+    #[must_use]
+    pub fn local_start_offset(&self) -> Offset {
+        self.offsets.start()
+    }
+
+    /// True if some records are only in the bucket.
+    #[must_use]
+    pub fn has_remote_records(&self) -> bool {
+        self.log_start_offset() < self.offsets.start()
+    }
+
+    /// Identifies the folder in the bucket to which the log is attached.
+    #[must_use]
+    pub fn tier_id(&self) -> Option<u64> {
+        self.remote.as_ref().map(|remote| remote.tier_id)
+    }
+
+    /// The first offset that is not known to be in the bucket.
+    #[must_use]
+    pub fn tiered_end_offset(&self) -> Offset {
+        self.remote.as_ref().map_or(0, |remote| remote.tiered_end).max(self.offsets.start())
+    }
+
+    /// Allows [`Self::offload`] to delete the segments below `offset`.
+    pub fn set_tiered_end_offset(&mut self, offset: Offset) {
+        if let Some(remote) = &mut self.remote {
+            remote.tiered_end = offset.min(self.offsets.end());
+        }
+    }
+
+    /// Records that the bucket has the records from `log_start_offset` up to the local ones.
+    pub fn attach_tier(&mut self, tier_id: u64, log_start_offset: Offset) -> Result<(), LogError> {
+        self.check_online()?;
+        let attached = self.record_tier(tier_id, log_start_offset.min(self.offsets.start()));
+        Ok(self.report_disk_error(attached)?)
+    }
+
+    /// Gives up the records that are only in the bucket.
+    pub fn detach_tier(&mut self) -> Result<(), LogError> {
+        let Some(remote) = &self.remote else { return Ok(()) };
+        self.check_online()?;
+        let removed = remove_if_exists(&**self.log_dir.disk(), &self.dir.join(remote.file_name()));
+        self.report_disk_error(removed)?;
+        self.remote = None;
+        self.epochs.truncate_from_start(self.offsets.start());
+        Ok(())
+    }
+
+    /// Discards the local records, and continues where `base` ends.
+    pub fn restart_from(&mut self, base: RemoteBase, now: TimestampMs) -> Result<(), LogError> {
+        assert!(base.log_start_offset <= base.local_start_offset, "the base starts after its end");
+        self.check_online()?;
+        let restarted = self
+            .record_tier(base.tier_id, base.log_start_offset)
+            .and_then(|()| self.restart_at(base.local_start_offset, now));
+        self.report_disk_error(restarted)?;
+        self.set_tiered_end_offset(base.local_start_offset);
+        self.add_remote_epochs(&base.epochs);
+        self.replace_producers(base.producers);
+        let written = self.take_snapshot();
+        let _ = self.report_disk_error(written);
+        self.debug_check();
+        Ok(())
+    }
+
+    /// Completes the leader epochs with those of the remote records, which no recovery can read from the segments.
+    pub fn add_remote_epochs(&mut self, epochs: &[(LeaderEpoch, Offset)]) {
+        let known_from =
+            self.epochs().first().map_or(Offset::MAX, |(_, start)| *start).min(self.offsets.start());
+        let unknown = epochs.partition_point(|(_, start)| *start < known_from);
+        if unknown > 0 && known_from > self.log_start_offset() {
+            self.epochs.prepend(&epochs[..unknown]);
+            self.epochs.truncate_from_start(self.log_start_offset());
+            self.save_epochs_if_dirty();
+        }
+    }
+
+    /// Gives the copy of a log in another directory the remote part of its original.
+    pub(crate) fn inherit_remote(&mut self, original: &Self) -> Result<(), LogError> {
+        let Some(tier_id) = original.tier_id() else { return self.detach_tier() };
+        self.attach_tier(tier_id, original.log_start_offset())?;
+        self.set_tiered_end_offset(original.tiered_end_offset());
+        self.add_remote_epochs(original.epochs());
+        let synced = self.log_dir.disk().sync_dir(&self.dir).during("sync", &self.dir);
+        Ok(self.report_disk_error(synced)?)
+    }
+
+    /// Must precede each rise of the local start that deletes records from both tiers.
+    pub(super) fn raise_remote_start(&mut self, offset: Offset) -> Result<(), DiskError> {
+        let Some(remote) = self.remote.as_ref().filter(|remote| offset > remote.start) else { return Ok(()) };
+        let raised = self.record_tier(remote.tier_id, offset);
+        self.report_disk_error(raised)
+    }
+
+    /// Must follow each truncation, before the log is appended to again.
+    pub(super) fn limit_remote(&mut self) -> Result<(), DiskError> {
+        let Some(remote) = &mut self.remote else { return Ok(()) };
+        remote.tiered_end = remote.tiered_end.min(self.offsets.end());
+        if remote.start <= self.offsets.start() {
+            return Ok(());
+        }
+        let tier_id = remote.tier_id;
+        let lowered = self.record_tier(tier_id, self.offsets.start());
+        let synced = lowered.and_then(|()| self.log_dir.disk().sync_dir(&self.dir).during("sync", &self.dir));
+        // With the old offset in its record, the log would lose its new records at the next start.
+        synced.inspect_err(|error| self.mark_corrupt(error))
+    }
+
+    fn record_tier(&mut self, tier_id: u64, start: Offset) -> Result<(), DiskError> {
+        if start < self.log_start_offset() {
+            self.bounds.durable_start = self.bounds.durable_start.min(start);
+            self.log_dir.lower_log_start(&self.partition, start)?;
+        }
+        let same_tier = self.remote.as_ref().filter(|remote| remote.tier_id == tier_id);
+        let remote = Remote {
+            tier_id,
+            recorded_start: start,
+            start,
+            tiered_end: same_tier.map_or(0, |old| old.tiered_end),
+        };
+        let disk = self.log_dir.disk();
+        let path = self.dir.join(remote.file_name());
+        match self.remote.as_ref().map(|old| self.dir.join(old.file_name())) {
+            Some(old) if old == path => {}
+            Some(old) if stored::exists(&**disk, &old)? => disk.rename(&old, &path).during("rename", &old)?,
+            _ => drop(disk.create(&path).during("create", &path)?),
+        }
+        self.remote = Some(Box::new(remote));
+        self.sync.record_dir_change();
+        Ok(())
+    }
+}
