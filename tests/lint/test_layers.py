@@ -6,8 +6,8 @@ from pathlib import Path
 SOURCE = Path(__file__).resolve().parents[2] / "broker/server/src"
 LOWEST_FIRST = """
     probe process network config metrics disk tls authorization rpc metadata quotas recovery replicas cleaner
-    membership authentication fetcher coordinator groups transactions queues mirror activity console observability
-    balancing bootstrap api broker lib
+    membership authentication fetcher tier coordinator groups transactions queues mirror activity console
+    observability balancing bootstrap api broker lib
 """
 
 

@@ -13,6 +13,7 @@ pub mod replication;
 pub mod reset;
 pub mod rights;
 pub mod text;
+pub mod tier;
 pub mod time;
 pub mod transactions;
 pub mod users;

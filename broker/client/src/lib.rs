@@ -57,6 +57,7 @@ pub use ottla_types::move_plan::{
     MovePlanStatus, MoveWait, NewMovePlan, PlannedMove,
 };
 pub use ottla_types::share::{DueJobs, QueueStatus, RecordCounts};
+pub use ottla_types::tier;
 pub use ottla_types::tolerance;
 pub use partitioner::murmur2;
 pub use producer::{Acks, Delivered, Delivery, OutgoingRecord, Producer, ProducerOptions};

@@ -19,6 +19,7 @@ pub mod quorum;
 pub mod quota;
 pub mod recovery;
 pub mod replication;
+pub mod restore;
 pub mod share;
 pub mod tolerance;
 pub mod transaction;

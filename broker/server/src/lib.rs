@@ -36,6 +36,7 @@ mod quotas;
 pub mod recovery;
 mod replicas;
 mod rpc;
+mod tier;
 mod tls;
 mod transactions;
 

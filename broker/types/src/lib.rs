@@ -20,6 +20,7 @@ pub mod scram;
 pub mod security;
 pub mod settings;
 pub mod share;
+pub mod tier;
 pub mod tolerance;
 mod transaction;
 

@@ -7,6 +7,7 @@ mod mirrors;
 mod placement;
 mod security;
 mod storage;
+mod tier;
 
 use crate::text::{count, ids, shell_word};
 use ottla_client::tolerance::Tolerance;
@@ -189,6 +190,7 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
     findings.add_groups(&reports, lag_limit);
     findings.add_hidden(&reports, lag_limit);
     findings.add_near_limits(&reports);
+    findings.add_tiers(&reports);
     findings.add_tolerance(admin.tolerance().await);
     findings.notices.extend(placement::assignments(&admin, &status).await.unwrap_or_else(|error| {
         vec![problem("the assignments cannot be checked", error.to_string(), "`ottla cluster rebalance`")]

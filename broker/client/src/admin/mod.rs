@@ -23,6 +23,7 @@ mod producers;
 mod quotas;
 mod redrive;
 mod share_groups;
+mod tier;
 mod tolerance;
 mod topics;
 mod transactions;

@@ -7,7 +7,7 @@
 use super::draft::Draft;
 use super::{ApiError, Controller, ControllerResult, Reply, is_valid_topic_name, moves, sweep};
 use crate::metadata::record::{self, PartitionChange, brokers, directory_bytes, topic_id_bytes};
-use crate::metadata::{ConfigResource, Image, LOST_DIRECTORY, PartitionImage};
+use crate::metadata::{ConfigResource, Image, LOST_DIRECTORY, PartitionImage, feature};
 use crate::recovery::Generation;
 use ottla_types::{
     BrokerId, DirectoryId, ErrorCode, INTERNAL_TOPICS, LeaderEpoch, ProducerId, TopicId, TopicIdPartition,
@@ -41,6 +41,9 @@ pub struct ReportedLog {
     pub is_intact: bool,
     /// An administrator has adopted or cut this log, and wants it served.
     pub is_repaired: bool,
+    /// The log may have earlier records in this folder of the bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tier_id: Option<u64>,
 }
 
 /// The result of a [`LogReport`].
@@ -96,6 +99,7 @@ impl Controller {
             adopter.result.refused.extend(log.is_repaired.then(|| log.partition.clone()));
             return Ok(());
         };
+        adopter.adopt_tier(key.topic_id, log);
         if adopter.draft.image.partition(key).is_none() {
             adopter.create_partitions(key.topic_id, self.min_partitions(name).max(key.partition + 1), log)?;
         }
@@ -181,6 +185,27 @@ impl Adopter {
                 value: Some(value.to_owned()),
             });
         }
+    }
+
+    /// A topic that became tiered after the metadata was written stays so, and keeps its records in the bucket.
+    fn adopt_tier(&mut self, topic: TopicId, log: &ReportedLog) {
+        let known = self.draft.image.latest_tier(topic).map(|tier| tier.tier_id);
+        let Some(tier_id) = log.tier_id.filter(|_| log.tier_id > known) else { return };
+        // The log proves that the lost metadata had this level.
+        if self.draft.image.feature(feature::METADATA_VERSION) < feature::TIERED_STORAGE {
+            self.draft.push(record::FeatureLevel {
+                name: feature::METADATA_VERSION.to_owned(),
+                level: feature::TIERED_STORAGE,
+            });
+        }
+        let resource = ConfigResource::topic(&*log.partition.topic);
+        self.draft.push(record::Config {
+            resource_type: resource.kind.id(),
+            resource_name: resource.name,
+            key: ottla_types::tier::ENABLE.to_owned(),
+            value: Some(true.to_string()),
+        });
+        self.draft.push(record::TopicTier::new(topic, tier_id, record::TierStage::Enabled));
     }
 
     /// Extends the topic to `count` partitions with placeholders, which stay offline until a log is reported.

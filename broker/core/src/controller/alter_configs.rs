@@ -118,6 +118,7 @@ impl Controller {
             super::share_configs::check(&draft.image, &self.config.file, key, value)?;
             validate_configs::check_listener(&draft.image, key)?;
             self.check_mirror_setting(key)?;
+            Self::check_default_policy(&draft.image, key, value)?;
             self.check_placement_setting(&resource.name, key, value)?;
         }
         if resource.kind == ConfigResourceKind::Group {
@@ -130,6 +131,12 @@ impl Controller {
             check_cleanup_policy(&resource.name, after.get(CLEANUP_POLICY).map(String::as_str))?;
         }
         self.check_setting_memory(&draft.image, resource, &before, after)?;
+        if resource.kind == ConfigResourceKind::Topic
+            && let Some(topic) = draft.image.topic_id(&resource.name)
+        {
+            let is_tiered = self.check_tiering(&draft.image, &resource.name, after)?;
+            draft.set_tiered(topic, is_tiered);
+        }
         let previous = draft.image.clone();
         let record = |key: &String, value: Option<&String>| Config {
             resource_type: resource.kind.id(),

@@ -49,6 +49,7 @@ mod suspicion;
 mod sweep;
 #[cfg(test)]
 mod tests;
+mod tier;
 mod topics;
 mod unclean_recovery;
 mod validate_configs;
@@ -75,6 +76,7 @@ pub use reassign::{ReassignmentTarget, reassignments};
 pub use registration::RegisterBroker;
 pub use request::{ControllerResult, Reply, Request};
 pub use scram::ScramAlteration;
+pub use tier::{RestoredTier, TierCommand, TopicToRestore};
 pub(crate) use topics::brokers as placement_brokers;
 pub use topics::{
     Assignment, CreateTopic, CreatedTopic, DeleteTopicResult, NewPartitions, TopicRef, is_valid_topic_name,
@@ -230,6 +232,7 @@ impl Controller {
             Request::SubmitProposal { plan, expected } => self.submit_proposal(plan, &expected),
             Request::AlterMovePlan { name, action } => self.alter_move_plan(&name, action),
             Request::Mirror { name, at, command } => self.alter_mirror(&name, at, command),
+            Request::Tier(command) => self.alter_tier(command),
             Request::DescribeMovePlans => self.describe_move_plans(),
             Request::UpdateFeatures { updates, validate_only } => {
                 self.update_features(&updates, validate_only)

@@ -10,7 +10,7 @@ const BLOCK_SIZE: i64 = 1_000;
 
 impl Controller {
     pub(super) fn allocate_producer_ids(&mut self, id: BrokerId, epoch: BrokerEpoch) -> ControllerResult {
-        if let Err(error) = self.check_broker(id, epoch) {
+        if let Err(error) = self.check_broker(id, epoch).and_then(|_| self.check_not_restoring()) {
             return ControllerResult::reply(Reply::ProducerIds(Err(error)));
         }
         let from = self.image.next_producer_id().0;

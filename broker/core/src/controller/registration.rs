@@ -136,6 +136,7 @@ impl Controller {
             return Err(ApiError::new(ErrorCode::InvalidRegistration, message));
         }
         self.check_features(&request.features)?;
+        self.check_bucket_of_broker(&request.features)?;
         self.check_directories(request)
     }
 

@@ -104,6 +104,8 @@ pub enum Request {
         at: ottla_types::TimestampMs,
         command: super::MirrorCommand,
     },
+    /// Sent only at metadata version 9 or later.
+    Tier(super::TierCommand),
     UpdateFeatures {
         updates: Vec<FeatureUpdate>,
         validate_only: bool,
@@ -173,6 +175,7 @@ pub enum Reply {
     MovePlans(Result<Vec<MovePlanStatus>, ApiError>),
     /// A message for each item that was left out.
     Mirror(Result<Vec<String>, ApiError>),
+    Tier(Result<(), ApiError>),
     /// An error names the first feature that was rejected.
     UpdateFeatures(Result<(), (String, ApiError)>),
     /// One result per user.

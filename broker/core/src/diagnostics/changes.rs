@@ -101,6 +101,7 @@ impl Changes {
             | Request::AlterPartition { .. }
             | Request::AssignReplicas(_)
             | Request::Mirror { .. }
+            | Request::Tier(_)
             | Request::ReportLogs(_)
             | Request::AllocateProducerIds { .. } => Self::default(),
         }

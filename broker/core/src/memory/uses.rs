@@ -30,6 +30,8 @@ pub enum Use {
     Console,
     /// The measurements and the planning of the active controller.
     Balancer,
+    /// The buffers of tiered storage, on a broker that has a bucket.
+    Tier,
 }
 
 /// How a use grows beyond its minimum.
@@ -44,7 +46,7 @@ pub(super) enum Borrowing {
 }
 
 impl Use {
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::Topics,
         Self::Settings,
         Self::Acls,
@@ -64,6 +66,7 @@ impl Use {
         Self::Mirrors,
         Self::Console,
         Self::Balancer,
+        Self::Tier,
     ];
 
     /// The uses whose growth the controller admits for all brokers.
@@ -92,6 +95,7 @@ impl Use {
             Self::Mirrors => "mirrors",
             Self::Console => "console",
             Self::Balancer => "balancer",
+            Self::Tier => "tiered_storage",
         }
     }
 
@@ -125,6 +129,7 @@ impl Use {
             Self::Mirrors => "pause some mirrors",
             Self::Console => "run fewer searches",
             Self::Balancer => "delete unused topics",
+            Self::Tier => "tier fewer partitions",
         }
     }
 
@@ -148,7 +153,7 @@ impl Use {
     /// The memory that this use can have whatever the others hold.
     pub(super) const fn minimum_bytes(self, limit_bytes: usize) -> usize {
         let per_kibibyte = match self {
-            Self::Segments | Self::Balancer => 0,
+            Self::Segments | Self::Balancer | Self::Tier => 0,
             Self::Acls | Self::Users => 2,
             Self::Settings | Self::Console => 4,
             Self::Offsets
@@ -183,7 +188,8 @@ impl Use {
             | Self::Responses
             | Self::Replication
             | Self::Cleaner
-            | Self::Balancer => return None,
+            | Self::Balancer
+            | Self::Tier => return None,
         };
         Some(limit_bytes / 1024 * per_kibibyte)
     }
@@ -214,7 +220,7 @@ impl Use {
             | Self::Offsets
             | Self::Transactions
             | Self::Connections => Borrowing::All,
-            Self::PendingOffsets | Self::Producers | Self::Queues => Borrowing::Half,
+            Self::PendingOffsets | Self::Producers | Self::Queues | Self::Tier => Borrowing::Half,
             Self::FetchSessions
             | Self::Responses
             | Self::Replication

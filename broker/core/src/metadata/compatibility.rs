@@ -1,4 +1,4 @@
-//! Pins the records of metadata versions 3 to 8 and the snapshot, and requires a fixture for every kind of record.
+//! Pins the records of metadata versions 3 to 9 and the snapshot, and requires a fixture for every kind of record.
 //!
 //! The fixtures never change. Up to level 3, they have the bytes of the released build 4633718.
 
@@ -21,6 +21,7 @@ const LEVELS: [&[u8]; METADATA_VERSION_MAX as usize] = [
     // Level 7 changes the meaning of ACLs, and has no record of its own.
     &[],
     include_bytes!("fixtures/level-8.bin"),
+    include_bytes!("fixtures/level-9.bin"),
 ];
 
 fn level_3() -> Vec<MetadataRecord> {
@@ -196,6 +197,22 @@ fn the_bytes_of_level_8_are_still_read_and_written() {
     let records = [handover.into(), topic.into(), partition.into()];
     assert_eq!(decode(Bytes::from_static(LEVELS[7])).unwrap(), records);
     assert_eq!(encode(&records), LEVELS[7]);
+}
+
+#[test]
+fn the_bytes_of_level_9_are_still_read_and_written() {
+    let tier = TopicTier {
+        topic_id: vec![9; 16].into(),
+        tier_id: 7,
+        stage: TierStage::Retired as i32,
+        restored_ends: vec![3, 4],
+    };
+    let restore = RestoreStage::Finished as i32;
+    let claim =
+        BucketClaim { root: "r".into(), number: 3, token: 5, generation: 4, is_confirmed: true, restore };
+    let records = [tier.into(), claim.into()];
+    assert_eq!(decode(Bytes::from_static(LEVELS[8])).unwrap(), records);
+    assert_eq!(encode(&records), LEVELS[8]);
 }
 
 #[test]

@@ -21,7 +21,7 @@ pub struct ImageDelta {
     pub configs: BTreeSet<ConfigResource>,
     /// Brokers that registered, changed or were unregistered.
     pub brokers: BTreeSet<BrokerId>,
-    /// The cluster id or a feature's level changed.
+    /// The cluster id, a feature's level or the cluster's folders in its bucket changed.
     pub cluster: bool,
     /// A SCRAM credential was set or deleted.
     pub scram: bool,
@@ -84,7 +84,9 @@ impl ImageDelta {
     #[must_use]
     pub fn between(old: &Image, new: &Image) -> Self {
         let mut delta = Self {
-            cluster: old.cluster_id != new.cluster_id || old.features != new.features,
+            cluster: old.cluster_id != new.cluster_id
+                || old.features != new.features
+                || old.bucket_claim != new.bucket_claim,
             scram: old.scram_users != new.scram_users,
             client_quotas: old.client_quotas != new.client_quotas,
             producer_ids: old.next_producer_id != new.next_producer_id,
@@ -105,6 +107,9 @@ impl ImageDelta {
             if old.mirror_topic(*id) != new.mirror_topic(*id) {
                 delta.add_partitions(new, *id);
             }
+        }
+        for id in new.tiers.keys().filter(|id| old.latest_tier(**id) != new.latest_tier(**id)) {
+            delta.add_tier(new, *id);
         }
         let brokers = old.brokers.keys().chain(new.brokers.keys());
         delta.brokers.extend(brokers.filter(|id| old.brokers.get(*id) != new.brokers.get(*id)));
@@ -131,7 +136,8 @@ impl ImageDelta {
     /// Adds the changes of `record`, which must not have been replayed into `image` yet.
     pub(super) fn add_record(&mut self, image: &Image, record: &MetadataRecord) -> Result<(), ReplayError> {
         match record.kind.as_ref().ok_or(ReplayError::UnknownKind)? {
-            Kind::Cluster(_) | Kind::FeatureLevel(_) => self.cluster = true,
+            Kind::Cluster(_) | Kind::FeatureLevel(_) | Kind::BucketClaim(_) => self.cluster = true,
+            Kind::TopicTier(tier) => self.add_tier(image, parse_topic_id(&tier.topic_id)?),
             Kind::RegisterBroker(broker) => {
                 self.brokers.insert(BrokerId(broker.broker_id));
             }
@@ -180,6 +186,12 @@ impl ImageDelta {
     fn add_partitions(&mut self, image: &Image, topic_id: TopicId) {
         let count = image.topic(topic_id).map_or(0, |topic| topic.partitions.len() as i32);
         self.partitions.extend((0..count).map(|partition| TopicIdPartition { topic_id, partition }));
+    }
+
+    fn add_tier(&mut self, image: &Image, topic_id: TopicId) {
+        self.cluster = true;
+        self.add_partitions(image, topic_id);
+        self.configs.extend(image.topic(topic_id).map(|topic| ConfigResource::topic(&*topic.name)));
     }
 
     fn add_removal(&mut self, image: &Image, id: TopicId) {

@@ -12,8 +12,12 @@ pub const METADATA_VERSION_MIN: i32 = 1;
 /// The highest supported level of [`METADATA_VERSION`]. Level 1 has the records with tags 1 to 13; level 2
 /// adds [`super::record::VotePreference`]; level 3 adds the records of [`SECURITY_RECORDS`], level 4
 /// those of [`MOVE_PLANS`], level 5 those of [`MIRRORS`], and level 6 those of [`PLACEMENT`]. Level 7 gives
-/// ACLs the meaning of [`NETWORK_ACLS`], and level 8 adds the records of [`HANDOVERS`].
-pub const METADATA_VERSION_MAX: i32 = 8;
+/// ACLs the meaning of [`NETWORK_ACLS`]. Level 8 adds the records of [`HANDOVERS`], and level 9 those of
+/// [`TIERED_STORAGE`].
+pub const METADATA_VERSION_MAX: i32 = 9;
+
+/// The first level at which a log can have records that are only in a bucket.
+pub const TIERED_STORAGE: i32 = ottla_types::tier::FEATURE_LEVEL as i32;
 
 /// The first level that stores a mirror's handovers, the origin of its settings, and doubts about compacted copies.
 pub const HANDOVERS: i32 = 8;
@@ -71,6 +75,9 @@ pub const EXCLUSIVE_CONTROLLERS: i32 = 6;
 
 /// A broker that accepts no connections of the quorum, and so cannot vote, registers with this name.
 pub const BROKER_ONLY: &str = "ottla.role.broker";
+
+/// A broker that has an `ottla.tier.url` registers with this name.
+pub const BUCKET: &str = "ottla.tier.bucket";
 
 /// The range with which a name that is never finalized is registered.
 #[must_use]

@@ -11,7 +11,7 @@ use super::membership::{Membership, NodeId};
 use super::mirrors::{MirrorImage, MirrorTopicImage};
 use super::move_plans::MovePlanImage;
 use super::placement::Loads;
-use super::record::{Endpoint, FeatureRange, Preference};
+use super::record::{BucketClaim, Endpoint, FeatureRange, Preference, TopicTier};
 use super::replica_index::ReplicaIndex;
 use super::resource::ConfigResource;
 use super::scram::ScramUser;
@@ -46,6 +46,9 @@ pub struct Image {
     pub(super) move_plans: OrdMap<u64, MovePlanImage>,
     pub(super) mirrors: OrdMap<String, MirrorImage>,
     pub(super) mirror_topics: OrdMap<TopicId, MirrorTopicImage>,
+    pub(super) tiers: OrdMap<TopicId, Arc<TopicTier>>,
+    pub(super) retired_tiers: OrdSet<(TopicId, u64)>,
+    pub(super) bucket_claim: Option<Arc<BucketClaim>>,
     pub(super) partition_count: usize,
     pub(super) configs: OrdMap<ConfigResource, Arc<BTreeMap<String, String>>>,
     pub(super) client_quotas: ClientQuotas,

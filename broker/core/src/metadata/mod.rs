@@ -39,6 +39,7 @@ mod snapshot;
 mod stray;
 #[cfg(test)]
 mod tests;
+mod tiers;
 
 pub use acls::Acls;
 pub use batch::{DecodeError, FORMAT_VERSION, decode, encode};

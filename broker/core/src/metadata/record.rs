@@ -18,6 +18,7 @@ pub use super::mirror_record::{
 };
 pub use super::move_record::{IntendedReplicas, MoveChange, MovePlan, MoveStage, PlanState, RemoveMovePlan};
 pub use super::quota_record::{ClientQuota, QuotaEntityPart, QuotaLimit};
+pub use super::tiers::{BucketClaim, RestoreStage, TierStage, TopicTier};
 
 /// One change to the cluster metadata.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -25,7 +26,7 @@ pub struct MetadataRecord {
     /// `None` only while a record of a newer version is being decoded.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31"
     )]
     pub kind: Option<Kind>,
 }
@@ -75,6 +76,8 @@ kinds! {
     "27" MirrorPartition,
     "28" IntendedReplicas,
     "29" MirrorHandover,
+    "30" TopicTier,
+    "31" BucketClaim,
 }
 
 /// The identity of the cluster; the first record of its log.

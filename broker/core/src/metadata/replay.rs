@@ -118,6 +118,8 @@ impl Image {
             Kind::MirrorItem(item) => self.set_mirror_item(item)?,
             Kind::MirrorTopic(topic) => self.set_mirror_topic(topic)?,
             Kind::MirrorPartition(partition) => self.set_mirror_partition(partition)?,
+            Kind::TopicTier(tier) => self.set_tier(tier)?,
+            Kind::BucketClaim(claim) => self.bucket_claim = Some(Arc::new(claim.clone())),
             Kind::EndPermit(end) => {
                 let id = BrokerId(end.broker_id);
                 if self.permits.get(&id).is_some_and(|permit| permit.epoch == end.permit_epoch) {
@@ -270,6 +272,7 @@ impl Image {
         self.partition_count -= topic.partitions.len();
         self.topic_ids.remove(&topic.name);
         self.record_deletion(id);
+        self.remove_tier(id);
         self.remove_mirror_topic(&topic);
         self.footprint.topic_bytes -= footprint::topic_bytes(&topic.name);
         let resource = ConfigResource::topic(&*topic.name);

@@ -127,6 +127,7 @@ impl Image {
         records.extend(self.displaced_records());
         self.move_plan_records(&mut records);
         self.mirror_records(&mut records);
+        self.tier_records(&mut records);
         records
     }
 }

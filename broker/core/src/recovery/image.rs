@@ -94,6 +94,9 @@ pub fn next_image(
         match &mut record.kind {
             Some(Kind::RegisterBroker(_) | Kind::VotePreference(_) | Kind::GrantPermit(_)) => continue,
             Some(Kind::MovePlan(_) | Kind::MoveChange(_) | Kind::IntendedReplicas(_)) => continue,
+            Some(Kind::TopicTier(tier)) if replaced.iter().any(|id| tier.topic_id == topic_id_bytes(*id)) => {
+                continue;
+            }
             Some(Kind::Partitions(topic)) => {
                 topic.partitions.iter_mut().for_each(|it| reset(it, first_epoch))
             }

@@ -20,6 +20,7 @@ use bytes::Bytes;
 use ottla_types::balance;
 use ottla_types::mirror::{MirrorRequest, MirrorResponse};
 use ottla_types::move_plan::{MovePlanAction, MovePlanStatus, NewMovePlan};
+use ottla_types::tier::{TierRequest, TierResponse};
 use ottla_types::tolerance::{Tolerance, TopicRules};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -86,6 +87,8 @@ pub enum AdminRequest {
     ApproveProposal(balance::Approval),
     /// Describes or changes mirrors.
     Mirror(MirrorRequest),
+    /// Describes tiered storage, or restores the cluster from it.
+    Tier(TierRequest),
     /// Permanently removes a broker from the cluster.
     Unregister {
         broker: i32,
@@ -139,6 +142,7 @@ pub enum AdminResponse {
     Backup(Bytes),
     Disconnected(Disconnected),
     Mirror(MirrorResponse),
+    Tier(TierResponse),
     Balance(Box<balance::Answer>),
     MovePlan(MovePlanStatus),
     MovePlans {

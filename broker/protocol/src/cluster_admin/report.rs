@@ -1,5 +1,6 @@
 //! The reports that a broker produces without the controller, for `ottla cluster health`.
 
+use ottla_types::tier::TierReport;
 use serde::{Deserialize, Serialize};
 
 /// The lag, in milliseconds, from which an in-sync follower is reported as slow.
@@ -80,6 +81,8 @@ pub struct BrokerReport {
     pub ineffective_acls: String,
     /// The limits that it has nearly used up, or at which it has recently refused something.
     pub near_limits: Vec<NearLimit>,
+    /// `None` if it has no bucket.
+    pub tier: Option<TierReport>,
     /// The findings that the other fields leave out, because the client may not describe their groups or topics.
     pub hidden: HiddenFindings,
 }

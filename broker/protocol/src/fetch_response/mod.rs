@@ -68,6 +68,8 @@ pub struct PartitionData {
     pub replicated: Option<Replicated>,
     /// Sent to a follower that fetches below it: the leader may lack tombstones below this offset (v12+).
     pub purged_offset: Option<i64>,
+    /// Sent to the followers of a tiered partition only (v12+).
+    pub tiered: Option<Tiered>,
     pub records: Records,
 }
 
@@ -90,6 +92,7 @@ impl PartitionData {
             current_leader: None,
             replicated: None,
             purged_offset: None,
+            tiered: None,
             records: Records::Empty,
         }
     }
@@ -145,6 +148,23 @@ impl Replicated {
     /// Reads the content of the tagged field.
     pub fn read(field: &mut Reader) -> Result<Self, WireError> {
         Ok(Self { partition_epoch: field.i32()?, offset: field.i64()? })
+    }
+}
+
+/// An Ottla extension that tells a follower which records it need not have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Tiered {
+    pub tier_id: u64,
+    /// The bucket has the records below this offset. With `OFFSET_MOVED_TO_TIERED_STORAGE`, the follower starts here.
+    pub offset: i64,
+}
+
+impl Tiered {
+    pub const TAG: i32 = Replicated::TAG + 2;
+
+    /// Reads the content of the tagged field.
+    pub fn read(field: &mut Reader) -> Result<Self, WireError> {
+        Ok(Self { tier_id: field.i64()?.cast_unsigned(), offset: field.i64()? })
     }
 }
 
@@ -353,7 +373,9 @@ fn put_partition_tags(out: &mut impl Sink, partition: &PartitionData) {
     let tags =
         usize::from(partition.diverging_epoch.is_some()) + usize::from(partition.current_leader.is_some());
     out.varint(
-        tags + usize::from(partition.replicated.is_some()) + usize::from(partition.purged_offset.is_some()),
+        tags + usize::from(partition.replicated.is_some())
+            + usize::from(partition.purged_offset.is_some())
+            + usize::from(partition.tiered.is_some()),
     );
     if let Some(end) = partition.diverging_epoch {
         out.varint(0);
@@ -379,6 +401,12 @@ fn put_partition_tags(out: &mut impl Sink, partition: &PartitionData) {
         out.varint(PartitionData::PURGED_OFFSET_TAG as usize);
         out.varint(8);
         out.i64(offset);
+    }
+    if let Some(tiered) = partition.tiered {
+        out.varint(Tiered::TAG as usize);
+        out.varint(8 + 8);
+        out.i64(tiered.tier_id.cast_signed());
+        out.i64(tiered.offset);
     }
 }
 

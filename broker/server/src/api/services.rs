@@ -23,6 +23,7 @@ use crate::queues::Queues;
 use crate::quotas::ClientUsage;
 use crate::replicas::Replicas;
 use crate::replicas::move_dirs::DirMover;
+use crate::tier::Tier;
 use crate::transactions::{MarkerWriter, StallWatch, TransactionCoordinator};
 use ottla_core::fetch_session;
 use ottla_storage::LogDirs;
@@ -50,6 +51,8 @@ pub struct Services {
     pub stall_watch: Arc<StallWatch>,
     pub mirrors: Arc<Mirrors>,
     pub queues: Arc<Queues>,
+    /// `None` without a bucket.
+    pub tier: Option<Arc<Tier>>,
     pub activity: Arc<Monitor>,
     pub console_sessions: Arc<Sessions>,
     pub metrics: Arc<Metrics>,

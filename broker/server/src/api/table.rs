@@ -25,7 +25,7 @@ apis! { |context, request|
     Produce: Replication, PerResource => produce::handle(context, request).await;
     Fetch: LongPoll, PerResource
         => fetch::handle(context, &mut fetch::FetchRequest::from_message(request, context.version)).await;
-    ListOffsets: Brief, PerResource => list_offsets::handle(context, &request);
+    ListOffsets: Brief, PerResource => list_offsets::handle(context, &request).await;
     Metadata: Brief, PerResource,
         first duplicates::metadata(&mut request)
         => metadata::handle_unless_outdated(context, request).await;

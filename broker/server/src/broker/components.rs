@@ -7,7 +7,7 @@ use crate::authentication::Authenticator;
 use crate::authorization::Authorization;
 use crate::balancing::{self, LoadReporter};
 use crate::cleaner::Cleaner;
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, NodeRole};
 use crate::groups::lag::LagMeter;
 use crate::groups::{GroupCoordinator, GroupMetrics};
 use crate::membership::registration::Registration;
@@ -20,16 +20,18 @@ use crate::observability::diagnostics::quorum::QuorumMonitor;
 use crate::observability::health::BrokerHealth;
 use crate::observability::limits::Limits;
 use crate::observability::logging::Levels;
+use crate::process::Host;
 use crate::process::clock::Clock;
 use crate::queues::{self, Queues};
 use crate::quotas::ClientUsage;
-use crate::replicas::Replicas;
 use crate::replicas::maintenance::{Inbox, Maintenance};
 use crate::replicas::move_dirs::DirMover;
 use crate::replicas::reporter::ReplicaReporter;
 use crate::replicas::scrub::Scrubber;
 use crate::replicas::topic_settings::is_cleanup_paused;
+use crate::replicas::{Outbox, Replicas};
 use crate::rpc::Peers;
+use crate::tier::{self, Tier};
 use crate::transactions::{Dependencies, MarkerWriter, StallWatch, TransactionCoordinator};
 use ottla_core::diagnostics::ClusterEvents;
 use ottla_core::fetch_session::{self, Cache};
@@ -61,9 +63,36 @@ pub(super) struct Base {
     pub replicas: Arc<Replicas>,
     pub dirs: Arc<LogDirs>,
     pub metadata: Arc<Metadata>,
+    pub tier: Option<Arc<Tier>>,
 }
 
 impl Base {
+    /// Adds tiered storage, if this node has a bucket and can have partitions.
+    pub fn with_tier(self, host: &Host, outbox: &Outbox) -> std::io::Result<Self> {
+        let config = &self.config;
+        let is_controller_only =
+            config.role() == NodeRole::Controller || config.settings.get(broker_key!("ottla.quorum.only"));
+        let Some(options) = config.bucket.clone().filter(|_| !is_controller_only) else { return Ok(self) };
+        let bucket = match &host.bucket {
+            Some(bucket) => bucket.clone(),
+            None => Arc::new(ottla_tier::store::Store::open(options)?),
+        };
+        let dependencies = tier::Dependencies {
+            config: config.clone(),
+            clock: self.clock,
+            metadata: self.metadata.clone(),
+            registration: self.registration.clone(),
+            replicas: self.replicas.clone(),
+            dirs: self.dirs.clone(),
+            disk: host.disk.clone(),
+        };
+        let tier = Tier::new(dependencies, bucket);
+        outbox.tier.get_or_init(|| Arc::<Tier>::downgrade(&tier));
+        let scraped = tier.clone();
+        self.metrics.add_source(move |out| scraped.write_metrics(out));
+        Ok(Self { tier: Some(tier), ..self })
+    }
+
     pub fn services(
         &self,
         levels: Levels,
@@ -136,6 +165,7 @@ impl Base {
                 registration: registration.clone(),
             }),
             activity: Monitor::new(metrics.clone(), groups.clone(), queues.clone(), lag),
+            tier: self.tier.clone(),
             console_sessions: Arc::default(),
             mirrors,
             queues,
@@ -277,6 +307,9 @@ impl Base {
         tasks.spawn(pooled(load.clone().run()));
         tasks.spawn(pooled(balancing::drive(metadata.clone(), self.metrics.clone(), move || load.pause())));
 
+        if let Some(tier) = &self.tier {
+            tier.schedule(&mut tasks);
+        }
         tasks.spawn(pooled(services.groups.clone().follow_metadata()));
         tasks.spawn(pooled(services.groups.clone().run_timers()));
         tasks.spawn(pooled(services.transactions.clone().run()));

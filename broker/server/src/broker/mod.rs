@@ -194,7 +194,8 @@ impl Broker {
             tasks.spawn(pooled(Poller { node, peers, metadata, registration }.run()));
         }
 
-        let base = Base { config, clock, metrics, peers, registration, replicas, dirs, metadata };
+        let base = Base { config, clock, metrics, peers, registration, replicas, dirs, metadata, tier: None }
+            .with_tier(&host, &outbox)?;
         let services =
             base.services(levels, node.events.clone(), authorization, authenticator, server.connections());
         let health = base.health(services.diagnostics.clone());

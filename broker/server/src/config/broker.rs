@@ -72,6 +72,8 @@ pub struct BrokerConfig {
     /// The address of the metrics and health endpoints; `None` disables them.
     pub http: Option<Endpoint>,
     pub console: Option<super::ConsoleConfig>,
+    /// The bucket of tiered storage.
+    pub bucket: Option<ottla_tier::store::Options>,
     pub net: NetConfig,
     pub tls: TlsConfig,
     pub sasl: SaslConfig,
@@ -139,6 +141,7 @@ impl BrokerConfig {
         let log_dirs = errors.note(log_dirs(&settings)).unwrap_or_default();
         let metadata_log_dir = errors.note(metadata_log_dir(&settings)).flatten();
         let http = errors.note(http_endpoint(&settings, "ottla.http.listener")).flatten();
+        let bucket = errors.note(super::tier::parse(&settings, &log_dirs)).flatten();
         let authorizer = errors.note(authorization::authorizer(&settings)).flatten();
         let overrides = errors.note(per_ip_overrides(&settings)).unwrap_or_default();
         let topology = (!lacks_listeners).then(|| Topology::parse(&settings, node_id, errors))??;
@@ -167,6 +170,7 @@ impl BrokerConfig {
             cluster_id: non_empty(settings.explicit_value("ottla.cluster.id")),
             http,
             console: None,
+            bucket,
             tls: TlsConfig::parse(&settings, &topology.protocols, topology.controller.as_ref(), errors),
             memory,
             authorizer,

@@ -43,6 +43,7 @@ mod settings;
 mod tests;
 mod text_file;
 mod threads;
+mod tier;
 mod tls;
 mod topology;
 mod warnings;

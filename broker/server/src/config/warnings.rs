@@ -78,7 +78,11 @@ impl BrokerConfig {
             && OF_BROKER.iter().any(|start| key.starts_with(start));
         let has_other_role =
             key == "process.roles" && self.role() == NodeRole::Combined && self.settings.list(key).len() == 1;
+        let lacks_bucket = self.bucket.is_none()
+            && (key.starts_with("ottla.tier.") && !value.is_empty()
+                || key == super::tier::KAFKA_SWITCH && value.trim().eq_ignore_ascii_case("true"));
         let reason = unkept_promise(key, value)
+            .or(lacks_bucket.then_some("there is no tiered storage without ottla.tier.url"))
             .or(is_of_controller.then_some("only the value on the controllers applies"))
             .or((is_of_broker && key.starts_with("ottla.console."))
                 .then_some("a dedicated controller has no console"))

@@ -30,7 +30,15 @@ impl Outcome {
 impl ReplicaFetcher {
     /// Takes the records out of `response`. Returns true if other effects may be pending.
     pub(super) fn apply_partition(&self, response: &mut FetchedPartition, now_ms: u64) -> bool {
-        let FetchedPartition { replica, fetched, records, replicated } = response;
+        let has_effects = self.apply_records(response, now_ms);
+        let was_reset = response
+            .tiered
+            .is_some_and(|tiered| self.apply_tiered(&response.replica, &response.fetched, tiered));
+        has_effects || was_reset
+    }
+
+    fn apply_records(&self, response: &mut FetchedPartition, now_ms: u64) -> bool {
+        let FetchedPartition { replica, fetched, records, replicated, .. } = response;
         let id = &replica.id;
         let mut state = replica.lock();
         if let Some(replicated) = *replicated
@@ -68,7 +76,7 @@ impl ReplicaFetcher {
                 }
             }
             if let Some(offset) = committed {
-                *high_watermark = offset.clamp(log.log_start_offset(), log.log_end_offset());
+                *high_watermark = offset.clamp(log.local_start_offset(), log.log_end_offset());
             }
         });
         if committed.is_some() {

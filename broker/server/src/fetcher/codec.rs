@@ -4,7 +4,7 @@ use crate::rpc::versions::FETCH_VERSION;
 use bytes::{BufMut, Bytes};
 use ottla_core::fetch_session::SessionRequest;
 use ottla_core::replication::{EpochEnd, FetchResult};
-use ottla_protocol::fetch_response::{PartitionData, Replicated};
+use ottla_protocol::fetch_response::{PartitionData, Replicated, Tiered};
 use ottla_protocol::wire::{Reader, WireError, put_unsigned_varint};
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
 
@@ -96,6 +96,7 @@ pub(super) struct Received {
     pub fetched: FetchResult,
     pub records: Bytes,
     pub replicated: Option<Replicated>,
+    pub tiered: Option<Tiered>,
 }
 
 /// Calls `receive` for each partition. After an error, the caller must discard them all.
@@ -137,19 +138,21 @@ fn read_partition(reader: &mut Reader) -> Result<Received, WireError> {
         records_bytes: records.len(),
     };
     let mut replicated = None;
+    let mut tiered = None;
     reader.each_tagged_field(|tag, field| {
         match tag {
             DIVERGING_EPOCH_TAG => {
                 let end = EpochEnd { epoch: LeaderEpoch(field.i32()?), end_offset: field.i64()? };
                 fetched.diverging = (end.epoch.0 >= 0).then_some(end);
             }
+            Tiered::TAG => tiered = Some(Tiered::read(field)?),
             Replicated::TAG => replicated = Some(Replicated::read(field)?),
             PartitionData::PURGED_OFFSET_TAG => fetched.purged_offset = field.i64()?,
             _ => {}
         }
         Ok(())
     })?;
-    Ok(Received { fetched, records, replicated })
+    Ok(Received { fetched, records, replicated, tiered })
 }
 
 #[cfg(test)]
@@ -214,6 +217,7 @@ mod tests {
     fn a_response_is_read_with_all_its_tagged_fields_unless_it_is_shortened() {
         let records = Bytes::from_static(b"batch");
         let replicated = Some(Replicated { partition_epoch: 5, offset: 6 });
+        let tiered = Some(Tiered { tier_id: 11, offset: 12 });
         let partition = PartitionData {
             high_watermark: 1,
             log_start_offset: 2,
@@ -222,6 +226,7 @@ mod tests {
             current_leader: Some(wire::LeaderAndEpoch { leader_id: 0, leader_epoch: 0 }),
             replicated,
             purged_offset: Some(7),
+            tiered,
             records: Records::Bytes(records.clone()),
             ..PartitionData::empty(8, ErrorCode::FencedLeaderEpoch)
         };
@@ -243,7 +248,7 @@ mod tests {
             purged_offset: 7,
             records_bytes: 5,
         };
-        assert_eq!(read, [(id(9, 8), Received { fetched, records, replicated })]);
+        assert_eq!(read, [(id(9, 8), Received { fetched, records, replicated, tiered })]);
         assert!((0..body.len()).all(|length| read_response(body.slice(..length), |_, _| ()).is_err()));
     }
 }

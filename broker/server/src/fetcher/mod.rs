@@ -13,6 +13,7 @@ mod log_start;
 mod manager;
 pub mod replica_fetcher;
 mod requests;
+mod tier;
 mod truncation;
 
 pub use manager::ReplicaFetcherManager;

@@ -14,7 +14,7 @@ use ottla_client::Connection;
 use ottla_core::fetch_session::SessionRequest;
 use ottla_core::replication::streams::{StreamId, Traffic};
 use ottla_core::replication::{FetchResult, Fetcher, Follower, InitialFetchState};
-use ottla_protocol::fetch_response::Replicated;
+use ottla_protocol::fetch_response::{Replicated, Tiered};
 use ottla_protocol::wire::WireError;
 use ottla_types::{BrokerId, TopicIdPartition};
 use parking_lot::Mutex;
@@ -69,6 +69,7 @@ pub(super) struct FetchedPartition {
     pub(super) fetched: FetchResult,
     pub(super) records: Bytes,
     pub(super) replicated: Option<Replicated>,
+    pub(super) tiered: Option<Tiered>,
 }
 
 enum Step {
@@ -287,12 +288,12 @@ impl ReplicaFetcher {
         known: &mut KnownReplicas,
         partitions: &mut Vec<FetchedPartition>,
     ) -> Result<ResponseHead, WireError> {
-        codec::read_response(body, |id, Received { fetched, records, replicated }| {
+        codec::read_response(body, |id, Received { fetched, records, replicated, tiered }| {
             let Some((replica, metrics)) = known.take(id, &self.context.replicas) else { return };
             if !records.is_empty() {
                 metrics.replication_bytes_in.fetch_add(records.len() as u64, Ordering::Relaxed);
             }
-            partitions.push(FetchedPartition { replica, fetched, records, replicated });
+            partitions.push(FetchedPartition { replica, fetched, records, replicated, tiered });
         })
     }
 

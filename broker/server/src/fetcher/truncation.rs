@@ -23,7 +23,7 @@ pub(super) enum Truncation {
 impl Truncation {
     /// The committed offsets that this removes, unless they have expired or are an unfinished copy.
     fn committed(self, log: &Log, high_watermark: Offset) -> Range<Offset> {
-        let (start, end) = (log.log_start_offset(), high_watermark.min(log.log_end_offset()));
+        let (start, end) = (log.local_start_offset(), high_watermark.min(log.log_end_offset()));
         match self {
             Self::To(offset) => offset.max(start)..end,
             Self::Recopy { .. } if log.purged_offset() <= log.log_end_offset() => start..end,
@@ -104,7 +104,7 @@ impl ReplicaFetcher {
             {
                 tracing::info!(target: EFFECTS_TARGET, %replica, from, to, fully, suppressed, "truncating to match the leader");
             }
-            *high_watermark = (*high_watermark).clamp(log.log_start_offset(), to);
+            *high_watermark = (*high_watermark).clamp(log.local_start_offset(), to);
             (done.is_some() || from != to || bytes != log.size_bytes()).then(|| follower_log(log))
         })?
     }

@@ -7,9 +7,11 @@
 use super::positions::Position;
 use crate::metadata::Metadata;
 use crate::process::clock::Clock;
-use crate::replicas::Replicas;
+use crate::replicas::remote::{RemoteRange, TimeQuery};
+use crate::replicas::{Partition, Replicas};
 use crate::rpc::Peers;
 use crate::rpc::progress::{MAX_PROBES, Probe, Progress};
+use futures::{StreamExt, stream};
 use ottla_core::diagnostics::{PartitionLag, Remainder};
 use ottla_core::metadata::Image;
 use ottla_runtime::pooled;
@@ -23,6 +25,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Bounds the search for a record behind markers and aborted batches, to about 65,000 batches. The replica is
 /// unlocked between the steps.
 const MAX_SEARCH_STEPS: usize = 96;
+const BUCKET_LOOKUPS: usize = 16;
+/// After this time, the age of a lag that begins in the bucket stays unknown for this measurement.
+const BUCKET_TIMEOUT: Duration = Duration::from_millis(500);
 /// The offset of a probe for a group without a position.
 pub(super) const NO_OFFSET: Offset = -1;
 
@@ -120,14 +125,40 @@ pub async fn probe_local(replicas: &Arc<Replicas>, probes: Vec<Probe>) -> Vec<(P
     }
     let replicas = replicas.clone();
     let probed = ottla_runtime::spawn_blocking(move || {
-        let of_probe =
-            |probe: Probe| (probe, ottla_storage::cache_only::retry(|| progress(&replicas, &probe)));
-        probes.into_iter().map(of_probe).collect()
+        let mut remote = Vec::new();
+        let mut probed = Vec::new();
+        for probe in probes {
+            let mut range = None;
+            let found = ottla_storage::cache_only::retry(|| progress(&replicas, &probe, &mut range));
+            remote.extend(range.map(|range| (probed.len(), range)));
+            probed.push((probe, found));
+        }
+        (probed, remote)
     });
-    probed.await.unwrap_or_default()
+    let (mut probed, remote) = probed.await.unwrap_or_default();
+    if remote.is_empty() {
+        return probed;
+    }
+    let look_up = |(index, (replica, range)): (usize, RemoteUnread)| async move {
+        (index, replica.find_remote(range, TimeQuery::AtStart).await)
+    };
+    let mut times = stream::iter(remote)
+        .map(look_up)
+        .buffer_unordered(BUCKET_LOOKUPS)
+        .take_until(tokio::time::sleep(BUCKET_TIMEOUT))
+        .boxed();
+    while let Some((index, time)) = times.next().await {
+        if let (Some(progress), Ok(Some(found))) = (&mut probed[index].1, time) {
+            progress.time_ms = Some(found.timestamp);
+        }
+    }
+    probed
 }
 
-fn progress(replicas: &Replicas, probe: &Probe) -> Option<Progress> {
+/// The unread records of a group that only the bucket has.
+type RemoteUnread = (Arc<Partition>, RemoteRange);
+
+fn progress(replicas: &Replicas, probe: &Probe, remote: &mut Option<RemoteUnread>) -> Option<Progress> {
     let replica = replicas.topic_by_id(probe.topic_id)?.partition(probe.partition)?;
     let high_watermark = replica.lock_unless_hung()?.leader().ok()?.latest_offset().ok()?;
     let mut progress =
@@ -139,6 +170,10 @@ fn progress(replicas: &Replicas, probe: &Probe) -> Option<Progress> {
     for _ in 0..MAX_SEARCH_STEPS {
         let state = replica.lock_unless_hung()?;
         let mut log = state.log().ok()?;
+        if let Some(range) = state.remote_range(&log, offset) {
+            *remote = Some((replica.clone(), range));
+            break;
+        }
         // The storage layer reports read errors itself.
         match log.first_unread(offset..high_watermark).ok()? {
             FirstUnread::StoppedAt(next_offset) => offset = next_offset,

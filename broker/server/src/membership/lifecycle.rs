@@ -163,7 +163,11 @@ impl Lifecycle {
         let features = if self.config.settings.get(broker_key!("ottla.quorum.only")) {
             feature::of_exclusive_controller()
         } else {
-            feature::registered().into_iter().chain(role.map(feature::marker)).collect()
+            let bucket = self.config.bucket.as_ref().map(|_| feature::BUCKET);
+            feature::registered()
+                .into_iter()
+                .chain(role.into_iter().chain(bucket).map(feature::marker))
+                .collect()
         };
         RegisterBroker {
             broker_id: self.config.node_id,

@@ -50,14 +50,24 @@ impl LoadedLogs {
         for (partition, topic_id) in dirs.inventory() {
             let Some(directory) = dirs.directory_of(&partition) else { continue };
             let mut latest_epoch = LeaderEpoch::NONE;
+            let mut tier_id = None;
             if let Some(log) = dirs.get(&partition) {
                 let log = log.lock();
                 let ids = log.producers().map(|producer| producer.producer_id);
                 used = ids.filter(|id| *id < MAX_ALLOCATED_PRODUCER_ID).fold(used, Ord::max);
                 latest_epoch = log.latest_epoch().unwrap_or(latest_epoch);
+                tier_id = log.tier_id();
             }
             let (is_intact, is_repaired) = (dirs.is_intact(&partition), repaired.contains(&partition));
-            logs.push(ReportedLog { partition, topic_id, directory, latest_epoch, is_intact, is_repaired });
+            logs.push(ReportedLog {
+                partition,
+                topic_id,
+                directory,
+                latest_epoch,
+                is_intact,
+                is_repaired,
+                tier_id,
+            });
         }
         // The first log of an unknown topic determines its id.
         logs.sort_by_key(|log| log.topic_id.is_none());

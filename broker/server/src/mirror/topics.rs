@@ -207,6 +207,9 @@ impl Link {
                     shared,
                 });
             }
+            warnings.extend(
+                topics.iter_mut().filter_map(|topic| topic.fit_tiering(&self.broker.metadata.image())),
+            );
             self.compare_defaults(&mut topics, &mut defaults).await;
             topics.retain(|topic| !topic.is_applied(&self.broker.metadata.image()));
             if !topics.is_empty() {

@@ -1,6 +1,6 @@
 //! The task of one share-partition. It ends with the leadership, when the state is fenced, or when it is unused.
 
-use super::log_view::{LogView, has_markers, resolve_start};
+use super::log_view::{LogView, find_start, has_markers};
 use super::partition::{LedPartition, State};
 use super::{Queues, dead_letters};
 use crate::network::RepeatLimit;
@@ -10,7 +10,6 @@ use ottla_core::group::Timestamps;
 use ottla_core::share::{
     Config, Operation, SharePartition, Snapshot, SurveyStep, UNRESOLVED, Update, Version,
 };
-use ottla_storage::cache_only;
 use ottla_types::backoff::Backoff;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 use std::sync::Arc;
@@ -241,7 +240,7 @@ impl Driver<'_> {
     async fn start_offset_for(&self, config: &Config) -> Offset {
         loop {
             let now = self.queues.broker.clock.wall_ms();
-            if let Some(offset) = cache_only::retry(|| resolve_start(&self.partition.replica, config, now)) {
+            if let Some(offset) = find_start(&self.partition.replica, config, now).await {
                 return offset;
             }
             sleep(MIN_BACKOFF).await;

@@ -2,9 +2,15 @@
 
 use crate::replicas::Partition;
 use crate::replicas::partition::ReplicaState;
+use crate::replicas::remote::TimeQuery;
 use ottla_core::share::{Config, OffsetReset};
+use ottla_storage::cache_only;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+const BUCKET_BACKOFF: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LogView {
@@ -36,7 +42,27 @@ impl LogView {
     }
 }
 
-/// Applies `share.auto.offset.reset`. Returns `None` if the leader cannot tell yet.
+/// Like [`resolve_start`], and also searches the bucket.
+pub(super) async fn find_start(
+    replica: &Arc<Partition>,
+    config: &Config,
+    now: TimestampMs,
+) -> Option<Offset> {
+    let local = cache_only::retry(|| resolve_start(replica, config, now))?;
+    let OffsetReset::ByDuration { ms } = config.offset_reset else { return Some(local) };
+    let remote = {
+        let state = replica.lock_unless_hung()?;
+        state.remote_range(&*state.log().ok()?, 0)
+    };
+    let Some(range) = remote else { return Some(local) };
+    let Ok(found) = replica.find_remote(range, TimeQuery::From((now - ms).max(0))).await else {
+        tokio::time::sleep(BUCKET_BACKOFF).await;
+        return None;
+    };
+    Some(found.map_or(local, |found| found.offset))
+}
+
+/// Applies `share.auto.offset.reset` to the local log. Returns `None` if the leader cannot tell yet.
 pub(super) fn resolve_start(replica: &Partition, config: &Config, now: TimestampMs) -> Option<Offset> {
     let replica = replica.lock_unless_hung()?;
     let visible = LogView::of(&replica).ok()?.visible(config);

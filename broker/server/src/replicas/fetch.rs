@@ -12,7 +12,8 @@ use std::time::{Duration, Instant};
 /// The pauses before a locked replica is read again double between these two.
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(1);
 const MAX_RETRY_DELAY: Duration = Duration::from_millis(100);
-/// A consumer's fetch that has nothing else to return waits this long beyond its deadline for the disk.
+/// A consumer's fetch that has nothing else to return waits this long beyond its deadline for the disk or the
+/// bucket.
 const DISK_GRACE: Duration = Duration::from_secs(5);
 
 /// One partition to read in a fetch.
@@ -136,7 +137,7 @@ impl Reads {
             return Some(self.retry_before(now + MAX_RETRY_DELAY));
         }
         // Some clients take an empty response for the end of the log.
-        let awaits_disk = self.bytes == 0 && self.budget.cold > 0 && !self.is_urgent;
+        let awaits_disk = self.bytes == 0 && self.budget.cold + self.budget.remote > 0 && !self.is_urgent;
         let deadline = if awaits_disk { self.limits.deadline + DISK_GRACE } else { self.limits.deadline };
         (now < deadline && (awaits_disk || !self.is_satisfied())).then(|| self.retry_before(deadline))
     }

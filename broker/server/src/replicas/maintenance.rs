@@ -54,7 +54,7 @@ pub fn channels() -> (Outbox, Inbox) {
         flush: flush_receiver,
         unconfirmed_locations: unconfirmed_locations.clone(),
     };
-    (Outbox { proposals, locations, flush, unconfirmed_locations }, inbox)
+    (Outbox { proposals, locations, flush, unconfirmed_locations, tier: Arc::default() }, inbox)
 }
 
 /// Schedules the disk work of the local replicas.

@@ -103,6 +103,9 @@ impl Partition {
         let mut state =
             self.lock_unless_hung().ok_or(ProduceFailed::Refused(ErrorCode::KafkaStorageError))?;
         LocalCopy::of(&state).filter(|it| it.continues(copy)).ok_or_else(changed)?;
+        if state.tier.is_backlogged && state.tier.id.is_some() {
+            return Err(ProduceFailed::Refused(ErrorCode::ThrottlingQuotaExceeded));
+        }
         let begins_with_reset =
             append.batches.first().is_some_and(|first| first.header.producer_id == RESET_PRODUCER_ID);
         if append.skips_deleted || begins_with_reset {

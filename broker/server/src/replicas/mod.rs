@@ -19,6 +19,7 @@ pub mod quota;
 pub mod read;
 pub mod ready;
 pub mod refetches;
+pub mod remote;
 pub mod reporter;
 pub mod residency;
 pub mod scrub;

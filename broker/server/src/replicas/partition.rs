@@ -10,6 +10,7 @@
 use super::load::LoadCounters;
 use super::ready::Subscribers;
 use super::refetches::Refetches;
+use super::remote::{RemoteTier, TierState};
 use super::residency::Loads;
 use super::waiters::{DataWaiters, OffsetWaiters};
 use crate::disk::{DirActivities, DirActivity};
@@ -21,8 +22,8 @@ use ottla_protocol::fetch_response::Replicated;
 use ottla_storage::{Log, LogHandle, OpenTransaction};
 use ottla_types::{BrokerId, DirectoryId, ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use parking_lot::{Mutex, MutexGuard};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, OnceLock, Weak};
 use tokio::sync::{mpsc, oneshot, watch};
 
 #[derive(Debug)]
@@ -78,6 +79,7 @@ pub struct ReplicaState {
     pub followers: Subscribers,
     pub refetches: Refetches,
     pub loads: Loads,
+    pub tier: TierState,
     /// The entries of the producer state at the last tick.
     pub producer_entries: usize,
     /// The oldest open transaction, if its coordinator should have ended it long ago (KIP-664).
@@ -129,6 +131,8 @@ pub struct Outbox {
     pub flush: mpsc::UnboundedSender<Arc<Partition>>,
     /// The number of reported locations that the controller has not confirmed yet.
     pub unconfirmed_locations: watch::Sender<usize>,
+    /// Set during the start of a broker that has a bucket.
+    pub tier: Arc<OnceLock<Weak<dyn RemoteTier>>>,
 }
 
 impl Outbox {
@@ -200,6 +204,7 @@ impl Partition {
             followers: Subscribers::default(),
             refetches: Refetches::default(),
             loads: Loads::default(),
+            tier: TierState::default(),
             producer_entries: 0,
             late_transaction: None,
         };

@@ -7,7 +7,7 @@ use ottla_core::fail_point;
 use ottla_core::replication::{
     EpochEnd, FollowerFetch, FollowerProgress, Leader, check_leader_epoch, diverging,
 };
-use ottla_protocol::fetch_response::Replicated;
+use ottla_protocol::fetch_response::{Replicated, Tiered};
 use ottla_storage::{AbortedTransaction, Log, LogSlice, ReadError, cache_only};
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset};
 
@@ -64,6 +64,8 @@ pub struct ReadResult {
     pub source: Source,
     /// Records are available, but must be read from the disk first.
     pub is_cold: bool,
+    /// Records are available, but must be read from the bucket first.
+    pub is_remote: bool,
     /// The aborted transactions in `slice` by first offset, for a `read_committed` consumer to skip.
     pub aborted: Vec<AbortedTransaction>,
     /// Records are available, but the first batch exceeds `max_bytes`.
@@ -74,6 +76,8 @@ pub struct ReadResult {
     pub replicated: Option<Replicated>,
     /// The leader's purged offset, if the fetch is below it.
     pub purged_offset: Option<Offset>,
+    /// Only the leader of a tiered partition reports this, to its followers.
+    pub tiered: Option<Tiered>,
     /// The preferred read replica, or `BrokerId::NONE`.
     pub preferred: BrokerId,
 }
@@ -89,6 +93,8 @@ impl ReadResult {
             records: None,
             source: Source::PageCache,
             is_cold: false,
+            is_remote: false,
+            tiered: None,
             aborted: Vec::new(),
             batch_exceeds_limit: false,
             diverging: None,
@@ -104,6 +110,7 @@ impl ReadResult {
         self.records = None;
         self.aborted.clear();
         self.is_cold = false;
+        self.is_remote = false;
     }
 
     pub fn bytes(&self) -> u64 {
@@ -189,7 +196,7 @@ impl ReplicaState {
         let log = &mut *lock_log(&self.log)?;
         let leader = match &mut self.role {
             Role::Leader(leader) => leader,
-            Role::Follower { high_watermark, .. } if request.any_replica => {
+            Role::Follower { high_watermark, .. } if request.any_replica && !self.tier.must_resume => {
                 return read_visible(log, request, *high_watermark);
             }
             Role::Follower { .. } => return Err(ErrorCode::NotLeaderOrFollower.into()),
@@ -198,7 +205,17 @@ impl ReplicaState {
             let found = read_result(log, leader.high_watermark(), None, Some(end));
             return Ok(ReadResult { replicated: Some(replicated(leader)), ..found });
         }
+        let mut tiered = None;
         if let Reader::Follower { broker, epoch } = request.reader {
+            if let Some(restart) = self.tier.restart_offset(log, request) {
+                let offsets = read_result(log, leader.high_watermark(), None, None);
+                return Ok(ReadResult {
+                    error: ErrorCode::OffsetMovedToTieredStorage,
+                    tiered: Some(restart),
+                    ..offsets
+                });
+            }
+            tiered = log.tier_id().map(|tier_id| Tiered { tier_id, offset: log.tiered_end_offset() });
             let fetch = FollowerFetch {
                 broker,
                 broker_epoch: epoch,
@@ -211,7 +228,7 @@ impl ReplicaState {
         }
         let found = read_visible(log, request, leader.high_watermark())?;
         let purged_offset = Some(log.purged_offset()).filter(|purged| request.fetch_offset < *purged);
-        Ok(ReadResult { replicated: Some(replicated(leader)), purged_offset, ..found })
+        Ok(ReadResult { replicated: Some(replicated(leader)), purged_offset, tiered, ..found })
     }
 }
 
@@ -233,6 +250,9 @@ fn read_visible(log: &mut Log, request: &ReadRequest, high_watermark: Offset) ->
     }
     if request.fetch_offset >= end || (request.max_bytes == 0 && !request.min_one_batch) {
         return Ok(read_result(log, high_watermark, None, None));
+    }
+    if request.fetch_offset < log.local_start_offset() {
+        return Ok(ReadResult { is_remote: true, ..read_result(log, high_watermark, None, None) });
     }
     match read_slice(log, request, end) {
         _ if cache_only::has_missed() => {

@@ -11,7 +11,8 @@ use bytes::Bytes;
 use ottla_runtime::PerShard;
 use ottla_storage::cache_only::{self, Miss};
 use ottla_storage::{CacheTest, LogSlice};
-use ottla_types::Offset;
+use ottla_types::{LeaderEpoch, Offset};
+use parking_lot::MutexGuard;
 use std::io;
 use std::io::ErrorKind::{Unsupported, WouldBlock};
 use std::sync::Arc;
@@ -39,11 +40,12 @@ pub enum Source {
     Memory,
     PageCache,
     Disk,
+    Bucket,
 }
 
 /// The bytes of records that were sent, by [`Source`].
 #[derive(Debug, Default)]
-pub struct FetchedBytes(PerShard<[AtomicU64; 3]>);
+pub struct FetchedBytes(PerShard<[AtomicU64; 4]>);
 
 impl FetchedBytes {
     pub fn count(&self, result: &ReadResult) {
@@ -57,7 +59,7 @@ impl FetchedBytes {
             "counter",
             "Bytes of records sent to consumers and followers, by where they were found.",
         );
-        for (index, source) in ["memory", "page_cache", "disk"].into_iter().enumerate() {
+        for (index, source) in ["memory", "page_cache", "disk", "bucket"].into_iter().enumerate() {
             let bytes: u64 = self.0.iter().map(|shard| shard[index].load(Relaxed)).sum();
             out.sample(name, &[("source", source)], bytes);
         }
@@ -70,12 +72,15 @@ pub struct ReadBudget {
     pub copied_bytes: u64,
     /// The partitions whose records are not cached.
     pub cold: usize,
+    /// The partitions that wait for the bucket. They must not use up the loads of the others.
+    pub remote: usize,
 }
 
 impl ReadBudget {
     pub fn release(&mut self, result: &ReadResult) {
         self.copied_bytes -= result.copied_bytes();
         self.cold -= usize::from(result.is_cold);
+        self.remote -= usize::from(result.is_remote);
     }
 
     fn may_copy(&self, slice: &LogSlice) -> bool {
@@ -132,6 +137,16 @@ impl Partition {
     ) -> Option<ReadResult> {
         let mut state = self.lock_promptly()?;
         subscribe(&mut state);
+        self.read_locked(state, request, budget, now_ms)
+    }
+
+    fn read_locked(
+        self: &Arc<Self>,
+        mut state: MutexGuard<'_, ReplicaState>,
+        request: &ReadRequest,
+        budget: &mut ReadBudget,
+        now_ms: u64,
+    ) -> Option<ReadResult> {
         let (offset, wants_records) = (request.fetch_offset, request.max_bytes > 0 || request.min_one_batch);
         let mut result;
         if wants_records && state.loads.running(offset).is_some() {
@@ -170,6 +185,16 @@ impl Partition {
         }
         state.check_refetch(request, &result, now_ms);
         self.run_effects(&mut state);
+        if result.is_remote {
+            let range = state.log().ok().and_then(|log| state.remote_range(&log, offset));
+            drop(state);
+            if let Some(fetch_offset) = self.read_remote(range, request, &mut result) {
+                let following =
+                    ReadRequest { fetch_offset, last_fetched_epoch: LeaderEpoch::NONE, ..*request };
+                return self.read_locked(self.lock_promptly()?, &following, budget, now_ms);
+            }
+            budget.remote += usize::from(result.is_remote);
+        }
         budget.copied_bytes += result.copied_bytes();
         budget.cold += usize::from(result.is_cold);
         Some(result)
@@ -222,7 +247,7 @@ fn find_in_memory(
     }
 }
 
-fn is_cached(slice: &LogSlice, checks_all_pages: bool) -> bool {
+pub fn is_cached(slice: &LogSlice, checks_all_pages: bool) -> bool {
     if checks_all_pages
         && let Ok(is_cached) = slice.file.is_cached(slice.position..slice.position + slice.bytes)
     {
@@ -239,7 +264,7 @@ fn is_cached(slice: &LogSlice, checks_all_pages: bool) -> bool {
 }
 
 /// Brings the records into the page cache. An error recurs when they are sent.
-fn load_pages(slice: &LogSlice) {
+pub fn load_pages(slice: &LogSlice) {
     let range = slice.position..slice.position + slice.bytes;
     // A load through mappings copies nothing, but can only be used where its success can be tested.
     let mut is_cached = slice.file.is_cached(range.clone());

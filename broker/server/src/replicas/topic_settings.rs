@@ -7,7 +7,7 @@ use ottla_core::replication;
 use ottla_records::delivery::DeliveryRules;
 use ottla_records::validate::{ProduceRules, TargetCompression};
 use ottla_records::{Compression, TimestampType};
-use ottla_storage::LogConfig;
+use ottla_storage::{LocalRetention, LogConfig};
 use ottla_types::settings::{CLEANUP_PAUSED, TopicKey, Value};
 use ottla_types::{BrokerId, TimestampMs, broker_key, is_internal_topic, topic_key};
 use std::sync::Arc;
@@ -19,6 +19,9 @@ pub struct TopicSettings {
     /// The cleaner skips the topic, and `log` has unlimited retention.
     pub is_cleanup_paused: bool,
     pub is_read_only: bool,
+    /// These two apply only if the topic is tiered.
+    pub local_retention: LocalRetention,
+    pub uploads: bool,
     pub replication: replication::LeaderConfig,
     pub throttled_leaders: ThrottledReplicas,
     pub throttled_followers: ThrottledReplicas,
@@ -52,6 +55,7 @@ impl TopicSettings {
         let flush_messages = settings.get(topic_key!("flush.messages"));
         let is_cleanup_paused = is_cleanup_paused(image, config) && !is_internal_topic(topic);
         let retention = |key| if is_cleanup_paused { -1 } else { settings.get(key) };
+        let is_tiered = image.topic_id(topic).is_some_and(|id| image.tier_id(id).is_some());
         let log = LogConfig {
             segment_bytes: settings.get(topic_key!("segment.bytes")),
             segment_ms: settings.get(topic_key!("segment.ms")),
@@ -62,7 +66,8 @@ impl TopicSettings {
             retention_bytes: retention(topic_key!("retention.bytes")),
             unfinished_bytes: settings.get(topic_key!("ottla.retention.unfinished.bytes")),
             delete: has_policy("delete"),
-            compact: has_policy("compact"),
+            // The controller cannot refuse a default in a broker's file.
+            compact: has_policy("compact") && !is_tiered,
             delete_retention_ms: settings.get(topic_key!("delete.retention.ms")),
             min_compaction_lag_ms: settings.get(topic_key!("min.compaction.lag.ms")),
             max_compaction_lag_ms: settings.get(topic_key!("max.compaction.lag.ms")),
@@ -96,6 +101,8 @@ impl TopicSettings {
         let throttled = |key| ThrottledReplicas::parse(&settings.get::<String>(key));
         Self {
             delivery: delivery_rules(&settings, &log),
+            local_retention: local_retention(&settings, &log),
+            uploads: !settings.get::<bool>(topic_key!("remote.log.copy.disable")),
             log: Arc::new(log),
             is_cleanup_paused,
             is_read_only: settings.get(topic_key!("ottla.read.only")) && !is_internal_topic(topic),
@@ -115,6 +122,19 @@ impl TopicSettings {
 /// The effective value of `ottla.cleanup.paused` on this broker.
 pub fn is_cleanup_paused(image: &Image, config: &BrokerConfig) -> bool {
     image.broker_config(broker_key!(CLEANUP_PAUSED), config.node_id, &config.static_settings)
+}
+
+fn local_retention(settings: &Resolver<'_>, log: &LogConfig) -> LocalRetention {
+    const INHERITED: i64 = -2;
+    let limit = |key, total: i64| match settings.get::<i64>(key) {
+        INHERITED => Some(total).filter(|total| *total >= 0),
+        local => Some(local).filter(|local| *local >= 0),
+    };
+    LocalRetention {
+        max_age_ms: limit(topic_key!("local.retention.ms"), log.retention_ms),
+        max_bytes: limit(topic_key!("local.retention.bytes"), log.retention_bytes).map(i64::unsigned_abs),
+        min_age_ms: settings.get(topic_key!("ottla.delivery.max.delay.ms")),
+    }
 }
 
 fn delivery_rules(settings: &Resolver<'_>, log: &LogConfig) -> DeliveryRules {

@@ -127,6 +127,7 @@ impl Host {
                 disk,
                 boot_id: self.boot_id.to_string(),
                 clock: Clock::start(),
+                bucket: None,
             };
             let starting = Broker::start(self.config.clone(), levels.clone(), host);
             let main = Broker::serve(starting, self.stop_signal.clone());

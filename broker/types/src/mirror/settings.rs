@@ -23,19 +23,22 @@ const EFFECTIVE: [&str; 11] = [
     "retention.ms",
 ];
 
-/// These describe the replicas of one cluster.
-const LOCAL: [&str; 6] = [
+/// These describe the replicas and the bucket of one cluster.
+const LOCAL: [&str; 8] = [
     "follower.replication.throttled.replicas",
     "leader.replication.throttled.replicas",
     "min.insync.replicas",
     PLACEMENT_RACKS,
     READ_ONLY,
+    "remote.log.copy.disable",
+    "remote.log.delete.on.disable",
     "unclean.leader.election.enable",
 ];
 
 /// Returns whether a setting of the source is copied, or the reason why it should be and cannot.
 pub fn is_copied(key: &str, value: &str, is_override: bool) -> Result<bool, String> {
-    if LOCAL.contains(&key) || !(is_override || EFFECTIVE.contains(&key)) {
+    let disables_tiering = key == crate::tier::ENABLE && !value.trim().eq_ignore_ascii_case("true");
+    if LOCAL.contains(&key) || disables_tiering || !(is_override || EFFECTIVE.contains(&key)) {
         return Ok(false);
     }
     let setting = topic::lookup(key).ok_or("Ottla has no such setting")?;

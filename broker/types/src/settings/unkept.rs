@@ -6,9 +6,6 @@ pub fn unkept_promise(key: &str, value: &str) -> Option<&'static str> {
     let value = value.trim();
     let is_true = value.eq_ignore_ascii_case("true");
     match key {
-        "remote.storage.enable" | "remote.log.storage.system.enable" if is_true => {
-            Some("Ottla has no tiered storage, so all retained records stay on the brokers' disks")
-        }
         "transaction.two.phase.commit.enable" if is_true => Some("Ottla has no two-phase commit (KIP-939)"),
         "cordoned.log.dirs" if !value.is_empty() => {
             Some("Ottla cordons only whole brokers; use `ottla cluster cordon`")

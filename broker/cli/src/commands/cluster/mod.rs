@@ -11,6 +11,7 @@ mod placement;
 mod plans;
 mod proposals;
 mod throttle;
+mod tier;
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
@@ -89,6 +90,12 @@ enum ClusterCommand {
     },
     /// Save the metadata (topics, settings, users, ACLs and quotas) for `ottla recover --from-backup`.
     Backup(backup::BackupArgs),
+    /// Show which offsets of the tiered partitions are on the disks, and which are in the bucket.
+    Tiers(tier::TiersArgs),
+    /// Restore a new, empty cluster from its bucket. Only prints the plan unless --execute is set.
+    Restore(tier::RestoreArgs),
+    /// Make a restored or recovered cluster the owner of its bucket, so that it uploads and deletes there.
+    TakeOver(tier::TakeOverArgs),
     /// Show or change the levels of cluster features, such as transaction.version.
     Features(features::FeaturesArgs),
     /// Balance replicas and leaders with as few moves as possible. Only prints the plan unless --execute is
@@ -158,6 +165,9 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<()> {
             control::brokers(&connect.admin_with_quorum().await?, &output).await
         }
         ClusterCommand::Backup(args) => backup::run(args).await,
+        ClusterCommand::Tiers(args) => tier::tiers(args).await,
+        ClusterCommand::Restore(args) => tier::restore(args).await,
+        ClusterCommand::TakeOver(args) => tier::take_over(args).await,
         ClusterCommand::CanRestart(args) => control::can_restart(args).await,
         ClusterCommand::Permit { command } => control::permit(command).await,
         ClusterCommand::Cordon { brokers, connect } => control::cordon(&brokers, true, &connect).await,

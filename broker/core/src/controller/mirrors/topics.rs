@@ -4,10 +4,10 @@ use super::{handovers, refuse};
 use crate::controller::draft::Draft;
 use crate::controller::{ApiError, Controller, CreateTopic, NewPartitions, share_configs};
 use crate::metadata::record::{EpochOffset, Mirror, MirrorPartition, MirrorTopic};
-use crate::metadata::{ConfigResource, Image, MirrorImage};
+use crate::metadata::{ConfigResource, Image, MirrorImage, feature};
 use ottla_types::mirror::StopPoint;
 use ottla_types::mirror::settings::{READ_ONLY, is_copied};
-use ottla_types::{Offset, TimestampMs, TopicId, TopicIdPartition};
+use ottla_types::{Offset, TimestampMs, TopicId, TopicIdPartition, tier};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most partitions that one request creates.
@@ -70,6 +70,19 @@ impl SharedHistory {
 }
 
 impl SyncedTopic {
+    /// Leaves out the source's tiering if this cluster cannot tier, and returns a warning about that.
+    pub fn fit_tiering(&mut self, image: &Image) -> Option<String> {
+        let has_level = image.feature(feature::METADATA_VERSION) >= feature::TIERED_STORAGE;
+        if has_level && image.broker_without_bucket().is_none() {
+            return None;
+        }
+        self.settings.remove(tier::ENABLE)?;
+        Some(format!(
+            "topic {}: this cluster has no tiered storage, so its disks must hold all records",
+            self.name
+        ))
+    }
+
     /// True if submitting this would change nothing.
     #[must_use]
     pub fn is_applied(&self, image: &Image) -> bool {
@@ -205,9 +218,10 @@ impl Controller {
     ) -> Result<(), ApiError> {
         let resource = ConfigResource::topic(&topic.name);
         let mut overrides = draft.image.config(&resource).cloned().unwrap_or_default();
-        // A retention that is no longer copied keeps its value, because the default could delete records.
-        overrides
-            .retain(|key, value| !before.settings.contains(key) || is_copied(key, value, false) == Ok(true));
+        // A retention or tiering that is no longer copied keeps its value, because the default could delete records.
+        overrides.retain(|key, value| {
+            !before.settings.contains(key) || key == tier::ENABLE || is_copied(key, value, false) == Ok(true)
+        });
         overrides.retain(|key, _| key != READ_ONLY || topic.shared.is_none());
         overrides.extend(topic.settings.clone());
         self.store(draft, &resource, &overrides)

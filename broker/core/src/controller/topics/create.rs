@@ -51,6 +51,7 @@ impl Controller {
             return Err(ApiError::new(ErrorCode::TopicAlreadyExists, message));
         }
         names::check(&topic.name)?;
+        self.check_not_restoring()?;
         names::check_collision(&draft.image, &topic.name)?;
         for (key, value) in &topic.configs {
             let value = value.as_ref().ok_or_else(|| null_value(key))?;
@@ -62,6 +63,7 @@ impl Controller {
         let sets = self.replica_sets(&draft.image, topic, *remaining)?;
         let configs: BTreeMap<String, String> =
             topic.configs.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect();
+        let is_tiered = self.check_tiering(&draft.image, &topic.name, &configs)?;
         if !ottla_types::is_internal_topic(&topic.name) {
             self.check_capacity(&draft.image, &sets, footprint::topic_bytes(&topic.name))?;
             let setting_bytes = footprint::setting_bytes(&ConfigResource::topic(&topic.name), &configs);
@@ -81,6 +83,7 @@ impl Controller {
                 value: Some(value),
             });
         }
+        draft.set_tiered(topic_id, is_tiered);
         place::record(draft, topic_id, partitions, &sets);
         Ok(CreatedTopic {
             topic_id,
@@ -90,7 +93,7 @@ impl Controller {
     }
 
     /// Returns each partition's replicas, from the manual assignment or from placement.
-    fn replica_sets(
+    pub(in crate::controller) fn replica_sets(
         &mut self,
         image: &Image,
         topic: &CreateTopic,

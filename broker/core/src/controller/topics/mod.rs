@@ -7,7 +7,7 @@ mod delete;
 mod directories;
 pub(super) mod internal;
 pub(super) mod names;
-mod place;
+pub(super) mod place;
 pub(super) mod racks;
 
 pub(super) use names::check as check_name;

@@ -67,7 +67,7 @@ fn settled_sets(image: &Image, topic: &TopicImage) -> impl Iterator<Item = Vec<B
 
 impl Controller {
     /// Refuses new partitions that do not fit into a broker's memory, together with the `topic_bytes` of a new topic.
-    pub(super) fn check_capacity(
+    pub(in crate::controller) fn check_capacity(
         &self,
         image: &Image,
         sets: &[NewSet],
@@ -110,7 +110,7 @@ impl Controller {
     }
 
     /// Builds one partition per replica set, numbered from `first`. Each initial ISR is the active replicas.
-    pub(super) fn new_partitions(
+    pub(in crate::controller) fn new_partitions(
         &self,
         image: &Image,
         first: i32,
@@ -207,7 +207,12 @@ fn new_partition(
 }
 
 /// Records the `partitions` that were built from `sets`, and the intended replicas of the displaced ones.
-pub(super) fn record(draft: &mut Draft, topic_id: TopicId, partitions: Vec<Partition>, sets: &[NewSet]) {
+pub(in crate::controller) fn record(
+    draft: &mut Draft,
+    topic_id: TopicId,
+    partitions: Vec<Partition>,
+    sets: &[NewSet],
+) {
     let indexes: Vec<i32> = partitions.iter().map(|new| new.partition).collect();
     draft.push(Partitions { topic_id: topic_id_bytes(topic_id), partitions });
     for (partition, set) in indexes.into_iter().zip(sets) {

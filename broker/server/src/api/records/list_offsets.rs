@@ -2,6 +2,8 @@
 
 use crate::api::Context;
 use crate::replicas::Partition;
+use crate::replicas::remote::{RemoteRange, TimeQuery};
+use futures::{StreamExt, stream};
 use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
@@ -10,8 +12,11 @@ use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use ottla_core::replication::check_leader_epoch;
 use ottla_storage::cache_only;
 use ottla_types::acl::{Operation, Resource};
-use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
+use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs, broker_key};
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
 
 /// Sentinel timestamps, as defined in Kafka's `ListOffsetsRequest`.
 const LATEST: i64 = -1;
@@ -22,6 +27,7 @@ const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 const UNKNOWN: i64 = -1;
 const READ_COMMITTED: i8 = 1;
+const CONCURRENT_SEARCHES: usize = 16;
 const LEADER_EPOCH_FROM: i16 = 4;
 const OFFSET_NOT_AVAILABLE_FROM: i16 = 5;
 
@@ -48,7 +54,55 @@ impl ListedOffset {
         ListedOffset { timestamp: UNKNOWN, offset: UNKNOWN, leader_epoch: LeaderEpoch::NONE };
 }
 
-pub fn handle(context: &Context, request: &ListOffsetsRequest) -> ListOffsetsResponse {
+/// A search of the bucket. If it finds a record, that replaces the answer from the local log.
+struct RemoteSearch {
+    replica: Arc<Partition>,
+    range: RemoteRange,
+    query: TimeQuery,
+}
+
+/// The local logs are read before the first wait, so requests that need no bucket are answered in order.
+pub async fn handle(context: &Context, request: &ListOffsetsRequest) -> ListOffsetsResponse {
+    let mut searches = Vec::new();
+    let mut response = answer_locally(context, request, &mut searches);
+    if searches.is_empty() {
+        return response;
+    }
+    let config = &context.broker.config;
+    let max_ms: u64 = context.image().broker_config(
+        broker_key!("remote.list.offsets.request.timeout.ms"),
+        config.node_id,
+        &config.static_settings,
+    );
+    let wanted_ms = if request.timeout_ms > 0 { request.timeout_ms } else { i32::MAX };
+    let deadline = Instant::now() + Duration::from_millis(max_ms.min(wanted_ms.unsigned_abs().into()));
+    let run = |(place, search): ((usize, usize), RemoteSearch)| async move {
+        if Instant::now() >= deadline {
+            return (place, Err(ErrorCode::RequestTimedOut));
+        }
+        let found = timeout_at(deadline, search.replica.find_remote(search.range, search.query)).await;
+        (place, found.unwrap_or(Err(ErrorCode::RequestTimedOut)))
+    };
+    let mut results = stream::iter(searches).map(run).buffer_unordered(CONCURRENT_SEARCHES).boxed();
+    while let Some(((topic, partition), result)) = results.next().await {
+        let Some(found) = result.transpose() else { continue };
+        let answer = &mut response.topics[topic].partitions[partition];
+        let listed = found.map(|found| ListedOffset {
+            timestamp: found.timestamp,
+            offset: found.offset,
+            leader_epoch: found.leader_epoch,
+        });
+        *answer = entry(context.version, answer.partition_index, listed);
+    }
+    response
+}
+
+/// Adds each search that is still needed to `searches`, with the indexes of its topic and partition in the response.
+fn answer_locally(
+    context: &Context,
+    request: &ListOffsetsRequest,
+    searches: &mut Vec<((usize, usize), RemoteSearch)>,
+) -> ListOffsetsResponse {
     let mut response = ListOffsetsResponse::default();
     for topic in &request.topics {
         let authorized = context.authorize(Operation::Describe, Resource::topic(&topic.name));
@@ -61,15 +115,17 @@ pub fn handle(context: &Context, request: &ListOffsetsRequest) -> ListOffsetsRes
             .filter(|index| !seen.insert(*index))
             .collect();
         let once = topic.partitions.iter().filter(|requested| reported.insert(requested.partition_index));
-        let partitions = once.map(|requested| {
+        let partitions = once.enumerate().map(|(index, requested)| {
+            let mut search = None;
             let found = if let Err(error) = authorized {
                 Err(error)
             } else if duplicated.contains(&requested.partition_index) {
                 Err(ErrorCode::InvalidRequest)
             } else {
-                find(context, request, &topic.name, requested)
+                find(context, request, &topic.name, requested, &mut search)
             };
-            entry(context.version, requested, found)
+            searches.extend(search.map(|search| ((response.topics.len(), index), search)));
+            entry(context.version, requested.partition_index, found)
         });
         let partitions = partitions.collect();
         response.topics.push(
@@ -81,10 +137,10 @@ pub fn handle(context: &Context, request: &ListOffsetsRequest) -> ListOffsetsRes
 
 fn entry(
     version: i16,
-    requested: &ListOffsetsPartition,
+    partition: i32,
     found: Result<ListedOffset, ErrorCode>,
 ) -> ListOffsetsPartitionResponse {
-    let entry = ListOffsetsPartitionResponse::default().with_partition_index(requested.partition_index);
+    let entry = ListOffsetsPartitionResponse::default().with_partition_index(partition);
     match found {
         Ok(found) => {
             let entry = entry.with_timestamp(found.timestamp).with_offset(found.offset);
@@ -99,6 +155,7 @@ fn find(
     request: &ListOffsetsRequest,
     topic: &str,
     requested: &ListOffsetsPartition,
+    search: &mut Option<RemoteSearch>,
 ) -> Result<ListedOffset, ErrorCode> {
     if !is_supported(requested.timestamp, context.version) {
         return Err(ErrorCode::UnsupportedVersion);
@@ -106,7 +163,7 @@ fn find(
     let replica = context.replica(topic, requested.partition_index)?;
     let is_consumer = request.replica_id.0 < 0;
     let committed_only = request.isolation_level == READ_COMMITTED;
-    cache_only::retry(|| look_up(&replica, requested, is_consumer, committed_only)).map_err(|error| {
+    cache_only::retry(|| look_up(&replica, requested, is_consumer, committed_only, search)).map_err(|error| {
         match error {
             ErrorCode::OffsetNotAvailable if context.version < OFFSET_NOT_AVAILABLE_FROM => {
                 ErrorCode::LeaderNotAvailable
@@ -117,10 +174,11 @@ fn find(
 }
 
 fn look_up(
-    replica: &Partition,
+    replica: &Arc<Partition>,
     requested: &ListOffsetsPartition,
     is_consumer: bool,
     committed_only: bool,
+    search: &mut Option<RemoteSearch>,
 ) -> Result<ListedOffset, ErrorCode> {
     let state = replica.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?;
     check_leader_epoch(state.leader_epoch(), LeaderEpoch(requested.current_leader_epoch))
@@ -143,17 +201,25 @@ fn look_up(
         }
         error.code()
     };
+    let in_log = |offset| Ok(at(offset, log.epoch_at(offset).unwrap_or(LeaderEpoch::NONE)));
     let found = match requested.timestamp {
         LATEST => return end_is_known.map(|()| at(end, leader_epoch)),
-        EARLIEST | EARLIEST_LOCAL => {
-            let start = log.log_start_offset();
-            return Ok(at(start, log.epoch_at(start).unwrap_or(LeaderEpoch::NONE)));
+        EARLIEST => return in_log(log.log_start_offset()),
+        EARLIEST_LOCAL => return in_log(log.local_start_offset()),
+        LATEST_TIERED if log.tiered_end_offset() > log.log_start_offset() => {
+            return in_log(log.tiered_end_offset() - 1);
         }
-        // Ottla has no tiered storage.
+        EARLIEST_PENDING_UPLOAD if state.tier.id.is_some() => return in_log(log.tiered_end_offset()),
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => return Ok(ListedOffset::NONE),
         MAX_TIMESTAMP => log.max_timestamp_offset().map_err(storage_error)?,
         timestamp => log.offset_for_timestamp(timestamp).map_err(storage_error)?,
     };
+    let query = match requested.timestamp {
+        MAX_TIMESTAMP => TimeQuery::Greatest(found.map_or(0, |local| local.timestamp)),
+        timestamp => TimeQuery::From(timestamp),
+    };
+    *search =
+        state.remote_range(&log, 0).map(|range| RemoteSearch { replica: replica.clone(), range, query });
     let found = found.filter(|found| found.offset < end).map(|found| ListedOffset {
         timestamp: found.timestamp,
         offset: found.offset,

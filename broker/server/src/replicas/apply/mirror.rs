@@ -37,7 +37,7 @@ impl ReplicaApplier {
             false => log.truncate_to(offset, now),
         };
         let truncated = truncated.and_then(|()| log.limit_purged_offset());
-        let high_watermark = known.clamp(log.log_start_offset(), log.log_end_offset());
+        let high_watermark = known.clamp(log.local_start_offset(), log.log_end_offset());
         drop(log);
         state.role =
             Role::Follower { leader: BrokerId::NONE, leader_epoch: state.leader_epoch(), high_watermark };

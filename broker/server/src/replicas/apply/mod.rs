@@ -7,6 +7,7 @@
 mod mirror;
 mod open;
 mod reconcile;
+mod tier;
 
 use super::following::{Fetchers, follower_log};
 use super::partition::{Partition, ReplicaState, Role, lock_log};
@@ -287,6 +288,7 @@ impl ReplicaApplier {
         if !self.apply_mirror(image, replica, &mut guard) {
             return;
         }
+        self.apply_tier(image, replica, &mut guard, partition);
         if let Role::Leader(leader) = &mut guard.role {
             let config = topic.settings.load().replication;
             match leader.handle_metadata_change(now_ms, config, partition, image) {
@@ -298,7 +300,11 @@ impl ReplicaApplier {
                 UpdateResult::NotLeader => {}
             }
         }
-        if partition.leader == self.me && self.is_registered_in(image) && guard.log.is_ok() {
+        if partition.leader == self.me
+            && self.is_registered_in(image)
+            && guard.log.is_ok()
+            && !guard.tier.must_resume
+        {
             self.fetchers.unfollow(&replica.id);
             self.lead(image, topic, replica, &mut guard, partition);
         } else {
@@ -316,7 +322,7 @@ impl ReplicaApplier {
         let known = self.known_high_watermark(replica, state);
         // A recreated log is shorter than the one that the high watermark was learned for.
         let high_watermark =
-            state.log().map_or(known, |log| known.clamp(log.log_start_offset(), log.log_end_offset()));
+            state.log().map_or(known, |log| known.clamp(log.local_start_offset(), log.log_end_offset()));
         let (leader, leader_epoch) = (partition.leader, partition.leader_epoch);
         state.role = Role::Follower { leader, leader_epoch, high_watermark };
         state.replicated = Replicated { partition_epoch: partition.partition_epoch.0, offset: 0 };
@@ -358,7 +364,7 @@ impl ReplicaApplier {
             log_start_offset: log.log_start_offset(),
             log_end_offset: log.log_end_offset(),
             flushed_offset: log.flushed_offset(),
-            high_watermark,
+            high_watermark: high_watermark.max(log.local_start_offset()),
         };
         drop(log);
         let epoch = image.broker(self.me).map_or(BrokerEpoch::NONE, |broker| broker.epoch);

@@ -13,6 +13,7 @@ mod move_plans;
 mod recovery;
 mod replies;
 mod requests;
+mod tier;
 
 use super::versions::*;
 use super::wire::{self, from_json, to_json};
@@ -90,6 +91,7 @@ fn pinned() -> Vec<(Sample, String)> {
         move_plans::samples(),
         mirrors::samples(),
         balance::samples(),
+        tier::samples(),
     ]
     .into_iter()
     .flatten()

@@ -11,6 +11,7 @@ pub(super) fn samples() -> Vec<Sample> {
     let partition = TopicPartition::new("t", 4);
     let adoption = Adoption { refused: vec![partition.clone()], may_miss_logs: true };
     let log = ReportedLog {
+        tier_id: None,
         partition,
         topic_id: Some(TOPIC_ID),
         directory: DIRECTORY,

@@ -168,6 +168,30 @@ pub const ROWS: &[Setting] = &[
     .applied(
         "Whether brokers that are all stopping skip their restart permits; auto means except on Kubernetes.",
     ),
+    row("ottla.tier.allow.http", Kind::Boolean, "false", ANY, Medium, ReadOnly)
+        .applied("Whether the bucket may be reached without TLS."),
+    row("ottla.tier.backup.interval.ms", Kind::Long, "60000", between(100, 86_400_000), Medium, ReadOnly)
+        .applied("Interval at which changed metadata and groups' offsets are copied to the bucket."),
+    row("ottla.tier.ca.file", Kind::String, "", ANY, Medium, ReadOnly)
+        .applied("PEM file with private CAs that are trusted for the bucket, besides the public ones."),
+    row("ottla.tier.cache.bytes", Kind::Long, "0", at_least(0), Medium, ReadOnly)
+        .applied("Disk space for objects that were read from the bucket; 0 means a tenth of the volume."),
+    row("ottla.tier.collection.interval.ms", Kind::Long, "86400000", between(100, 31_536_000_000), Medium, ReadOnly)
+        .applied("Interval at which each partition's objects are listed, to find missing and unused ones."),
+    row("ottla.tier.credentials.dir", Kind::String, "", ANY, Medium, ReadOnly)
+        .applied("Directory with files that are named like the variables of the store, such as AWS_ACCESS_KEY_ID."),
+    row("ottla.tier.endpoint", Kind::String, "", ANY, Medium, ReadOnly)
+        .applied("Address of a store other than the cloud's own, such as https://minio.example.com:9000."),
+    row("ottla.tier.object.bytes", Kind::Long, "33554432", between(1024, 33_554_432), Medium, ReadOnly)
+        .applied("Size of a full object in the bucket; at most a 64th of the memory limit is used."),
+    row("ottla.tier.region", Kind::String, "", ANY, Medium, ReadOnly)
+        .applied("Region of an S3 bucket; by default AWS_REGION, or else us-east-1."),
+    row("ottla.tier.restore.pending", Kind::Boolean, "false", ANY, Medium, ReadOnly)
+        .applied("Whether a new cluster keeps its clients waiting until it has been restored from the bucket."),
+    row("ottla.tier.upload.interval.ms", Kind::Long, "3600000", between(100, 31_536_000_000), Medium, ReadOnly)
+        .applied("Time after which new records are uploaded although they do not fill an object."),
+    row("ottla.tier.url", Kind::String, "", ANY, Medium, ReadOnly)
+        .applied("Bucket for tiered storage, such as s3://bucket/prefix; also gs://, az:// or file://."),
     row("ottla.tls.crl.location", Kind::String, "", ANY, Medium, ReadOnly)
         .applied("File with certificate revocation lists in PEM or DER format, or a directory with ca.crl."),
     row("ottla.tls.handshake.timeout.ms", Kind::Long, "10000", between(100, 600_000), Medium, ReadOnly)

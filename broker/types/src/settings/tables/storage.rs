@@ -5,7 +5,8 @@ use crate::settings::Importance::{High, Low, Medium};
 use crate::settings::UpdateMode::{ClusterWide, PerBroker, ReadOnly};
 use crate::settings::{Kind, Setting, Valid};
 
-const TIERED: &str = "Configures tiered storage; Ottla keeps all data on local disks.";
+const TIERED: &str =
+    "Configures Kafka's plugins and threads for tiered storage; Ottla has the ottla.tier settings.";
 
 pub const ROWS: &[Setting] = &[
     row("compression.gzip.level", Kind::Int, "-1", Valid::GzipLevel, Medium, ClusterWide)
@@ -32,7 +33,7 @@ pub const ROWS: &[Setting] = &[
     row("delete.topic.enable", Kind::Boolean, "true", ANY, High, ReadOnly)
         .applied("Whether topics may be deleted."),
     row("follower.fetch.last.tiered.offset.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
-        .ignored(TIERED),
+        .ignored("A new replica always copies only what is not in the bucket."),
     row("log.cleaner.backoff.ms", Kind::Long, "15000", at_least(0), Medium, ClusterWide)
         .applied("Time the cleaner sleeps when there is nothing to clean."),
     row("log.cleaner.dedupe.buffer.size", Kind::Long, "134217728", ANY, Medium, ClusterWide)
@@ -97,8 +98,10 @@ pub const ROWS: &[Setting] = &[
         .applied("Number of log bytes between two offset index entries."),
     row("log.index.size.max.bytes", Kind::Int, "10485760", at_least(4), Medium, ClusterWide)
         .applied("Maximum size of an index file."),
-    row("log.local.retention.bytes", Kind::Long, "-2", at_least(-2), Medium, ClusterWide).ignored(TIERED),
-    row("log.local.retention.ms", Kind::Long, "-2", at_least(-2), Medium, ClusterWide).ignored(TIERED),
+    row("log.local.retention.bytes", Kind::Long, "-2", at_least(-2), Medium, ClusterWide)
+        .applied("Default local.retention.bytes of tiered topics."),
+    row("log.local.retention.ms", Kind::Long, "-2", at_least(-2), Medium, ClusterWide)
+        .applied("Default local.retention.ms of tiered topics."),
     row("log.message.timestamp.after.max.ms", Kind::Long, "3600000", at_least(0), Medium, ClusterWide)
         .applied("How far a record's timestamp may be in the future."),
     row(
@@ -196,7 +199,7 @@ pub const ROWS: &[Setting] = &[
         .applied("How long an idle producer's sequence numbers are retained."),
     row("remote.fetch.max.wait.ms", Kind::Int, "500", at_least(1), Medium, ClusterWide).ignored(TIERED),
     row("remote.list.offsets.request.timeout.ms", Kind::Long, "30000", at_least(1), Medium, ClusterWide)
-        .ignored(TIERED),
+        .applied("Maximum time that a lookup by timestamp waits for the bucket."),
     row(
         "remote.log.index.file.cache.total.size.bytes",
         Kind::Long,
@@ -216,7 +219,7 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ClusterWide,
     )
-    .ignored(TIERED),
+    .applied("Maximum rate at which this broker uploads to the bucket."),
     row("remote.log.manager.copy.quota.window.num", Kind::Int, "11", at_least(1), Medium, ReadOnly)
         .ignored(TIERED),
     row("remote.log.manager.copy.quota.window.size.seconds", Kind::Int, "1", at_least(1), Medium, ReadOnly)
@@ -231,7 +234,7 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ClusterWide,
     )
-    .ignored(TIERED),
+    .applied("Maximum rate at which this broker downloads records from the bucket for its readers."),
     row("remote.log.manager.fetch.quota.window.num", Kind::Int, "11", at_least(1), Medium, ReadOnly)
         .ignored(TIERED),
     row("remote.log.manager.fetch.quota.window.size.seconds", Kind::Int, "1", at_least(1), Medium, ReadOnly)
@@ -239,7 +242,7 @@ pub const ROWS: &[Setting] = &[
     row("remote.log.manager.follower.thread.pool.size", Kind::Int, "2", at_least(1), Medium, ClusterWide)
         .ignored(TIERED),
     row("remote.log.manager.task.interval.ms", Kind::Long, "30000", at_least(1), Low, ReadOnly)
-        .ignored(TIERED),
+        .applied("Interval at which closed segments are uploaded and retention is applied to both tiers."),
     row("remote.log.manager.thread.pool.size", Kind::Int, "2", at_least(1), Medium, ReadOnly).ignored(TIERED),
     row("remote.log.metadata.custom.metadata.max.bytes", Kind::Int, "128", at_least(0), Low, ReadOnly)
         .ignored(TIERED),
@@ -278,7 +281,9 @@ pub const ROWS: &[Setting] = &[
         ReadOnly,
     )
     .ignored(TIERED),
-    row("remote.log.storage.system.enable", Kind::Boolean, "false", ANY, Medium, ReadOnly).ignored(TIERED),
+    row("remote.log.storage.system.enable", Kind::Boolean, "false", ANY, Medium, ReadOnly).applied(
+        "Not needed, because ottla.tier.url turns tiered storage on; false is refused beside that URL.",
+    ),
     row("unclean.leader.election.enable", Kind::Boolean, "false", ANY, High, ClusterWide)
         .applied("Whether an out-of-sync replica may be elected leader, which can lose records."),
 ];

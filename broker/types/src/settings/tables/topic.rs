@@ -5,8 +5,6 @@ use crate::settings::Importance::Medium;
 use crate::settings::UpdateMode::ClusterWide;
 use crate::settings::{Kind, PLACEMENT_RACKS, Setting, Valid};
 
-const TIERED: &str = "Configures tiered storage; Ottla keeps all data on local disks.";
-
 pub const ROWS: &[Setting] = &[
     row("cleanup.policy", Kind::List, "delete", Valid::OneOf(&["compact", "delete"]), Medium, ClusterWide)
         .applied("Whether old records are deleted, compacted, or both."),
@@ -55,8 +53,11 @@ pub const ROWS: &[Setting] = &[
         ClusterWide,
     )
     .applied("Replicas that are throttled as leaders, each as partition:broker, or * for all."),
-    row("local.retention.bytes", Kind::Long, "-2", at_least(-2), Medium, ClusterWide).ignored(TIERED),
-    row("local.retention.ms", Kind::Long, "-2", at_least(-2), Medium, ClusterWide).ignored(TIERED),
+    row("local.retention.bytes", Kind::Long, "-2", at_least(-2), Medium, ClusterWide).applied(
+        "Size of a tiered partition that stays on the disks after its upload; -2 means retention.bytes.",
+    ),
+    row("local.retention.ms", Kind::Long, "-2", at_least(-2), Medium, ClusterWide)
+        .applied("Time for which records of a tiered topic stay on the disks; -2 means retention.ms."),
     row("max.compaction.lag.ms", Kind::Long, "9223372036854775807", at_least(1), Medium, ClusterWide)
         .applied("Maximum time before a record becomes eligible for compaction."),
     row("max.message.bytes", Kind::Int, "1048588", at_least(0), Medium, ClusterWide)
@@ -102,9 +103,12 @@ pub const ROWS: &[Setting] = &[
     ),
     row("preallocate", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .not_implemented("Whether new segment files are preallocated to their full size."),
-    row("remote.log.copy.disable", Kind::Boolean, "false", ANY, Medium, ClusterWide).ignored(TIERED),
-    row("remote.log.delete.on.disable", Kind::Boolean, "false", ANY, Medium, ClusterWide).ignored(TIERED),
-    row("remote.storage.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide).ignored(TIERED),
+    row("remote.log.copy.disable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
+        .applied("Whether uploads are stopped, while the records in the bucket stay readable."),
+    row("remote.log.delete.on.disable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
+        .applied("Whether remote.storage.enable may be turned off, which deletes the records in the bucket."),
+    row("remote.storage.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
+        .applied("Whether the records of the topic are copied to the bucket of tiered storage."),
     row("retention.bytes", Kind::Long, "-1", ANY, Medium, ClusterWide)
         .applied("Partition size above which the oldest segments are deleted; -1 means no limit."),
     row("retention.ms", Kind::Long, "604800000", at_least(-1), Medium, ClusterWide)

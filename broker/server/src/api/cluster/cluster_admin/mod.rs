@@ -12,6 +12,7 @@ mod mirrors;
 mod move_plans;
 mod report;
 mod status;
+mod tier;
 mod tolerance;
 
 use crate::api::Context;
@@ -27,6 +28,7 @@ use ottla_protocol::cluster_admin::{
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::mirror::MirrorRequest;
 use ottla_types::move_plan::NewMovePlan;
+use ottla_types::tier::TierRequest;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, TopicIdPartition};
 use std::time::Duration;
 
@@ -83,7 +85,9 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
     let operations = match &request {
         AdminRequest::BackUpMetadata { .. } => backup::PERMISSIONS,
         // The response has only the topics that the client may describe.
-        AdminRequest::Mirror(MirrorRequest::DescribeOrigins {}) | AdminRequest::DescribeActivity(_) => &[],
+        AdminRequest::Mirror(MirrorRequest::DescribeOrigins {})
+        | AdminRequest::DescribeActivity(_)
+        | AdminRequest::Tier(TierRequest::Describe { .. }) => &[],
         AdminRequest::CheckMetadata {}
         | AdminRequest::Mirror(MirrorRequest::Describe { .. })
         | AdminRequest::DescribeBroker {}
@@ -104,6 +108,7 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         | AdminRequest::Mirror(MirrorRequest::Alter { .. } | MirrorRequest::HandOver { .. })
         | AdminRequest::AlterMovePlan { .. }
         | AdminRequest::ApproveProposal(_)
+        | AdminRequest::Tier(TierRequest::Restore(_) | TierRequest::TakeOver {})
         | AdminRequest::Unregister { .. } => &[Operation::Alter],
     };
     let is_allowed = |operation| match request {
@@ -153,6 +158,7 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
             return balance::forward(context, Call::Prepare(approval)).await;
         }
         AdminRequest::Mirror(request) => return mirrors::handle(context, request).await,
+        AdminRequest::Tier(request) => return tier::handle(context, request).await,
         // The round trip to the controller also proves that this broker's metadata is current.
         AdminRequest::DescribeCluster {}
         | AdminRequest::DescribeTolerance {}

@@ -58,6 +58,7 @@ pub(super) async fn describe_broker(context: &Context) -> BrokerReport {
     let rival = broker.quorum_monitor.peers.rival.lasting(tokio::time::Instant::now());
     report.rival_controller = rival.map(|(controller, cluster_id)| (controller.0, cluster_id));
     report.is_cleanup_paused = is_cleanup_paused(&context.image(), &broker.config);
+    report.tier = broker.tier.as_ref().map(|tier| tier.report(|topic| context.may_describe_topic(topic)));
     report.near_limits = broker.limits.near();
     report.tls_problems = broker.authenticator.tls_problems();
     report.listeners_without_signing_keys = broker.authenticator.listeners_without_signing_keys();

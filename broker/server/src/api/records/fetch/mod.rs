@@ -53,7 +53,7 @@ pub async fn handle(context: &Context, request: &mut FetchRequest) -> Response {
     let mut draft = Draft::default();
     let is_withheld = !context.charge_fetch(|| results.iter().map(|(_, result)| result.bytes()).sum());
     if !is_withheld {
-        draft.add(context, session, &subscription.slots, reader, &mut results);
+        draft.add(context, session, &mut subscription.slots, reader, &mut results);
     }
     session.attach(subscription);
     // An empty response cannot start a session, because it would have to list every partition.

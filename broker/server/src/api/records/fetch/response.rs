@@ -38,7 +38,7 @@ impl Draft {
         &mut self,
         context: &Context,
         session: &mut Session,
-        slots: &[Slot],
+        slots: &mut [Slot],
         reader: Reader,
         results: &mut Results,
     ) {
@@ -52,7 +52,9 @@ impl Draft {
                 has_redirect: result.diverging.is_some() || leader.is_some() || !result.preferred.is_none(),
                 error: result.error,
             };
-            if !session.must_respond(*index, &summary) {
+            // An upload changes nothing that Kafka's sessions compare.
+            let has_uploaded = std::mem::replace(&mut slots[*index].tiered, result.tiered) != result.tiered;
+            if !session.must_respond(*index, &summary) && !has_uploaded {
                 continue;
             }
             if let Some(leader) = leader {
@@ -174,6 +176,7 @@ fn count(context: &Context, reader: Reader, slot: &Slot, result: &ReadResult) {
             | ErrorCode::NotLeaderOrFollower
             | ErrorCode::FencedLeaderEpoch
             | ErrorCode::UnknownLeaderEpoch
+            | ErrorCode::OffsetMovedToTieredStorage
     );
     if !is_routine {
         metrics.failed_fetch_requests.fetch_add(1, Relaxed);
@@ -203,6 +206,7 @@ fn partition_data(
             .map(|end| EpochEnd { epoch: end.epoch.0, end_offset: end.end_offset }),
         current_leader,
         replicated: result.replicated.filter(|_| matches!(reader, Reader::Follower { .. })),
+        tiered: result.tiered,
         purged_offset: result.purged_offset.filter(|_| matches!(reader, Reader::Follower { .. })),
         preferred_read_replica: result.preferred.0,
         records,

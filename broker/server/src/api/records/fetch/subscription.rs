@@ -8,6 +8,7 @@ use crate::replicas::ready::{News, Ready, Ticket};
 use crate::replicas::{Partition, Topic};
 use ottla_core::fetch_session::{Context as Session, Named, PartitionKey, TopicRef};
 use ottla_core::metadata::Image;
+use ottla_protocol::fetch_response::Tiered;
 use ottla_runtime::clock;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 use std::future::poll_fn;
@@ -31,6 +32,8 @@ pub(super) struct Slot {
     pub is_copy: bool,
     /// A quota may apply to the follower.
     pub is_limited: bool,
+    /// What the follower was last told about the bucket.
+    pub tiered: Option<Tiered>,
 }
 
 impl Slot {

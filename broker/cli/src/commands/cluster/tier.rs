@@ -1,0 +1,162 @@
+//! `ottla cluster tiers`, `restore` and `take-over`.
+
+use crate::args::{ConnectArgs, OutputArgs};
+use crate::output::{self, Table};
+use crate::time;
+use clap::Args;
+use ottla_admin::text::bytes;
+use ottla_client::tier::{Restore, RestoreMode, RestorePlan, RestoreState};
+use serde_json::json;
+
+const RESUME_CLEANUP: &str =
+    "Retention is paused. Check the topics' settings, and then resume it as `ottla cluster health` shows.";
+
+#[derive(Debug, Args)]
+pub(super) struct TiersArgs {
+    /// Show only this topic.
+    #[arg(short, long, value_name = "TOPIC")]
+    topic: Option<String>,
+    #[command(flatten)]
+    connect: ConnectArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct RestoreArgs {
+    /// ID of the cluster to restore. Needed only if the bucket has several.
+    #[arg(long, value_name = "CLUSTER_ID", allow_hyphen_values = true)]
+    source: Option<String>,
+    /// Restore the cluster. It only reads the bucket unless --take-over is set, so the source may keep running.
+    #[arg(long)]
+    execute: bool,
+    /// Also become the owner of the bucket. The source can then no longer upload or delete.
+    #[arg(long)]
+    take_over: bool,
+    #[command(flatten)]
+    connect: ConnectArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct TakeOverArgs {
+    /// Take over, instead of only describing the effects.
+    #[arg(long)]
+    execute: bool,
+    #[command(flatten)]
+    connect: ConnectArgs,
+}
+
+fn or_unknown<T>(value: Option<T>, format: impl FnOnce(T) -> String) -> String {
+    value.map_or_else(|| "unknown".to_owned(), format)
+}
+
+pub(super) async fn tiers(args: TiersArgs) -> anyhow::Result<()> {
+    let tiers = ottla_admin::tier::describe(&args.connect.admin().await?, args.topic.as_deref()).await?;
+    if args.output.is_json() {
+        output::json(&json!(tiers.partitions))?;
+    } else if tiers.partitions.is_empty() && tiers.silent.is_empty() {
+        output::line("No broker leads a tiered partition.")?;
+    } else {
+        let mut table = Table::new(&[
+            "TOPIC",
+            "PARTITION",
+            "START",
+            "LOCAL START",
+            "UPLOADED TO",
+            "END",
+            "ON DISK",
+            "IN BUCKET",
+            "PENDING",
+        ]);
+        for partition in tiers.partitions {
+            table.row(vec![
+                partition.topic,
+                partition.partition.to_string(),
+                partition.log_start_offset.to_string(),
+                partition.local_start_offset.to_string(),
+                or_unknown(partition.tiered_end_offset, |offset| offset.to_string()),
+                partition.high_watermark.to_string(),
+                bytes(partition.local_bytes),
+                or_unknown(partition.remote_bytes, bytes),
+                or_unknown(partition.pending_bytes, bytes),
+            ]);
+        }
+        table.print()?;
+    }
+    tiers.silent.into_iter().next().map_or(Ok(()), |(_, error)| Err(error.into()))
+}
+
+pub(super) async fn restore(args: RestoreArgs) -> anyhow::Result<()> {
+    let admin = args.connect.admin_with_quorum().await?;
+    let mode = match (args.execute, args.take_over) {
+        (false, _) => RestoreMode::Preview,
+        (true, false) => RestoreMode::Drill,
+        (true, true) => RestoreMode::TakeOver,
+    };
+    let plan = loop {
+        match admin.restore(Restore { source: args.source.clone(), mode }).await? {
+            RestoreState::Running {} => {}
+            RestoreState::Finished(plan) => break plan,
+            RestoreState::AlreadyRestored { source } => {
+                anyhow::bail!(
+                    "this cluster is already restored from {source}; `ottla cluster take-over` ends a drill"
+                )
+            }
+        }
+    };
+    if args.output.is_json() {
+        return Ok(output::json(&json!({"mode": mode, "plan": plan}))?);
+    }
+    print_plan(plan)?;
+    let outcome = match mode {
+        RestoreMode::Preview => {
+            "Nothing was changed. Add --execute for a drill, or --execute --take-over to replace the source."
+                .to_owned()
+        }
+        RestoreMode::Drill => {
+            "The cluster is restored. It only reads the bucket until `ottla cluster take-over`.".to_owned()
+        }
+        RestoreMode::TakeOver => format!("The cluster is restored, and owns the bucket.\n{RESUME_CLEANUP}"),
+    };
+    Ok(output::lines(&outcome)?)
+}
+
+fn print_plan(plan: RestorePlan) -> std::io::Result<()> {
+    output::line(&format!("Source    cluster {}", plan.source))?;
+    output::line(&format!("Metadata  backed up at {}", time::format(plan.metadata_time)))?;
+    let counts = [(plan.topics.len(), "topic"), (plan.acls, "ACL"), (plan.groups, "group")];
+    output::line(&format!(
+        "Contents  {}",
+        counts.map(|(number, thing)| output::count(number, thing)).join(", ")
+    ))?;
+    output::line("")?;
+    let mut table = Table::new(&["TOPIC", "PARTITIONS", "OFFSETS", "SIZE", "COMPLETE UNTIL", "KNOWN LOSS"]);
+    for topic in plan.topics {
+        let mut row =
+            vec![topic.name, topic.partitions.to_string(), topic.offsets.to_string(), bytes(topic.bytes)];
+        if topic.is_tiered {
+            row.push(or_unknown(topic.complete_until, time::format));
+            row.push(or_unknown(topic.lost_offsets, |offsets| output::count(offsets as usize, "offset")));
+        } else {
+            row.extend(["not tiered".to_owned(), "all records".to_owned()]);
+        }
+        table.row(row);
+    }
+    table.print()?;
+    output::line("")?;
+    plan.warnings.iter().try_for_each(|warning| output::line(&format!("Warning: {warning}")))
+}
+
+pub(super) async fn take_over(args: TakeOverArgs) -> anyhow::Result<()> {
+    if !args.execute {
+        output::line("The cluster that owns the bucket now could no longer upload or delete.")?;
+        output::line(
+            "Records that it has uploaded, and that this cluster lacks, would be removed from the bucket.",
+        )?;
+        return Ok(output::line("Nothing was changed. Add --execute to take over.")?);
+    }
+    args.connect.admin_with_quorum().await?.take_over_bucket().await?;
+    Ok(output::line("This cluster owns the bucket.")?)
+}

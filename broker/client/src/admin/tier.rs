@@ -1,0 +1,51 @@
+//! Tiered storage, which requires `ottla.metadata.version` 9.
+
+use super::Admin;
+use super::control::unexpected;
+use crate::error::ClientError;
+use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
+use ottla_types::tier::{Restore, RestoreState, TierRequest, TierResponse, TieredPartition};
+
+impl Admin {
+    /// The tiered partitions that one broker leads. A broker of 0.4.0 or earlier answers `INVALID_REQUEST`.
+    pub async fn tiered_partitions(
+        &self,
+        broker: i32,
+        topic: Option<&str>,
+    ) -> Result<Vec<TieredPartition>, ClientError> {
+        let what = format!("the tiered partitions of broker {broker}");
+        let request = TierRequest::Describe { topic: topic.map(str::to_owned) };
+        match self.ask_broker(broker, &what, AdminRequest::Tier(request)).await? {
+            AdminResponse::Tier(TierResponse::Partitions(partitions)) => Ok(partitions),
+            other => Err(unexpected(&what, &other)),
+        }
+    }
+
+    /// Plans or runs the restore of this cluster from its bucket. Repeat the call for as long as it returns `Running`.
+    /// A call after an error continues where the restore has stopped.
+    pub async fn restore(&self, restore: Restore) -> Result<RestoreState, ClientError> {
+        const WHAT: &str = "the restore";
+        match self.ask_first_broker(WHAT, TierRequest::Restore(restore)).await? {
+            AdminResponse::Tier(TierResponse::Restore(state)) => Ok(state),
+            other => Err(unexpected(WHAT, &other)),
+        }
+    }
+
+    /// Makes this cluster the owner of its folder in the bucket. The previous owner stops uploading and deleting.
+    pub async fn take_over_bucket(&self) -> Result<(), ClientError> {
+        const WHAT: &str = "the bucket";
+        match self.ask_first_broker(WHAT, TierRequest::TakeOver {}).await? {
+            AdminResponse::Tier(TierResponse::Done {}) => Ok(()),
+            other => Err(unexpected(WHAT, &other)),
+        }
+    }
+
+    async fn ask_first_broker(&self, what: &str, request: TierRequest) -> Result<AdminResponse, ClientError> {
+        let first = self.client().broker_ids().await?.into_iter().min();
+        let no_broker = || ClientError::Protocol {
+            what: what.to_owned(),
+            reason: "the cluster has no active broker".to_owned(),
+        };
+        self.ask_broker(first.ok_or_else(no_broker)?, what, AdminRequest::Tier(request)).await
+    }
+}

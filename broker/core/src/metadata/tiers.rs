@@ -1,0 +1,178 @@
+//! The tiered topics, and the cluster's claim to its bucket. These records require metadata version 9.
+
+use super::error::ReplayError;
+use super::record::{MetadataRecord, parse_topic_id, topic_id_bytes};
+use super::{Image, StaticSettings, feature};
+use crate::recovery::Generation;
+use bytes::Bytes;
+use imbl::OrdSet;
+use ottla_types::{BrokerId, Offset, TopicId, broker_key};
+use std::sync::Arc;
+
+/// One period in which a topic is tiered, and thereby one folder in the bucket. The setting alone does not tier a
+/// topic, because earlier builds stored it without effect.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct TopicTier {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub topic_id: Bytes,
+    /// Increases with each period of the topic.
+    #[prost(uint64, tag = "2")]
+    pub tier_id: u64,
+    #[prost(enumeration = "TierStage", tag = "3")]
+    pub stage: i32,
+    /// The end of each partition in the plan of a restore, to which committed offsets are lowered.
+    #[prost(int64, repeated, tag = "4")]
+    pub restored_ends: Vec<Offset>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum TierStage {
+    Enabled = 0,
+    /// The topic was deleted or is no longer tiered, and its objects must be deleted.
+    Retired = 1,
+    Purged = 2,
+}
+
+/// The cluster's folder in the bucket, and its right to change it.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct BucketClaim {
+    /// The id of this cluster, or the root of the one from which it was restored.
+    #[prost(string, tag = "1")]
+    pub root: String,
+    /// The position among the folder's owners, or 0 in a restored cluster that has not taken over.
+    #[prost(uint32, tag = "2")]
+    pub number: u32,
+    #[prost(fixed64, tag = "3")]
+    pub token: u64,
+    /// A claim does not outlive a recovery, which may have been made on copies of a live cluster's volumes.
+    #[prost(uint64, tag = "4")]
+    pub generation: u64,
+    /// The bucket has the token.
+    #[prost(bool, tag = "5")]
+    pub is_confirmed: bool,
+    #[prost(enumeration = "RestoreStage", tag = "6")]
+    pub restore: i32,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum RestoreStage {
+    Never = 0,
+    Running = 1,
+    Finished = 2,
+}
+
+impl TopicTier {
+    #[must_use]
+    pub fn new(topic_id: TopicId, tier_id: u64, stage: TierStage) -> Self {
+        Self { topic_id: topic_id_bytes(topic_id), tier_id, stage: stage as i32, restored_ends: Vec::new() }
+    }
+}
+
+impl Image {
+    /// The latest period of a topic, which may have ended.
+    #[must_use]
+    pub fn latest_tier(&self, topic: TopicId) -> Option<&Arc<TopicTier>> {
+        self.tiers.get(&topic)
+    }
+
+    /// `None` unless the topic is tiered.
+    #[must_use]
+    pub fn tier_id(&self, topic: TopicId) -> Option<u64> {
+        self.latest_tier(topic).filter(|tier| tier.stage() == TierStage::Enabled).map(|tier| tier.tier_id)
+    }
+
+    /// True if the metadata proves that a period is over. It may be older than a log, so not knowing one proves nothing.
+    #[must_use]
+    pub fn has_tier_ended(&self, topic: TopicId, tier_id: u64) -> bool {
+        self.latest_tier(topic).is_some_and(|latest| latest.tier_id >= tier_id)
+            && self.tier_id(topic) != Some(tier_id)
+    }
+
+    pub fn tiered_topics(&self) -> impl Iterator<Item = TopicId> {
+        self.tiers.iter().filter(|(_, tier)| tier.stage() == TierStage::Enabled).map(|(topic, _)| *topic)
+    }
+
+    /// The topic id and the tier id of each folder that has yet to be emptied.
+    #[must_use]
+    pub const fn retired_tiers(&self) -> &OrdSet<(TopicId, u64)> {
+        &self.retired_tiers
+    }
+
+    #[must_use]
+    pub fn bucket_claim(&self) -> Option<&BucketClaim> {
+        self.bucket_claim.as_deref()
+    }
+
+    /// The claim, unless the cluster was restored or recovered and has not taken over since.
+    #[must_use]
+    pub fn valid_bucket_claim(&self) -> Option<&BucketClaim> {
+        let generation = Generation::of_offset(self.offset).0;
+        self.bucket_claim().filter(|claim| claim.number > 0 && claim.generation == generation)
+    }
+
+    #[must_use]
+    pub fn bucket_root(&self) -> &str {
+        self.bucket_claim().map_or(self.cluster_id(), |claim| &claim.root)
+    }
+
+    #[must_use]
+    pub fn restore_stage(&self) -> RestoreStage {
+        self.bucket_claim().map_or(RestoreStage::Never, BucketClaim::restore)
+    }
+
+    /// True while no client has left anything that a restore would conflict with.
+    #[must_use]
+    pub fn is_unused(&self) -> bool {
+        self.topics.is_empty() && self.next_producer_id == 0 && self.bucket_claim.is_none()
+    }
+
+    /// True while the cluster gives out no topics and no producer ids, because a restore is expected or running.
+    #[must_use]
+    pub fn awaits_restore(&self, file: &StaticSettings) -> bool {
+        self.restore_stage() == RestoreStage::Running
+            || self.is_unused()
+                && self.broker_config(broker_key!("ottla.tier.restore.pending"), BrokerId::NONE, file)
+    }
+
+    /// A broker that has no `ottla.tier.url`.
+    #[must_use]
+    pub fn broker_without_bucket(&self) -> Option<BrokerId> {
+        self.data_brokers().find(|broker| !broker.supports(feature::BUCKET)).map(|broker| broker.id)
+    }
+
+    pub(super) fn set_tier(&mut self, record: &TopicTier) -> Result<(), ReplayError> {
+        let topic = parse_topic_id(&record.topic_id)?;
+        match record.stage() {
+            TierStage::Enabled if self.topic(topic).is_none() => {
+                return Err(ReplayError::UnknownTopic(topic));
+            }
+            TierStage::Enabled => {}
+            TierStage::Retired => _ = self.retired_tiers.insert((topic, record.tier_id)),
+            TierStage::Purged => _ = self.retired_tiers.remove(&(topic, record.tier_id)),
+        }
+        let is_latest = self.latest_tier(topic).is_none_or(|latest| latest.tier_id <= record.tier_id);
+        if is_latest && self.topic(topic).is_some() {
+            // A decoded id would keep its whole snapshot in memory.
+            self.tiers
+                .insert(topic, Arc::new(TopicTier { topic_id: topic_id_bytes(topic), ..record.clone() }));
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove_tier(&mut self, topic: TopicId) {
+        if let Some(tier_id) = self.tier_id(topic) {
+            self.retired_tiers.insert((topic, tier_id));
+        }
+        self.tiers.remove(&topic);
+    }
+
+    pub(super) fn tier_records(&self, records: &mut Vec<MetadataRecord>) {
+        records.extend(self.bucket_claim().cloned().map(MetadataRecord::from));
+        for (topic, tier_id) in &self.retired_tiers {
+            records.push(TopicTier::new(*topic, *tier_id, TierStage::Retired).into());
+        }
+        records.extend(self.tiers.values().map(|tier| MetadataRecord::from(TopicTier::clone(tier))));
+    }
+}

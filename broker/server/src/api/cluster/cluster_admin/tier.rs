@@ -1,0 +1,36 @@
+//! The requests about tiered storage.
+
+use super::failed;
+use crate::api::Context;
+use ottla_protocol::cluster_admin::AdminResponse;
+use ottla_types::ErrorCode;
+use ottla_types::tier::{RestoreMode, TierRequest, TierResponse};
+
+pub(super) async fn handle(context: &Context, request: TierRequest) -> AdminResponse {
+    let result = match (request, &context.broker.tier) {
+        (TierRequest::Describe { topic }, tier) => {
+            let mut led = tier.as_ref().map(|tier| tier.led_partitions()).unwrap_or_default();
+            led.retain(|led| {
+                topic.as_ref().is_none_or(|name| *name == led.topic) && context.may_describe_topic(&led.topic)
+            });
+            Ok(TierResponse::Partitions(led))
+        }
+        (_, None) => {
+            return failed(
+                ErrorCode::InvalidConfig,
+                format!("broker {} has no ottla.tier.url", context.broker.id()),
+            );
+        }
+        (TierRequest::Restore(restore), Some(tier)) => {
+            if restore.mode != RestoreMode::Preview {
+                context.audit_change("request restore", &format!("{restore:?}"));
+            }
+            tier.restore(restore).await.map(TierResponse::Restore)
+        }
+        (TierRequest::TakeOver {}, Some(tier)) => {
+            context.audit_change("request take-over", context.image().bucket_root());
+            tier.take_over().await.map(|()| TierResponse::Done {})
+        }
+    };
+    result.map_or_else(|error| failed(ErrorCode::PolicyViolation, error.to_string()), AdminResponse::Tier)
+}

@@ -1,0 +1,168 @@
+//! What a replica knows of tiered storage, and the interface through which it reads from the bucket.
+
+use super::partition::{Partition, ReplicaState, Role, lock_log};
+use super::read::{ReadRequest, ReadResult, Reader};
+use super::residency::Source;
+use ottla_protocol::fetch_response::Tiered;
+use ottla_runtime::simulated::BoxFuture;
+use ottla_storage::{AbortedTransaction, Log, LogSlice, RemoteBase, TimestampOffset};
+use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
+use std::ops::Range;
+use std::sync::Arc;
+
+#[derive(Debug, Default)]
+pub struct TierState {
+    /// The tier id of the topic, as of the same metadata as the replica's role.
+    pub id: Option<u64>,
+    /// The metadata has elected this replica, but see [`ottla_core::restore::must_resume`].
+    pub must_resume: bool,
+    /// A new follower leaves out all that is uploaded, and not only what this leader has deleted.
+    pub skips_uploaded: bool,
+    /// Uploads are behind and the volume is filling up, so a mirror must wait.
+    pub is_backlogged: bool,
+    /// The steps by which a follower skips the records in the bucket.
+    pub rebuild: Option<Box<Rebuild>>,
+}
+
+#[derive(Debug)]
+pub enum Rebuild {
+    /// The leader has told the follower to start at this offset.
+    Wanted(Offset),
+    /// The fetcher applies this when the leader next says so.
+    Ready(RemoteBase),
+}
+
+/// For as long as a replica keeps its stamp, each of its committed offsets stands for the same record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stamp {
+    pub tier_id: u64,
+    pub leader_epoch: LeaderEpoch,
+    truncations: u64,
+}
+
+/// Offsets of a replica that only the bucket has.
+#[derive(Debug, Clone)]
+pub struct RemoteRange {
+    pub stamp: Stamp,
+    pub offsets: Range<Offset>,
+}
+
+#[derive(Debug)]
+pub enum RemoteRead {
+    Found(LogSlice, Vec<AbortedTransaction>),
+    /// No batch ends before this offset.
+    Gap(Offset),
+    /// The replica's readers are woken when they should try again.
+    Pending,
+    Failed,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum TimeQuery {
+    /// The first record with at least this timestamp.
+    From(TimestampMs),
+    /// The first record with the greatest timestamp, if that is at least this one.
+    Greatest(TimestampMs),
+    /// The timestamp at the beginning of the range, to the precision of an object's index.
+    AtStart,
+}
+
+pub trait RemoteTier: std::fmt::Debug + Send + Sync {
+    /// Returns at least one batch if the first is cached. It never waits for the bucket.
+    fn read(self: Arc<Self>, replica: &Arc<Partition>, range: RemoteRange, max_bytes: u64) -> RemoteRead;
+
+    fn find(
+        self: Arc<Self>,
+        replica: &Arc<Partition>,
+        range: RemoteRange,
+        query: TimeQuery,
+    ) -> BoxFuture<Result<Option<TimestampOffset>, ErrorCode>>;
+
+    /// Announces that a replica waits for a [`Rebuild`], or must resume.
+    fn wake(&self);
+}
+
+impl TierState {
+    /// The offset at which a follower must restart its log instead of fetching.
+    pub(super) fn restart_offset(&self, log: &Log, request: &ReadRequest) -> Option<Tiered> {
+        let tier_id = log.tier_id()?;
+        let offset = if self.skips_uploaded { log.tiered_end_offset() } else { log.local_start_offset() };
+        let is_new = request.last_fetched_epoch.is_none();
+        let skipped = log.log_start_offset()..if is_new { offset } else { log.local_start_offset() };
+        skipped.contains(&request.fetch_offset).then_some(Tiered { tier_id, offset })
+    }
+}
+
+impl ReplicaState {
+    /// `log` must be this replica's. Returns `None` unless the replica is tiered.
+    pub fn stamp(&self, log: &Log) -> Option<Stamp> {
+        let tier_id = log.tier_id().max(self.tier.id)?;
+        Some(Stamp { tier_id, leader_epoch: self.leader_epoch(), truncations: log.truncations() })
+    }
+
+    /// The offsets from `offset` on that precede the local ones, if there are any.
+    pub fn remote_range(&self, log: &Log, offset: Offset) -> Option<RemoteRange> {
+        let offsets = offset.max(log.log_start_offset())..log.local_start_offset();
+        self.stamp(log).filter(|_| !offsets.is_empty()).map(|stamp| RemoteRange { stamp, offsets })
+    }
+}
+
+impl Partition {
+    fn remote_tier(&self) -> Option<Arc<dyn RemoteTier>> {
+        self.outbox.tier.get()?.upgrade()
+    }
+
+    pub fn wake_tier(&self) {
+        if let Some(tier) = self.remote_tier() {
+            tier.wake();
+        }
+    }
+
+    pub async fn find_remote(
+        self: &Arc<Self>,
+        range: RemoteRange,
+        query: TimeQuery,
+    ) -> Result<Option<TimestampOffset>, ErrorCode> {
+        self.remote_tier().ok_or(ErrorCode::KafkaStorageError)?.find(self, range, query).await
+    }
+
+    /// Completes a result that [`ReadResult::is_remote`]. Returns the offset to read instead, if a gap begins here.
+    pub(super) fn read_remote(
+        self: &Arc<Self>,
+        range: Option<RemoteRange>,
+        request: &ReadRequest,
+        result: &mut ReadResult,
+    ) -> Option<Offset> {
+        let source = self.remote_tier().zip(range);
+        match source.map_or(RemoteRead::Failed, |(tier, range)| tier.read(self, range, request.max_bytes)) {
+            RemoteRead::Found(slice, _) if slice.bytes > request.max_bytes && !request.min_one_batch => {
+                result.is_remote = false;
+                result.batch_exceeds_limit = true;
+            }
+            RemoteRead::Found(slice, aborted) => {
+                result.is_remote = false;
+                result.slice = Some(slice);
+                result.source = Source::Bucket;
+                if request.reader == Reader::CommittedConsumer {
+                    result.aborted = aborted;
+                }
+            }
+            RemoteRead::Gap(next_offset) => return Some(next_offset),
+            RemoteRead::Pending => {}
+            RemoteRead::Failed => *result = ReadResult::failed(ErrorCode::KafkaStorageError),
+        }
+        None
+    }
+
+    /// Tells the leader's state machine and all readers that the log start offset may have risen.
+    pub fn publish_log_start(self: &Arc<Self>, state: &mut ReplicaState) {
+        let Ok(start) = lock_log(&state.log).map(|log| log.log_start_offset()) else { return };
+        match &mut state.role {
+            Role::Leader(leader) => leader.handle_log_start_change(start),
+            Role::Follower { high_watermark, .. } => *high_watermark = start.max(*high_watermark),
+        }
+        self.run_effects(state);
+        state.data.wake_all();
+        state.followers.wake_all();
+    }
+}

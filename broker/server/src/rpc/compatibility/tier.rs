@@ -1,0 +1,25 @@
+//! The messages of tiered storage.
+
+use super::{PARTITION, Sample, TOPIC_ID, error, sample};
+use ottla_core::controller::{CreateTopic, Reply, Request, RestoredTier, TierCommand, TopicToRestore};
+use ottla_types::{LeaderEpoch, ProducerId};
+
+pub(super) fn samples() -> Vec<Sample> {
+    let leader_epoch = LeaderEpoch(5);
+    let tier = Some(RestoredTier { id: 7, end_offsets: vec![8] });
+    let topics = vec![TopicToRestore { id: TOPIC_ID, layout: CreateTopic::with_defaults("t"), tier }];
+    let commands = vec![
+        TierCommand::Claim { number: 2 },
+        TierCommand::ConfirmClaim { token: 3 },
+        TierCommand::Purged { topic_id: TOPIC_ID, tier_id: 7 },
+        TierCommand::Resumed { id: PARTITION, leader_epoch },
+        TierCommand::BeginRestore { root: "r".into(), next_producer_id: ProducerId(6) },
+        TierCommand::RestoreRecords(vec![1]),
+        TierCommand::RestoreTopics { topics, leader_epoch },
+        TierCommand::FinishRestore,
+    ];
+    vec![
+        sample("request.tier", Vec::from_iter(commands.into_iter().map(Request::Tier))),
+        sample("reply.tier", vec![Reply::Tier(Ok(())), Reply::Tier(Err(error()))]),
+    ]
+}

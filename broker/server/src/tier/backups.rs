@@ -1,0 +1,135 @@
+//! Keeps in the bucket what a restore needs besides the records. A backup is written only if it has changed.
+
+use super::coordinators::Cursors;
+use super::{Tier, blocking};
+use crate::network::LogLimit;
+use ottla_core::metadata::record::RestoreStage;
+use ottla_core::restore;
+use ottla_tier::TierError;
+use ottla_tier::backup::{MetadataBackup, PartitionProgress, Progress, Subject};
+use ottla_tier::manifest::Author;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::sync::Arc;
+
+/// A restore can vouch for a partition only up to the last report, so even an idle broker writes one this often.
+const PROGRESS_INTERVAL_MS: u64 = 3_600_000;
+
+/// What this broker has written as one owner.
+#[derive(Debug, Default)]
+struct Written {
+    owner: u32,
+    /// Each is the hash of a backup's content.
+    metadata: Option<u64>,
+    progress: Option<u64>,
+    progress_ms: u64,
+    coordinators: Cursors,
+}
+
+fn hash_of(content: impl Hash) -> Option<u64> {
+    Some(BuildHasherDefault::<DefaultHasher>::new().hash_one(content))
+}
+
+impl Tier {
+    pub(super) async fn keep_backups(self: Arc<Self>) {
+        static LIMIT: LogLimit = LogLimit::new();
+        let clock = self.broker.clock;
+        let mut written = Written::default();
+        let mut due_ms = 0;
+        loop {
+            tokio::time::sleep(self.settings.tick()).await;
+            // The backups of a cluster that is half restored would replace those from which it is restored.
+            let is_restoring = self.broker.metadata.image().restore_stage() == RestoreStage::Running;
+            let Some(owner) = self.rights().owner().filter(|_| !is_restoring && clock.now_ms() >= due_ms)
+            else {
+                continue;
+            };
+            if owner != written.owner {
+                written = Written { owner, ..Written::default() };
+            }
+            let results = [
+                self.back_up_metadata(&mut written).await,
+                self.back_up_progress(&mut written).await,
+                self.back_up_coordinators(owner, &mut written.coordinators).await,
+            ];
+            let result: Result<(), TierError> = results.into_iter().collect();
+            if let Err(error) = &result
+                && let Some(suppressed) = LIMIT.pass()
+            {
+                tracing::warn!(%error, suppressed, "cannot back up to the bucket; retrying");
+            }
+            let mut failure = self.backup_failure.lock();
+            failure.record(clock.now_ms(), &result);
+            due_ms = clock.now_ms()
+                + if result.is_ok() {
+                    self.settings.backup_interval_ms
+                } else {
+                    failure.pause_ms(clock.now_ms())
+                };
+        }
+    }
+
+    pub(super) async fn delete_outdated(&self, subject: &Subject) -> Result<(), TierError> {
+        self.delete_as_owner(subject.outdated(&*self.bucket).await?).await
+    }
+
+    async fn back_up_metadata(&self, written: &mut Written) -> Result<(), TierError> {
+        if !self.is_first_broker() {
+            written.metadata = None;
+            return Ok(());
+        }
+        let image = self.broker.metadata.image();
+        let subject = Subject::metadata(image.bucket_root());
+        let sequence = image.offset();
+        let taken_at = self.broker.clock.wall_ms();
+        let backup = blocking(move || {
+            Ok(MetadataBackup {
+                taken_at,
+                image: restore::backup_of(&image).to_snapshot(),
+                omissions: restore::omissions(&image),
+                brokers: image.data_brokers().map(|broker| broker.id.0).collect(),
+            })
+        })
+        .await?;
+        let hash = hash_of((&backup.image, &backup.omissions, &backup.brokers));
+        if hash == written.metadata {
+            return Ok(());
+        }
+        // A request that fails may still take effect.
+        written.metadata = None;
+        subject
+            .store(&*self.bucket, Author { owner: written.owner, leader_epoch: 0 }, sequence, &backup)
+            .await?;
+        written.metadata = hash;
+        self.delete_outdated(&subject).await
+    }
+
+    async fn back_up_progress(&self, written: &mut Written) -> Result<(), TierError> {
+        let now = self.broker.clock.now();
+        let mut partitions = Vec::new();
+        let mut offsets = Vec::new();
+        for log in self.all_logs() {
+            let Some(led) = log.status.lock().led.clone() else { continue };
+            offsets.push((log.serial, led.high_watermark, led.tiered_end_offset));
+            partitions.push(PartitionProgress {
+                topic_id: log.replica.id.topic_id.0.as_bytes().to_vec(),
+                partition: led.partition,
+                author: log.author(written.owner),
+                high_watermark: led.high_watermark,
+                complete_until: led.complete_until,
+            });
+        }
+        let hash = hash_of(offsets);
+        if partitions.is_empty()
+            || hash == written.progress && now.now_ms < written.progress_ms + PROGRESS_INTERVAL_MS
+        {
+            return Ok(());
+        }
+        let subject =
+            Subject::progress(self.broker.metadata.image().bucket_root(), self.broker.config.node_id);
+        let author = Author { owner: written.owner, leader_epoch: 0 };
+        subject.store(&*self.bucket, author, now.wall_ms.unsigned_abs(), &Progress { partitions }).await?;
+        written.progress = hash;
+        written.progress_ms = now.now_ms;
+        self.delete_outdated(&subject).await
+    }
+}

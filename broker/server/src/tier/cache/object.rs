@@ -1,0 +1,106 @@
+//! A verified copy of an object's batches, in a file or in memory.
+
+use ottla_records::RecordBatch;
+use ottla_storage::{
+    AbortedTransaction, Disk, DiskFile, LogSlice, MemoryFile, TimestampOffset, read_full_at,
+};
+use ottla_tier::locate::Locator;
+use ottla_tier::manifest::Entry;
+use ottla_tier::object::Footer;
+use ottla_types::{Offset, ProducerId, TimestampMs};
+use std::io;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// A response gets its own copy of records that are in memory, so that it does not keep a whole object there.
+const MAX_COPY_BYTES: u64 = 64 << 10;
+
+#[derive(Debug)]
+pub(super) enum Content {
+    File(Arc<dyn Disk>, PathBuf),
+    Memory(Arc<MemoryFile>),
+}
+
+#[derive(Debug)]
+pub(in crate::tier) struct CachedObject {
+    pub entry: Entry,
+    pub(super) footer: Footer,
+    pub(super) content: Content,
+}
+
+/// An object that stays readable after its eviction.
+pub(in crate::tier) struct OpenObject<'a> {
+    object: &'a CachedObject,
+    file: Arc<dyn DiskFile>,
+}
+
+impl CachedObject {
+    pub fn open(&self) -> io::Result<OpenObject<'_>> {
+        let file: Arc<dyn DiskFile> = match &self.content {
+            Content::File(disk, path) => disk.open(path)?,
+            Content::Memory(file) => file.clone(),
+        };
+        Ok(OpenObject { object: self, file })
+    }
+
+    pub fn aborted_in(&self, slice: &LogSlice) -> Vec<AbortedTransaction> {
+        let overlapping = self.footer.aborted_in(slice.start..slice.next_offset);
+        overlapping
+            .map(|aborted| AbortedTransaction {
+                producer_id: ProducerId(aborted.producer_id),
+                first_offset: aborted.first_offset,
+            })
+            .collect()
+    }
+}
+
+impl OpenObject<'_> {
+    fn read(&self, range: Range<u64>) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; (range.end - range.start) as usize];
+        let read = read_full_at(&*self.file, &mut bytes, range.start)?;
+        if read == bytes.len() { Ok(bytes) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
+    }
+
+    fn locate<T>(&self, search: impl FnOnce(Locator<'_>) -> T) -> T {
+        search(Locator {
+            footer: &self.object.footer,
+            data_bytes: self.object.entry.data_bytes,
+            read: &|range| self.read(range),
+        })
+    }
+
+    /// See [`Locator::batches`].
+    pub fn slice(&self, offsets: Range<Offset>, max_bytes: u64) -> io::Result<Option<LogSlice>> {
+        let is_in_memory = matches!(self.object.content, Content::Memory(_));
+        let max_bytes = if is_in_memory { max_bytes.min(MAX_COPY_BYTES) } else { max_bytes };
+        let offsets = offsets.start..offsets.end.min(self.object.entry.end_offset);
+        let Some(span) = self.locate(|locator| locator.batches(offsets, max_bytes))? else { return Ok(None) };
+        let mut slice = LogSlice {
+            file: self.file.clone(),
+            position: span.bytes.start,
+            bytes: span.len_bytes(),
+            start: span.offsets.start,
+            next_offset: span.offsets.end,
+            suspicion: None,
+        };
+        if is_in_memory {
+            slice.file = Arc::new(MemoryFile(self.read(span.bytes)?));
+            slice.position = 0;
+        }
+        Ok(Some(slice))
+    }
+
+    /// The first record within `offsets` whose timestamp is at least `target`.
+    pub fn find(&self, offsets: Range<Offset>, target: TimestampMs) -> io::Result<Option<TimestampOffset>> {
+        let mut rest = offsets.start..offsets.end.min(self.object.entry.end_offset);
+        while let Some(span) = self.locate(|locator| locator.first_batch(rest.clone(), target))? {
+            let batch = RecordBatch::new(&self.read(span.bytes)?.into()).map_err(io::Error::other)?;
+            if let Some(found) = TimestampOffset::find_in(batch, target, rest.start) {
+                return Ok(Some(found));
+            }
+            rest.start = span.offsets.end;
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,186 @@
+//! The state of one replica's records in the bucket, for as long as the replica keeps its stamp.
+
+use super::reader::ReadStage;
+use super::{Failure, Tier};
+use crate::replicas::partition::ReplicaState;
+use crate::replicas::remote::Stamp;
+use crate::replicas::{Partition, lock_log};
+use ottla_storage::{Log, TimestampOffset};
+use ottla_tier::TierError;
+use ottla_tier::history::History;
+use ottla_tier::manifest::{Author, Manifest};
+use ottla_tier::names::Folder;
+use ottla_tier::reconcile::LocalLog;
+use ottla_tier::writer::Writer;
+use ottla_types::tier::TieredPartition;
+use ottla_types::{LeaderEpoch, Offset, TimestampMs};
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Debug)]
+pub(super) struct RemoteLog {
+    pub replica: Arc<Partition>,
+    pub stamp: Stamp,
+    /// Identifies this log in the cache.
+    pub serial: u64,
+    pub folder: Folder,
+    /// The part of a recent manifest that belongs to the replica's log.
+    view: Mutex<Option<Arc<Manifest>>>,
+    /// Held while a reader renews the view.
+    renewing: tokio::sync::Mutex<()>,
+    /// Held by the leader's job for its whole run.
+    pub writer: tokio::sync::Mutex<Option<Writer>>,
+    pub reads: Mutex<BTreeMap<Offset, ReadStage>>,
+    /// No other lock is taken while this one is held.
+    pub status: Mutex<Status>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Status {
+    /// The latest description, if the replica leads.
+    pub led: Option<TieredPartition>,
+    /// The leader has compared its log with the manifest.
+    pub is_open: bool,
+    pub next_round_ms: u64,
+    pub next_offload_ms: u64,
+    pub retry_ms: u64,
+    pub failure: Failure,
+    /// Describes a transaction that keeps records from being uploaded.
+    pub late_transaction: Option<String>,
+    /// The lowest offset whose read has found damage.
+    pub unreadable: Option<(Offset, TierError)>,
+    /// The damage that the last garbage collection has found.
+    pub missing: Option<TierError>,
+    pub next_collection_ms: u64,
+    pub local_bytes: Option<u64>,
+    pub backlog: Backlog,
+    /// The latest lookups of a time by offset.
+    pub times: Vec<TimestampOffset>,
+}
+
+impl Status {
+    pub fn damage(&self) -> Option<&TierError> {
+        let of_job = self
+            .failure
+            .0
+            .as_ref()
+            .map(|(_, error)| error)
+            .filter(|error| matches!(error, TierError::Damaged(_)));
+        self.unreadable.as_ref().map(|(_, error)| error).or(self.missing.as_ref()).or(of_job)
+    }
+}
+
+/// Measures how far the uploads are behind in time, by following one high watermark until it is uploaded.
+#[derive(Debug, Default)]
+pub(super) struct Backlog {
+    followed: Option<(TimestampMs, Offset)>,
+    pub complete_until: Option<TimestampMs>,
+}
+
+impl Backlog {
+    pub fn observe(&mut self, now: TimestampMs, high_watermark: Offset, tiered_end: Offset) {
+        if let Some((time, _)) = self.followed.take_if(|(_, offset)| *offset <= tiered_end) {
+            self.complete_until = Some(time);
+        }
+        if tiered_end >= high_watermark {
+            self.complete_until = Some(now);
+        } else {
+            self.followed.get_or_insert((now, high_watermark));
+        }
+    }
+
+    /// Some record has waited for its upload at least since this time.
+    pub fn waiting_since(&self) -> Option<TimestampMs> {
+        self.followed.map(|(time, _)| time)
+    }
+}
+
+impl RemoteLog {
+    pub fn new(replica: Arc<Partition>, stamp: Stamp, serial: u64, folder: Folder) -> Self {
+        Self {
+            replica,
+            stamp,
+            serial,
+            folder,
+            view: Mutex::default(),
+            renewing: tokio::sync::Mutex::default(),
+            writer: tokio::sync::Mutex::default(),
+            reads: Mutex::default(),
+            status: Mutex::default(),
+        }
+    }
+
+    pub const fn author(&self, owner: u32) -> Author {
+        Author { owner, leader_epoch: self.stamp.leader_epoch.0 }
+    }
+
+    /// Locks the replica, provided that it still has this log's stamp.
+    pub fn lock(&self) -> Result<MutexGuard<'_, ReplicaState>, TierError> {
+        let state = self
+            .replica
+            .lock_unless_hung()
+            .ok_or_else(|| TierError::unavailable("the log directory hangs"))?;
+        let is_current = state.log().is_ok_and(|log| state.stamp(&log) == Some(self.stamp));
+        if is_current { Ok(state) } else { Err(TierError::Fenced) }
+    }
+
+    pub fn with_log<T>(&self, action: impl FnOnce(&ReplicaState, &mut Log) -> T) -> Result<T, TierError> {
+        let state = self.lock()?;
+        let mut log = lock_log(&state.log).map_err(TierError::unavailable)?;
+        Ok(action(&state, &mut log))
+    }
+
+    pub fn local(&self) -> Result<LocalLog, TierError> {
+        self.with_log(|_, log| LocalLog {
+            history: History { epochs: log.epochs().to_vec(), end_offset: log.log_end_offset() },
+            start_offset: log.log_start_offset(),
+            local_start_offset: log.local_start_offset(),
+            is_attached: log.tier_id() == Some(self.stamp.tier_id),
+        })
+    }
+
+    pub fn view(&self) -> Option<Arc<Manifest>> {
+        self.view.lock().clone()
+    }
+
+    pub fn set_view(&self, manifest: Arc<Manifest>) {
+        let mut view = self.view.lock();
+        if view.as_ref().is_none_or(|known| known.number <= manifest.number) {
+            *view = Some(manifest);
+        }
+    }
+}
+
+impl Tier {
+    /// Reads the latest manifest, without the records that a mirror has made void since it was written.
+    pub(super) async fn load_manifest(&self, log: &RemoteLog) -> Result<Manifest, TierError> {
+        let mut manifest = Manifest::load(&log.folder).await?;
+        // The replica learns of a truncation before the image is published, but forgets it when the mirror stops.
+        let of_replica = log.lock()?.mirrored.clone();
+        let mirrored = of_replica.or_else(|| self.broker.metadata.image().mirrored(log.replica.id));
+        let void_from =
+            mirrored.and_then(|copy| copy.partition.alignment_for(LeaderEpoch(manifest.author.leader_epoch)));
+        manifest.truncate_to(void_from.unwrap_or(Offset::MAX), self.pages(log)).await?;
+        Ok(manifest)
+    }
+
+    /// Replaces the view `outdated` by a later one. Concurrent callers share the requests.
+    pub(super) async fn renew_view(
+        &self,
+        log: &RemoteLog,
+        outdated: Option<Arc<Manifest>>,
+    ) -> Result<Arc<Manifest>, TierError> {
+        let _renewing = log.renewing.lock().await;
+        if let Some(view) = log.view().filter(|view| Some(view) != outdated.as_ref()) {
+            return Ok(view);
+        }
+        let _permit = self.lookups.acquire().await;
+        let mut manifest = self.load_manifest(log).await?;
+        let common_end = manifest.history().common_end(&log.local()?.history);
+        manifest.truncate_to(common_end, self.pages(log)).await?;
+        let view = Arc::new(manifest);
+        log.set_view(view.clone());
+        Ok(view)
+    }
+}

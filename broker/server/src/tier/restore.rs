@@ -1,0 +1,110 @@
+//! Runs a restore at the broker that was asked for it. Every step can be repeated, so another request to any broker
+//! continues a restore that has failed.
+
+use super::Tier;
+use ottla_core::controller::TierCommand;
+use ottla_core::metadata::Image;
+use ottla_core::metadata::record::RestoreStage;
+use ottla_core::restore::{self, COORDINATOR_TOPICS};
+use ottla_tier::TierError;
+use ottla_types::tier::{Restore, RestoreMode, RestorePlan, RestoreState};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+/// A request returns after this time, and its client asks again.
+const POLL_TIME: Duration = Duration::from_secs(2);
+/// A result that nobody has collected is outdated after this time.
+const RESULT_LIFETIME: Duration = Duration::from_secs(120);
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(300);
+
+type Outcome = (Instant, Result<RestorePlan, TierError>);
+
+#[derive(Debug, Clone)]
+pub(super) struct Job {
+    request: Restore,
+    outcome: watch::Receiver<Option<Outcome>>,
+}
+
+impl Tier {
+    pub async fn restore(self: &Arc<Self>, request: Restore) -> Result<RestoreState, TierError> {
+        let image = self.broker.metadata.image();
+        let mut job = {
+            let mut current = self.restore.lock();
+            current.take_if(|job| {
+                job.outcome
+                    .borrow()
+                    .as_ref()
+                    .is_some_and(|(at, _)| job.request != request || at.elapsed() > RESULT_LIFETIME)
+            });
+            if current.is_none()
+                && request.mode != RestoreMode::Preview
+                && image.restore_stage() == RestoreStage::Finished
+            {
+                let source = image.bucket_root().to_owned();
+                if request.source.as_ref().is_none_or(|wanted| *wanted == source) {
+                    return Ok(RestoreState::AlreadyRestored { source });
+                }
+            }
+            current.get_or_insert_with(|| self.begin_restore(request.clone())).clone()
+        };
+        let _ = timeout(POLL_TIME, job.outcome.wait_for(Option::is_some)).await;
+        let outcome = job.outcome.borrow().clone();
+        // A different request has its turn afterwards.
+        let Some((_, result)) = outcome.filter(|_| job.request == request) else {
+            return Ok(RestoreState::Running {});
+        };
+        self.restore.lock().take_if(|current| current.outcome.same_channel(&job.outcome));
+        result.map(RestoreState::Finished)
+    }
+
+    fn begin_restore(self: &Arc<Self>, request: Restore) -> Job {
+        let (sender, outcome) = watch::channel(None);
+        let job = Job { request: request.clone(), outcome };
+        let tier = self.clone();
+        ottla_runtime::spawn(async move {
+            let result = tier.run_restore(request).await;
+            sender.send_replace(Some((Instant::now(), result)));
+        });
+        job
+    }
+
+    async fn run_restore(&self, request: Restore) -> Result<RestorePlan, TierError> {
+        let root = self.find_root(request.source).await?;
+        let fits = restore::check_target(&self.broker.metadata.image(), &root);
+        if request.mode == RestoreMode::Preview {
+            let (mut plan, _) = self.plan_restore(&root).await?;
+            plan.warnings.extend(fits.err());
+            return Ok(plan);
+        }
+        fits.map_err(TierError::Unavailable)?;
+        let (plan, commands) = self.plan_restore(&root).await?;
+        tracing::warn!(source = root, mode = ?request.mode, topics = plan.topics.len(), "restoring the cluster from its bucket");
+        for command in commands {
+            self.submit(command).await?;
+        }
+        let has_coordinators = |image: &Image| {
+            let mut partitions = COORDINATOR_TOPICS
+                .iter()
+                .filter_map(|name| image.topic_by_name(name))
+                .flat_map(|topic| &topic.partitions);
+            partitions.all(|partition| !partition.recovering)
+        };
+        // Otherwise an image from before the last command could pass for one without coordinators.
+        if !self.broker.metadata.confirm(COORDINATOR_TIMEOUT).await {
+            return Err(TierError::unavailable("no active controller has confirmed the metadata"));
+        }
+        let restored = timeout(COORDINATOR_TIMEOUT, self.broker.metadata.wait_until(has_coordinators)).await;
+        restored.map_err(|_| {
+            TierError::unavailable("the groups have not been restored yet; see `ottla cluster health`")
+        })?;
+        // Until here, a failure has left the source as it was.
+        if request.mode == RestoreMode::TakeOver {
+            self.take_over().await?;
+        }
+        self.submit(TierCommand::FinishRestore).await?;
+        tracing::info!(source = root, "the cluster is restored");
+        Ok(plan)
+    }
+}

@@ -1,0 +1,207 @@
+//! Reads from the bucket what a restore would bring back. This changes nothing.
+
+use super::{Tier, blocking};
+use futures::{StreamExt, TryStreamExt, stream};
+use ottla_core::controller::TierCommand;
+use ottla_core::diagnostics::Examples;
+use ottla_core::metadata::Image;
+use ottla_core::metadata::record::RestoreStage;
+use ottla_core::restore::{self, COORDINATOR_TOPICS, Steps};
+use ottla_tier::backup::{CoordinatorBackup, MetadataBackup, PartitionProgress, Progress, Subject};
+use ottla_tier::manifest::Manifest;
+use ottla_tier::names::{self, Folder};
+use ottla_tier::{Bucket, TierError};
+use ottla_types::tier::{RestorePlan, RestoredTopic, is_name};
+use ottla_types::{
+    BrokerId, LeaderEpoch, OFFSETS_TOPIC, Offset, TopicId, TopicIdPartition, Uuid, is_internal_topic,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+const CONCURRENT_MANIFESTS: usize = 32;
+const CONCURRENT_BACKUPS: usize = 4;
+/// A bucket with more folders is not searched for clusters.
+const MAX_ROOTS: usize = 100;
+
+type Reports = BTreeMap<TopicIdPartition, PartitionProgress>;
+
+impl Tier {
+    pub(super) async fn find_root(&self, source: Option<String>) -> Result<String, TierError> {
+        let image = self.broker.metadata.image();
+        match source {
+            Some(root) if is_name(&root) => return Ok(root),
+            Some(_) => return Err(TierError::unavailable("the source must be the id of a cluster")),
+            None if image.restore_stage() != RestoreStage::Never => {
+                return Ok(image.bucket_root().to_owned());
+            }
+            None => {}
+        }
+        let folders = self.bucket.folders("").await?;
+        if folders.len() > MAX_ROOTS {
+            return Err(TierError::unavailable("the bucket has too many folders to search; name the source"));
+        }
+        let mut roots = Vec::new();
+        for folder in folders {
+            if Subject::metadata(&folder).latest(&*self.bucket).await?.is_some() {
+                roots.push(folder);
+            }
+        }
+        match roots.as_slice() {
+            [only] => Ok(only.clone()),
+            [] => Err(TierError::unavailable("the bucket has no backup of a cluster; check ottla.tier.url")),
+            _ => Err(TierError::Unavailable(format!(
+                "the bucket has several clusters, so name the source: {}",
+                roots.join(", ")
+            ))),
+        }
+    }
+
+    pub(super) async fn plan_restore(
+        &self,
+        root: &str,
+    ) -> Result<(RestorePlan, Vec<TierCommand>), TierError> {
+        let stored =
+            Subject::metadata(root).load_latest(&*self.bucket, 2 * self.settings.backup_bytes).await?;
+        let stored: MetadataBackup = stored
+            .ok_or_else(|| TierError::Unavailable(format!("the bucket has no backup of cluster {root}")))?;
+        let backup = blocking(move || {
+            Image::from_snapshot(stored.image).map_err(|error| TierError::Damaged(error.to_string()))
+        })
+        .await?;
+        // A report vouches only for the manifests that are read after it.
+        let reports = self.read_reports(root, &stored.brokers).await?;
+
+        let mut topics: BTreeMap<TopicId, RestoredTopic> = BTreeMap::new();
+        let mut folders = Vec::new();
+        for topic in backup.topics().values().filter(|topic| !is_internal_topic(&topic.name)) {
+            let tier_id = backup.tier_id(topic.id);
+            let partitions = topic.partitions.len();
+            topics.insert(
+                topic.id,
+                RestoredTopic {
+                    name: topic.name.to_string(),
+                    partitions,
+                    is_tiered: tier_id.is_some(),
+                    ..RestoredTopic::default()
+                },
+            );
+            for partition in 0..partitions as i32 {
+                let id = TopicIdPartition { topic_id: topic.id, partition };
+                folders
+                    .extend(tier_id.map(|tier_id| (id, Folder::new(self.bucket.clone(), root, id, tier_id))));
+            }
+        }
+        let mut end_offsets: BTreeMap<TopicId, Vec<Offset>> = BTreeMap::new();
+        let mut latest_epoch = LeaderEpoch(0);
+        let load = |(id, folder): (TopicIdPartition, Folder)| async move {
+            Manifest::load(&folder).await.map(|manifest| (id, manifest))
+        };
+        let mut manifests = stream::iter(folders).map(load).buffered(CONCURRENT_MANIFESTS).boxed();
+        while let Some((id, manifest)) = manifests.try_next().await? {
+            latest_epoch = latest_epoch.max(LeaderEpoch(manifest.author.leader_epoch));
+            end_offsets.entry(id.topic_id).or_default().push(manifest.end_offset);
+            add_partition(topics.entry(id.topic_id).or_default(), id.partition, &manifest, reports.get(&id));
+        }
+
+        let now = self.broker.clock.wall_ms();
+        let steps = Steps::plan(root, &backup, &self.broker.metadata.image(), end_offsets, latest_epoch, now)
+            .map_err(TierError::Unavailable)?;
+        let mut plan = RestorePlan {
+            source: root.to_owned(),
+            metadata_time: stored.taken_at,
+            topics: topics.into_values().collect(),
+            acls: backup.acls().len(),
+            groups: self.count_groups(root, &backup).await?,
+            warnings: [stored.omissions, steps.warnings].concat(),
+        };
+        plan.topics.sort_by(|a, b| a.name.cmp(&b.name));
+        plan.warnings.extend(self.unknown_folders(root, &backup).await?);
+        Ok((plan, steps.commands))
+    }
+
+    /// The report of each partition's latest leader.
+    async fn read_reports(&self, root: &str, brokers: &[i32]) -> Result<Reports, TierError> {
+        let mut reports = Reports::new();
+        for broker in brokers {
+            let progress: Progress = match Subject::progress(root, BrokerId(*broker))
+                .load_latest(&*self.bucket, self.settings.backup_bytes)
+                .await
+            {
+                // The plan then says that the loss is unknown.
+                Err(TierError::Damaged(_)) => continue,
+                loaded => loaded?.unwrap_or_default(),
+            };
+            for report in progress.partitions {
+                let Ok(uuid) = Uuid::from_slice(&report.topic_id) else { continue };
+                let id = TopicIdPartition { topic_id: TopicId(uuid), partition: report.partition };
+                if reports.get(&id).is_none_or(|known| known.author < report.author) {
+                    reports.insert(id, report);
+                }
+            }
+        }
+        Ok(reports)
+    }
+
+    /// This also finds a damaged backup before the restore begins.
+    async fn count_groups(&self, root: &str, backup: &Image) -> Result<usize, TierError> {
+        let mut loads = Vec::new();
+        for name in COORDINATOR_TOPICS {
+            for partition in 0..backup.topic_by_name(name).map_or(0, |topic| topic.partitions.len() as i32) {
+                loads.push(async move {
+                    let subject = Subject::coordinator(root, name, partition);
+                    let stored: CoordinatorBackup = subject
+                        .load_latest(&*self.bucket, self.settings.backup_bytes)
+                        .await?
+                        .unwrap_or_default();
+                    let of_groups = stored.records.iter().filter(|_| name == OFFSETS_TOPIC);
+                    Ok::<usize, TierError>(
+                        of_groups
+                            .filter_map(|record| restore::group_of(&record.key))
+                            .collect::<BTreeSet<_>>()
+                            .len(),
+                    )
+                });
+            }
+        }
+        let counts: Vec<usize> = stream::iter(loads).buffered(CONCURRENT_BACKUPS).try_collect().await?;
+        Ok(counts.into_iter().sum())
+    }
+
+    async fn unknown_folders(&self, root: &str, backup: &Image) -> Result<Option<String>, TierError> {
+        let mut folders: BTreeSet<String> =
+            self.bucket.folders(&names::topics_folder(root)).await?.into_iter().collect();
+        let enabled = backup.tiered_topics().filter_map(|topic| Some((topic, backup.tier_id(topic)?)));
+        for (topic, tier_id) in enabled.chain(backup.retired_tiers().iter().copied()) {
+            folders.remove(&names::topic_folder(root, topic, tier_id));
+        }
+        let mut unknown = Vec::new();
+        for folder in folders {
+            // A directory keeps its emptied folders.
+            if self.bucket.list(&folder).try_next().await?.is_some() {
+                unknown.push(folder);
+            }
+        }
+        let examples: Examples = unknown.iter().cloned().collect();
+        Ok((!unknown.is_empty()).then(|| format!("The backup knows no topic for these folders, which are neither restored nor deleted: {examples}.")))
+    }
+}
+
+/// A figure that is unknown for one partition is unknown for the topic.
+fn add_partition(
+    topic: &mut RestoredTopic,
+    partition: i32,
+    manifest: &Manifest,
+    report: Option<&PartitionProgress>,
+) {
+    let complete_until = report.and_then(|report| report.complete_until);
+    let lost_offsets =
+        report.map(|report| (report.high_watermark - manifest.end_offset).max(0).unsigned_abs());
+    topic.offsets += manifest.end_offset.abs_diff(manifest.start_offset);
+    topic.bytes += manifest.data_bytes();
+    if partition == 0 {
+        topic.complete_until = complete_until;
+        topic.lost_offsets = lost_offsets;
+    } else {
+        topic.complete_until = topic.complete_until.min(complete_until);
+        topic.lost_offsets = topic.lost_offsets.zip(lost_offsets).map(|(earlier, own)| earlier + own);
+    }
+}

@@ -1,0 +1,300 @@
+//! Visits the tiered replicas once a second, applies their local retention, and starts at most one job for each.
+
+use super::access::Rights;
+use super::leader::Duties;
+use super::remote_log::{RemoteLog, Status};
+use super::volumes::{Volume, Volumes};
+use super::{Tier, UPLOADS};
+use crate::network::LogLimit;
+use crate::replicas::partition::ReplicaState;
+use crate::replicas::remote::Rebuild;
+use crate::replicas::topic_settings::TopicSettings;
+use crate::replicas::{Partition, lock_log};
+use ottla_core::memory::Use;
+use ottla_core::metadata::record::RestoreStage;
+use ottla_runtime::pooled;
+use ottla_storage::names::TIER_CACHE_DIR;
+use ottla_storage::{LocalRetention, Log, cache_only};
+use ottla_tier::TierError;
+use ottla_tier::manifest::Entry;
+use ottla_types::tier::TieredPartition;
+use ottla_types::{TopicIdPartition, broker_key};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+
+/// The jobs of each of the two kinds that run at a time.
+const JOBS: usize = 24;
+/// Thousands of replicas can ask for a visit at once.
+const MIN_PAUSE: Duration = Duration::from_millis(20);
+/// A remote log and its waiting job, without the manifest.
+const LOG_BYTES: usize = 2 << 10;
+
+#[derive(Debug, Clone, Copy)]
+enum Task {
+    Lead(Duties),
+    PrepareFollower,
+    Resume,
+    CheckDamage,
+}
+
+#[derive(Debug)]
+struct Job {
+    log: Arc<RemoteLog>,
+    task: Task,
+    /// The job includes the work that is due once in `remote.log.manager.task.interval.ms`.
+    is_round: bool,
+}
+
+impl Tier {
+    pub(super) async fn supervise(self: Arc<Self>) {
+        let mut volumes = Volumes::default();
+        let mut busy: BTreeSet<TopicIdPartition> = BTreeSet::new();
+        let mut jobs: JoinSet<TopicIdPartition> = JoinSet::new();
+        // A replica that cannot serve yet does not wait behind uploads.
+        let routine = Arc::new(Semaphore::new(JOBS));
+        let urgent = Arc::new(Semaphore::new(JOBS));
+        self.clear_cache_dirs().await;
+        loop {
+            while let Some(Ok(id)) = jobs.try_join_next() {
+                busy.remove(&id);
+            }
+            let tier = self.clone();
+            let surveyed = ottla_runtime::spawn_blocking(move || (tier.survey(&mut volumes), volumes));
+            let Ok((due, measured)) = surveyed.await else { return };
+            volumes = measured;
+            for job in due.into_iter().filter(|job| busy.insert(job.log.replica.id)) {
+                let permits =
+                    if matches!(job.task, Task::PrepareFollower | Task::Resume) { &urgent } else { &routine };
+                jobs.spawn(pooled(self.clone().run_job(job, permits.clone())));
+            }
+            if self.broker.metadata.image().restore_stage() == RestoreStage::Running {
+                for replica in
+                    self.coordinators_to_restore().into_iter().filter(|replica| busy.insert(replica.id))
+                {
+                    jobs.spawn(pooled(self.clone().restore_coordinator(replica)));
+                }
+            }
+            tokio::time::sleep(MIN_PAUSE).await;
+            let _ = tokio::time::timeout(self.settings.tick() - MIN_PAUSE, self.has_work.notified()).await;
+        }
+    }
+
+    /// The files of an earlier run were never synced, so they cannot be trusted.
+    async fn clear_cache_dirs(&self) {
+        let dirs: Vec<PathBuf> =
+            self.broker.dirs.partition_dirs().map(|(_, dir)| dir.join(TIER_CACHE_DIR)).collect();
+        let disk = self.broker.disk.clone();
+        // Usually there is none. A file that remains is replaced before it is read.
+        let _ =
+            ottla_runtime::spawn_blocking(move || dirs.iter().for_each(|dir| _ = disk.remove_dir_all(dir)))
+                .await;
+    }
+
+    async fn run_job(self: Arc<Self>, job: Job, permits: Arc<Semaphore>) -> TopicIdPartition {
+        static LIMIT: LogLimit = LogLimit::new();
+        let _permit = permits.acquire().await;
+        // The work is large, and is allocated only when its turn has come.
+        let result = Box::pin(self.perform(&job)).await;
+        if let Err(error) = &result
+            && *error != TierError::Fenced
+            && let Some(suppressed) = LIMIT.pass()
+        {
+            tracing::warn!(replica = %job.log.replica, %error, suppressed, "tiered storage has failed for a partition; retrying");
+        }
+        let now_ms = self.broker.clock.now_ms();
+        let mut status = job.log.status.lock();
+        status.failure.record(now_ms, &result);
+        status.retry_ms = now_ms + status.failure.pause_ms(now_ms);
+        if job.is_round && result.is_ok() {
+            status.next_round_ms = now_ms + self.settings.round_ms;
+        }
+        job.log.replica.id
+    }
+
+    async fn perform(self: &Arc<Self>, job: &Job) -> Result<(), TierError> {
+        if self.rights() == Rights::Unknown {
+            return Err(TierError::unavailable("the bucket has not passed its check"));
+        }
+        match job.task {
+            Task::Lead(duties) => self.lead(&job.log, duties).await?,
+            Task::PrepareFollower => return self.prepare_follower(&job.log).await,
+            Task::Resume => return self.resume(job.log.clone()).await,
+            Task::CheckDamage => {}
+        }
+        if job.is_round { self.check_damage(&job.log).await } else { Ok(()) }
+    }
+
+    fn survey(&self, volumes: &mut Volumes) -> Vec<Job> {
+        let broker = &self.broker;
+        let image = broker.metadata.image();
+        let now_ms = broker.clock.now_ms();
+        let rate = |key| image.broker_config(key, broker.config.node_id, &broker.config.static_settings);
+        self.upload_quota.set(now_ms, rate(broker_key!("remote.log.manager.copy.max.bytes.per.second")));
+        self.cache.quota.set(now_ms, rate(broker_key!("remote.log.manager.fetch.max.bytes.per.second")));
+        volumes.measure(broker.dirs.describe_without_logs(), now_ms);
+        let configured_bytes = broker.config.settings.get(broker_key!("ottla.tier.cache.bytes"));
+        match volumes.place_cache(configured_bytes, self.cache.disk_bytes(), |dir| broker.disk.is_hung(dir)) {
+            Some((dir, bytes)) => self.cache.resize(dir.join(TIER_CACHE_DIR), bytes),
+            None => self.cache.resize(PathBuf::new(), 0),
+        }
+
+        let mut jobs = Vec::new();
+        for topic in image.tiered_topics().filter_map(|id| broker.replicas.topic_by_id(id)) {
+            let settings = topic.settings.load_full();
+            for replica in topic.partitions() {
+                let volume = volumes.of(&replica.dir.load().path);
+                jobs.extend(self.visit(&replica, &settings, volume.unwrap_or(&mut Volume::default())));
+            }
+        }
+        *self.seconds_until_full.lock() = volumes.seconds_until_full();
+
+        let mut memory_bytes = 0;
+        for log in self.all_logs() {
+            if log.lock().is_err_and(|error| error == TierError::Fenced) {
+                let id = log.replica.id;
+                self.logs.lock().extract_if(id..=id, |_, known| Arc::ptr_eq(known, &log)).for_each(drop);
+            }
+            memory_bytes +=
+                LOG_BYTES + log.view().map_or(0, |view| view.entries.capacity() * size_of::<Entry>());
+        }
+        if memory_bytes > 0 {
+            memory_bytes += UPLOADS * self.settings.object_bytes as usize + self.cache.memory_bytes;
+        }
+        broker.config.memory.ledger.set(Use::Tier, memory_bytes);
+        jobs
+    }
+
+    fn visit(&self, replica: &Arc<Partition>, settings: &TopicSettings, volume: &mut Volume) -> Option<Job> {
+        let now_ms = self.broker.clock.now_ms();
+        let rights = self.rights();
+        let is_reachable = self.access.lock().failure.0.is_none();
+        let mut guard = replica.lock_unless_hung()?;
+        let state = &mut *guard;
+        let mut local = lock_log(&state.log).ok()?;
+        let stamp = state.stamp(&local).filter(|stamp| Some(stamp.tier_id) == state.tier.id)?;
+        let log = self.log_of(replica, stamp);
+        let remote_bytes = log.view().map(|view| view.data_bytes());
+        let mut status = log.status.lock();
+
+        let local_bytes = local.size_bytes();
+        let pending_bytes = local.estimated_bytes_from(local.tiered_end_offset());
+        let grown_bytes =
+            status.local_bytes.replace(local_bytes).map_or(0, |before| local_bytes.saturating_sub(before));
+        volume.count_log(grown_bytes, local_bytes - pending_bytes);
+        let stable_offset = local.last_stable_offset(state.high_watermark());
+        let ready_bytes = pending_bytes.saturating_sub(local.estimated_bytes_from(stable_offset));
+        // Delayed records must not depend on the bucket, so a new replica copies all that its leader has.
+        state.tier.skips_uploaded =
+            is_reachable && status.failure.0.is_none() && settings.local_retention.min_age_ms == 0;
+        state.tier.is_backlogged =
+            volume.is_tight() && settings.uploads && ready_bytes > self.settings.object_bytes;
+        status.led = state
+            .leader()
+            .is_ok()
+            .then(|| self.describe_led(replica, state, &local, &mut status, remote_bytes));
+
+        let is_round = now_ms >= status.next_round_ms;
+        let task = if state.tier.must_resume {
+            Some(Task::Resume)
+        } else if matches!(state.tier.rebuild.as_deref(), Some(Rebuild::Wanted(_))) {
+            Some(Task::PrepareFollower)
+        } else if status.led.is_some()
+            && local.log_end_offset() > 0
+            && (rights.owner().is_some() || !status.is_open)
+        {
+            let waited_ms =
+                status.backlog.waiting_since().map_or(0, |since| self.broker.clock.wall_ms() - since);
+            let is_urgent =
+                volume.is_tight() && (local.awaits_upload() || local.log_dir().is_full()) && ready_bytes > 0;
+            let is_due = is_urgent
+                || is_round && (local.awaits_upload() || waited_ms >= self.settings.upload_interval_ms);
+            let duties = Duties {
+                may_upload: settings.uploads,
+                due_offset: if is_due { stable_offset } else { 0 },
+                cleans: is_round,
+            };
+            let has_work = is_round
+                || status.failure.0.is_some()
+                || settings.uploads && (is_urgent || ready_bytes > self.settings.object_bytes);
+            has_work.then_some(Task::Lead(duties))
+        } else {
+            status.failure.0 = None;
+            (is_round && status.unreadable.is_some()).then_some(Task::CheckDamage)
+        };
+        let task = task.filter(|_| now_ms >= status.retry_ms && rights != Rights::Unknown);
+        let offloads = rights.owner().is_some() && (now_ms >= status.next_offload_ms || volume.is_tight());
+        drop(status);
+        drop(local);
+        drop(guard);
+        if offloads {
+            self.offload(&log, settings.local_retention, volume.is_tight());
+        }
+        Some(Job { log, task: task?, is_round })
+    }
+
+    fn describe_led(
+        &self,
+        replica: &Partition,
+        state: &ReplicaState,
+        local: &Log,
+        status: &mut Status,
+        remote_bytes: Option<u64>,
+    ) -> TieredPartition {
+        let high_watermark = state.high_watermark();
+        let tiered_end = local.tiered_end_offset();
+        // A new leader's high watermark may be below records that were committed long ago.
+        if state.leader().is_ok_and(|leader| leader.latest_offset().is_ok()) && self.has_current_metadata() {
+            status.backlog.observe(self.broker.clock.wall_ms(), high_watermark, tiered_end);
+        }
+        status.late_transaction = state.late_transaction.map(|open| {
+            format!(
+                "producer {} has left a transaction open at offset {}",
+                open.producer.id, open.first_offset
+            )
+        });
+        let is_known = status.is_open || local.log_end_offset() == 0;
+        TieredPartition {
+            topic: replica.topic.to_string(),
+            partition: replica.id.partition,
+            log_start_offset: local.log_start_offset(),
+            local_start_offset: local.local_start_offset(),
+            tiered_end_offset: is_known.then_some(tiered_end),
+            high_watermark,
+            local_bytes: local.size_bytes(),
+            remote_bytes: is_known.then_some(remote_bytes.unwrap_or(0)),
+            pending_bytes: is_known.then(|| local.estimated_bytes_from(tiered_end)),
+            complete_until: status.backlog.complete_until,
+        }
+    }
+
+    fn offload(&self, log: &RemoteLog, mut retention: LocalRetention, is_tight: bool) {
+        static LIMIT: LogLimit = LogLimit::new();
+        let now = self.broker.clock.now();
+        if is_tight {
+            let few_objects = 2 * self.settings.object_bytes;
+            let Ok(is_full) = log.with_log(|_, local| local.log_dir().is_full()) else { return };
+            retention.max_bytes =
+                Some(if is_full { 0 } else { retention.max_bytes.unwrap_or(u64::MAX).min(few_objects) });
+        }
+        let _ =
+            cache_only::retry(|| log.with_log(|_, local| local.offloadable_segments(retention, now.wall_ms)));
+        let offload =
+            |_: &ReplicaState, local: &mut Log| (local.offload(retention, now.wall_ms), local.size_bytes());
+        let Ok((offloaded, local_bytes)) = log.with_log(offload) else { return };
+        if let Err(error) = offloaded
+            && let Some(suppressed) = LIMIT.pass()
+        {
+            tracing::warn!(replica = %log.replica, %error, suppressed, "local retention failed");
+        }
+        if is_tight && let Ok(remove) = log.with_log(|_, local| local.hasten_deletions()) {
+            remove();
+        }
+        let mut status = log.status.lock();
+        status.local_bytes = Some(local_bytes);
+        status.next_offload_ms = now.now_ms + self.settings.round_ms;
+    }
+}

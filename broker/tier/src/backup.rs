@@ -1,0 +1,138 @@
+//! The backups from which a cluster is restored, besides its records.
+//!
+//! Each subject has a folder of versions, `ROOT/backups/SUBJECT/OWNER-LEADER_EPOCH-SEQUENCE`. The greatest name counts,
+//! so a deposed writer cannot replace a later version.
+
+use crate::collect::some_names;
+use crate::manifest::Author;
+use crate::{Bucket, BucketError, TierError, frame};
+use bytes::Bytes;
+use futures::TryStreamExt;
+use ottla_types::{BrokerId, Offset, TimestampMs};
+use prost::Message;
+
+/// The previous version stays for a reader that has just listed it.
+const KEPT_VERSIONS: usize = 2;
+
+/// The cluster's metadata without its secrets.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct MetadataBackup {
+    #[prost(int64, tag = "1")]
+    pub taken_at: TimestampMs,
+    /// The snapshot of an image.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub image: Bytes,
+    /// Sentences about what the cluster had and the image lacks.
+    #[prost(string, repeated, tag = "3")]
+    pub omissions: Vec<String>,
+    #[prost(int32, repeated, tag = "4")]
+    pub brokers: Vec<i32>,
+}
+
+/// The latest committed value of each key in a coordinator's partition, in the order of the log.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct CoordinatorBackup {
+    #[prost(message, repeated, tag = "1")]
+    pub records: Vec<KeyValue>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct KeyValue {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub value: Bytes,
+}
+
+/// How far the uploads of one broker's partitions had come. This tells a restore what it loses.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Progress {
+    #[prost(message, repeated, tag = "1")]
+    pub partitions: Vec<PartitionProgress>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct PartitionProgress {
+    #[prost(bytes = "vec", tag = "1")]
+    pub topic_id: Vec<u8>,
+    #[prost(int32, tag = "2")]
+    pub partition: i32,
+    #[prost(message, required, tag = "3")]
+    pub author: Author,
+    #[prost(int64, tag = "4")]
+    pub high_watermark: Offset,
+    /// Every record that was committed before this time is in the bucket.
+    #[prost(int64, optional, tag = "5")]
+    pub complete_until: Option<TimestampMs>,
+}
+
+/// The versions of one backup.
+#[derive(Debug, Clone)]
+pub struct Subject(String);
+
+impl Subject {
+    #[must_use]
+    pub fn metadata(root: &str) -> Self {
+        Self(format!("{root}/backups/metadata"))
+    }
+
+    #[must_use]
+    pub fn coordinator(root: &str, topic: &str, partition: i32) -> Self {
+        Self(format!("{root}/backups/{topic}-{partition}"))
+    }
+
+    #[must_use]
+    pub fn progress(root: &str, broker: BrokerId) -> Self {
+        Self(format!("{root}/backups/progress-{broker}"))
+    }
+
+    /// Adds a version, and returns its name. Two versions with the same author and sequence must be equivalent.
+    pub async fn store(
+        &self,
+        bucket: &dyn Bucket,
+        author: Author,
+        sequence: u64,
+        backup: &impl Message,
+    ) -> Result<String, TierError> {
+        let name = format!("{}/{:010}-{:010}-{sequence:020}", self.0, author.owner, author.leader_epoch);
+        match bucket.create(&name, vec![frame::encode(backup)]).await {
+            Ok(()) | Err(BucketError::Exists) => Ok(name),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// The names that may be deleted.
+    pub async fn outdated(&self, bucket: &dyn Bucket) -> Result<Vec<String>, TierError> {
+        let mut names = some_names(bucket, &self.0).await?;
+        names.sort_unstable();
+        names.truncate(names.len().saturating_sub(KEPT_VERSIONS));
+        Ok(names)
+    }
+
+    /// The name of the version that counts.
+    pub async fn latest(&self, bucket: &dyn Bucket) -> Result<Option<String>, TierError> {
+        let mut latest = None;
+        let mut names = bucket.list(&self.0);
+        while let Some(name) = names.try_next().await? {
+            latest = latest.max(Some(name));
+        }
+        Ok(latest)
+    }
+
+    pub async fn load_latest<M: Message + Default>(
+        &self,
+        bucket: &dyn Bucket,
+        max_bytes: usize,
+    ) -> Result<Option<M>, TierError> {
+        let Some(name) = self.latest(bucket).await? else { return Ok(None) };
+        load(bucket, &name, max_bytes).await.map(Some)
+    }
+}
+
+pub async fn load<M: Message + Default>(
+    bucket: &dyn Bucket,
+    name: &str,
+    max_bytes: usize,
+) -> Result<M, TierError> {
+    frame::load(bucket, name, max_bytes).await
+}

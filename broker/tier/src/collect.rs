@@ -1,0 +1,79 @@
+//! Garbage collection, which also finds the objects that have disappeared.
+//!
+//! It needs no clock. A later manifest can name only objects of the writer's manifest, and those of later authors.
+//! Every other object is garbage for good, provided that the writer has no upload in progress.
+
+use crate::manifest::{Entry, Pages};
+use crate::writer::Writer;
+use crate::{Bucket, TierError, names};
+use futures::{StreamExt, TryStreamExt};
+use ottla_types::fail_point;
+
+/// The most names that one pass returns, and that S3 deletes in one request.
+pub const MAX_NAMES: usize = 1_000;
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Inventory {
+    /// At most [`MAX_NAMES`] objects and manifests that may be deleted.
+    pub garbage: Vec<String>,
+    /// Describes the first object that the manifest names and the bucket lacks.
+    pub damage: Option<TierError>,
+}
+
+/// Compares the bucket with the writer's manifest. This takes nine bytes of memory for each object.
+pub async fn inventory(writer: &Writer, pages: Pages<'_>) -> Result<Inventory, TierError> {
+    let folder = pages.folder;
+    let manifest = writer.manifest();
+    let mut ids = Vec::new();
+    let note = |entry: &Entry| {
+        ids.push(entry.id);
+        entry.level > 0
+    };
+    pages.find(manifest, note).await?;
+    ids.sort_unstable();
+
+    let mut is_present = vec![false; ids.len()];
+    let mut garbage = Vec::new();
+    let mut listed = folder.bucket.list(&folder.objects());
+    while let Some(name) = listed.try_next().await? {
+        let Some((author, id)) = names::parse_object(&name) else { continue };
+        let is_fenced = author <= manifest.author;
+        fail_point!("tier-collects-own-objects-only", let is_fenced = author == manifest.author);
+        match ids.binary_search(&id) {
+            Ok(index) => is_present[index] = true,
+            Err(_) if is_fenced && garbage.len() < MAX_NAMES => garbage.push(name),
+            Err(_) => {}
+        }
+    }
+    let mut listed = folder.bucket.list(&folder.manifests());
+    while garbage.len() < MAX_NAMES
+        && let Some(name) = listed.try_next().await?
+    {
+        if names::parse_number(&name).is_some_and(|number| writer.is_obsolete(number)) {
+            garbage.push(name);
+        }
+    }
+    // A later leader may have deleted what seems to be missing.
+    writer.confirm().await?;
+
+    let missing_count = is_present.iter().filter(|is_present| !**is_present).count();
+    let mut first_missing = None;
+    if missing_count > 0 {
+        let note = |entry: &Entry| {
+            if ids.binary_search(&entry.id).is_ok_and(|index| !is_present[index]) {
+                first_missing.get_or_insert(*entry);
+            }
+            entry.level > 0 && first_missing.is_none()
+        };
+        pages.find(manifest, note).await?;
+    }
+    let defect = format!("is missing (missing objects: {missing_count})");
+    let damage =
+        first_missing.map(|entry| entry.explain(TierError::damaged(&folder.object(&entry), &defect)));
+    Ok(Inventory { garbage, damage })
+}
+
+/// The next names to delete from a folder that is to become empty.
+pub async fn some_names(bucket: &dyn Bucket, folder: &str) -> Result<Vec<String>, TierError> {
+    Ok(bucket.list(folder).take(MAX_NAMES).try_collect().await?)
+}

@@ -1,0 +1,39 @@
+//! The ways in which work on the bucket fails.
+
+use crate::bucket::BucketError;
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum TierError {
+    /// A later attempt may succeed.
+    #[error("{0}")]
+    Unavailable(String),
+    /// An object is missing, or is not what was written.
+    #[error("{0}")]
+    Damaged(String),
+    #[error("another leader has written the manifest")]
+    Fenced,
+}
+
+impl TierError {
+    pub fn unavailable(cause: impl ToString) -> Self {
+        Self::Unavailable(cause.to_string())
+    }
+
+    pub(crate) fn damaged(name: &str, defect: &str) -> Self {
+        Self::Damaged(format!("the object {name} {defect}"))
+    }
+
+    /// For the read of an object that must exist.
+    pub(crate) fn of_read(name: &str, error: BucketError) -> Self {
+        match error {
+            BucketError::NotFound => Self::damaged(name, "is missing"),
+            other => other.into(),
+        }
+    }
+}
+
+impl From<BucketError> for TierError {
+    fn from(error: BucketError) -> Self {
+        Self::unavailable(error)
+    }
+}

@@ -1,0 +1,52 @@
+//! Decides what a manifest means for a log, when a replica begins to lead.
+
+use crate::TierError;
+use crate::history::History;
+use crate::manifest::{Manifest, Pages};
+use ottla_types::{Offset, fail_point};
+
+/// A replica's log at one moment.
+#[derive(Debug, Clone)]
+pub struct LocalLog {
+    pub history: History,
+    pub start_offset: Offset,
+    pub local_start_offset: Offset,
+    /// The log has recorded that it is tiered. Otherwise it cannot know of records below its first segment.
+    pub is_attached: bool,
+}
+
+/// Reduces `manifest` to the records that belong to `log`, and returns the log start offset. A later start in the
+/// manifest deletes local records only if `is_same_owner`, because another cluster has its own retention.
+pub async fn fit(
+    manifest: &mut Manifest,
+    log: &LocalLog,
+    is_same_owner: bool,
+    pages: Pages<'_>,
+) -> Result<Offset, TierError> {
+    if manifest.number == 0 {
+        manifest.restart_at(log.start_offset);
+    }
+    manifest.truncate_to(manifest.history().common_end(&log.history), pages).await?;
+    if manifest.start_offset > log.local_start_offset && !is_same_owner {
+        manifest.restart_at(log.local_start_offset);
+    }
+    fail_point!("tier-starts-at-local-start", return Ok(log.local_start_offset));
+    let knows_start = log.is_attached || manifest.entries.is_empty();
+    Ok(if knows_start { manifest.start_offset.max(log.start_offset) } else { manifest.start_offset })
+}
+
+/// Fails if some records of `start_offset..local_start_offset` are in neither tier.
+pub fn check_coverage(
+    manifest: &Manifest,
+    start_offset: Offset,
+    local_start_offset: Offset,
+) -> Result<(), TierError> {
+    let first_missing = manifest.end_offset.max(start_offset);
+    if first_missing >= local_start_offset {
+        return Ok(());
+    }
+    let last = local_start_offset - 1;
+    Err(TierError::Damaged(format!(
+        "offsets {first_missing} to {last} cannot be read: no manifest in the bucket lists them"
+    )))
+}

@@ -1,0 +1,151 @@
+//! The HTTP client behind `object_store`, on the libraries that the broker has anyway. It follows no redirect.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use http_body_util::{BodyExt, Limited};
+use hyper::body::Incoming;
+use hyper::header::{HeaderValue, USER_AGENT};
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::client::legacy::{Client, connect};
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse,
+    HttpResponseBody, HttpService,
+};
+use object_store::{ClientConfigKey, ClientOptions};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, RootCertStore};
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// An upload gets a further second for each such part.
+const MIN_BYTES_PER_SECOND: usize = 256 << 10;
+/// S3 closes a connection that has been idle for about 20 seconds.
+const POOL_TIMEOUT: Duration = Duration::from_secs(15);
+const POOL_CONNECTIONS: usize = 16;
+const BUFFER_BYTES: usize = 256 << 10;
+const MAX_ERROR_BYTES: usize = 64 << 10;
+
+#[derive(Debug, Clone)]
+pub(super) struct Connector(Client<HttpsConnector<connect::HttpConnector>, HttpRequestBody>);
+
+impl Connector {
+    /// Trusts the CAs of the system, or the public ones if it has none, and those in `ca_pem`. A private store can
+    /// take its tokens from a public service.
+    pub fn new(ca_pem: Option<&str>) -> Result<Self, Box<dyn Error>> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        if roots.is_empty() {
+            roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
+        }
+        if let Some(pem) = ca_pem {
+            let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
+            let (valid, invalid) = roots.add_parsable_certificates(certificates.unwrap_or_default());
+            if valid == 0 || invalid > 0 {
+                return Err("ottla.tier.ca.file must have certificates in PEM format".into());
+            }
+        }
+        // The process has two providers and no default.
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let tls = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+        let tls = tls.with_root_certificates(roots).with_no_client_auth();
+        let mut tcp = connect::HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
+        let connector = HttpsConnectorBuilder::new()
+            .with_tls_config(tls)
+            .https_or_http()
+            .enable_http1()
+            .wrap_connector(tcp);
+        let client = Client::builder(TokioExecutor::new())
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(POOL_TIMEOUT)
+            .pool_max_idle_per_host(POOL_CONNECTIONS)
+            .http1_max_buf_size(BUFFER_BYTES)
+            .build(connector);
+        Ok(Self(client))
+    }
+}
+
+impl HttpConnector for Connector {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        let allows_http =
+            options.get_config_value(&ClientConfigKey::AllowHttp).is_some_and(|value| value == "true");
+        Ok(HttpClient::new(Service { connector: self.clone(), allows_http }))
+    }
+}
+
+#[derive(Debug)]
+struct Service {
+    connector: Connector,
+    allows_http: bool,
+}
+
+#[async_trait]
+impl HttpService for Service {
+    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        if request.uri().scheme_str() != Some("https") && !self.allows_http {
+            return Err(failure(
+                HttpErrorKind::Unknown,
+                "plain HTTP needs ottla.tier.allow.http=true".to_owned(),
+            ));
+        }
+        request
+            .headers_mut()
+            .insert(USER_AGENT, HeaderValue::from_static(concat!("ottla/", env!("CARGO_PKG_VERSION"))));
+        let upload_time =
+            Duration::from_secs((request.body().content_length() / MIN_BYTES_PER_SECOND) as u64);
+        let timeout = RESPONSE_TIMEOUT + upload_time;
+        let response = tokio::time::timeout(timeout, self.exchange(request)).await;
+        response.map_err(|_| failure(HttpErrorKind::Timeout, format!("no response within {timeout:?}")))?
+    }
+}
+
+impl Service {
+    async fn exchange(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let response = self.connector.0.request(request).await.map_err(|error| {
+            // Every request of tiered storage may be repeated.
+            let kind = if error.is_connect() { HttpErrorKind::Connect } else { HttpErrorKind::Request };
+            failure(kind, with_causes(&error))
+        })?;
+        let (head, body) = response.into_parts();
+        let body = if head.status.is_success() {
+            HttpResponseBody::new(
+                body.map_err(|error| failure(HttpErrorKind::Interrupted, with_causes(&error))),
+            )
+        } else {
+            error_code(body).await?.into()
+        };
+        Ok(HttpResponse::from_parts(head, body))
+    }
+}
+
+/// The rest of an error's body can repeat keys and tokens, so it is dropped.
+async fn error_code(body: Incoming) -> Result<String, HttpError> {
+    let collected = Limited::new(body, MAX_ERROR_BYTES).collect().await;
+    let bytes: Bytes =
+        collected.map_err(|error| failure(HttpErrorKind::Interrupted, error.to_string()))?.to_bytes();
+    let text = String::from_utf8_lossy(&bytes);
+    let rest =
+        ["<Code>", "\"error\":"].iter().find_map(|label| text.split_once(label)).map_or("", |(_, rest)| rest);
+    let letters = rest
+        .trim_start_matches([' ', '"'])
+        .chars()
+        .take_while(|letter| letter.is_ascii_alphabetic() || *letter == '_');
+    Ok(letters.take(64).collect())
+}
+
+fn with_causes(error: &dyn Error) -> String {
+    let causes: Vec<String> =
+        std::iter::successors(Some(error), |&error| error.source()).map(ToString::to_string).collect();
+    causes.join(": ")
+}
+
+fn failure(kind: HttpErrorKind, message: String) -> HttpError {
+    HttpError::new(kind, std::io::Error::other(message))
+}

@@ -1,0 +1,111 @@
+//! The right to change a partition's manifest.
+//!
+//! Each change creates the manifest with the next number, which only one writer can do. A new leader first writes a
+//! copy of the latest manifest under its own name: its *claim*. That takes the number which the previous leader would
+//! write next, and so fences it.
+//!
+//! Old manifests are deleted, so a number can become free again. Three rules keep a writer from mistaking such a
+//! number for the latest:
+//! - Claims are not deleted until [`KEPT_CLAIMS`] later ones exist.
+//! - A claim counts only if a listing afterwards shows that it is the latest manifest.
+//! - So does a write that follows a long pause.
+
+use crate::manifest::{Author, Manifest};
+use crate::names::{self, Folder};
+use crate::{BucketError, TierError, frame};
+use futures::TryStreamExt;
+use ottla_types::fail_point;
+use std::sync::Arc;
+
+const KEPT_CLAIMS: usize = 32;
+/// Manifests are deleted in groups of this size, and as many of the latest are kept.
+const PRUNED_TOGETHER: u64 = 32;
+const LONG_PAUSE_MS: u64 = 600_000;
+
+/// A leader whose manifest was the latest when it last wrote. A failed write consumes it, because the outcome is
+/// unknown. The next claim finds out, and also fences the failed request if that is still on its way.
+#[derive(Debug)]
+pub struct Writer {
+    folder: Folder,
+    manifest: Arc<Manifest>,
+    /// A time before the last write began.
+    wrote_ms: u64,
+}
+
+impl Writer {
+    /// Takes over from the author of `latest`. `clock_ms` must be monotonic.
+    pub async fn claim(
+        folder: &Folder,
+        latest: &Manifest,
+        author: Author,
+        clock_ms: impl Fn() -> u64,
+    ) -> Result<Self, TierError> {
+        let is_deposed = latest.author > author;
+        fail_point!("tier-ignores-fencing", let is_deposed = false);
+        if is_deposed {
+            return Err(TierError::Fenced);
+        }
+        // A claim precedes the first upload, so the garbage collection must not take these objects for leftovers.
+        if latest.number == 0
+            && let Some(name) = folder.bucket.list(&folder.objects()).try_next().await?
+        {
+            return Err(TierError::damaged(&name, "is in a folder that has lost its manifests"));
+        }
+        let mut manifest = latest.clone();
+        manifest.number += 1;
+        manifest.author = author;
+        if latest.author != author {
+            manifest.claims.push(manifest.number);
+            manifest.claims.drain(..manifest.claims.len().saturating_sub(KEPT_CLAIMS));
+        }
+        let writer = Self::write(folder.clone(), manifest, clock_ms()).await?;
+        writer.confirm().await?;
+        Ok(writer)
+    }
+
+    #[must_use]
+    pub const fn manifest(&self) -> &Arc<Manifest> {
+        &self.manifest
+    }
+
+    /// Stores a changed copy of [`Self::manifest`].
+    pub async fn commit(self, mut changed: Manifest, clock_ms: impl Fn() -> u64) -> Result<Self, TierError> {
+        assert_eq!(changed.number, self.manifest.number, "a change must be based on the writer's manifest");
+        changed.number += 1;
+        let writer = Self::write(self.folder, changed, clock_ms()).await?;
+        if clock_ms() - self.wrote_ms > LONG_PAUSE_MS {
+            writer.confirm().await?;
+        }
+        if writer.manifest.number.is_multiple_of(PRUNED_TOGETHER) {
+            let end = writer.manifest.number - PRUNED_TOGETHER;
+            let numbers = (end.saturating_sub(PRUNED_TOGETHER).max(1)..end)
+                .filter(|number| writer.is_obsolete(*number));
+            let names: Vec<String> = numbers.map(|number| writer.folder.manifest(number)).collect();
+            if !names.is_empty() {
+                // The garbage collection removes what this leaves, and reports its own failure.
+                let _ = writer.folder.bucket.delete(names).await;
+            }
+        }
+        Ok(writer)
+    }
+
+    pub(crate) fn is_obsolete(&self, number: u64) -> bool {
+        number < self.manifest.number.saturating_sub(PRUNED_TOGETHER)
+            && !self.manifest.claims.contains(&number)
+    }
+
+    async fn write(folder: Folder, manifest: Manifest, now_ms: u64) -> Result<Self, TierError> {
+        assert!(manifest.is_consistent(), "an inconsistent manifest: {manifest:?}");
+        match folder.bucket.create(&folder.manifest(manifest.number), vec![frame::encode(&manifest)]).await {
+            Ok(()) => Ok(Self { folder, manifest: Arc::new(manifest), wrote_ms: now_ms }),
+            Err(BucketError::Exists) => Err(TierError::Fenced),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Fails unless the writer's manifest is still the latest.
+    pub async fn confirm(&self) -> Result<(), TierError> {
+        let latest = names::highest_number(&*self.folder.bucket, &self.folder.manifests()).await?;
+        if latest == self.manifest.number { Ok(()) } else { Err(TierError::Fenced) }
+    }
+}
