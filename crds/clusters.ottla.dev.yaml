@@ -4637,6 +4637,77 @@ spec:
                 x-kubernetes-list-map-keys:
                 - namespace
                 x-kubernetes-list-type: map
+              tieredStorage:
+                description: The bucket to which topics with `remote.storage.enable` copy their records. A change causes a rolling restart, but a change within its Secrets needs none.
+                nullable: true
+                properties:
+                  allowHttp:
+                    default: false
+                    description: Allows an `endpoint` without TLS.
+                    type: boolean
+                  caSecretName:
+                    description: A Secret whose `ca.crt` verifies the endpoint. The public CAs are built in.
+                    maxLength: 253
+                    nullable: true
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                    type: string
+                  endpoint:
+                    description: The address of a server other than the cloud's own, such as `https://minio.example.com:9000`.
+                    maxLength: 1000
+                    nullable: true
+                    type: string
+                  previousUrl:
+                    description: The previous `url`, which confirms a change while topics are tiered. The operator copies no objects.
+                    maxLength: 1000
+                    nullable: true
+                    type: string
+                  region:
+                    description: The region of an S3 bucket.
+                    maxLength: 255
+                    nullable: true
+                    type: string
+                  restore:
+                    description: Restores a new Cluster from the bucket. No topic can be created until that has finished. Adding or removing this field causes a rolling restart, but a change within it needs none.
+                    nullable: true
+                    properties:
+                      mode:
+                        default: Preview
+                        description: '`Preview` only shows the plan in `status.restore`. `Drill` restores a cluster that only reads the bucket. `TakeOver` also makes it the owner, once, so that the original can no longer upload or delete.'
+                        enum:
+                        - Preview
+                        - Drill
+                        - TakeOver
+                        type: string
+                      resumeCleanup:
+                        default: false
+                        description: Resumes retention and compaction, which a restore pauses. This has no effect on later pauses.
+                        type: boolean
+                      source:
+                        description: The id of the cluster that began the folder in the bucket. Required if several clusters share the URL.
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                    type: object
+                  secretName:
+                    description: A Secret whose keys are named like the cloud's variables, such as `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Without it, the brokers use workload identity.
+                    maxLength: 253
+                    nullable: true
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                    type: string
+                  serviceAccountAnnotations:
+                    additionalProperties:
+                      type: string
+                    description: Annotations of the ServiceAccount `NAME-broker` for workload identity, such as `eks.amazonaws.com/role-arn`.
+                    maxProperties: 100
+                    type: object
+                  url:
+                    description: '`s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `az://CONTAINER@ACCOUNT/PREFIX`.'
+                    maxLength: 1000
+                    type: string
+                required:
+                - url
+                type: object
               tls:
                 description: Controls the certificates. Brokers use mutual TLS among themselves once this field or `authorization` is set, or a listener has TLS or authentication. Certificates are renewed without a restart.
                 nullable: true
@@ -4882,7 +4953,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Reconciling, Stalled, Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a scale-down, RollbackPossible only after a change of the image, and LimitNear until all brokers have room again. VolumeLimitReached needs `autoGrow`, and StrimziServed needs `spec.strimzi`.
+                description: Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Reconciling, Stalled, Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a scale-down, RollbackPossible only after a change of the image, and LimitNear until all brokers have room again. VolumeLimitReached needs `autoGrow`, and StrimziServed needs `spec.strimzi`. BucketProblem and Restored need `spec.tieredStorage`.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -5270,6 +5341,103 @@ spec:
                 description: Number of existing broker pods in the default pool.
                 format: int32
                 type: integer
+              restore:
+                description: The plan and the progress of `spec.tieredStorage.restore`.
+                nullable: true
+                properties:
+                  cleanupResumed:
+                    default: false
+                    description: Whether `resumeCleanup` no longer applies, because a pause could have another cause than the restore.
+                    type: boolean
+                  endedAt:
+                    description: Time at which the last attempt ended.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  error:
+                    description: The reason why that attempt failed.
+                    nullable: true
+                    type: string
+                  generation:
+                    description: The `metadata.generation` of the last attempt.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  mode:
+                    description: The mode on which the operator has last acted.
+                    enum:
+                    - Preview
+                    - Drill
+                    - TakeOver
+                    type: string
+                  phase:
+                    description: The step that the restore has reached.
+                    enum:
+                    - Running
+                    - Failed
+                    - Planned
+                    - Restored
+                    - TakeOverUnconfirmed
+                    type: string
+                  plan:
+                    description: What is restored. Absent while that is unknown.
+                    nullable: true
+                    properties:
+                      metadataTime:
+                        description: Time at which the source last backed up a change of its topics, settings or ACLs.
+                        format: date-time
+                        nullable: true
+                        type: string
+                      summary:
+                        description: The numbers of all topics, ACLs and groups.
+                        type: string
+                      topics:
+                        description: At most 50 topics, beginning with the tiered ones that are least complete.
+                        items:
+                          description: A topic in the bucket.
+                          properties:
+                            completeUntil:
+                              description: Every record that was committed before this time is restored. Absent if unknown.
+                              format: date-time
+                              nullable: true
+                              type: string
+                            lostOffsets:
+                              description: Number of further offsets that the source is known to have had. Absent if unknown.
+                              format: int64
+                              nullable: true
+                              type: integer
+                            name:
+                              description: Name of the topic.
+                              type: string
+                            offsets:
+                              description: Number of restored offsets in all partitions.
+                              format: int64
+                              type: integer
+                            tiered:
+                              description: A topic that is not tiered is restored without records.
+                              type: boolean
+                          required:
+                          - name
+                          - offsets
+                          - tiered
+                          type: object
+                        type: array
+                      warnings:
+                        description: At most 20 notes on what is not restored.
+                        items:
+                          type: string
+                        type: array
+                    required:
+                    - summary
+                    type: object
+                  source:
+                    description: The id of the cluster that began the folder in the bucket.
+                    nullable: true
+                    type: string
+                required:
+                - mode
+                - phase
+                type: object
               selector:
                 default: ''
                 description: Selector of those pods, for `kubectl scale` and autoscalers.
@@ -5295,7 +5463,7 @@ spec:
                     nullable: true
                     type: string
                   kind:
-                    description: Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize, VolumeReplacement, ListenerSetup, CertificateRenewal, ImageCheck, FeatureUpgrade, Rebalance or Recovery.
+                    description: Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize, VolumeReplacement, ListenerSetup, CertificateRenewal, ImageCheck, FeatureUpgrade, Rebalance, Recovery or Restore.
                     type: string
                   message:
                     default: ''
@@ -5332,6 +5500,19 @@ spec:
                     type: string
                 required:
                 - kind
+                type: object
+              tieredStorage:
+                description: The bucket that the brokers use.
+                nullable: true
+                properties:
+                  awaitsRestore:
+                    default: false
+                    description: Whether the brokers create no topics until a restore has finished.
+                    type: boolean
+                  url:
+                    description: The last URL with which all brokers have run.
+                    nullable: true
+                    type: string
                 type: object
               tls:
                 description: State of the certificates and of mutual TLS between the brokers.

@@ -61,6 +61,9 @@ pub fn between(before: &ClusterStatus, after: &ClusterStatus) -> Vec<Event> {
     if let Some(risk) = flipped("VolumesAtRisk").filter(|_| stalled.is_none()) {
         events.push(warning(&risk.reason, &risk.message));
     }
+    if let Some(problem) = flipped("BucketProblem").filter(|problem| problem.status == "True") {
+        events.push(warning(&problem.reason, &problem.message));
+    }
     if let Some(loss) = flipped("ToleranceAtRisk").filter(|loss| loss.status == "True") {
         events.push(warning("ToleranceAtRisk", &loss.message));
     }

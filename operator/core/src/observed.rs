@@ -9,6 +9,7 @@ use crate::scheduling::Requirements;
 use k8s_openapi::jiff::Timestamp;
 use ottla_core::diagnostics::Replication;
 use ottla_types::move_plan::MovePlanStatus;
+use ottla_types::tier::TierReport;
 use ottla_types::tolerance::{Tolerance, TopicRules};
 use std::collections::BTreeMap;
 
@@ -40,8 +41,20 @@ pub struct Observed<'a> {
     /// The rules of the topics, or the error. They are costly to read, so this is `None` until a plan sets
     /// [`crate::plan::Plan::needs_topic_rules`].
     pub topic_rules: Option<Result<TopicRulesView, String>>,
+    pub bucket: BucketView,
     /// The time of the observation.
     pub now: Timestamp,
+}
+
+/// The observed state of tiered storage.
+#[derive(Debug, Clone, Default)]
+pub struct BucketView {
+    /// The reasons why a broker would not start with the Secrets of `spec.tieredStorage`.
+    pub secret_faults: Vec<String>,
+    /// The reports by broker id. A broker that did not answer, or has no bucket, is missing.
+    pub reports: BTreeMap<i32, TierReport>,
+    /// These are read only for a [`Cluster::abandoned_bucket`]. `None` if they are unknown.
+    pub tiered_topics: Option<Vec<String>>,
 }
 
 /// Where the replicas of each topic may be, and how many of them it needs.

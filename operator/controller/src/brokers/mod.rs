@@ -28,6 +28,7 @@ use ottla_types::mirror::{HandoverReport, HandoverRequest};
 use ottla_types::mirror::{MirrorAction, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
 use ottla_types::share::QueueStatus;
+use ottla_types::tier::{Restore, RestoreState, TierReport};
 use ottla_types::tolerance::{Tolerance, TopicRules};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -93,6 +94,12 @@ pub trait Brokers: Send + Sync {
     fn dormant_acls(&self, broker: i32) -> AdminFuture<'_, String>;
     /// Returns the limits that a broker is near. A broker of 0.4.0 or earlier warns of none.
     fn near_limits(&self, broker: i32) -> AdminFuture<'_, Vec<LimitView>>;
+    /// Returns a broker's view of its bucket, or `None` if it has none.
+    fn tier_report(&self, broker: i32) -> AdminFuture<'_, Option<TierReport>>;
+    /// Starts a restore from the bucket, or asks for its result.
+    fn restore(&self, request: Restore) -> AdminFuture<'_, RestoreState>;
+    /// Makes the cluster the owner of its folder in the bucket.
+    fn take_over_bucket(&self) -> AdminFuture<'_, ()>;
     /// Describes the effect of the loss of each zone, broker and disk. `None` if the brokers are too old.
     fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>>;
     /// Returns the minimum ISR and the allowed racks of each topic. `None` if the brokers are too old.

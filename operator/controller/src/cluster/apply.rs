@@ -253,6 +253,7 @@ async fn apply_step(
         Step::CheckImage(pod) | Step::CheckScheduling(pod) => {
             image_check::create(context, cluster, Pod::clone(pod)).await
         }
+        Step::Restore(step) => super::restore::apply(context, cluster, observation, step).await,
         Step::DeleteImageCheck { uid } => image_check::delete(context, cluster, uid).await,
         Step::Cordon { broker, cordoned } => {
             context.write("cordon", admin()?.cordon(*broker, *cordoned)).await?;
@@ -291,7 +292,7 @@ fn first_refusal(refused: crate::brokers::Refusals) -> Result<(), ReconcileError
     }
 }
 
-async fn update_status(
+pub(super) async fn update_status(
     context: &Context,
     cluster: &mut Cluster,
     change: impl FnOnce(&mut ClusterStatus),

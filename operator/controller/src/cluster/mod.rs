@@ -13,11 +13,13 @@ mod observe;
 mod pools;
 mod racks;
 mod restart;
+mod restore;
 mod scheduling;
 mod services;
 mod stateful_sets;
 mod template_check;
 mod termination;
+mod tiered_storage;
 mod tolerance;
 mod usage;
 mod volumes;
@@ -107,12 +109,14 @@ async fn reconcile_inner(cached: &Cluster, context: &Context) -> Result<Action, 
     strimzi.update(&mut status, &resource, Timestamp::now());
     record_metrics(context, &key, &observed, &plan, &status);
     let is_unhealthy = !conditions::is_true(&status.conditions, "Healthy");
+    let awaits_bucket =
+        resource.awaits_restore() || conditions::find(&status.conditions, "BucketProblem").is_some();
     write_status(context, &mut cluster, status).await?;
     if !plan.is_idle() {
         return Ok(Action::requeue(BUSY_REQUEUE));
     }
     let is_taking_over = resource.spec.strimzi.is_some() && strimzi != Report::Served;
-    Ok(Action::requeue(if is_unhealthy || is_taking_over {
+    Ok(Action::requeue(if is_unhealthy || is_taking_over || awaits_bucket {
         BUSY_REQUEUE * 5
     } else {
         resync(context, &cluster)
@@ -131,6 +135,7 @@ fn keep_recorded_fields(status: &mut ClusterStatus, recorded: Option<&ClusterSta
     if let Some(recorded) = recorded {
         status.spreading.clone_from(&recorded.spreading);
         status.leaving.clone_from(&recorded.leaving);
+        status.restore.clone_from(&recorded.restore);
         status.dynamic_config_keys.clone_from(&recorded.dynamic_config_keys);
     }
 }
@@ -239,6 +244,7 @@ impl Observation {
             template_faults: [].into(),
             scheduling_checks: self.scheduling_checks.clone(),
             topic_rules: None,
+            bucket: self.bucket.clone(),
             now: self.now,
         }
     }

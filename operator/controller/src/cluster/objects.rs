@@ -47,8 +47,9 @@ pub(super) async fn apply_supporting(
     let spec = &cluster.spec;
     let listeners = json!([spec.listeners, plan.external, plan.certificate, plan.ca_bundle, plan.holds_pods]);
     let budgets = objects::disruption_budgets(cluster);
+    let account = objects::service_account(cluster);
     let hash = objects::stable_hash(
-        json!([config, spec.console, spec.services, spec.network_policy, budgets, listeners])
+        json!([account, config, spec.console, spec.services, spec.network_policy, budgets, listeners])
             .to_string()
             .as_bytes(),
     );
@@ -61,7 +62,7 @@ pub(super) async fn apply_supporting(
         return Ok(!plan.holds_pods);
     }
     let [headless, bootstrap] = objects::services(cluster);
-    let account = apply_if_managed(context, cluster, objects::service_account(cluster), outcome).await?;
+    let account = apply_if_managed(context, cluster, account, outcome).await?;
     let config = if plan.holds_pods {
         Applied::Outdated
     } else {
@@ -82,7 +83,10 @@ pub(super) async fn apply_supporting(
     apply_listeners(context, cluster, plan, outcome).await?;
     let is_complete = outcome.errors.is_empty() && outcome.refusals.is_empty();
     context.with_cache(&key, |cache| cache.applied = is_complete.then(|| (hash, Instant::now())));
-    Ok(config == Applied::Current && account != Applied::Unavailable && headless != Applied::Unavailable)
+    // A pod keeps the workload identity that its ServiceAccount had when the pod was created.
+    let has_account =
+        account == Applied::Current || account == Applied::Outdated && spec.tiered_storage.is_none();
+    Ok(config == Applied::Current && has_account && headless != Applied::Unavailable)
 }
 
 /// After a failure, a pod may have two budgets, which forbids its eviction. It never loses its last one.

@@ -14,7 +14,8 @@ use ottla_operator_core::cluster::{Cluster, FeatureLevel, PoolId, TlsMode, Volum
 use ottla_operator_core::listeners::InterBroker;
 use ottla_operator_core::objects::{self, ClaimTemplate, ManagedMetadata};
 use ottla_operator_core::observed::{
-    BrokersView, ClaimView, ImageCheckView, PodView, SchedulingCheckView, ServiceView, StatefulSetView,
+    BrokersView, BucketView, ClaimView, ImageCheckView, PodView, SchedulingCheckView, ServiceView,
+    StatefulSetView,
 };
 use ottla_operator_core::scheduling::Requirements;
 use ottla_operator_core::status::{Refusal, RefusalReason};
@@ -44,6 +45,7 @@ pub(super) struct Observation {
     pub secrets: Option<Secrets>,
     pub image_check: Option<ImageCheckView>,
     pub scheduling_checks: BTreeMap<String, SchedulingCheckView>,
+    pub bucket: BucketView,
     /// The time at which the observation ended.
     pub now: Timestamp,
 }
@@ -87,6 +89,7 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
         services: services::observe(context, cluster).await?,
         secrets: None,
         image_check: None,
+        bucket: BucketView::default(),
         scheduling_checks: scheduling::read_checks(context, cluster).await?,
         now: Timestamp::now(),
     };
@@ -97,6 +100,7 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
     limits::read(&mut observation).await;
     super::balance::read(&mut observation).await;
     usage::read(cluster, &mut observation).await;
+    super::tiered_storage::observe(context, cluster, &mut observation).await?;
     // These only add detail, so missing permissions for them must not stop the reconciliation.
     for result in [
         services::read_routes(context, cluster, &mut observation.services).await,

@@ -123,6 +123,9 @@ impl<T> Observed<T> {
         if cluster.spec.paused {
             return Ok(Self::Paused("the cluster is paused"));
         }
+        if cluster.awaits_restore() {
+            return Ok(Self::Paused("the cluster waits for its restore"));
+        }
         let response = tokio::time::timeout(OBSERVE_TIMEOUT, query(cluster)).await;
         let response = response
             .unwrap_or_else(|_| Err(format!("the brokers did not respond within {OBSERVE_TIMEOUT:?}")));

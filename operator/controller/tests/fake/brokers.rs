@@ -22,6 +22,7 @@ use ottla_types::mirror::{HandoverReport, HandoverRequest};
 use ottla_types::mirror::{MirrorAction, MirrorState, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
 use ottla_types::share::QueueStatus;
+use ottla_types::tier::{Restore, RestoreState, TierReport};
 use ottla_types::tolerance::{Tolerance, TopicRules};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -147,6 +148,18 @@ impl Brokers for FakeAdmin {
 
     fn near_limits(&self, broker: i32) -> AdminFuture<'_, Vec<LimitView>> {
         async move { Ok(self.metadata.view.near_limits.get(&broker).cloned().unwrap_or_default()) }.boxed()
+    }
+
+    fn tier_report(&self, _: i32) -> AdminFuture<'_, Option<TierReport>> {
+        async { Ok(None) }.boxed()
+    }
+
+    fn restore(&self, _: Restore) -> AdminFuture<'_, RestoreState> {
+        async { Err("the brokers have no bucket".to_owned()) }.boxed()
+    }
+
+    fn take_over_bucket(&self) -> AdminFuture<'_, ()> {
+        async { Err("the brokers have no bucket".to_owned()) }.boxed()
     }
 
     fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>> {

@@ -9,6 +9,7 @@ mod pools;
 mod rebalance;
 mod recovery;
 mod references;
+mod restore;
 mod rollout;
 mod schema_registry;
 mod security;
@@ -18,6 +19,7 @@ mod storage;
 mod strimzi;
 #[cfg(test)]
 mod tests;
+mod tiered_storage;
 
 pub use console::Console;
 pub use features::{FeatureLevel, FeatureUpgrade, Features, FeaturesStatus, ImageLevels};
@@ -32,6 +34,9 @@ pub use rebalance::{
 };
 pub use recovery::{Recovery, RecoveryAction, RecoveryPhase, RecoveryPlan, RecoveryStatus, VolumeReport};
 pub use references::{ReferenceKind, References};
+pub use restore::{
+    Restore, RestoreMode, RestorePhase, RestorePlanStatus, RestoreStatus, RestoredTopicStatus,
+};
 pub use rollout::{RestartUnit, Rollout, SingleReplica};
 pub use schema_registry::SchemaRegistry;
 pub use security::{Authorization, CaSpec, IssuerRef, Tls};
@@ -42,6 +47,7 @@ pub use status::{
 };
 pub use storage::{AutoGrow, Retention, RetentionPolicy, Storage, UpdateStrategy};
 pub use strimzi::Strimzi;
+pub use tiered_storage::{TieredStorage, TieredStorageStatus};
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use kube::{CustomResource, KubeSchema};
@@ -155,6 +161,11 @@ pub struct ClusterSpec {
     /// Data volume of each broker.
     #[serde(default)]
     pub storage: Storage,
+
+    /// The bucket to which topics with `remote.storage.enable` copy their records. A change causes a rolling
+    /// restart, but a change within its Secrets needs none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tiered_storage: Option<TieredStorage>,
 
     /// CPU and memory of each broker container. The broker sizes its buffers from the memory limit.
     #[serde(default = "default_resources")]

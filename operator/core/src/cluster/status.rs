@@ -65,6 +65,12 @@ pub struct ClusterStatus {
     /// The current incident, if the brokers have no quorum or one of them cannot use its metadata log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
+    /// The bucket that the brokers use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tiered_storage: Option<super::TieredStorageStatus>,
+    /// The plan and the progress of `spec.tieredStorage.restore`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<super::RestoreStatus>,
     /// Progress of the latest request in `spec.rebalance`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebalance: Option<RebalanceStatus>,
@@ -90,7 +96,8 @@ pub struct ClusterStatus {
     /// Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Reconciling, Stalled, Quiesced,
     /// VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a
     /// scale-down, RollbackPossible only after a change of the image, and LimitNear until all brokers have room again.
-    /// VolumeLimitReached needs `autoGrow`, and StrimziServed needs `spec.strimzi`.
+    /// VolumeLimitReached needs `autoGrow`, and StrimziServed needs `spec.strimzi`. BucketProblem and Restored need
+    /// `spec.tieredStorage`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -239,7 +246,7 @@ pub struct PartitionCounts {
 #[serde(rename_all = "camelCase")]
 pub struct StepStatus {
     /// Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize, VolumeReplacement,
-    /// ListenerSetup, CertificateRenewal, ImageCheck, FeatureUpgrade, Rebalance or Recovery.
+    /// ListenerSetup, CertificateRenewal, ImageCheck, FeatureUpgrade, Rebalance, Recovery or Restore.
     pub kind: String,
     /// Id of the broker that the operation currently affects.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -26,6 +26,7 @@ fn observed(cluster: &Cluster) -> Observed<'_> {
         certificates: None,
         image_check: None,
         template_faults: [].into(),
+        bucket: crate::observed::BucketView::default(),
         unlisted_sets: Vec::new(),
         scheduling_checks: [].into(),
         topic_rules: None,

@@ -20,6 +20,7 @@ mod start_check;
 mod stateful_set;
 #[cfg(test)]
 mod tests;
+mod tiered_storage;
 
 pub use budgets::{budget_of_all_pods, disruption_budgets};
 pub use certificates::{Certificate, ca_bundle, listener_bundle, listener_certificate, secret};
@@ -85,8 +86,10 @@ pub fn config_map(cluster: &Cluster, config: &ClusterConfig) -> ConfigMap {
 /// The brokers' ServiceAccount, which has no permissions and no mounted token.
 #[must_use]
 pub fn service_account(cluster: &Cluster) -> ServiceAccount {
+    let annotations =
+        cluster.spec.tiered_storage.as_ref().map(|tier| tier.service_account_annotations.clone());
     ServiceAccount {
-        metadata: meta(cluster, names::service_account(&cluster.name_any())),
+        metadata: ObjectMeta { annotations, ..meta(cluster, names::service_account(&cluster.name_any())) },
         automount_service_account_token: Some(false),
         ..ServiceAccount::default()
     }

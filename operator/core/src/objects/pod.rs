@@ -1,6 +1,6 @@
 //! Builds the broker pod template and its restart hash.
 
-use super::{ManagedMetadata, RecoveryTask, StatefulSetShape, schema_registry};
+use super::{ManagedMetadata, RecoveryTask, StatefulSetShape, schema_registry, tiered_storage};
 use crate::cluster::{Cluster, ClusterSpec, PodTemplate, PoolId, Rack, SchemaRegistry, TlsMode};
 use crate::config::{ClusterConfig, Properties, QUORUM_ONLY};
 use crate::listeners::{self, InterBroker, SecretMount};
@@ -39,6 +39,8 @@ struct RestartInputs<'a> {
     secrets: &'a [SecretMount],
     #[serde(skip_serializing_if = "Option::is_none")]
     schema_registry: Option<&'a SchemaRegistry>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tiered_storage: Option<tiered_storage::RestartInputs<'a>>,
 }
 
 /// Hashes the parts of the spec that take effect only after a broker restart.
@@ -53,6 +55,7 @@ pub fn restart_hash(spec: &ClusterSpec, image: &str, config: &ClusterConfig) -> 
         cluster_domain: spec.cluster_domain.as_deref(),
         secrets: &config.secrets,
         schema_registry: spec.schema_registry.as_ref(),
+        tiered_storage: spec.tiered_storage.as_ref().map(tiered_storage::restart_inputs),
     };
     super::stable_hash(&serde_json::to_vec(&inputs).unwrap_or_default())
 }
@@ -75,6 +78,9 @@ pub(super) fn template(cluster: &Cluster, shape: &StatefulSetShape) -> PodTempla
     let mut broker = container(cluster, shape, secret_mounts);
     if let Some(registry) = &cluster.spec.schema_registry {
         secret_volumes.extend(schema_registry::add_to(&mut broker, registry));
+    }
+    if let Some(tier) = &cluster.spec.tiered_storage {
+        secret_volumes.extend(tiered_storage::add_to(&mut broker, tier));
     }
     let mut init_containers: Vec<Container> = extra.init_containers.iter().map(additional).collect();
     if let Some(task) = &shape.recovery {

@@ -25,6 +25,7 @@ mod racks;
 mod rebalance;
 mod recovery;
 mod replace;
+mod restore;
 mod roll;
 mod room;
 mod scale_down;
@@ -34,6 +35,7 @@ mod settings;
 mod size;
 #[cfg(test)]
 mod tests;
+mod tiered_storage;
 mod zone_restarts;
 
 pub use growth::GrowthLimit;
@@ -42,6 +44,8 @@ pub use move_plans::{limits as move_limits, weighing};
 pub(crate) use moves::placement_brokers;
 pub use operation::{Operation, OperationKind, WaitReason};
 pub use ottla_types::move_plan::PlannedMove as Move;
+pub use restore::RestoreStep;
+pub(crate) use restore::has_paused_cleanup;
 pub use scale_down::ToleranceLoss;
 
 use crate::certificates::CaKind;
@@ -166,6 +170,8 @@ pub enum Step {
         /// The value of `status.features`, which is stored first.
         status: FeaturesStatus,
     },
+    /// Takes the next step of `spec.tieredStorage.restore`.
+    Restore(Box<RestoreStep>),
     /// Creates the pod that asks a changed image for its feature levels.
     CheckImage(Box<Pod>),
     /// Deletes the pod of an image check.
@@ -315,6 +321,7 @@ fn run_planners(observed: &Observed<'_>) -> Plan {
         pools::await_arrivals(observed, &mut size, &plan);
         image_check::plan(observed, &mut plan);
         listeners::plan(observed, &mut plan);
+        tiered_storage::plan(observed, &mut plan);
         comeback::review_template(observed, &mut plan);
         recovery::plan(observed, &size, &mut plan);
         founding::plan(observed, &size, &mut plan);
@@ -334,6 +341,7 @@ fn run_planners(observed: &Observed<'_>) -> Plan {
         growth::plan(observed, &mut plan);
         listeners::await_routes(&mut plan);
         features::plan(observed, &mut plan);
+        restore::plan(observed, &mut plan);
         rebalance::plan(observed, &size, &mut plan);
         certificates::await_reload(observed, &mut plan);
     }

@@ -30,6 +30,7 @@ pub enum OperationKind {
     ImageCheck,
     FeatureUpgrade,
     Rebalance,
+    Restore,
 }
 
 /// The reason why an operation is waiting.
@@ -157,6 +158,7 @@ impl OperationKind {
             Self::ImageCheck => "ImageCheck",
             Self::FeatureUpgrade => "FeatureUpgrade",
             Self::Rebalance => "Rebalance",
+            Self::Restore => "Restore",
         }
     }
 }

@@ -14,7 +14,11 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     let set: Properties =
         wanted.iter().filter(differs).map(|(key, value)| (key.clone(), value.clone())).collect();
     let request = observed.cluster.spec.recovery.as_ref();
-    let resumes = request.is_some_and(|it| it.accept_plan.is_some() && it.resume_cleanup == it.accept_plan);
+    let ends_recovery =
+        request.is_some_and(|it| it.accept_plan.is_some() && it.resume_cleanup == it.accept_plan);
+    let ends_restore = super::has_paused_cleanup(observed.cluster)
+        && observed.cluster.spec.restore().is_some_and(|restore| restore.resume_cleanup);
+    let resumes = ends_recovery || ends_restore;
     // Other settings that an administrator applied directly are never deleted.
     let is_managed = |key: &String| recorded.contains(key) || (resumes && key == CLEANUP_PAUSED);
     let delete: Vec<String> =

@@ -1,10 +1,10 @@
 //! The conditions of a Cluster. `docs/troubleshoot/kubernetes.md` lists every reason.
 
-use super::{PlanOutcome, Refusal, RefusalReason, features, overdue};
+use super::{PlanOutcome, Refusal, RefusalReason, features, overdue, tiered_storage};
 use crate::cluster::{ClusterStatus, RestartUnit};
 use crate::conditions;
 use crate::observed::{BrokersView, Observed};
-use crate::plan::{OperationKind, Plan, WaitReason};
+use crate::plan::{OperationKind, Plan, WaitReason, has_paused_cleanup};
 use ottla_types::settings::CLEANUP_PAUSED;
 
 /// Whether a condition is true, its reason, and its message.
@@ -45,6 +45,7 @@ pub(super) fn update(
         ("Stalled", stall.as_ref().map(|stall| (true, stall.reason.as_str(), stall.message.clone()))),
         ("VolumesAtRisk", plan.deleted_claims.clone().map(|message| (true, "ClaimDeleted", message))),
         ("Quiesced", quiesced(observed, plan)),
+        ("Restored", tiered_storage::restored(observed.cluster)),
         ("CleanupPaused", cleanup_paused(observed)),
         ("FeaturesHeldBack", plan.features.as_ref().and_then(|status| features::held_back(status, observed))),
         ("RollbackPossible", plan.features.as_ref().and_then(|it| features::rollback(it, observed))),
@@ -97,6 +98,9 @@ fn ready(status: &ClusterStatus, observed: &Observed<'_>) -> Verdict {
         Ok(_) if offline > 0 => (false, "Offline", format!("{offline} partitions have no leader{problem}")),
         Ok(view) if ready == 0 || !has_enough_brokers(status, observed, view) => {
             (false, "BrokersNotReady", shortage)
+        }
+        Ok(_) if status.tiered_storage.as_ref().is_some_and(|tier| tier.awaits_restore) => {
+            (false, "AwaitingRestore", "the brokers create no topics until they are restored".to_owned())
         }
         Ok(_) => {
             let bootstrap = status.bootstrap.as_deref().unwrap_or_default();
@@ -242,6 +246,9 @@ fn cleanup_paused(observed: &Observed<'_>) -> Option<Verdict> {
     dynamic.get(CLEANUP_PAUSED).filter(|value| value.trim().eq_ignore_ascii_case("true"))?;
     let remedy = match observed.cluster.spec.recovery.as_ref().and_then(|it| it.accept_plan.as_ref()) {
         Some(plan) => format!("set spec.recovery.resumeCleanup to {plan}"),
+        None if has_paused_cleanup(observed.cluster) => {
+            "set spec.tieredStorage.restore.resumeCleanup to true".to_owned()
+        }
         None => format!("delete the cluster-wide setting {CLEANUP_PAUSED}"),
     };
     let message =

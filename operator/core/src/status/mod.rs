@@ -5,6 +5,7 @@ mod features;
 mod limits;
 mod overdue;
 mod pools;
+mod tiered_storage;
 mod tolerance;
 
 use crate::certificates::{self, CaKind};
@@ -94,6 +95,14 @@ pub enum RefusalReason {
     BrokerDown,
     /// An operation has waited for the same thing for too long.
     NoProgress,
+    /// A broker would not start with a Secret of `spec.tieredStorage`.
+    BucketSecretUnusable,
+    /// The spec removes or changes the URL of a bucket that may have records.
+    BucketInUse,
+    /// The preview of a restore waits for a decision.
+    RestorePlanned,
+    /// A restore or a takeover has failed, or cannot follow the spec.
+    RestoreFailed,
 }
 
 impl RefusalReason {
@@ -126,6 +135,10 @@ impl RefusalReason {
             Self::Unschedulable => "Unschedulable",
             Self::BrokerDown => "BrokerDown",
             Self::NoProgress => "NoProgress",
+            Self::BucketSecretUnusable => "BucketSecretUnusable",
+            Self::BucketInUse => "BucketInUse",
+            Self::RestorePlanned => "RestorePlanned",
+            Self::RestoreFailed => "RestoreFailed",
         }
     }
 
@@ -169,6 +182,8 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
         partitions: view.map(partitions),
         step: operation.as_ref().map(|operation| step(operation, observed, before.step.as_ref(), now)),
         recovery: plan.recovery.clone(),
+        tiered_storage: tiered_storage::of(observed, plan),
+        restore: before.restore,
         rebalance: plan.rebalance.clone(),
         balance: plan.balance.clone(),
         pools: pools::of(observed, plan),
@@ -183,6 +198,7 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
     conditions::update(&mut status, observed, plan, outcome);
     tolerance::update(&mut status, observed, plan);
     limits::update(&mut status, observed);
+    tiered_storage::update_problem(&mut status, observed);
     pools::update_growth(&mut status, plan);
     crate::conditions::stamp(&mut status.conditions, now);
     status

@@ -67,10 +67,10 @@ fn a_source_is_served_only_by_one_cluster_and_only_without_strimzi() {
 fn a_setting_without_effect_is_a_warning_but_a_mistyped_one_reaches_the_topic() {
     let config = json!({"retention.ms": "7d", "retension.bytes": 1, "remote.storage.enable": true, "message.format.version": "2.8"});
     let decided = decision(Kind::Topic, &source(json!({"config": config})), None, "Retain");
-    assert!(matches!(&decided, Decision::Serve { warnings, .. } if warnings.len() == 2), "{decided:?}");
+    assert!(matches!(&decided, Decision::Serve { warnings, .. } if warnings.len() == 1), "{decided:?}");
     assert_eq!(
         applied(decided).data["spec"]["config"],
-        json!({"retention.ms": "7d", "retension.bytes": "1"})
+        json!({"retention.ms": "7d", "retension.bytes": "1", "remote.storage.enable": "true"})
     );
 }
 

@@ -45,7 +45,7 @@ fn pod_annotations(spec: &ClusterSpec) -> Vec<FieldError> {
     spec.pod_annotations.keys().filter_map(error).chain(size).collect()
 }
 
-fn size_error(annotations: &Entries) -> Option<&'static str> {
+pub(super) fn size_error(annotations: &Entries) -> Option<&'static str> {
     let bytes: usize = annotations.iter().map(|(key, value)| key.len() + value.len()).sum();
     (bytes > MAX_ANNOTATION_BYTES).then_some("must not exceed 128 KiB")
 }
@@ -69,7 +69,7 @@ fn label_error(key: &str, value: &str) -> Option<&'static str> {
         .then_some("the value must have at most 63 letters and digits, with '-', '_' or '.' between them"))
 }
 
-fn key_error(key: &str) -> Option<&'static str> {
+pub(super) fn key_error(key: &str) -> Option<&'static str> {
     if RESERVED.iter().any(|prefix| key.starts_with(prefix)) {
         return Some("this prefix is reserved for the operator or for Kubernetes");
     }

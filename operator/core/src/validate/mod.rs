@@ -1,6 +1,7 @@
 //! Validation that the CRD schema cannot express. All errors of a resource are reported together.
 
 mod authorities;
+pub mod bucket_secrets;
 mod console;
 mod listeners;
 mod metadata;
@@ -9,6 +10,7 @@ mod pools;
 mod schema_registry;
 mod strimzi;
 mod text;
+mod tiered_storage;
 
 use crate::cluster::{Cluster, ClusterSpec, RestartUnit};
 use crate::config::{PERMIT_SAME_RACK, QUORUM_ONLY};
@@ -49,6 +51,7 @@ pub fn cluster(cluster: &Cluster) -> Vec<FieldError> {
     invalid.extend(listeners::check(spec));
     invalid.extend(console::check(spec));
     invalid.extend(schema_registry::check(spec));
+    invalid.extend(tiered_storage::check(spec));
     invalid.extend(metadata::check(spec));
     invalid.extend(authorities::check(cluster));
     invalid.extend(pools::check(spec));
@@ -77,6 +80,9 @@ fn forbidden_setting(spec: &ClusterSpec, key: &str) -> Option<&'static str> {
     ];
     if key == PERMIT_SAME_RACK && spec.rollout.restart_by == RestartUnit::Zone {
         return Some("the operator derives this from spec.rollout.restartBy");
+    }
+    if tiered_storage::is_managed(spec, key) {
+        return Some("the operator derives this from spec.tieredStorage");
     }
     if key == QUORUM_ONLY {
         return Some("the operator derives this from the roles in spec.pools");

@@ -27,6 +27,7 @@ use ottla_types::mirror::{HandoverReport, HandoverRequest};
 use ottla_types::mirror::{MirrorAction, MirrorStatus};
 use ottla_types::move_plan::{MovePlanAction, NewMovePlan};
 use ottla_types::share::QueueStatus;
+use ottla_types::tier::{Restore, RestoreState, TierReport};
 use ottla_types::tolerance::{Tolerance, TopicRules};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -230,6 +231,18 @@ impl Brokers for KafkaBrokers {
             }
         }
         .boxed()
+    }
+
+    fn tier_report(&self, broker: i32) -> AdminFuture<'_, Option<TierReport>> {
+        async move { Ok(self.admin.broker_report(broker).await.map_err(text)?.tier) }.boxed()
+    }
+
+    fn restore(&self, request: Restore) -> AdminFuture<'_, RestoreState> {
+        async move { self.admin.restore(request).await.map_err(text) }.boxed()
+    }
+
+    fn take_over_bucket(&self) -> AdminFuture<'_, ()> {
+        async move { self.admin.take_over_bucket().await.map_err(text) }.boxed()
     }
 
     fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>> {

@@ -20,8 +20,10 @@ mod pools;
 mod racks;
 mod recovery;
 mod reporting;
+mod restore;
 mod security;
 mod storage;
+mod tiered_storage;
 mod tolerance;
 mod zone_restarts;
 

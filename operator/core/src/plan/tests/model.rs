@@ -154,6 +154,7 @@ impl Model {
                 .view(&self.cluster, self.pods.iter().map(|(id, pod)| (*id, &pod.view))),
             image_check: self.features.check.clone(),
             template_faults: [].into(),
+            bucket: crate::observed::BucketView::default(),
             unlisted_sets: unlisted.into_values().collect(),
             scheduling_checks: self.nodes.checks(),
             topic_rules: Some(Ok(self.zones.rules(&self.partitions, self.features.level))),
@@ -387,6 +388,7 @@ impl Model {
                 self.executor.submit(moves.clone());
             }
             Step::Approve(_) => panic!("the model has no balancer"),
+            Step::Restore(_) => {}
             Step::AlterMoves { name, action } => self.executor.alter(name, *action, &mut self.partitions),
             Step::ElectPreferred(partitions) => {
                 for partition in &mut self.partitions {

@@ -13,6 +13,7 @@ pub(super) fn supported(image: &str) -> i32 {
     match image {
         "ottla:1" => 3,
         "ottla:7" => 7,
+        "ottla:9" => 9,
         _ if image.starts_with("ottla:6") => 6,
         _ => 4,
     }

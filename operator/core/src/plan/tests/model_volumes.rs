@@ -94,6 +94,7 @@ impl Volumes {
             certificates: None,
             image_check: None,
             template_faults: [].into(),
+            bucket: crate::observed::BucketView::default(),
             unlisted_sets: Vec::new(),
             scheduling_checks: BTreeMap::new(),
             topic_rules: None,
