@@ -127,6 +127,7 @@ spec:
   config:
     cleanup.policy: compact,delete
     max.compaction.lag.ms: "9223372036854775807"
+    remote.storage.enable: "true"
     retention.ms: "604800000"
   deletionPolicy: Retain
   partitions: 6

@@ -4,6 +4,7 @@ metadata: {name: shop}
 spec:
   kafka:
     version: 4.1.0
+    tieredStorage: {type: custom, remoteStorageManager: {config: {storage.aws.secret.access.key: hunter2}}}
     listeners:
       - {name: plaintext, port: 9092, type: internal, tls: false, authentication: {type: scram-sha-512}}
       - name: mutual

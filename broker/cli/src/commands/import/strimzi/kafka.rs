@@ -11,7 +11,10 @@ const REPLACED: [(&str, &str); 10] = [
     ("/spec/kafka/metadataVersion", "a new Cluster has the highest feature levels"),
     ("/spec/kafka/jvmOptions", "Ottla has no JVM"),
     ("/spec/kafka/metricsConfig", "brokers always serve Prometheus metrics"),
-    ("/spec/kafka/tieredStorage", "Ottla has no tiered storage, so the volumes must hold all records"),
+    (
+        "/spec/kafka/tieredStorage",
+        "Ottla needs no plugin; give spec.tieredStorage a new prefix, as in docs/kubernetes/tiered-storage.md",
+    ),
     ("/spec/kafkaExporter", "brokers report the lag of groups themselves"),
     ("/spec/cruiseControl", "balancing is built in; see docs/operate/balance.md"),
     ("/spec/zookeeper", "the brokers form their own quorum"),
