@@ -280,6 +280,52 @@ MIRRORS = [
     ]),
 ]
 
+
+def tier_size(metric: str) -> dict[str, str]:
+    """A size of the largest topics. A broker that does not know its part reports only the size on its disk."""
+    unknown = f"(ottla_tier_local_bytes{{{OF}}} unless {metric}{{{OF}}})"
+    return {"{{topic}}": top(f"({zero_only_if(ALL_PARTITIONS_REPORT, gauge(metric, 'topic', TOPIC))}) unless on (topic) {unknown}")}
+
+
+TIERS = [
+    ("Health", [
+        stat(title, description, zero_only_if(ALL_BROKERS_ANSWER, gauge(f"ottla_tier_{metric}")), ("green", color))
+        for title, metric, color, description in (
+            ("Bucket failing", "bucket_failing", "red", "Brokers that cannot use the bucket. A cluster without a bucket has no values here."),
+            ("Read-only", "read_only", "orange", "Brokers that upload nothing, because the cluster does not own its folder."),
+            ("Blocked", "blocked_partitions", "orange", "Replicas whose work on the bucket keeps failing; `ottla cluster health` says why."),
+            ("Damaged", "damaged_partitions", "red", "Replicas that have found objects missing or damaged."),
+            ("Upkeep failing", "upkeep_failing", "orange", "Brokers that cannot write backups, or remove deleted topics."))
+    ]),
+    ("Sizes", [
+        graph("In the bucket", "bytes", "The ten largest topics. Recent records are in both tiers.", tier_size("ottla_tier_remote_bytes")),
+        graph("On disk", "bytes", "The ten largest tiered topics, counting only the leaders.", tier_size("ottla_tier_local_bytes")),
+        graph("To upload", "bytes", "An estimate of the records that are only on the disks.", tier_size("ottla_tier_pending_bytes")),
+    ]),
+    ("Uploads", [
+        graph("Upload lag", "s", "A restore would lose the records of this period. Up to ottla.tier.upload.interval.ms is normal.",
+              {BROKER: gauge("ottla_tier_upload_lag_seconds", "broker")}),
+        graph("Time until a disk is full", "s", "This assumes that nothing more is uploaded. It is unknown while no tiered log grows.",
+              {BROKER: gauge("ottla_tier_disk_full_seconds", "broker")}),
+        graph("Bucket traffic", "Bps", "Each upload is read back once, so it also counts as a get.",
+              {"{{operation}}": total_rate("ottla_tier_transferred_bytes_total", "operation")}),
+    ]),
+    ("Reads", [
+        graph("Fetched bytes by source", "Bps", "Bytes to consumers and followers. The source bucket includes its cache.",
+              {"{{source}}": total_rate("ottla_fetched_bytes_total", "source")}),
+        graph("Cache reads and downloads", "ops", "If downloads approach reads, the readers are scattered or the cache is too small.",
+              {name: total_rate(f"ottla_tier_cache_{name}_total", "") for name in ("reads", "downloads")}),
+        graph("Cache size", "bytes", "The cache shrinks as its volume fills.", {BROKER: gauge("ottla_tier_cache_bytes", "broker")}),
+    ]),
+    ("Requests", [
+        graph("Requests to the bucket", "ops", "A cloud charges for these.", {"{{operation}}": total_rate("ottla_tier_requests_total", "operation")}),
+        graph("Failed requests", "ops", "The brokers try again, and log the cause.",
+              {"{{operation}}": total_rate("ottla_tier_request_errors_total", "operation")}),
+        graph("Deleted topics in the bucket", "none", "Folders that are not known to be empty yet.",
+              {BROKER: gauge("ottla_tier_retired_folders", "broker")}),
+    ]),
+]
+
 NS = 'namespace="$namespace"'
 OPERATOR = [
     ("Health", [
@@ -322,6 +368,7 @@ DASHBOARDS = {
     "groups": (GROUPS, [*CLUSTER_VARIABLES, variable("group", f"ottla_group_members{{{OF}}}", **ANY)]),
     "queues": (QUEUES, [*CLUSTER_VARIABLES, variable("group", f'ottla_group_state{{{OF}, type="share"}}', **ANY)]),
     "mirrors": (MIRRORS, [*CLUSTER_VARIABLES, variable("mirror", f"ottla_mirror_partitions{{{OF}}}", **ANY)]),
+    "tiers": (TIERS, [*CLUSTER_VARIABLES, variable("topic", f"ottla_tier_local_bytes{{{OF}}}", **ANY)]),
     "operator": (OPERATOR, [variable("namespace", "ottla_operator_leader")]),
 }
 
@@ -333,7 +380,9 @@ def dashboard(name, rows, variables):
         panels.append({"type": "row", "title": title, "collapsed": False, "panels": [], "gridPos": {"x": 0, "y": y, "w": 24, "h": 1}})
         across, height = (len(row), 4) if row[0]["type"] == "stat" else (3, 8)
         for index, panel in enumerate(row):
-            place = {"x": index % across * 24 // across, "y": y + 1 + index // across * height, "w": 24 // across, "h": height}
+            left = index % across * 24 // across
+            right = (index % across + 1) * 24 // across
+            place = {"x": left, "y": y + 1 + index // across * height, "w": right - left, "h": height}
             panels.append({**panel, "gridPos": place})
         y = panels[-1]["gridPos"]["y"] + height
     source = {"name": "datasource", "type": "datasource", "query": "prometheus", "label": "Prometheus"}

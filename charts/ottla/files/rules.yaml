@@ -375,6 +375,71 @@ groups:
         annotations:
           runbook: docs/alerts.md#ottladiskfillsup
           summary: 'The disk of broker {{ $labels.broker }} of cluster {{ $labels.cluster }} will be full within a day at this rate'
+      - alert: OttlaBucketFails
+        # Followers keep what their leader cannot upload, so the forecasts cover all disks of the cluster.
+        expr: ottla_tier_bucket_failing > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/alerts.md#ottlabucketfails
+          summary: >-
+            Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} cannot use the bucket;
+            {{ with printf "min(ottla_tier_disk_full_seconds{namespace=%q, cluster=%q})"
+            $labels.namespace $labels.cluster | query }}the disks last {{ . | first | value | humanizeDuration }}
+            {{- else }}how long the disks last is unknown{{ end }}
+          description: Nothing is lost, but the disks fill, and records that are only in the bucket may be unreadable.
+      - alert: OttlaUploadsBlocked
+        expr: ottla_tier_blocked_partitions > 0 unless ottla_tier_bucket_failing > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/alerts.md#ottlauploadsblocked
+          summary: >-
+            Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} cannot tier {{ $value }} partitions;
+            {{ with printf "min(ottla_tier_disk_full_seconds{namespace=%q, cluster=%q})"
+            $labels.namespace $labels.cluster | query }}the disks last {{ . | first | value | humanizeDuration }}
+            {{- else }}how long the disks last is unknown{{ end }}
+          description: The records of these partitions stay on the disks, and a restore would lack them.
+      - alert: OttlaBucketReadOnly
+        expr: max by (namespace, cluster) (ottla_tier_read_only) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/alerts.md#ottlabucketreadonly
+          summary: >-
+            Cluster {{ $labels.cluster }} only reads its bucket;
+            {{ with printf "min(ottla_tier_disk_full_seconds{namespace=%q, cluster=%q})"
+            $labels.namespace $labels.cluster | query }}the disks last {{ . | first | value | humanizeDuration }}
+            {{- else }}how long the disks last is unknown{{ end }}
+          description: The cluster does not own its folder in the bucket, and uploads nothing. This is normal in a drill.
+      - alert: OttlaDiskFillsWithoutUploads
+        # The forecast assumes that nothing is uploaded, so it can be short on a healthy cluster.
+        expr: >-
+          min by (namespace, cluster) (ottla_tier_disk_full_seconds) < 6 * 3600
+          and on (namespace, cluster)
+          (ottla_tier_bucket_failing > 0 or ottla_tier_blocked_partitions > 0 or ottla_tier_read_only > 0)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          runbook: docs/alerts.md#ottladiskfillswithoutuploads
+          summary: 'Uploads of cluster {{ $labels.cluster }} have stopped, and a disk may be full in {{ $value | humanizeDuration }}'
+          description: A broker with a full disk refuses produce requests. Repair the uploads, or expand the volumes.
+      - alert: OttlaBucketDamaged
+        expr: ottla_tier_damaged_partitions > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook: docs/alerts.md#ottlabucketdamaged
+          summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has found missing or damaged objects of {{ $value }} partitions'
+          description: Consumers cannot read past these offsets.
+      - alert: OttlaBucketUpkeepFails
+        expr: ottla_tier_upkeep_failing > 0 unless ottla_tier_bucket_failing > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/alerts.md#ottlabucketupkeepfails
+          summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} cannot write backups to the bucket, or remove deleted topics from it'
+          description: A restore may get outdated settings and committed offsets.
       - alert: OttlaProduceSlow
         expr: >-
           histogram_quantile(0.99, sum by (namespace, cluster, le)

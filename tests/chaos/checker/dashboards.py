@@ -9,8 +9,8 @@ from .alert_history import DETECTION, PROBE_DELAY, AlertHistory, Moment
 Labels = dict[str, str]
 # A zero is judged once its value has been unknown for this many seconds. Share groups are sampled every five.
 SETTLED = DETECTION + 5
-# A run has no operator and no mirror.
-WITHOUT_SOURCE = re.compile(r"ottla_(operator|mirror)_")
+# A run has no operator, no mirror and no bucket.
+WITHOUT_SOURCE = re.compile(r"ottla_(operator|mirror|tier)_")
 # These series exist only during or after trouble, or for a topic that keeps unfinished jobs.
 RARE = re.compile(r"unhealthy_partitions|request_errors|failed_produce|share_retained_ratio")
 

@@ -70,12 +70,24 @@ def mirror(name, **labels):
     return series(f"ottla_mirror_{name}", **OLD, **labels)
 
 
+def tier(name, broker=1):
+    """A series of a broker that has a bucket."""
+    return series(f"ottla_tier_{name}", broker=broker)
+
+
+DISKS_LAST = tier("disk_full_seconds", broker=2)
+
+
 def at_risk(cause, kind="zone", name="z1"):
     """The series of a loss that the cluster would not survive."""
     return series("ottla_failure_domain_at_risk", broker=1, kind=kind, name=name, cause=cause)
 
 
 HEALTHY = {
+    # The disks hold an hour of records, and the bucket is briefly away.
+    DISKS_LAST: 3600,
+    **{tier(name): lambda minute: minute == 200 for name in ("bucket_failing", "blocked_partitions", "upkeep_failing")},
+    **{tier(name): 0 for name in ("read_only", "damaged_partitions")},
     # A restart degrades the cluster, and displaces new replicas for a while. Other risks cannot be repaired.
     at_risk("degraded"): lambda minute: 1 if minute in ROLL else None,
     at_risk("displaced"): lambda minute: 1 if 70 <= minute < 80 else None,
@@ -219,6 +231,19 @@ INCIDENTS = [
         ("Incomplete", 30, {mirror("warnings"): 1}, "cannot copy some topics, settings, offsets or ACLs"))),
     ("MirrorLateRecords", 1, {mirror("late_records", topic="orders"): 3}, {**OLD, "topic": "orders"},
      "Mirror old of cluster prod has left 3 offsets of orders at its source"),
+    *((name, minutes, {**changed, DISKS_LAST: seconds}, labels, f"{summary}; {forecast}")
+      for name, minutes, changed, labels, summary in (
+          ("BucketFails", 16, {tier("bucket_failing"): 1, tier("blocked_partitions"): 3, tier("upkeep_failing"): 1}, {"broker": "1"},
+           "Broker 1 of cluster prod cannot use the bucket"),
+          ("UploadsBlocked", 10, {tier("blocked_partitions"): 3}, {"broker": "1"}, "Broker 1 of cluster prod cannot tier 3 partitions"),
+          ("BucketReadOnly", 15, {tier("read_only"): 1}, {}, "Cluster prod only reads its bucket"))
+      for seconds, forecast in ((36_000, "the disks last 10h 0m 0s"), (None, "how long the disks last is unknown"))),
+    *(("DiskFillsWithoutUploads", 2, {tier(cause): 1}, {}, "Uploads of cluster prod have stopped, and a disk may be full in 1h 0m 0s")
+      for cause in ("bucket_failing", "blocked_partitions", "read_only")),
+    ("BucketDamaged", 1, {tier("damaged_partitions"): 2}, {"broker": "1"},
+     "Broker 1 of cluster prod has found missing or damaged objects of 2 partitions"),
+    ("BucketUpkeepFails", 15, {tier("upkeep_failing"): 1}, {"broker": "1"},
+     "Broker 1 of cluster prod cannot write backups to the bucket, or remove deleted topics from it"),
     ("TransactionHangs", 1, {series("ottla_late_transaction_idle_seconds", **TRANSACTION): 1300}, TRANSACTION,
      "A transaction of producer 7 blocks invoices-3 of cluster prod at offset 120"),
     ("NoController", 1, {series("ottla_active_controller", broker=0): 0}, {}, "Cluster prod has 0 active controllers"),

@@ -95,3 +95,20 @@ def test_a_failure_stays_visible_while_a_leader_is_missing(tmp_path):
 
 def test_the_lag_behind_an_unreachable_source_is_unknown(tmp_path):
     check(tmp_path, WHOLE | of_broker(1, {SOURCE_UP: 0}), ["mirrors/Lag in records"], None)
+
+
+def tier_leader(broker, **sizes):
+    return of_broker(broker, {f'ottla_tier_{name}_bytes{{topic="events"}}': size for name, size in sizes.items()})
+
+
+@pytest.mark.parametrize("second,expected", [({"remote": 20}, 50), ({}, None)])
+def test_the_size_in_the_bucket_is_unknown_if_a_leader_does_not_know_its_part(tmp_path, second, expected):
+    inputs = WHOLE | tier_leader(1, local=1, remote=30) | tier_leader(2, local=2, **second)
+    check(tmp_path, inputs, ["tiers/In the bucket"], expected)
+    check(tmp_path, inputs, ["tiers/On disk"], 3)
+
+
+@pytest.mark.parametrize("inputs,expected", [(WHOLE, 0), (LEADER_MISSING, None)])
+def test_the_tiers_look_healthy_only_if_every_broker_reports(tmp_path, inputs, expected):
+    healthy = tier_leader(1, local=1, pending=0) | of_broker(1, {"ottla_tier_damaged_partitions{}": 0})
+    check(tmp_path, inputs | healthy, ["tiers/To upload", "tiers/Damaged"], expected)

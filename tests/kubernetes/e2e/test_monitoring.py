@@ -34,6 +34,8 @@ LATE_ONLY = re.compile(r"ottla_late_transaction_idle_seconds")
 MOVE_ONLY = re.compile(r"ottla_move_(copied_offsets|throttled)")
 # Series that need a second cluster. The test of Mirrors checks them.
 MIRROR_ONLY = re.compile(r"ottla_mirror_|ottla_operator_mirrors_")
+# Series that need a bucket. A test of the console checks them.
+TIER_ONLY = re.compile(r"ottla_tier_")
 # Alerts that this trouble begins to raise.
 TROUBLE = {"OttlaProduceFails", "OttlaBrokersFenced"}
 
@@ -162,7 +164,7 @@ def test_alerts_are_evaluated_and_every_dashboard_query_returns_data(prometheus,
 
     def complete():
         # An alert whose series is missing could never fire.
-        assert empty(prometheus, cluster, lambda query: not any(it.search(query) for it in (RARE, SECURE_ONLY, LATE_ONLY, MOVE_ONLY, MIRROR_ONLY))) == []
+        assert empty(prometheus, cluster, lambda query: not any(it.search(query) for it in (RARE, SECURE_ONLY, LATE_ONLY, MOVE_ONLY, MIRROR_ONLY, TIER_ONLY))) == []
         return True
 
     # A scrape times out after a second, and the series of its target are then stale until the next one.
