@@ -49,7 +49,7 @@ pub async fn page(visit: &Visit) -> Result<Page> {
             ("Topics", number(topics.len())),
             ("Partitions", number(topics.iter().map(|row| row.topic.partitions.len()).sum::<usize>())),
             ("Groups", format::or_dash(visit.missing.is_empty().then(|| number(groups.len())))),
-            ("Size", format::or_dash(size.map(text::bytes))),
+            ("On disk", format::or_dash(size.map(text::bytes))),
         ]))
         (graph::section(visit, "Traffic", html! {
             (graph::traffic(&history, period))
@@ -167,7 +167,7 @@ fn busiest(visit: &Visit, topics: &[topics::list::Row]) -> Markup {
     if topics.is_empty() {
         topics::list::none(visit)
     } else {
-        table(&["Topic", "#Size", "#In", "#Out"], rows)
+        table(&["Topic", "#On disk", "#In", "#Out"], rows)
     }
 }
 

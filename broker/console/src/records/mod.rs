@@ -76,7 +76,7 @@ impl Output {
             tokio::time::sleep_until(self.sent_at.get() + SLOW_AFTER).await;
             if self.sent_at.get().elapsed() >= SLOW_AFTER {
                 self.send(
-                    json!({"delay": "Waiting for a broker. A fetch quota or a slow disk may be the cause."}),
+                    json!({"delay": "Waiting for a broker. A fetch quota, a slow disk or a slow bucket may be the cause."}),
                 )
                 .await?;
             }

@@ -8,9 +8,12 @@ use crate::error::{Error, Result};
 use crate::gaps::cut_off_warning;
 use crate::login::Identity;
 use crate::visit::describe_topic;
+use futures::future::join_all;
 use ottla_admin::text::abbreviate;
+use ottla_client::tier::TieredPartition;
 use ottla_client::{Admin, Batches, Isolation, OffsetSpec};
 use ottla_decode::Formats;
+use ottla_records::RecordBatch;
 use ottla_schemas::Reading;
 use ottla_server::console::Gateway;
 use ottla_types::{ErrorCode, TopicId, TopicPartition};
@@ -50,6 +53,8 @@ pub struct Reader {
     pub bounds: BTreeMap<i32, Bounds>,
     /// The partitions that have no bounds, and why.
     pub unreachable: BTreeMap<i32, ErrorCode>,
+    /// The leaders of the partitions that have bounds.
+    leaders: BTreeSet<i32>,
     gaps: BTreeSet<String>,
     pub reading: Reading,
 }
@@ -73,6 +78,7 @@ impl Reader {
             gateway,
             bounds,
             unreachable,
+            leaders: BTreeSet::new(),
             gaps,
             reading: app.schemas.reading(formats),
         };
@@ -110,6 +116,9 @@ impl Reader {
             Some((index, Bounds { start, stable: end.min(*stables.get(&index)?).max(start), end }))
         };
         self.bounds = ends.into_iter().filter_map(bounds).collect();
+        let reachable =
+            topic.partitions.iter().filter(|partition| self.bounds.contains_key(&partition.index));
+        self.leaders = reachable.map(|partition| partition.leader).collect();
         let Some((&index, &Bounds { end, .. })) = self.bounds.first_key_value() else { return Ok(()) };
         let at = TopicPartition::new(&self.topic, index);
         let mut probe = Batches::new(&self.admin, &at, end..end, Isolation::ReadUncommitted);
@@ -139,6 +148,43 @@ impl Reader {
         found
     }
 
+    /// Leaves out the leaders that do not answer, so it may only decide the order of reads.
+    pub async fn known_tiers(&self) -> Vec<TieredPartition> {
+        let asked = self.leaders.iter().map(|id| self.user.admin.tiered_partitions(*id, Some(&self.topic)));
+        join_all(asked).await.into_iter().flatten().flatten().collect()
+    }
+
+    async fn is_only_in_bucket(&self, index: i32, offset: i64) -> Result<bool> {
+        let topic = describe_topic(&self.admin, &self.topic).await?;
+        let partition =
+            topic.partitions.iter().find(|partition| partition.index == index && partition.leader >= 0);
+        let leader = partition.ok_or_else(|| Error::unavailable("The partition has no leader."))?.leader;
+        let tiered = self.admin.tiered_partitions(leader, Some(&self.topic)).await?;
+        Ok(tiered.iter().any(|led| led.partition == index && offset < led.local_start_offset))
+    }
+
+    /// Returns the batch at `offset`, and whether it is aborted. A leader that waits for the bucket sends empty
+    /// responses, which `batches` takes for a gap at the end of the log after half a minute.
+    async fn next_batch(
+        &self,
+        batches: &mut Batches<'_>,
+        index: i32,
+        offset: i64,
+    ) -> Result<Option<(RecordBatch, bool)>> {
+        let next = batches.next_with_aborted().await;
+        let is_stuck = match &next {
+            Ok(batch) => batch.is_none() && !batches.has_reached_end(),
+            Err(error) => error.code() == Some(ErrorCode::KafkaStorageError),
+        };
+        if is_stuck && Box::pin(self.is_only_in_bucket(index, offset)).await? {
+            return Err(Error::unavailable(format!(
+                "Offset {offset} is only in the bucket, which did not return it. The overview shows the \
+                 cluster's problems."
+            )));
+        }
+        Ok(next?)
+    }
+
     pub fn warn(&mut self, gap: String) {
         self.gaps.insert(if self.gaps.len() < MAX_WARNINGS {
             gap
@@ -152,6 +198,7 @@ impl Reader {
         for (index, code) in &self.unreachable {
             let cause = match code {
                 ErrorCode::UnsupportedVersion => "runs an older version".to_owned(),
+                ErrorCode::KafkaStorageError => "cannot read its disk or the bucket".to_owned(),
                 code => format!("does not answer ({code})"),
             };
             by_cause.entry(cause).or_default().push(index.to_string());
@@ -181,7 +228,9 @@ impl Reader {
             } else {
                 fetch_bytes
             });
-            while let Some((batch, is_aborted)) = batches.next_with_aborted().await? {
+            let mut offset = part.start;
+            while let Some((batch, is_aborted)) = self.next_batch(&mut batches, index, offset).await? {
+                offset = batch.header.next_offset();
                 batches.set_fetch_bytes(fetch_bytes);
                 let label = is_aborted
                     .then_some("Aborted")

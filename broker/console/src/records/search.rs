@@ -57,7 +57,12 @@ impl Search<'_> {
     async fn selection(&mut self) -> Selection {
         let direction =
             if self.query.start == Start::Newest { Direction::Backward } else { Direction::Forward };
-        Selection::new(direction, self.query.limit, self.query.ranges(&mut self.reader).await.into_iter())
+        let ranges = self.query.ranges(&mut self.reader).await;
+        let mut selection = Selection::new(direction, self.query.limit, ranges.into_iter());
+        for led in self.reader.known_tiers().await {
+            selection.set_local_start(led.partition, led.local_start_offset);
+        }
+        selection
     }
 
     /// Each round sends the newest matches since the round before, which the browser puts on top.

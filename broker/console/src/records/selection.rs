@@ -26,6 +26,8 @@ struct Partition {
     edge: i64,
     /// The rank of the first matching offset that the page has no room for.
     left_out: Option<i64>,
+    /// The offsets below this one are only in the bucket.
+    local_start: i64,
 }
 
 #[derive(Debug)]
@@ -41,17 +43,36 @@ pub struct Selection {
 impl Selection {
     pub fn new(direction: Direction, limit: usize, ranges: impl Iterator<Item = (i32, Range<i64>)>) -> Self {
         let partitions = ranges
-            .map(|(index, unread)| (index, Partition { unread, edge: i64::MIN, left_out: None }))
+            .map(|(index, unread)| {
+                (index, Partition { unread, edge: i64::MIN, left_out: None, local_start: 0 })
+            })
             .collect();
         Self { direction, limit, partitions, page: Vec::new(), searched: 0 }
     }
 
+    /// Postpones the offsets below `offset`, so that the local matches appear even if the bucket is absent.
+    pub fn set_local_start(&mut self, index: i32, offset: i64) {
+        if let Some(partition) = self.partitions.get_mut(&index) {
+            partition.local_start = offset;
+        }
+    }
+
     /// The partition that may have the best unread match, and up to `length` of its offsets. `None` ends the search.
     pub fn next_window(&self, length: impl Fn(i32) -> i64) -> Option<(i32, Range<i64>)> {
-        let unfinished = self.partitions.iter().filter(|(_, it)| !it.unread.is_empty());
-        let (&index, Partition { unread, edge, .. }) = unfinished.min_by_key(|(_, it)| it.edge)?;
-        if self.page.get(self.limit - 1).is_some_and(|last| (last.0, last.1) <= (*edge, index)) {
-            return None;
+        let last_row = self.page.get(self.limit - 1);
+        let candidates = self.partitions.iter().filter(|(index, partition)| {
+            !partition.unread.is_empty()
+                && last_row.is_none_or(|last| (partition.edge, **index) < (last.0, last.1))
+        });
+        let needs_bucket = |partition: &Partition| match self.direction {
+            Direction::Forward => partition.unread.start < partition.local_start,
+            Direction::Backward => partition.unread.end <= partition.local_start,
+        };
+        let (&index, partition) =
+            candidates.min_by_key(|(_, partition)| (needs_bucket(partition), partition.edge))?;
+        let mut unread = partition.unread.clone();
+        if !needs_bucket(partition) {
+            unread.start = unread.start.max(partition.local_start);
         }
         let length = length(index).min(unread.end - unread.start);
         Some((
@@ -149,6 +170,7 @@ mod tests {
         let (mut ranges, mut rows) = (Vec::from_iter((0..3).map(|index| (index, 0..END))), Vec::new());
         loop {
             let (mut selection, mut page) = (Selection::new(direction, 7, ranges.into_iter()), Vec::new());
+            selection.set_local_start(1, 17);
             while let Some((index, window)) = selection.next_window(|_| length) {
                 let mut offsets = Vec::from_iter(window.clone());
                 offsets.sort_by_key(|offset| direction.rank(*offset));

@@ -1,6 +1,6 @@
 //! Creates, extends, empties and deletes topics.
 
-use super::Topic;
+use super::{Tiers, Topic};
 use crate::error::{Error, Result, only};
 use crate::pages::groups;
 use crate::params::url;
@@ -75,11 +75,12 @@ pub async fn grow(visit: &Visit, name: &str) -> Result<Done> {
     Ok(Done::new(format!("/topics/{name}/partitions"), format!("The topic now has {total} partitions.")))
 }
 
-fn loss(visit: &Visit, topic: &TopicDescription, activity: &TopicActivity) -> Markup {
+fn loss(visit: &Visit, topic: &TopicDescription, activity: &TopicActivity, tiers: Option<&Tiers>) -> Markup {
+    let size = tiers.map_or_else(|| text::bytes(activity.bytes), |tiers| tiers.sizes().join(", "));
     let offsets = count(activity.offsets, "record");
     let partitions = count(topic.partitions.len(), "partition");
     let extent = match super::is_measured(visit, topic) {
-        true => format!("up to {offsets} ({}) in {partitions}", text::bytes(activity.bytes)),
+        true => format!("up to {offsets} ({size}) in {partitions}"),
         false => format!("all records in {partitions}. Their number is unknown, because a leader is missing"),
     };
     notice(Tone::Bad, &format!("This deletes {extent}. It cannot be undone."))
@@ -102,10 +103,10 @@ async fn with_own_records(visit: &Visit, name: &str) -> Result<Topic> {
 }
 
 pub async fn empty_form(visit: &Visit, name: &str) -> Result<Page> {
-    let Topic { description, activity, .. } = &with_own_records(visit, name).await?;
+    let Topic { description, activity, tiers, .. } = &with_own_records(visit, name).await?;
     let back = format!("/topics/{name}");
     let fields = html! {
-        (loss(visit, description, activity))
+        (loss(visit, description, activity, tiers.as_ref()))
         p {
             "Records that arrive before you confirm are deleted too, even if no group has read them. The topic \
              and its settings stay."
@@ -135,11 +136,11 @@ pub async fn empty(visit: &Visit, name: &str) -> Result<Done> {
 }
 
 pub async fn delete_form(visit: &Visit, name: &str) -> Result<Page> {
-    let Topic { description, activity, .. } = &editable(visit, name).await?;
+    let Topic { description, activity, tiers, .. } = &editable(visit, name).await?;
     let back = format!("/topics/{name}");
     let readers = groups::reading(visit, name).await?;
     let fields = html! {
-        (loss(visit, description, activity))
+        (loss(visit, description, activity, tiers.as_ref()))
         @if let Some([rate @ (1..), _]) = activity.traffic {
             p { "Producers are still writing " (format::rate(rate)) "." }
         }

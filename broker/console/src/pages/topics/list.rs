@@ -27,7 +27,7 @@ const COLUMNS: [Column<Row>; 8] = [
     Column::Number("Partitions", |row| Some(row.topic.partitions.len() as u64)),
     Column::Number("Replicas", |row| Some(super::replicas(&row.topic) as u64)),
     Column::Number("Offsets", |row| Some(row.activity.offsets)),
-    Column::Number("Size", |row| Some(row.activity.bytes)),
+    Column::Number("On disk", |row| Some(row.activity.bytes)),
     Column::Number("In", |row| row.activity.traffic.map(|[bytes_in, _]| bytes_in)),
     Column::Number("Out", |row| row.activity.traffic.map(|[_, bytes_out]| bytes_out)),
     Column::Number("Lag", |row| row.lag),

@@ -4,6 +4,7 @@ pub mod lifecycle;
 pub mod list;
 pub mod partitions;
 pub mod settings;
+mod tiers;
 
 use super::groups;
 use crate::error::Result;
@@ -19,6 +20,7 @@ use ottla_admin::text;
 use ottla_client::TopicDescription;
 use ottla_client::activity::{ManagedKind, Query, TopicActivity};
 use std::collections::BTreeMap;
+use tiers::Tiers;
 
 const STARTS: [(&str, &str); 5] =
     [("", "Newest"), ("oldest", "Oldest"), ("offset", "Offset"), ("time", "Time"), ("live", "Live")];
@@ -29,6 +31,7 @@ const FORMATS: [(&str, &str); 5] =
 struct Topic {
     description: TopicDescription,
     activity: TopicActivity,
+    tiers: Option<Tiers>,
     adding: AddingReplicas,
     /// The advice for a topic that the operator manages.
     managed: Option<String>,
@@ -79,8 +82,9 @@ impl Topic {
         let description = describe_topic(visit.admin(), topic).await?;
         Ok(Self {
             adding: AddingReplicas::read(visit.admin(), std::slice::from_ref(&description)).await,
-            description,
             activity: activity(visit, Some(topic)).await?.remove(topic).unwrap_or_default(),
+            tiers: Tiers::read(visit, &description).await?,
+            description,
             managed: visit.managed_advice(ManagedKind::Topic, topic).await?,
         })
     }
@@ -103,9 +107,12 @@ impl Topic {
             p.summary {
                 span { (count(partitions.len(), "partition")) }
                 span { (count(replicas(&self.description), "replica")) }
-                span {
-                    @if is_measured(visit, &self.description) { (text::bytes(self.activity.bytes)) }
-                    @else { "Size unknown" }
+                @if let Some(tiers) = &self.tiers {
+                    @for size in tiers.sizes() { span { (format::capitalized(&size)) } }
+                } @else if is_measured(visit, &self.description) {
+                    span { (text::bytes(self.activity.bytes)) " on disk" }
+                } @else {
+                    span { "Size unknown" }
                 }
                 span { "In " (bytes_in) } span { "Out " (bytes_out) }
                 (trouble(&self.description, &self.adding))
@@ -140,6 +147,7 @@ pub async fn records(visit: &Visit, name: &str) -> Result<Page> {
         _ => empty("No records here", "Send one with Produce, or with any Kafka client."),
     };
     let body = html! {
+        @if let Some(tiers) = &topic.tiers { (tiers.search_notice()) }
         form.search role="search" {
             label.wide {
                 "Search" input type="search" name="q" value=(params.text("q"))

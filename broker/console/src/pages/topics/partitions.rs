@@ -68,7 +68,7 @@ pub async fn page(visit: &Visit, name: &str) -> Result<Page> {
                     @for (_, id) in &brokers {
                         th.place scope="col" { a href={ "/brokers/" (id) } { "Broker " (id) } }
                     }
-                    @for title in ["First offset", "End offset", "Size"] { th.number scope="col" { (title) } }
+                    @for title in ["First offset", "End offset", "On disk"] { th.number scope="col" { (title) } }
                 }
             }
             tbody { @for partition in &list.rows { tr {
@@ -95,6 +95,7 @@ pub async fn page(visit: &Visit, name: &str) -> Result<Page> {
         p.summary {
             @for role in [LEADER, IN_SYNC, BEHIND, OFFLINE] { span { (replica(role)) " " (role.2) } }
         }
+        @if let Some(tiers) = &topic.tiers { (tiers.section(&list.rows)) }
     };
     Ok(topic.frame(visit, list.paged(html! {}, picture)).live())
 }
