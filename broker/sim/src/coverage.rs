@@ -111,6 +111,15 @@ pub enum Path {
     MirrorMissedTombstone,
     MirrorRevokedAcl,
     MirrorMovedWaitingJobs,
+    /// A consumer received records that were only in the bucket.
+    TierRead,
+    TierSearchedByTime,
+    /// A new leader took over a manifest with objects.
+    TierClaimed,
+    TierExpiredByTime,
+    TierExpiredBySize,
+    /// An object of a deleted topic was removed.
+    TierPurged,
 }
 
 #[derive(Debug, Default)]

@@ -6,6 +6,7 @@ use crate::invariants::coordinators::Replacements;
 use crate::invariants::health::Health;
 use crate::invariants::queues::{Queue, state::Writes, workers::Workers};
 use crate::invariants::spread::Placements;
+use crate::invariants::tiers::PartitionTier;
 use crate::invariants::transactions::atomicity::Transactions;
 use crate::invariants::transactions::coordinator::Decisions;
 use crate::invariants::transactions::isolation::PartitionTransactions;
@@ -83,6 +84,7 @@ pub struct PartitionHistory {
     pub compaction: Compaction,
     pub queue: Queue,
     pub share_writes: Writes,
+    pub tier: PartitionTier,
 }
 
 /// The present or next period without faults and changes. Only a run with a queue tracks it.

@@ -2,6 +2,7 @@
 //!
 //! Each seed runs in its own process, so that no global state of one run affects the next. See README.md.
 
+mod bucket;
 mod bugs;
 mod coverage;
 mod history;

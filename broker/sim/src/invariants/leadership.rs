@@ -20,7 +20,7 @@ pub fn observe(history: &mut History, broker: BrokerId, id: TopicIdPartition, le
     }
     let log = state.logs[&id].lock();
     // The epochs of a log say nothing about the offsets that retention or compaction has removed.
-    let intact = log.log_start_offset().min(partition.committed_end()).max(partition.compaction.end_offset);
+    let intact = log.local_start_offset().min(partition.committed_end()).max(partition.compaction.end_offset);
     (checked.max(intact)..high_watermark).for_each(|offset| commit(partition, offset, log.epochs(), epoch));
     partition.commit_partition_epoch = partition.commit_partition_epoch.max(Some(leader.partition_epoch()));
     true
@@ -36,6 +36,8 @@ fn check_election(partition: &mut PartitionHistory, broker: BrokerId, leader: &L
             end >= longest,
             "broker {broker} leads with {end} records after a blackout that left {longest}"
         );
+        let uploaded = partition.tier.manifest.end_offset;
+        assert!(end >= uploaded, "broker {broker} leads with {end} of {uploaded} uploaded records");
         partition.committed.truncate(end as usize);
         partition.acked.retain(|(offset, _)| *offset < end);
     }

@@ -17,6 +17,8 @@ use std::ops::Range;
 /// The content of one replica's log.
 pub(super) struct Stored {
     replica: String,
+    log_start_offset: Offset,
+    /// The first offset on the disk.
     pub start: Offset,
     pub records: BTreeMap<Offset, Record>,
     pub aborted: AbortedFilter,
@@ -60,7 +62,7 @@ impl Stored {
     }
 
     fn read_log(log: &mut Log, replica: String) -> Result<Self, Box<dyn Error>> {
-        let (start, end) = (log.log_start_offset(), log.log_end_offset());
+        let (start, end) = (log.local_start_offset(), log.log_end_offset());
         let (mut records, mut offset) = (Vec::new(), start);
         loop {
             let slice = log.read(offset, 1 << 20, true, end)?;
@@ -74,11 +76,11 @@ impl Stored {
         let aborted = log.aborted_transactions(start, end)?;
         let aborted = AbortedFilter::new(aborted.iter().map(|it| (it.producer_id, it.first_offset)));
         directories::log_is_unique(log, &replica);
-        Ok(Self { replica, start, records, aborted })
+        Ok(Self { replica, log_start_offset: log.log_start_offset(), start, records, aborted })
     }
 
     fn check(mut self, partition: &PartitionHistory, offsets: Range<Offset>, coverage: &mut Coverage) {
-        retention::start_is_justified(partition, self.start, &self.replica);
+        retention::start_is_justified(partition, self.log_start_offset, &self.replica);
         let visible = self.visible_records(partition, offsets.clone());
         partition.compaction.keys_are_current(&visible, &offsets, &self.replica);
         for offset in offsets {

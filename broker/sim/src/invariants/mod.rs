@@ -22,6 +22,7 @@ pub mod recovery;
 pub mod retention;
 pub mod spread;
 pub mod staleness;
+pub mod tiers;
 pub mod transactions;
 
 use crate::coverage::Path;
@@ -56,6 +57,10 @@ pub fn observe(history: &mut History, scenario: &Scenario, broker: BrokerId, eve
                     batch,
                 );
             }
+            if scenario.tiering.is_some() {
+                let bytes = batch.header.total_bytes() as u64;
+                history.partition(id).tier.batch_bytes.insert((base_offset, epoch), bytes);
+            }
             for (offset, record) in (base_offset..).zip(records::parse_batch(batch)) {
                 history.partition(id).appended.insert((epoch, offset), Record { offset, epoch, ..record });
                 if let RecordId::Marker { producer, outcome, .. } = record.id {
@@ -82,6 +87,11 @@ pub fn observe(history: &mut History, scenario: &Scenario, broker: BrokerId, eve
         }
         Event::Acknowledged { id, leader, end_offset } => {
             copies::enough_at_ack(history, id, leader, end_offset)
+        }
+        // The start of a tiered log also moves without an event, so it is checked after each step of its broker.
+        Event::RetentionApplied { .. } if scenario.tiering.is_some() => {}
+        Event::RecordsDeleted { id, log, .. } if scenario.tiering.is_some() => {
+            tiers::replicas::observe_deletion(history.partition(id), log)
         }
         Event::RetentionApplied { id, log, high_watermark } => {
             let limits = scenario.retention.filter(|_| &*log.partition().topic == TRIMMED_TOPIC);

@@ -1,5 +1,7 @@
 //! The faults and the administrator's operations from which a run draws.
 
+use crate::bucket::BucketFault;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     /// The process is killed and the page cache survives.
@@ -76,6 +78,7 @@ pub enum Fault {
     /// Some replicas of a partition in a healthy cluster suffer for several session timeouts.
     Lasting(Cause),
     Disaster(Disaster),
+    Bucket(BucketFault),
 }
 
 /// Why the clients of a partition keep failing.
@@ -170,4 +173,6 @@ pub enum Operation {
     MoveReplicas,
     /// Removes a replica of the compacted topic from a fenced broker, and adds it again seconds later.
     RemoveAndReturnReplica,
+    /// Tiers the main topic, if it was created without tiering.
+    EnableTiering,
 }

@@ -4,11 +4,13 @@ mod events;
 mod jobs;
 mod profile;
 mod shape;
+mod tiering;
 
 pub use events::{Cause, Disaster, Fault, Operation};
 pub use jobs::JobQueue;
 pub use profile::Profile;
 pub use shape::{Rack, Shape};
+pub use tiering::Tiering;
 
 use crate::network::Site;
 use crate::system::now_ms;
@@ -82,6 +84,8 @@ pub struct Scenario {
     pub has_compaction: bool,
     /// Whether moves between log directories are throttled, so that faults interrupt the copy.
     pub are_moves_slow: bool,
+    /// Present if the brokers have a bucket, and the topics of the workload are tiered.
+    pub tiering: Option<Tiering>,
     pub operations: Vec<Operation>,
     pub faults: Vec<Fault>,
     pub fault_interval_ms: Range<u64>,
@@ -89,6 +93,9 @@ pub struct Scenario {
 
 impl Scenario {
     pub fn random(profile: Profile) -> Self {
+        if profile == Profile::Tiers {
+            return Self::tiered();
+        }
         let mut scenario = Self::without_jobs(profile);
         if scenario.has_queue && random_bool(0.5) {
             scenario.declare_job_queue();
@@ -143,6 +150,7 @@ impl Scenario {
             has_transactions,
             has_queue: profile == Queues,
             jobs: None,
+            tiering: None,
             retention: (profile == Retention || profile == LogDirs && random_bool(0.5)).then(|| {
                 RetentionLimits { ms: random_range(2_000..9_000), bytes: random_range(1_000..12_000) }
             }),

@@ -33,6 +33,7 @@ pub enum Profile {
     Racks,
     Distance,
     Outages,
+    Tiers,
 }
 
 impl Profile {
@@ -69,7 +70,7 @@ impl Profile {
             Power | Network | Restarts | Groups | Disks | Reconfiguration | Latency | Transactions
             | LogDirs => 0.15,
             Isr | Blackout | Overload | LargeTopics | Retention | Compaction | Disasters | Queues
-            | Mirror => 0.0,
+            | Mirror | Tiers => 0.0,
         }
     }
 
@@ -140,6 +141,12 @@ impl Profile {
                     PartitionFromLeader, DelayMetadata, DelayControllerRequests, JitterAndResets,
                 ], 0.4),
             ].concat(), 500..4_000),
+            // An object expires by the clock of its uploader too, which the invariants do not follow.
+            Self::Tiers => ([
+                vec![KillLeader, KillDuringWrite, Isolate, PowerLoss, Wipe],
+                vec![DelayLeaderMetadata; 2],
+                subset(&mixed, 0.3).into_iter().filter(|fault| *fault != StepClock).collect(),
+            ].concat(), 200..2_000),
             Self::LogDirs => ([
                 vec![FailingDirectory, CrashDuringMaintenance, PowerLoss], subset(&mixed, 0.3),
             ].concat(), seldom),
@@ -171,6 +178,11 @@ impl Profile {
                 [subset(&routine, 0.4), vec![ElectPreferredLeaders, RemoveAndReturnReplica]].concat()
             }
             Self::Queues => [subset(&routine, 0.2), vec![MoveLeader, MoveShareCoordinator]].concat(),
+            Self::Tiers => [
+                subset(&[CreateOrDeleteTopic, DeleteRecords], 0.5),
+                vec![Reassign, MoveLeader, ElectPreferredLeaders, EnableTiering],
+            ]
+            .concat(),
             Self::Disasters | Self::Outages => vec![ElectPreferredLeaders],
             Self::Racks => vec![CreateTopicDuringOutage, CreateTopicDuringOutage, ElectPreferredLeaders],
             Self::Distance => vec![CreateOrDeleteTopic, ElectPreferredLeaders],

@@ -16,7 +16,7 @@ use crate::system::now_ms;
 use ottla_client::{Admin, AlterOp, Client, ConfigResource, NewTopic, PermitRequest, ResourceKind};
 use ottla_core::metadata::feature::TRANSACTION_VERSION;
 use ottla_core::metadata::{Image, MIN_INSYNC_REPLICAS};
-use ottla_types::{BrokerId, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TopicPartition};
+use ottla_types::{BrokerId, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TopicPartition, tier};
 use rand::seq::{IndexedRandom, IteratorRandom, SliceRandom};
 use rand::{random_bool, random_range, rng};
 
@@ -131,6 +131,7 @@ impl Administrator {
                 let node = *image.brokers().keys().choose(&mut rng())?;
                 misuse(&admin, node.0).await
             }
+            Operation::EnableTiering => self.enable_tiering(&admin).await?,
             Operation::DeleteRecords => delete_records(self.session()).await?,
             Operation::MoveReplicas => {
                 move_replicas(self.session(), broker, self.scenario.shape.log_dirs).await?
@@ -146,6 +147,14 @@ impl Administrator {
             self.history.lock().placements.hand_over(partition);
         }
         admin.reassign(moves).await.ok().map(drop)
+    }
+
+    async fn enable_tiering(&self, admin: &Admin) -> Option<()> {
+        if now_ms() < self.scenario.tiering?.main_topic_from_ms? {
+            return None;
+        }
+        let changes = [(tier::ENABLE.to_owned(), AlterOp::Set("true".to_owned()))];
+        admin.alter_configs(&ConfigResource::topic(MAIN_TOPIC), &changes, false).await.ok()
     }
 
     async fn move_leader(&self, admin: &Admin, image: &Image, topic: &str) -> Option<()> {
@@ -221,6 +230,11 @@ impl Administrator {
         if self.scenario.has_queue && name == self.scenario.queue_topic() {
             // The clocks of the brokers are up to five seconds ahead, which shortens a delay.
             configs.push(("ottla.delivery.max.delay.ms".to_owned(), "7000".to_owned()));
+        }
+        if let Some(tiering) = self.scenario.tiering {
+            let is_tiered = name != MAIN_TOPIC || tiering.main_topic_from_ms.is_none();
+            configs.push((tier::ENABLE.to_owned(), is_tiered.to_string()));
+            configs.push(("local.retention.ms".to_owned(), tiering.local_retention_ms.to_string()));
         }
         let topic = NewTopic {
             name,

@@ -1,6 +1,7 @@
 //! The clients of a run. They use the Kafka protocol over simulated connections.
 
 mod admin;
+mod backfill;
 mod consumer;
 mod group;
 pub mod health;
@@ -71,6 +72,9 @@ pub async fn run(scenario: Scenario, history: SharedHistory) {
             let tasks = partitions.entry(target.id).or_insert_with(|| {
                 let mut tasks =
                     JoinSet::from_iter([exercise(scenario.clone(), session.fork(), target.clone())]);
+                if scenario.tiering.is_some() {
+                    tasks.spawn(backfill::run(session.fork(), target.clone(), scenario.has_consumers));
+                }
                 if let Some(members) = &members {
                     tasks.spawn(read_committed(session.fork(), target, members.clone()));
                 }

@@ -134,6 +134,7 @@ impl World {
             Fault::RackOutage => self.run_rack_outage(ms)?,
             Fault::Lasting(cause) => self.run_lasting_outage(cause)?,
             Fault::Disaster(disaster) => self.strike(disaster, broker, ms)?,
+            Fault::Bucket(fault) => self.impair_bucket(fault, broker, ms)?,
             Fault::StepClock => host.clock.wall_offset_ms += random_range(-7_200_000..7_200_000),
         }
         Some(())
@@ -196,6 +197,7 @@ impl World {
             move |world| {
                 let Some(leader) = outgoing(&world.history.lock()) else { return };
                 world.delay_metadata(leader, ms);
+                world.delay_uploads(leader, ms / 2);
             },
         );
     }

@@ -8,6 +8,7 @@ use ottla_server::config::{BrokerConfig, Sources};
 use ottla_server::observability::logging::Levels;
 use ottla_server::process::Clock;
 use ottla_server::{Broker, StartError};
+use ottla_tier::Bucket;
 use ottla_types::{BrokerId, Uuid, random_uuid};
 use rand::random_range;
 use std::sync::Arc;
@@ -68,8 +69,18 @@ const SERVICE_SETTINGS: &[&str] = &[
     "group.share.record.lock.duration.ms=2000",
 ];
 
+/// The folder of a deleted topic is watched for one collection interval, which must outlast a leader without
+/// metadata and its late requests.
+const TIER_SETTINGS: &[&str] = &[
+    "ottla.tier.url=file:///bucket",
+    "ottla.tier.object.bytes=1024",
+    "ottla.tier.collection.interval.ms=7000",
+    "ottla.tier.backup.interval.ms=3000",
+];
+
 pub struct Host {
     pub volume: Volume,
+    pub bucket: Option<Arc<dyn Bucket>>,
     pub clock: HostClock,
     pub paused_until_ms: u64,
     /// The disk has been full or failing since the process started, so the process may exit with an error.
@@ -91,6 +102,7 @@ impl Host {
     pub fn new(id: BrokerId, machine: HostId, scenario: &Scenario) -> Self {
         Self {
             volume: Volume::empty(),
+            bucket: None,
             clock: HostClock { drift_ppm: random_range(0..500), wall_offset_ms: random_range(0..5_000) },
             paused_until_ms: 0,
             had_disk_fault: false,
@@ -127,7 +139,7 @@ impl Host {
                 disk,
                 boot_id: self.boot_id.to_string(),
                 clock: Clock::start(),
-                bucket: None,
+                bucket: self.bucket.clone(),
             };
             let starting = Broker::start(self.config.clone(), levels.clone(), host);
             let main = Broker::serve(starting, self.stop_signal.clone());
@@ -229,6 +241,11 @@ fn configuration(id: BrokerId, machine: HostId, scenario: &Scenario) -> BrokerCo
         flags.push("controller.listener.names=CONTROLLER".to_owned());
     }
     flags.extend(SETTINGS.iter().map(ToString::to_string));
+    if let Some(tiering) = scenario.tiering {
+        flags.extend(TIER_SETTINGS.iter().map(ToString::to_string));
+        flags.push(format!("remote.log.manager.task.interval.ms={}", tiering.round_ms));
+        flags.push(format!("ottla.tier.upload.interval.ms={}", tiering.upload_interval_ms));
+    }
     if scenario.has_service() {
         flags.extend(SERVICE_SETTINGS.iter().map(ToString::to_string));
     }

@@ -8,9 +8,11 @@ mod host;
 mod outages;
 mod pair;
 mod racks;
+mod tiers;
 
 pub use pair::Pair;
 
+use crate::bucket::Store;
 use crate::history::SharedHistory;
 use crate::invariants::health::MAX_AFTERMATH_MS;
 use crate::invariants::{
@@ -30,6 +32,7 @@ use rand::random_range;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// How long a cluster may take to recover from a single fault.
 const RECOVERY_MS: u64 = 15_000;
@@ -45,6 +48,8 @@ pub struct World {
     levels: Levels,
     history: SharedHistory,
     network: SharedNetwork,
+    /// Present in a run with tiered storage.
+    store: Option<Arc<Store>>,
     hosts: BTreeMap<BrokerId, Host>,
     /// The broker that is being stepped, to which probe events are attributed.
     current: Rc<Cell<BrokerId>>,
@@ -62,6 +67,7 @@ pub struct World {
 impl World {
     pub fn new(scenario: Scenario, levels: Levels) -> Self {
         let mut world = Self::without_clients(scenario.clone(), levels, SharedNetwork::default());
+        world.connect_bucket();
         let workload = workload::run(scenario.clone(), world.history.clone());
         world.clients = Some(Process::spawn(CLIENTS, world.network.clone(), Volume::empty(), workload));
         let checks = workload::health::run(scenario.shape.brokers, world.history.clone());
@@ -85,6 +91,7 @@ impl World {
                 .collect(),
             clients: None,
             monitor: None,
+            store: scenario.tiering.map(|_| Arc::default()),
             scenario,
             levels,
             network,
@@ -136,6 +143,7 @@ impl World {
             system::tick();
             self.observe_calm();
             self.network.lock().tick();
+            self.step_bucket();
             self.scenario.shape.nodes().for_each(|id| self.step_broker(id));
             HostClock::default().enter();
             self.clients.take_if(|clients| clients.step().is_some());
@@ -174,7 +182,9 @@ impl World {
     fn step_broker(&mut self, id: BrokerId) {
         let _span = tracing::info_span!("broker", id = id.0, ms = now_ms()).entered();
         self.current.set(id);
-        if self.hosts.get_mut(&id).is_some_and(|host| host.step(&self.network, &self.levels)) {
+        let has_exited = self.hosts.get_mut(&id).is_some_and(|host| host.step(&self.network, &self.levels));
+        self.check_tiered_replicas(id);
+        if has_exited {
             self.handle_exit(id);
         }
         self.ambush.borrow_mut().end_step();
@@ -232,6 +242,9 @@ impl World {
         let history = self.history.lock();
         transactions::check_ended(&history)?;
         retention::check_followers(&history)?;
+        if let Some(store) = &self.store {
+            invariants::tiers::check_settled(&history, &store.content)?;
+        }
         self.hosts
             .iter()
             .try_for_each(|(id, host)| directories::check_settled(&history, *id, &host.volume.disk))
