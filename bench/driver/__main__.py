@@ -18,7 +18,7 @@ from . import (acl_scenarios, clusters, console_idle, console_lists, console_sch
                count_scenarios,
                disk_scenarios, failover_scenarios, far_partition, group_scenarios, job_scenarios, mirror_copy, mirror_promote, mirror_steady,
                move_scenarios, queue_scenarios, rabbitmq, report, restart_scenarios, scenarios, sharing, steady_scenarios,
-               tls_scenarios, transaction_scenarios, transaction_throughput)
+               tiered_scenarios, tls_scenarios, transaction_scenarios, transaction_throughput)
 
 SCENARIOS = {
     **scenarios.SCENARIOS,
@@ -36,7 +36,7 @@ CONSOLE_SCENARIOS = {"console-lists": console_lists.run, "console-search": conso
                      "console-schemas": console_schemas.run}
 ALL |= CONSOLE_SCENARIOS | restart_scenarios.SCENARIOS | job_scenarios.SCENARIOS
 WORK_SCENARIOS = {**count_scenarios.SCENARIOS, "sharing": sharing.run, "far-partition": far_partition.run}
-ALL |= WORK_SCENARIOS | {"container-start": container_start.run}
+ALL |= WORK_SCENARIOS | {"container-start": container_start.run} | tiered_scenarios.SCENARIOS
 FLOORS = {**scenarios.FLOORS, **steady_scenarios.FLOORS}
 OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE | steady_scenarios.OURS_ALONE | set(move_scenarios.SCENARIOS)
 OURS_ALONE |= queue_scenarios.OURS_ALONE
@@ -45,7 +45,7 @@ OURS_ALONE |= queue_scenarios.OURS_ALONE
 def arguments():
     parser = argparse.ArgumentParser(prog="bench/run", description=__doc__)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--only", nargs="+", choices=sorted([*ALL, *steady_scenarios.LOADS]), help="only these scenarios")
+    parser.add_argument("--only", nargs="+", choices=sorted([*ALL, *steady_scenarios.LOADS, "tiered"]), help="only these scenarios")
     parser.add_argument("--cluster", action="store_true", help="the scenarios of three brokers instead of those of one")
     parser.add_argument("--systems", nargs="+", choices=["kafka", "rabbitmq", "baseline", "ottla"], help="all that apply by default")
     parser.add_argument("--baseline", type=Path, metavar="PATH", help="another binary of Ottla to compare with")
@@ -79,23 +79,32 @@ def arguments():
     parser.add_argument("--mirror-partitions", type=int, default=1000, help="promoted, stopped and measured for memory")
     parser.add_argument("--mirror-warmup-seconds", type=float, default=20.0, help="of MirrorMaker 2, once for each scenario")
     parser.add_argument("--console-scale", type=float, default=1.0, help="multiplies the console's topics, groups and records")
+    parser.add_argument("--tiered-scale", type=float, default=1.0, help="multiplies the data and the bandwidth of the tiered scenarios")
     parser.add_argument("--tls-connections", type=int, default=5000)
     parser.add_argument("--idle-seconds", type=float, default=5.0)
     parser.add_argument("--kafka-everywhere", action="store_true", help="also the scenarios that are ours alone")
     options = parser.parse_args()
     if options.transaction_turns < 2:
         parser.error("--transaction-turns must be at least 2, for a standard error")
-    if min(options.seconds, options.rate_scale, options.console_scale) <= 0:
-        parser.error("--seconds, --rate-scale and --console-scale must be positive")
+    if min(options.seconds, options.rate_scale, options.console_scale, options.tiered_scale) <= 0:
+        parser.error("--seconds, --rate-scale, --console-scale and --tiered-scale must be positive")
     if options.prefetch < 1:
         parser.error("--prefetch must be at least 1")
+    only = options.only or []
+    if "console-lists" in only and any(name.startswith("tiered") for name in only):
+        parser.error("console-lists has its own Python environment, so run it apart from the tiered scenarios")
+    if "tiered" in only:
+        only.extend(name for name in tiered_scenarios.SCENARIOS if options.baseline or name != "tiered-off")
+        options.only = [name for name in only if name != "tiered"]
+        if not options.baseline:
+            print("tiered-off is left out, because it needs --baseline", file=sys.stderr)
     options.systems = options.systems or ["kafka", "rabbitmq", *(["baseline"] if options.baseline else []), "ottla"]
     planned = {system for _, _, system in plan(options)}
     if not planned:
         parser.error("none of these scenarios applies to these systems")
     if "rabbitmq" in planned and not rabbitmq.SERVER.is_file():
         parser.error(f"{rabbitmq.SERVER} is missing: install rabbitmq-server, or pass --systems kafka ottla")
-    if "baseline" in options.systems:
+    if "baseline" in options.systems or "tiered-off" in only:
         if not (options.baseline and options.baseline.is_file()):
             parser.error("--baseline must name a binary of Ottla")
         os.environ["OTTLA_BENCH_BASELINE"] = str(options.baseline.resolve())
@@ -117,7 +126,7 @@ def plan(options):
                     continue
                 if system == "rabbitmq" and name != "jobs-acks":
                     continue
-                if system != "ottla" and name in (*CONSOLE_SCENARIOS, "container-start"):
+                if system != "ottla" and name in (*CONSOLE_SCENARIOS, *tiered_scenarios.SCENARIOS, "container-start"):
                     continue
                 yield number, name, system
 

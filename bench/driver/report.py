@@ -4,7 +4,7 @@ import statistics
 import time
 
 from . import proc
-from .targets import CLUSTER, CONSOLE, CONTAINERS, JOBS, MIRRORS, PRODUCTION, QUEUES, SINGLE, WORK
+from .targets import CLUSTER, CONSOLE, CONTAINERS, JOBS, MIRRORS, PRODUCTION, QUEUES, SINGLE, TIERED, WORK
 
 
 def _values(rounds, system, key):
@@ -53,7 +53,7 @@ def markdown(rounds, command, commit):
         f"|---|{'--:|' * len(columns)}---|---|",
     ]
     missed = judged = 0
-    for target in SINGLE + CLUSTER + PRODUCTION + WORK + QUEUES + JOBS + MIRRORS + CONSOLE + CONTAINERS:
+    for target in SINGLE + CLUSTER + PRODUCTION + WORK + QUEUES + JOBS + MIRRORS + TIERED + CONSOLE + CONTAINERS:
         ours, baseline, kafka, floor = (median(rounds, system, target.key) for system in ("ottla", "baseline", "kafka", "unavoidable"))
         rabbitmq = median(rounds, "rabbitmq", target.key)
         if all(value is None for value in (ours, kafka, baseline, rabbitmq)):

@@ -419,3 +419,40 @@ CONTAINERS = [
     production_target("container-start", "empty_s", "an empty container", "s"),
     production_target("container-start", "extra_s", "further time to the first acknowledged record", "s", limit=0.2),
 ]
+
+TIERED = [
+    production_target("tiered-live", "alone_ack_p50_ms", "ack p50 alone", "ms"),
+    production_target("tiered-live", "alone_ack_p99_ms", "ack p99 alone", "ms"),
+    *latency_targets("tiered-live"),
+    production_target("tiered-live", "ack_p50_ratio", "ack p50 to that alone", limit=1.5),
+    production_target("tiered-live", "ack_p99_ratio", "ack p99 to that alone", limit=3),
+    production_target("tiered-live", "e2e_p99_ratio", "end-to-end p99 to that alone", limit=3),
+    production_target("tiered-live", "up_mb_per_s", "uploads meanwhile", "MB/s", "higher"),
+    production_target("tiered-live", "backfill_mb_per_s", "backfill meanwhile", "MB/s", "higher"),
+    production_target("tiered-live", "store_cores", "CPU of MinIO and the relay", "cores"),
+    *(
+        production_target("tiered-consumer", f"{partitions}_{key}", f"{setup}, {title}", unit, "higher", **limits)
+        for partitions, setup in ((1, "one partition"), (6, "six partitions"))
+        for key, title, unit, limits in (
+            ("mb_per_s", "from the bucket", "MB/s", {}),
+            ("cached_mb_per_s", "again from the cache", "MB/s", {}),
+            ("plain_mb_per_s", "plain download", "MB/s", {}),
+            ("ratio", "rate to that of the plain download", "", {"limit": 0.8}),
+        )
+    ),
+    production_target("tiered-replace", "ratio", "copied bytes to those without tiering", limit=TENTH),
+    production_target("tiered-requests", "writes_per_gib", "writes", "/GiB", limit=300),
+    production_target("tiered-requests", "others_per_gib", "reads, listings and deletions", "/GiB"),
+    production_target("tiered-requests", "idle", "requests for idle partitions", limit=0),
+    production_target("tiered-requests", "idle_others", "other requests meanwhile"),
+    production_target("tiered-readers", "peak_mib", "peak memory with 1,000 readers", "MiB", limit=512),
+    production_target("tiered-readers", "s", "all readers served", "s"),
+    production_target("tiered-start", "few_ms", "start", "ms"),
+    production_target("tiered-start", "many_ms", "start with ten times the objects", "ms"),
+    production_target("tiered-start", "ratio", "ratio of the two", limit=1.1),
+    production_target("tiered-start", "few_first_read_ms", "oldest record read", "ms"),
+    production_target("tiered-start", "many_first_read_ms", "oldest record read with ten times the objects", "ms"),
+    production_target("tiered-off", "extra_mb", "idle memory beyond the baseline's", "MB", limit=1),
+    production_target("tiered-off", "extra_anonymous_mb", "the same for anonymous memory", "MB"),
+    production_target("tiered-off", "fallen_limits", "limits that are fuller than the baseline's", limit=0),
+]

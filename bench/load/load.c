@@ -10,7 +10,8 @@
  * turns produces for SECONDS and prints a line for each line on standard input. With a transactional.id, each turn is
  * one transaction. digest reads to the end and sums the first 8 bytes of the values.
  *
- * key=value are librdkafka's settings; the additional keys=N gives each record one of N keys.
+ * key=value are librdkafka's settings; the additional keys=N gives each record one of N keys, and offset=N
+ * makes a consumer begin there.
  * Payloads do not compress and are not copied.
  */
 #include <errno.h>
@@ -59,6 +60,7 @@ static void on_delivery(rd_kafka_t *client, const rd_kafka_message_t *message, v
 }
 
 static long keys;
+static int64_t first_offset = RD_KAFKA_OFFSET_BEGINNING;
 
 static rd_kafka_conf_t *settings(const char *brokers, int count, char **pairs) {
     char error[512];
@@ -70,6 +72,10 @@ static rd_kafka_conf_t *settings(const char *brokers, int count, char **pairs) {
         *value++ = 0;
         if (!strcmp(pairs[i], "keys")) {
             keys = atol(value);
+            continue;
+        }
+        if (!strcmp(pairs[i], "offset")) {
+            first_offset = atoll(value);
             continue;
         }
         if (rd_kafka_conf_set(conf, pairs[i], value, error, sizeof error) != RD_KAFKA_CONF_OK) fail(pairs[i], error);
@@ -211,7 +217,7 @@ static rd_kafka_queue_t *consume_all(rd_kafka_conf_t *conf, const char *name, in
     rd_kafka_topic_t *topic = rd_kafka_topic_new(rk, name, NULL);
     rd_kafka_queue_t *queue = rd_kafka_queue_new(rk);
     for (int i = 0; i < partitions; i++) {
-        if (rd_kafka_consume_start_queue(topic, i, RD_KAFKA_OFFSET_BEGINNING, queue)) fail("consume", "start");
+        if (rd_kafka_consume_start_queue(topic, i, first_offset, queue)) fail("consume", "start");
     }
     return queue;
 }

@@ -17,8 +17,8 @@ import (
 )
 
 var (
-	mode        = flag.String("mode", "steady", "steady: produce at a rate and consume; fill: write -records; backfill: reread; touch: write to each partition once, after a line of input; queue, delay: a share group on an existing, empty topic; jobs: workers on one partition or quorum queue; workers: share consumers with default settings")
-	bootstrap   = flag.String("bootstrap", "", "comma-separated addresses of brokers (required)")
+	mode        = flag.String("mode", "steady", "steady: produce at a rate and consume; fill: write -records; backfill: reread; touch: write to each partition once, after a line of input; queue, delay: a share group on an existing, empty topic; jobs: workers on one partition or quorum queue; workers: share consumers with default settings; relay: delay the requests to an object store; download: get objects")
+	bootstrap   = flag.String("bootstrap", "", "comma-separated addresses of brokers, or the address of an object store (required)")
 	copyAt      = flag.String("copy-at", "", "brokers with a copy of the topic, where steady consumes and measures the lag")
 	gated       = flag.Bool("gated", false, "steady measures from one line of input to the next, which must arrive within -seconds")
 	authority   = flag.String("ca", "", "PEM file of a certificate authority; enables TLS")
@@ -42,13 +42,15 @@ var (
 	refillStep  = flag.Int64("refill-records", 100, "fewest records that jobs adds to its backlog at a time")
 	compress    = flag.Bool("zstd", false, "in jobs, produce compressed batches of up to 1 MB")
 	useAMQP     = flag.Bool("amqp", false, "in jobs, -bootstrap is one node of RabbitMQ")
+	holdBack    = flag.Duration("request-delay", 0, "time that relay adds to each request")
+	hostHeader  = flag.String("host-header", "", "host for which the paths of download are signed")
 	pids        = flag.String("pids", "", "comma-separated ids of the processes whose CPU is reported as cores")
 )
 
 func main() {
 	log.SetFlags(0)
 	flag.Parse()
-	run := map[string]func(){"steady": steady, "fill": fill, "backfill": backfill, "touch": touch, "queue": queue, "delay": delay, "jobs": jobs, "workers": workers}[*mode]
+	run := map[string]func(){"steady": steady, "fill": fill, "backfill": backfill, "touch": touch, "queue": queue, "delay": delay, "jobs": jobs, "workers": workers, "relay": relay, "download": download}[*mode]
 	switch {
 	case run == nil || *bootstrap == "" || flag.NArg() > 0:
 		flag.Usage()
