@@ -18,7 +18,7 @@ def words(path, after=""):
 
 @pytest.mark.parametrize("path,after", [("status/conditions.rs", "fn update("), ("status/mod.rs", "fn as_str("),
                                         ("status/tolerance.rs", "fn update("), ("plan/operation.rs", "fn as_str("),
-                                        ("topics/status.rs", "fn as_str(")])
+                                        ("topics/status.rs", "fn as_str("), ("status/tiered_storage.rs", "const PROBLEM")])
 def test_every_reason_is_in_the_guide(path, after):
     found = words(path, after)
     assert len(found) > 5, "the pattern no longer matches the source file"
