@@ -435,7 +435,7 @@ TIERED = [
         for partitions, setup in ((1, "one partition"), (6, "six partitions"))
         for key, title, unit, limits in (
             ("mb_per_s", "from the bucket", "MB/s", {}),
-            ("cached_mb_per_s", "again from the cache", "MB/s", {}),
+            ("local_mb_per_s", "before the upload", "MB/s", {}),
             ("plain_mb_per_s", "plain download", "MB/s", {}),
             ("ratio", "rate to that of the plain download", "", {"limit": 0.8}),
         )
@@ -446,6 +446,7 @@ TIERED = [
     production_target("tiered-requests", "idle", "requests for idle partitions", limit=0),
     production_target("tiered-requests", "idle_others", "other requests meanwhile"),
     production_target("tiered-readers", "peak_mib", "peak memory with 1,000 readers", "MiB", limit=512),
+    production_target("tiered-readers", "errors", "failed fetches", limit=0),
     production_target("tiered-readers", "s", "all readers served", "s"),
     production_target("tiered-start", "few_ms", "start", "ms"),
     production_target("tiered-start", "many_ms", "start with ten times the objects", "ms"),

@@ -15,7 +15,7 @@ from harness.memory import frame
 from harness.waiting import eventually
 
 from . import proc, scenarios, systems, tiered_store
-from .tiered_topic import TIMEOUT_SECONDS, Topic, records_in
+from .tiered_topic import TIERED, TIMEOUT_SECONDS, Topic, records_in
 from .traffic import Numbers, prefixed
 
 # A broker with 512 MiB downloads this many objects at a time.
@@ -27,6 +27,7 @@ READERS = 1000
 FETCHES_OF_READER = 4
 FETCH_BYTES = 1 << 20
 STARTS = 15
+KAFKA_STORAGE_ERROR = 56
 # All readers overwrite this buffer, because none looks at its records.
 _DISCARDED = bytearray(FETCH_BYTES)
 
@@ -37,10 +38,12 @@ def _medians(turns: list[Numbers]) -> Numbers:
 
 def _consume(partitions: int, records: int) -> Numbers:
     with tiered_store.running() as store, systems.launch("ottla", store.settings()) as broker:
-        topic = Topic(broker, "old", partitions).create()
+        topic = Topic(broker, "old", partitions).create(is_tiered=False)
         topic.write(records)
-        topic.offload(records)
         arguments = ["consume", broker.bootstrap, topic.name, partitions, records, *CONSUMING]
+        local = systems.load(*arguments)
+        topic.configure(TIERED)
+        topic.offload(records)
         turns = []
         for _ in range(TURNS):
             # A start empties the broker's cache.
@@ -51,13 +54,12 @@ def _consume(partitions: int, records: int) -> Numbers:
             systems.back_pages(int(plain["bytes"]))
             with store.counting() as counts, proc.Cost(broker.pid) as cost, proc.Cost(store.relay.pid) as relay:
                 cold = systems.load(*arguments)
-            cached = systems.load(*arguments)
             megabytes = plain["bytes"] / 1e6
             turn = {
                 "ratio": plain["seconds"] / cold["seconds"],
                 "mb_per_s": megabytes / cold["seconds"],
                 "plain_mb_per_s": megabytes / plain["seconds"],
-                "cached_mb_per_s": megabytes / cached["seconds"],
+                "local_mb_per_s": megabytes / local["seconds"],
                 "downloaded_share": counts["down_bytes"] / plain["bytes"],
                 "cores": cost.cpu / cost.seconds,
                 "relay_cores": relay.cpu / relay.seconds,
@@ -75,8 +77,8 @@ def _connect(broker: Any) -> socket.socket:
     return socket.create_connection(("127.0.0.1", broker.ports[0]), TIMEOUT_SECONDS)
 
 
-def _fetch(connection: socket.socket, partition: int, offset: int) -> None:
-    """Repeats a fetch of the topic `old` until it returns records. Any error fails the run."""
+def _fetch(connection: socket.socket, partition: int, offset: int) -> int:
+    """Repeats a fetch of the topic `old` until it has records, and returns the number of storage errors."""
     asked = [{"Partition": partition, "FetchOffset": offset, "PartitionMaxBytes": FETCH_BYTES}]
     body = {"ReplicaId": -1, "MaxWaitMs": 500, "MinBytes": 1, "Topics": [{"Topic": "old", "Partitions": asked}]}
     request = frame("Fetch", body, 4)
@@ -84,15 +86,18 @@ def _fetch(connection: socket.socket, partition: int, offset: int) -> None:
     head = struct.Struct(">29xh20xi")
     deadline = time.monotonic() + TIMEOUT_SECONDS
     unread = 0
+    errors = 0
     while unread <= 0:
         assert time.monotonic() < deadline, f"offset {offset} of partition {partition} did not arrive"
         connection.sendall(request)
         error, unread = head.unpack(connection.recv(head.size, socket.MSG_WAITALL))
-        assert error == 0, f"offset {offset} of partition {partition} returned error {error}"
+        assert error in (0, KAFKA_STORAGE_ERROR), f"offset {offset} of partition {partition} returned error {error}"
+        errors += error != 0
     while unread > 0:
         received = connection.recv_into(_DISCARDED, min(unread, FETCH_BYTES))
         assert received, "the broker closed a connection"
         unread -= received
+    return errors
 
 
 def readers(options: argparse.Namespace) -> Numbers:
@@ -108,19 +113,21 @@ def readers(options: argparse.Namespace) -> Numbers:
             ends = [item for item in scenarios.wait_leaders(wire, topic.name, topic.partitions).items() if item[1]]
         connected = threading.Barrier(READERS, timeout=TIMEOUT_SECONDS)
 
-        def read(number: int) -> None:
+        def read(number: int) -> int:
             partition, end = ends[number % len(ends)]
             with _connect(broker) as connection:
                 connected.wait()
-                for step in range(FETCHES_OF_READER):
-                    _fetch(connection, partition, (end * number // READERS + step * records_in(FETCH_BYTES)) % end)
+                first = end * number // READERS
+                offsets = [(first + step * records_in(FETCH_BYTES)) % end for step in range(FETCHES_OF_READER)]
+                return sum(_fetch(connection, partition, offset) for offset in offsets)
 
         proc.reset_peak_memory(broker.pid)
         with store.counting() as counts, proc.Cost(broker.pid) as cost, ThreadPoolExecutor(READERS) as pool:
-            list(pool.map(read, range(READERS)))
+            errors = sum(pool.map(read, range(READERS)))
         return {
             "peak_mib": proc.peak_memory(broker.pid) * proc.MEGABYTE / (1 << 20),
             "s": cost.seconds,
+            "errors": errors,
             "downloaded_share": counts["down_bytes"] / topic.total("remote_bytes"),
         }
 
@@ -134,7 +141,8 @@ def _time_start(topic: Topic) -> Numbers:
         scenarios.wait_leaders(wire, topic.name, topic.partitions)
     out = {"ms": 1000 * (time.monotonic() - begin)}
     with _connect(broker) as connection:
-        _fetch(connection, 0, 0)
+        errors = _fetch(connection, 0, 0)
+    assert not errors, "the first read after a start failed"
     out |= {"first_read_ms": 1000 * (time.monotonic() - begin), "mb": proc.peak_memory(broker.pid)}
     broker.stop()
     return out
