@@ -13,6 +13,7 @@ const CAPABILITIES: &[(&str, i32, &str)] = &[
     (METADATA_VERSION, feature::MIRRORS, "Mirrors"),
     (METADATA_VERSION, feature::PLACEMENT, "the repair of placement and stored racks of topics"),
     (METADATA_VERSION, feature::NETWORK_ACLS, "ACLs for networks"),
+    (METADATA_VERSION, feature::TIERED_STORAGE, "tiered storage"),
     (SHARE_VERSION, feature::SHARE_GROUPS, "share groups"),
     (SHARE_VERSION, feature::DEAD_LETTERS, "dead-letter topics"),
     (SHARE_VERSION, feature::JOB_QUEUES, "job queues and spec.queue of Groups"),
