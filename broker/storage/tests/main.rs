@@ -10,6 +10,7 @@ mod crashes_first_start;
 mod crashes_lifecycle;
 mod crashes_move;
 mod crashes_retention;
+mod crashes_tiered;
 mod crashes_transactions;
 mod damage;
 mod disk_conformance;

@@ -32,7 +32,9 @@ impl Log {
         }
         // The leader epoch file is written with the first record.
         let had_records = Offset::from(self.epochs.latest().is_some());
-        durable.max(had_records).max(self.snapshots.latest_offset().unwrap_or(0))
+        // A log that is about to continue from the bucket has a snapshot beyond its end.
+        let snapshot_offset = self.snapshots.latest_offset().filter(|_| self.remote.is_none());
+        durable.max(had_records).max(snapshot_offset.unwrap_or(0))
     }
 
     /// Fails if the log ends at `found` although it had reached `expected`.

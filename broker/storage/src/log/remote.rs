@@ -6,6 +6,7 @@
 //! the log claim records that were not uploaded.
 
 use super::Log;
+use super::parts::ProducerSnapshots;
 use crate::error::{DiskError, IoContext, LogError};
 use crate::names;
 use crate::producer_state::ProducerStates;
@@ -106,15 +107,19 @@ impl Log {
     pub fn restart_from(&mut self, base: RemoteBase, now: TimestampMs) -> Result<(), LogError> {
         assert!(base.log_start_offset <= base.local_start_offset, "the base starts after its end");
         self.check_online()?;
-        let restarted = self
-            .record_tier(base.tier_id, base.log_start_offset)
-            .and_then(|()| self.restart_at(base.local_start_offset, now));
+        let recorded = self.record_tier(base.tier_id, base.log_start_offset);
+        self.report_disk_error(recorded)?;
+        // The snapshot comes first, so that no crash leaves the log at its new start without its producers.
+        self.retain_snapshots(|offset| offset != base.local_start_offset);
+        let written =
+            ProducerSnapshots::starting_at(self.segment_dir(), base.local_start_offset, &base.producers);
+        let snapshots = self.report_disk_error(written)?;
+        let restarted = self.restart_at(base.local_start_offset, now);
         self.report_disk_error(restarted)?;
         self.set_tiered_end_offset(base.local_start_offset);
         self.add_remote_epochs(&base.epochs);
         self.replace_producers(base.producers);
-        let written = self.take_snapshot();
-        let _ = self.report_disk_error(written);
+        self.snapshots = snapshots;
         self.debug_check();
         Ok(())
     }
@@ -129,6 +134,23 @@ impl Log {
             self.epochs.truncate_from_start(self.log_start_offset());
             self.save_epochs_if_dirty();
         }
+    }
+
+    /// Gives the still empty copy of a log the producers whose batches are only in the bucket.
+    pub(crate) fn inherit_remote_producers(&mut self, original: &Self) -> Result<(), LogError> {
+        let start = original.offsets.start();
+        if !original.has_remote_records() || self.offsets.end() != start || self.size_bytes() > 0 {
+            return Ok(());
+        }
+        let Some((_, producers)) =
+            original.snapshots.load(original.segment_dir(), start)?.filter(|(at, _)| *at == start)
+        else {
+            return Ok(());
+        };
+        self.retain_snapshots(|_| false);
+        self.replace_producers(producers);
+        let written = self.take_snapshot();
+        Ok(self.report_disk_error(written)?)
     }
 
     /// Gives the copy of a log in another directory the remote part of its original.

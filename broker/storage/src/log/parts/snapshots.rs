@@ -1,7 +1,7 @@
 //! The producer snapshot files of a log.
 //!
 //! Snapshots are frequent, so that a restart replays only the batch headers of a few seconds, or a
-//! few per producer. They are never synced because the state can be rebuilt from the log.
+//! few per producer. They are not synced if the state can be rebuilt from the log.
 
 use super::segments::Segments;
 use crate::disk::write_all_at;
@@ -31,6 +31,19 @@ impl ProducerSnapshots {
     pub fn new(mut offsets: Vec<Offset>) -> Self {
         offsets.sort_unstable();
         Self { offsets, batches_since_latest: 0, last_due_ms: None }
+    }
+
+    /// Writes and syncs the first snapshot of a log that is about to start at `offset`.
+    pub fn starting_at(
+        dir: SegmentDir<'_>,
+        offset: Offset,
+        producers: &ProducerStates,
+    ) -> Result<Self, DiskError> {
+        let path = dir.file(offset, names::SNAPSHOT);
+        let file = dir.disk.create(&path).during("create", &path)?;
+        write_all_at(&*file, &producers.encode(), 0).during("write", &path)?;
+        file.sync_data().during("sync", &path)?;
+        Ok(Self::new(vec![offset]))
     }
 
     pub fn latest_offset(&self) -> Option<Offset> {

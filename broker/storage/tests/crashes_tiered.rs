@@ -1,0 +1,95 @@
+//! Injects a crash at every disk operation by which a log gives records to the bucket, or continues from there.
+
+use crate::common::workload::Workload;
+use crate::common::{Machine, for_each_crash_point, partition};
+use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
+use ottla_storage::producer_state::ProducerStates;
+use ottla_storage::{Disk, LocalRetention, Log, LogConfig, RemoteBase};
+use ottla_types::LeaderEpoch;
+use std::sync::Arc;
+
+const NOW: i64 = 1_000;
+const TIER_ID: u64 = 7;
+const KEEP_NOTHING: LocalRetention = LocalRetention { max_age_ms: None, max_bytes: Some(0), min_age_ms: 0 };
+
+/// Has the offsets 0 to 79 on its disk, in several segments.
+fn filled(seed: u64, loses_power: bool) -> (Machine, Workload) {
+    let config = Arc::new(LogConfig { segment_bytes: 900, ..LogConfig::default() });
+    let machine = Machine::new(seed, 16 << 20, config.clone(), NOW, loses_power);
+    let mut workload = Workload::new(&machine);
+    workload.create(&config).unwrap();
+    workload.append(40).unwrap();
+    workload.checkpoint().unwrap();
+    (machine, workload)
+}
+
+/// `check` gets the recovered log, and whether the scenario has finished.
+fn crash_everywhere(scenario: impl Fn(&mut Log) -> Option<()>, check: impl Fn(&Log, bool)) {
+    for seed in 0..8 {
+        let operations = for_each_crash_point(0, 1, |at| {
+            let (mut machine, workload) = filled(seed, seed > 0);
+            machine.disk.crash_at(at);
+            scenario(&mut workload.log().unwrap().lock());
+            workload.dirs.flush_all();
+            let has_stopped = machine.disk.has_stopped();
+            drop(workload);
+            machine.crash();
+            check(&machine.start().get(&partition()).unwrap().lock(), !has_stopped);
+            has_stopped
+        });
+        assert!(operations > 10, "only {operations} operations");
+    }
+}
+
+fn offload(log: &mut Log) -> Option<()> {
+    log.attach_tier(TIER_ID, 0).ok()?;
+    log.set_tiered_end_offset(50);
+    log.offload(KEEP_NOTHING, NOW).ok()
+}
+
+#[test]
+fn local_retention_keeps_the_log_start_and_all_that_is_not_uploaded() {
+    crash_everywhere(offload, |log, has_finished| {
+        assert_eq!((log.log_start_offset(), log.log_end_offset()), (0, 80));
+        assert!(log.local_start_offset() <= 50);
+        assert!(log.has_remote_records() || !has_finished);
+    });
+}
+
+#[test]
+fn a_log_that_continues_from_the_bucket_has_its_producers() {
+    let options =
+        BuilderOptions { base_offset: 499, producer: Some((42, 0, 0)), ..BuilderOptions::default() };
+    let mut builder = RecordBatchBuilder::new(options);
+    builder.append(NOW, None, None, &[]).unwrap();
+    let mut producers = ProducerStates::default();
+    producers.replay(&RecordBatch::new(&builder.build()).unwrap(), None);
+    let base = RemoteBase {
+        tier_id: TIER_ID,
+        log_start_offset: 0,
+        local_start_offset: 500,
+        epochs: vec![(LeaderEpoch(0), 0)],
+        producers,
+    };
+    crash_everywhere(
+        |log| log.restart_from(base.clone(), NOW).ok(),
+        |log, has_finished| {
+            let has_restarted = log.log_end_offset() == 500;
+            assert!(has_restarted || !has_finished);
+            assert_eq!(log.log_start_offset(), 0);
+            assert_eq!(log.producers().count(), usize::from(has_restarted));
+        },
+    );
+}
+
+#[test]
+fn a_lost_first_segment_is_not_taken_for_an_uploaded_one() {
+    let (machine, workload) = filled(0, false);
+    let log = workload.log().unwrap();
+    offload(&mut log.lock()).unwrap();
+    let name = format!("{:020}.log", log.lock().local_start_offset());
+    workload.dirs.shutdown(1);
+    machine.disk.remove_file(&log.lock().dir().join(name)).unwrap();
+    drop((log, workload));
+    assert_eq!(machine.load().1.failed.len(), 1);
+}
