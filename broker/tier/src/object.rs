@@ -251,8 +251,10 @@ impl Folder {
     pub async fn footer(&self, entry: &Entry) -> Result<Footer, TierError> {
         let name = self.object(entry);
         let range = entry.data_bytes..entry.data_bytes.saturating_add(entry.footer_bytes.into());
-        let framed = self.bucket.get(&name, Some(range), MAX_FOOTER_BYTES).await;
-        let framed = framed.map_err(|error| TierError::of_read(&name, error));
-        framed.and_then(|framed| Footer::parse(&name, entry, &framed)).map_err(|error| entry.explain(error))
+        match self.bucket.get(&name, Some(range), MAX_FOOTER_BYTES).await {
+            Ok(framed) => Footer::parse(&name, entry, &framed).map_err(|error| entry.explain(error)),
+            // A range beyond the end fails like an outage. Only the whole object shows which it was.
+            Err(_) => self.download(entry).finish().await,
+        }
     }
 }

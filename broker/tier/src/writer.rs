@@ -21,6 +21,7 @@ const KEPT_CLAIMS: usize = 32;
 /// Manifests are deleted in groups of this size, and as many of the latest are kept.
 const PRUNED_TOGETHER: u64 = 32;
 const LONG_PAUSE_MS: u64 = 600_000;
+const WRITE_ATTEMPTS: usize = 3;
 
 /// A leader whose manifest was the latest when it last wrote. A failed write consumes it, because the outcome is
 /// unknown. The next claim finds out, and also fences the failed request if that is still on its way.
@@ -49,6 +50,9 @@ impl Writer {
         if latest.number == 0
             && let Some(name) = folder.bucket.list(&folder.objects()).try_next().await?
         {
+            if names::highest_number(&*folder.bucket, &folder.manifests()).await? > 0 {
+                return Err(TierError::Fenced);
+            }
             return Err(TierError::damaged(&name, "is in a folder that has lost its manifests"));
         }
         let mut manifest = latest.clone();
@@ -94,13 +98,22 @@ impl Writer {
             && !self.manifest.claims.contains(&number)
     }
 
-    async fn write(folder: Folder, manifest: Manifest, now_ms: u64) -> Result<Self, TierError> {
+    /// Replicas delete records on the word of a manifest, so it is read back. A damaged one is superseded.
+    async fn write(folder: Folder, mut manifest: Manifest, now_ms: u64) -> Result<Self, TierError> {
         assert!(manifest.is_consistent(), "an inconsistent manifest: {manifest:?}");
-        match folder.bucket.create(&folder.manifest(manifest.number), vec![frame::encode(&manifest)]).await {
-            Ok(()) => Ok(Self { folder, manifest: Arc::new(manifest), wrote_ms: now_ms }),
-            Err(BucketError::Exists) => Err(TierError::Fenced),
-            Err(error) => Err(error.into()),
+        for _ in 0..WRITE_ATTEMPTS {
+            let name = folder.manifest(manifest.number);
+            let framed = frame::encode(&manifest);
+            match folder.bucket.create(&name, vec![framed.clone()]).await {
+                Err(BucketError::Exists) => return Err(TierError::Fenced),
+                created => created?,
+            }
+            if folder.bucket.get(&name, None, 2 * framed.len()).await? == framed {
+                return Ok(Self { folder, manifest: Arc::new(manifest), wrote_ms: now_ms });
+            }
+            manifest.number += 1;
         }
+        Err(TierError::unavailable("the bucket does not return the manifests that it was given"))
     }
 
     /// Fails unless the writer's manifest is still the latest.

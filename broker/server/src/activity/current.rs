@@ -30,7 +30,7 @@ impl Monitor {
         topics
             .into_iter()
             .map(describe)
-            .filter(|it| name.is_some() || it.bytes > 0 || it.traffic.is_some())
+            .filter(|it| name.is_some() || it.bytes > 0 || it.offsets > 0 || it.traffic.is_some())
             .collect()
     }
 

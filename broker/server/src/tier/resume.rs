@@ -29,6 +29,10 @@ impl Tier {
     ) -> Result<ProducerStates, TierError> {
         match self.replay_producers(log, manifest, offset).await {
             Err(damage @ TierError::Damaged(_)) => {
+                // The leader's retention may have deleted the object since the manifest was read.
+                if self.load_manifest(log).await?.start_offset > manifest.start_offset {
+                    return Err(TierError::Fenced);
+                }
                 log.note_damage(offset - 1, &damage);
                 Ok(ProducerStates::default())
             }

@@ -1,4 +1,4 @@
-//! Visits the tiered replicas once a second, applies their local retention, and starts at most one job for each.
+//! Visits the tiered replicas once a second, applies their local retention, and starts their jobs.
 
 use super::access::Rights;
 use super::leader::Duties;
@@ -26,7 +26,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-/// The jobs of each of the two kinds that run at a time.
+/// The jobs of a lane that run at a time.
 const JOBS: usize = 24;
 /// Thousands of replicas can ask for a visit at once.
 const MIN_PAUSE: Duration = Duration::from_millis(20);
@@ -49,33 +49,51 @@ struct Job {
     is_round: bool,
 }
 
+/// Has at most one job for each partition.
+struct Lane {
+    busy: BTreeSet<TopicIdPartition>,
+    jobs: JoinSet<TopicIdPartition>,
+    permits: Arc<Semaphore>,
+}
+
+impl Lane {
+    fn new() -> Self {
+        Self { busy: BTreeSet::new(), jobs: JoinSet::new(), permits: Arc::new(Semaphore::new(JOBS)) }
+    }
+
+    fn forget_finished(&mut self) {
+        while let Some(Ok(id)) = self.jobs.try_join_next() {
+            self.busy.remove(&id);
+        }
+    }
+}
+
 impl Tier {
     pub(super) async fn supervise(self: Arc<Self>) {
         let mut volumes = Volumes::default();
-        let mut busy: BTreeSet<TopicIdPartition> = BTreeSet::new();
-        let mut jobs: JoinSet<TopicIdPartition> = JoinSet::new();
-        // A replica that cannot serve yet does not wait behind uploads.
-        let routine = Arc::new(Semaphore::new(JOBS));
-        let urgent = Arc::new(Semaphore::new(JOBS));
+        // A replica that cannot serve yet does not wait behind uploads, not even those of its own earlier leadership.
+        let mut routine = Lane::new();
+        let mut urgent = Lane::new();
         self.clear_cache_dirs().await;
         loop {
-            while let Some(Ok(id)) = jobs.try_join_next() {
-                busy.remove(&id);
-            }
+            routine.forget_finished();
+            urgent.forget_finished();
             let tier = self.clone();
             let surveyed = ottla_runtime::spawn_blocking(move || (tier.survey(&mut volumes), volumes));
             let Ok((due, measured)) = surveyed.await else { return };
             volumes = measured;
-            for job in due.into_iter().filter(|job| busy.insert(job.log.replica.id)) {
-                let permits =
-                    if matches!(job.task, Task::PrepareFollower | Task::Resume) { &urgent } else { &routine };
-                jobs.spawn(pooled(self.clone().run_job(job, permits.clone())));
+            for job in due {
+                let is_urgent = matches!(job.task, Task::PrepareFollower | Task::Resume);
+                let lane = if is_urgent { &mut urgent } else { &mut routine };
+                if lane.busy.insert(job.log.replica.id) {
+                    lane.jobs.spawn(pooled(self.clone().run_job(job, lane.permits.clone())));
+                }
             }
             if self.broker.metadata.image().restore_stage() == RestoreStage::Running {
-                for replica in
-                    self.coordinators_to_restore().into_iter().filter(|replica| busy.insert(replica.id))
-                {
-                    jobs.spawn(pooled(self.clone().restore_coordinator(replica)));
+                for replica in self.coordinators_to_restore() {
+                    if urgent.busy.insert(replica.id) {
+                        urgent.jobs.spawn(pooled(self.clone().restore_coordinator(replica)));
+                    }
                 }
             }
             tokio::time::sleep(MIN_PAUSE).await;

@@ -28,6 +28,7 @@ mod reassign;
 mod restores;
 mod roles;
 mod scram;
+mod tiers;
 mod topics;
 mod unclean_recovery;
 mod voting;

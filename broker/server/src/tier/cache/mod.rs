@@ -103,7 +103,7 @@ impl Cache {
         })
     }
 
-    /// Applies a change, and deletes the files of the objects that it has evicted.
+    /// Applies a change, and drops the objects that it has evicted on a thread that may wait for the disk.
     fn update<T>(&self, change: impl FnOnce(&mut State, u64) -> T) -> T {
         let mut state = self.state.lock();
         let result = change(&mut state, self.clock.now_ms());
@@ -111,16 +111,7 @@ impl Cache {
         let slots: Vec<Slot> = evicted.iter().filter_map(|key| state.slots.remove(key)).collect();
         drop(state);
         if !slots.is_empty() {
-            ottla_runtime::spawn_blocking(move || {
-                for slot in slots {
-                    if let Slot::Ready { object, .. } = slot
-                        && let Content::File(disk, path) = &object.content
-                    {
-                        // The next start empties the directory.
-                        let _ = disk.remove_file(path);
-                    }
-                }
-            });
+            ottla_runtime::spawn_blocking(move || drop(slots));
         }
         result
     }

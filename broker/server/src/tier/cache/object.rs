@@ -29,7 +29,16 @@ pub(in crate::tier) struct CachedObject {
     pub(super) content: Content,
 }
 
-/// An object that stays readable after its eviction.
+/// The file outlives its eviction for the readers that have already found the object.
+impl Drop for CachedObject {
+    fn drop(&mut self) {
+        if let Content::File(disk, path) = &self.content {
+            // The next start empties the directory.
+            let _ = disk.remove_file(path);
+        }
+    }
+}
+
 pub(in crate::tier) struct OpenObject<'a> {
     object: &'a CachedObject,
     file: Arc<dyn DiskFile>,
