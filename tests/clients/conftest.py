@@ -17,7 +17,7 @@ from harness.waiting import eventually
 from harness.wire import create_topic as create
 from harness.wire import list_offset
 
-pytest_plugins = ["harness.supervision"]
+pytest_plugins = ["harness.supervision", "harness.tiers"]
 
 _COUNTER = itertools.count(1)
 _SECURE_SUITE = pytest.StashKey[secure_suite.SecureSuite]()

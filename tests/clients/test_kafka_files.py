@@ -144,9 +144,9 @@ def test_what_is_overridden_or_ignored_is_named_and_no_secret_is_shown(tmp_path)
 def test_a_topic_setting_that_is_not_applied_is_refused_or_logged(start_broker):
     broker, tiered = start_broker(), {"remote.storage.enable": "true"}
     with broker.wire() as wire:
-        assert "no tiered storage" in create_topic(wire, "t", 1, tiered)["ErrorMessage"]
+        assert "has no ottla.tier.url" in create_topic(wire, "t", 1, tiered)["ErrorMessage"]
         assert create_topic(wire, "t", 1, {"remote.storage.enable": "false", "preallocate": "true"})["ErrorCode"] == 0
-        assert "no tiered storage" in alter_config(wire, 2, "t", tiered)["ErrorMessage"]
+        assert "has no ottla.tier.url" in alter_config(wire, 2, "t", tiered)["ErrorMessage"]
     assert re.findall(r"(\S+) is set \(Topic", broker.output()) == ["preallocate"]
 
 

@@ -325,7 +325,7 @@ SHOWN_ELSEWHERE = {
 }
 
 # These admit nobody. They tune what is refused itself (Kerberos, delegation tokens and a broker's own OAuth
-# login), or what Ottla does not have (a JVM and tiered storage).
+# login), or what Ottla does not have (a JVM and plugins for tiered storage).
 PROTECTS_NOTHING = re.compile(
     r"sasl\.(kerberos|login|client)\.|delegation\.token\.(expiry|max)|ssl\.secure\.random"
     r"|sasl\.oauthbearer\.(assertion|client|jwt\.retriever|scope$|token)"

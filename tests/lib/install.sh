@@ -7,6 +7,8 @@ APICURIO_VERSION=2.3.1.Final
 CARGO_DENY_VERSION=0.19.0
 HELM_VERSION=3.19.0
 KAFKA_SOURCE_VERSIONS=(2.8.2 3.9.1)
+MINIO_VERSION=2025.01.20.14.49.07
+SEAWEEDFS_VERSION=4.18
 
 # Runs a command; a first failure (a registry that did not answer) is tried once more.
 retry() {
@@ -133,6 +135,22 @@ build_programs() {
 # Installs a ready-made program from conda-forge into $CACHE/tools/PACKAGE/bin, if micromamba is there.
 install_prebuilt() { # package, version
   command -v micromamba >/dev/null && micromamba create -q -y -p "$CACHE/tools/$1" -c conda-forge "$1=$2" >/dev/null
+}
+
+# An S3 server; sets OTTLA_TEST_MINIO.
+install_minio() {
+  OTTLA_TEST_MINIO=$(command -v minio || echo "$CACHE/tools/minio-server/bin/minio")
+  export OTTLA_TEST_MINIO
+  [ -x "$OTTLA_TEST_MINIO" ] || exclusively minio install_prebuilt minio-server "$MINIO_VERSION" ||
+    GOBIN=${OTTLA_TEST_MINIO%/*} retry go install github.com/minio/minio@RELEASE.2025-01-20T14-49-07Z
+}
+
+# A second S3 server; sets OTTLA_TEST_SEAWEEDFS.
+install_seaweedfs() {
+  OTTLA_TEST_SEAWEEDFS=$(command -v weed || echo "$CACHE/tools/seaweedfs/bin/weed")
+  export OTTLA_TEST_SEAWEEDFS
+  [ -x "$OTTLA_TEST_SEAWEEDFS" ] || install_prebuilt seaweedfs "$SEAWEEDFS_VERSION" ||
+    { echo "SeaweedFS is missing: put weed or micromamba on the PATH" >&2; return 1; }
 }
 
 # Installs cargo-deny and sets DENY.

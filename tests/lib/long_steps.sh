@@ -42,7 +42,13 @@ MOVE_BY_RESOURCE=test_mirror_applications.py
 
 step_clients-long() {
   run_clients --all -m long --ignore-glob='*_flink.py' --ignore-glob='*_upstream.py' --deselect "$REGISTRY_TEST" \
-    --ignore "$MOVE_BY_GUIDE" --ignore test_cluster_capacity.py --ignore test_cluster_soak.py
+    --ignore "$MOVE_BY_GUIDE" --ignore test_cluster_capacity.py --ignore test_cluster_soak.py \
+    --ignore test_cluster_stores.py
+}
+
+step_buckets() {
+  install_seaweedfs && install_node_packages tests/clients/azurite/package.json || return
+  OTTLA_TEST_AZURITE=$NODE_PATH/.bin/azurite-blob run_clients --all test_cluster_stores.py
 }
 
 # These two print their measurements, and would be too slow without optimization.

@@ -7,8 +7,8 @@ QUICK_STEPS=(unit smoke)
 WAITING_STEPS=(compatibility clients cluster console chaos kubernetes)
 OTHER_STEPS=(fmt prose lint deny clippy segments charts optimize "${WAITING_STEPS[@]}" seeds)
 LONG_STEPS=(
-  upgrade chaos-all chaos-tls alerts sasl-ssl clients-long registry flink upstream kubernetes-long fuzz simulation
-  capacity soak image release containers platforms
+  upgrade chaos-all chaos-tls alerts sasl-ssl clients-long buckets registry flink upstream kubernetes-long fuzz
+  simulation capacity soak image release containers platforms
 )
 
 is_among() { # word, list...
@@ -31,6 +31,7 @@ prerequisites_of() { # step
     kubernetes* | image) echo "$clients busybox go prometheus" ;;
     release) echo "$clients bash-static busybox chromium go prometheus" ;;
     containers) echo "$clients bash-static busybox go node openssl" ;;
+    buckets) echo "$clients go node" ;;
     registry) echo "$clients busybox go mariadb openssl prometheus" ;;
     cluster) echo "$clients go jq kcat mkfs.xfs openssl" ;;
     clients-long) echo "$clients go jq kcat openssl prometheus" ;;

@@ -136,7 +136,7 @@ run_clients() { run_pytest clients -n "${OTTLA_TEST_JOBS:-4}" "$@"; }
 
 run_pytest() { # directory in tests, and arguments of pytest in front of the caller's own
   install_python && install_kafka && install_go_programs && install_java_programs || return
-  install_kafka_sources && select_broker && pytest_in "$@"
+  install_kafka_sources && install_minio && select_broker && pytest_in "$@"
 }
 
 # Builds the broker, unless another one is to be tested.

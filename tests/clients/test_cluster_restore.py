@@ -1,0 +1,198 @@
+"""Clusters that are restored from a bucket, or recovered beside one."""
+
+import json
+import shutil
+import time
+
+from harness import acls, queues, recovery
+from harness import partitions as at
+from harness.brokers import CLUSTER_ID, Ottla
+from harness.tiers import EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING, MARKS, numbered
+from harness.transactions import ABORT, COMMIT, Client, code
+from harness.waiting import eventually
+from harness.wire import create_topic
+
+pytestmark = MARKS
+PENDING = {"ottla.tier.restore.pending": "true"}
+COLLECTING = {"ottla.tier.collection.interval.ms": 500}
+
+
+def wait_for_backups(names):
+    """Waits until the backups, which `names` lists, have stopped changing."""
+
+    def have_settled():
+        before = names("/backups/")
+        time.sleep(1)
+        return before and before == names("/backups/")
+
+    eventually(have_settled, 60)
+
+
+def test_a_destroyed_cluster_returns_with_its_topics_acls_and_groups(start_tiered, bucket):
+    settings = bucket.settings() | acls.AUTHORIZER | {"super.users": "User:ANONYMOUS"}
+    old = start_tiered(settings, 3)
+    old.topic("t", {"max.message.bytes": 7777}, partitions=2)
+    old.create("plain")
+    at.write(old, "plain", "xy")
+    began_ms = time.time() * 1000
+    old.write_remote("t", numbered(0, 9))
+    at.configure(old, "t", {"local.retention.ms": -2})
+    acl = acls.Acl(acls.READ, acls.TOPIC, "t")
+    with old.anyone() as wire:
+        assert acls.create(wire, [acl]) == [0]
+        queues.configure(wire, "jobs")
+    worker = queues.Member(old.bootstrap, "jobs", "t")
+    assert worker.fetch(1) == {0: 1}
+    assert worker.ack((0, 0, queues.ACCEPT)) == 0
+    lost_ms = time.time() * 1000
+    at.write(old, "t", "lost")
+    for group, topic, offset in [("behind", "t", 4), ("ahead", "t", 13), ("behind", "plain", 2)]:
+        at.commit(old, group, topic, offset, leader_epoch=0)
+    with Client(old.bootstrap) as client:
+        aborting = client.producer("p")
+        aborting.send_offset("behind", "t", 8)
+        aborting.finish(ABORT)
+    wait_for_backups(bucket.names)
+    for broker in old.brokers.values():
+        broker.kill()
+
+    new = start_tiered(settings | PENDING, 3)
+    with new.anyone() as wire:
+        assert code(create_topic(wire, "t")) == "LEADER_NOT_AVAILABLE"
+    plan = json.loads(new.run("cluster restore -o json"))["plan"]
+    plain, tiered = plan["topics"]
+    assert (plan["acls"], plan["groups"], plain["is_tiered"], tiered["offsets"], tiered["lost_offsets"]) == (
+        1,
+        3,
+        False,
+        9,
+        4,
+    )
+    assert began_ms < tiered["complete_until"] < lost_ms + 5000
+    assert at.topic_names(new) == set()
+
+    assert "owns the bucket" in new.run("cluster restore --execute --take-over")
+    new.wait_healthy()
+    assert new.values("t") == numbered(0, 9)
+    assert at.settings_of(new, "t")["max.message.bytes"] == "7777"
+    assert [at.committed(new, *key) for key in [("behind", "t"), ("ahead", "t"), ("behind", "plain")]] == [4, 9, 0]
+    assert min(queues.Member(new.bootstrap, "jobs", "t").fetch()) == 1
+    with new.anyone() as wire:
+        assert acls.describe(wire) == {acl}
+    new.run("config delete brokers ottla.cleanup.paused")
+    at.configure(new, "t", {"local.retention.ms": 200})
+    at.elect_next(new, "t")
+    new.write_remote("t", numbered(9, 12))
+    at.commit(new, "ahead", "t", 11)
+    wait_for_backups(bucket.names)
+
+    third = start_tiered(settings)
+    assert "fewer replicas" in third.run("cluster restore --execute")
+    assert third.values("t") == numbered(0, 12)
+    assert [at.committed(third, group, "t") for group in ("behind", "ahead")] == [4, 11]
+
+
+def test_transactions_that_are_open_at_the_end_of_the_bucket_keep_their_outcomes(start_tiered, bucket_dir):
+    old = start_tiered(bucket_dir.settings())
+    old.topic("t", {"local.retention.ms": -2})
+    with Client(old.bootstrap) as client:
+        aborting, committing = client.producer("a"), client.producer("c")
+        for value in numbered(0, 2):
+            aborting.write("t", "x" * 1000)
+            committing.write("t", value)
+        committing.finish(COMMIT)
+        aborting.finish(ABORT)
+    eventually(lambda: old.offset("t", EARLIEST_PENDING) == 3)
+    wait_for_backups(bucket_dir.files)
+    new = start_tiered(bucket_dir.settings())
+    new.run("cluster restore --execute")
+    with Client(new.bootstrap) as client:
+        producer = client.producer("a")
+        producer.write("t", "new")
+        producer.finish(COMMIT)
+        assert client.read("t") == [*numbered(0, 1), "new"]
+        assert [result for result, _ in client.markers("t")] == [ABORT, COMMIT, COMMIT]
+
+
+def test_a_drill_writes_nothing_until_it_takes_over(start_tiered, bucket, proxied, bucket_proxy):
+    live = start_tiered(bucket.settings() | COLLECTING)
+    for topic in ("t", "other"):
+        live.topic(topic)
+        live.write_remote(topic, "ab")
+    wait_for_backups(bucket.names)
+    assert "Only a new cluster" in live.run("cluster restore --execute", status=1)
+    drill = start_tiered(proxied | PENDING | COLLECTING)
+    drill.run("cluster restore --execute")
+    drill.run("config delete brokers ottla.cleanup.paused")
+    at.write(drill, "t", "xyz")
+    assert at.delete_records(drill, "t", 1) == "NONE"
+    at.delete_topic(drill, "other")
+    live.write_remote("t", "cd")
+    drill.wait_problem("only reads its bucket")
+    assert bucket_proxy.count("PUT POST DELETE") == 0
+    assert [at.text(live, "t"), at.text(live, "other"), at.text(drill, "t")] == ["abcd", "ab", "bxyz"]
+
+    drill.run("cluster take-over --execute")
+    at.delete_topic(live, "t")
+    live.wait_problem("another cluster owns")
+    drill.wait_remote("t")
+    drill.brokers[1].kill()
+    drill.brokers[1].restart()
+    assert at.text(drill, "t") == "bxyz"
+    drill.wait_healthy()
+
+
+def test_an_empty_cluster_with_the_same_id_leaves_the_backups_alone(start_tiered, bucket_dir):
+    settings = bucket_dir.settings() | {"ottla.cluster.id": CLUSTER_ID}
+    old = start_tiered(settings)
+    old.topic("t")
+    old.write_remote("t", "ab")
+    wait_for_backups(bucket_dir.files)
+    old.brokers[1].kill()
+    files = bucket_dir.files()
+    careless = start_tiered(settings)
+    careless.topic("t")
+    at.write(careless, "t", numbered(0, 9))
+    careless.wait_problem("another cluster owns")
+    assert bucket_dir.files() == files
+    new = start_tiered(settings)
+    new.run("cluster restore --execute --take-over")
+    assert at.text(new, "t") == "ab"
+
+
+def test_a_recovered_copy_does_not_fence_its_original(start_tiered, bucket_dir, tmp_path):
+    live = start_tiered(bucket_dir.settings() | COLLECTING)
+    live.topic("t")
+    live.write_remote("t", "ab")
+    recovery.snapshot(live.brokers[1], tmp_path / "copy")
+    live.write_remote("t", "c")
+
+    def recovered(settings, node_id):
+        broker = Ottla(settings, data_dirs=[tmp_path / "copy"], node_id=node_id)
+        broker.write_config()
+        recovery.recover(broker, "--execute")
+        return broker
+
+    copy = start_tiered(bucket_dir.settings() | COLLECTING, make=recovered)
+    at.write(copy, "t", "x")
+    copy.wait_problem("only reads its bucket")
+    live.write_remote("t", "d")
+    assert [at.text(live, "t"), at.text(copy, "t")] == ["abcd", "abcx"]
+    assert copy.offset("t", EARLIEST_LOCAL) == 3
+
+
+def test_a_recovery_from_a_backup_that_is_older_than_the_topic_keeps_its_start(start_tiered, bucket_dir, tmp_path):
+    cluster = start_tiered(bucket_dir.settings() | COLLECTING)
+    broker = cluster.brokers[1]
+    cluster.run(f"cluster backup {tmp_path}/backup")
+    cluster.topic("t")
+    cluster.write_remote("t", "ab")
+    broker.stop()
+    shutil.rmtree(broker.data_dirs[0] / recovery.METADATA)
+    recovery.recover(broker, "--from-backup", tmp_path / "backup", "--execute")
+    broker.restart()
+    assert (cluster.offset("t", EARLIEST), at.text(cluster, "t")) == (0, "ab")
+    cluster.run("cluster take-over --execute")
+    at.configure(cluster, "t", {"local.retention.ms": 200})
+    cluster.write_remote("t", "c")
+    assert at.text(cluster, "t") == "abc"
