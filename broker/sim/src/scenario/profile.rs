@@ -143,8 +143,7 @@ impl Profile {
             ].concat(), 500..4_000),
             // An object expires by the clock of its uploader too, which the invariants do not follow.
             Self::Tiers => ([
-                vec![KillLeader, KillDuringWrite, Isolate, PowerLoss, Wipe],
-                vec![DelayLeaderMetadata; 2],
+                vec![KillLeader, KillDuringWrite, Isolate, PowerLoss, Wipe, DelayLeaderMetadata],
                 subset(&mixed, 0.3).into_iter().filter(|fault| *fault != StepClock).collect(),
             ].concat(), 200..2_000),
             Self::LogDirs => ([

@@ -112,6 +112,7 @@ impl World {
             self.hosts.values().for_each(|host| host.volume.set_max_latency_us(30_000));
         }
         self.advance(self.scenario.first_fault_ms());
+        self.strand_uploader();
         while now_ms() < FAULT_PHASE_MS.end {
             self.inject_random_fault();
             self.advance(random_range(self.scenario.fault_interval_ms.clone()));

@@ -3,10 +3,11 @@
 use super::World;
 use crate::bucket::BucketFault;
 use crate::invariants::tiers::{manifests, replicas};
-use crate::scenario::FAULT_PHASE_MS;
+use crate::scenario::{FAULT_PHASE_MS, Fault, SESSION_TIMEOUT_MS};
 use crate::system::now_ms;
+use crate::workload::TRIMMED_TOPIC;
 use ottla_types::BrokerId;
-use rand::random_bool;
+use rand::{random_bool, random_range};
 
 impl World {
     pub(super) fn connect_bucket(&mut self) {
@@ -25,6 +26,23 @@ impl World {
         if self.store.is_some() {
             replicas::check_all(&mut self.history.lock(), &self.scenario, broker);
         }
+    }
+
+    /// Separates a leader from the other brokers, and lets it reach the bucket again at about the time of its
+    /// replacement. Random faults seldom leave a deposed leader running for that long.
+    pub(super) fn strand_uploader(&mut self) {
+        if !self.scenario.faults.contains(&Fault::Bucket(BucketFault::Outage)) {
+            return;
+        }
+        let image = self.history.lock().image.clone();
+        let partitions = image.topic_by_name(TRIMMED_TOPIC).into_iter().flat_map(|topic| &topic.partitions);
+        let mut leaders = partitions.map(|partition| partition.leader).filter(|leader| !leader.is_none());
+        let Some(leader) = leaders.find(|leader| Some(*leader) != self.controller()) else { return };
+        tracing::info!(%leader, "stranded an uploader");
+        self.injected_faults += 1;
+        self.isolate(leader, 2 * SESSION_TIMEOUT_MS);
+        self.delay_uploads(leader, SESSION_TIMEOUT_MS + random_range(0..1_000));
+        self.advance(SESSION_TIMEOUT_MS + 1_500);
     }
 
     /// A leader that misses its replacement then still has records to upload after its successor's claim.
