@@ -89,7 +89,7 @@ pub const BUGS: &[(&str, Profile, u64)] = &[
     ("hide-directories", Outages, 6),
     ("hide-unreachable-brokers", Outages, 4),
     ("lead-without-descriptors", Outages, 73),
-    ("tier-leads-without-resuming", Tiers, 1),
+    ("tier-leads-without-resuming", Tiers, 8),
     ("tier-ignores-fencing", Tiers, 3),
     ("tier-counts-bytes-twice", Tiers, 3),
     ("tier-deletes-before-manifest", Tiers, 3),
