@@ -4,6 +4,8 @@ import json
 import shutil
 import time
 
+import pytest
+
 from harness import acls, queues, recovery
 from harness import partitions as at
 from harness.brokers import CLUSTER_ID, Ottla
@@ -132,7 +134,9 @@ def test_a_drill_writes_nothing_until_it_takes_over(start_tiered, bucket, proxie
     assert bucket_proxy.count("PUT POST DELETE") == 0
     assert [at.text(live, "t"), at.text(live, "other"), at.text(drill, "t")] == ["abcd", "ab", "bxyz"]
 
-    drill.run("cluster take-over --execute")
+    assert "offsets 2 to 3 of t-0" in drill.run("cluster take-over --execute", status=1)
+    drill.run("cluster take-over --execute --force")
+    assert "has become the owner" in live.run("cluster take-over --execute", status=1)
     at.delete_topic(live, "t")
     live.wait_problem("another cluster owns")
     drill.wait_remote("t")
@@ -149,12 +153,13 @@ def test_an_empty_cluster_with_the_same_id_leaves_the_backups_alone(start_tiered
     old.write_remote("t", "ab")
     wait_for_backups(bucket_dir.files)
     old.brokers[1].kill()
-    files = bucket_dir.files()
+    files = bucket_dir.files(CLUSTER_ID)
     careless = start_tiered(settings)
     careless.topic("t")
     at.write(careless, "t", numbered(0, 9))
     careless.wait_problem("another cluster owns")
-    assert bucket_dir.files() == files
+    assert "has become the owner" in careless.run("cluster take-over --execute", status=1)
+    assert bucket_dir.files(CLUSTER_ID) == files
     new = start_tiered(settings)
     new.run("cluster restore --execute --take-over")
     assert at.text(new, "t") == "ab"
@@ -196,3 +201,70 @@ def test_a_recovery_from_a_backup_that_is_older_than_the_topic_keeps_its_start(s
     at.configure(cluster, "t", {"local.retention.ms": 200})
     cluster.write_remote("t", "c")
     assert at.text(cluster, "t") == "abc"
+
+
+def test_a_restore_names_a_damaged_manifest_and_does_not_vouch_for_the_one_before(start_tiered, bucket_dir):
+    old = start_tiered(bucket_dir.settings())
+    old.topic("t")
+    for record in "ab":
+        old.write_remote("t", record)
+    wait_for_backups(bucket_dir.files)
+    old.brokers[1].kill()
+    latest = bucket_dir.files("/manifests/")[-1]
+    latest.write_bytes(latest.read_bytes()[:-1])
+    new = start_tiered(bucket_dir.settings())
+    error = new.run("cluster restore --execute", status=1)
+    assert "t-0: " in error
+    assert f"{latest.name} has a wrong checksum; put it back, or delete it" in error
+    latest.unlink()
+    [topic] = json.loads(new.run("cluster restore --execute -o json"))["plan"]["topics"]
+    assert (topic["complete_until"], topic["lost_offsets"]) == (None, 1)
+    new.run("cluster take-over --execute")
+    new.write_remote("t", "c")
+    assert at.text(new, "t") == "ac"
+
+
+def test_partitions_that_the_backup_lacks_are_restored_and_never_mistaken_for_new_ones(start_tiered, bucket_dir):
+    old = start_tiered(bucket_dir.settings() | {"ottla.tier.backup.interval.ms": 600_000})
+    old.topic("t")
+    wait_for_backups(bucket_dir.files)
+    old.run("topic alter t --partitions 2")
+    old.write_remote("t", "ab", 1)
+    new = start_tiered(bucket_dir.settings())
+    assert "grew after the backup" in new.run("cluster restore --execute")
+    assert new.values("t", 1) == ["a", "b"]
+
+    for cluster in (old, new):
+        cluster.run("topic alter t --partitions 3")
+    old.write_remote("t", "old", 2)
+    at.write(new, "t", "new", 2)
+    new.run("cluster take-over --execute --force")
+    new.wait_remote("t", 2)
+    assert new.values("t", 2) == list("new")
+
+
+@pytest.mark.parametrize(("deleted", "written"), [(0, "x"), (0, "vwxyz"), (4, "x"), (4, "vwxyz")])
+def test_a_cluster_that_goes_back_to_a_snapshot_keeps_its_new_records(
+    start_tiered, proxied, bucket, bucket_proxy, tmp_path, deleted, written
+):
+    cluster = start_tiered(proxied)
+    broker = cluster.brokers[1]
+    cluster.topic("t")
+    cluster.write_remote("t", "ab")
+    broker.stop()
+    shutil.copytree(broker.data_dirs[0], tmp_path / "snapshot")
+    broker.restart()
+    cluster.write_remote("t", "cde")
+    if deleted:
+        first = bucket.names("/objects/")[0]
+        assert at.delete_records(cluster, "t", deleted) == "NONE"
+        eventually(lambda: first not in bucket.names())
+    broker.stop()
+    shutil.rmtree(broker.data_dirs[0])
+    shutil.copytree(tmp_path / "snapshot", broker.data_dirs[0])
+    # The new records get the offsets and the leader epoch of those in the bucket.
+    with bucket_proxy.holding():
+        broker.restart()
+        at.write(cluster, "t", written)
+    cluster.wait_remote("t")
+    assert at.text(cluster, "t") == ("" if deleted else "ab") + written

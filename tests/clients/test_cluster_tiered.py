@@ -5,6 +5,7 @@ import signal
 import time
 
 import pytest
+from confluent_kafka import Producer
 
 from harness import batches, disks, queues
 from harness import partitions as at
@@ -251,3 +252,21 @@ def test_a_mirror_copies_ten_times_its_disk_and_is_promoted(start_tiered, bucket
         eventually(lambda: target.offset("t", LATEST) == 1000, 400, pause=1)
         mirror.promote("t")
         assert list(at.records(target, "t")) == list(range(1000))
+
+
+@pytest.mark.long
+@pytest.mark.root
+def test_a_follower_with_a_small_disk_blocks_no_producer_for_long(start_tiered, bucket_dir):
+    with disks.small_disk(48) as folder:
+
+        def make(settings, node_id):
+            return Ottla(settings, data_dirs=[folder] if node_id == 3 else None, node_id=node_id)
+
+        settings = {"ottla.tier.object.bytes": 30 << 20, "replica.lag.time.max.ms": 3000}
+        cluster = start_tiered(bucket_dir.settings() | settings, 3, make=make)
+        cluster.topic("t", {"local.retention.ms": -2}, on=[1, 3])
+        producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
+        for _ in range(200):
+            producer.produce("t", b"v" * 500_000)
+            assert producer.flush(60) == 0
+        assert list(at.records(cluster, "t")) == list(range(200))

@@ -64,6 +64,8 @@ pub struct PartitionProgress {
     /// Every record that was committed before this time is in the bucket.
     #[prost(int64, optional, tag = "5")]
     pub complete_until: Option<TimestampMs>,
+    #[prost(int64, tag = "6")]
+    pub tiered_end_offset: Offset,
 }
 
 /// The versions of one backup.
@@ -125,7 +127,7 @@ impl Subject {
         max_bytes: usize,
     ) -> Result<Option<M>, TierError> {
         let Some(name) = self.latest(bucket).await? else { return Ok(None) };
-        load(bucket, &name, max_bytes).await.map(Some)
+        load(bucket, &name, max_bytes).await.map(Some).map_err(TierError::of_latest_version)
     }
 }
 

@@ -23,6 +23,12 @@ impl TierError {
         Self::Damaged(format!("the object {name} {defect}"))
     }
 
+    /// Adds the remedy for a manifest or a backup. Falling back loses changes, so an administrator must decide that.
+    pub(crate) fn of_latest_version(self) -> Self {
+        let Self::Damaged(defect) = self else { return self };
+        Self::Damaged(format!("{defect}; put it back, or delete it to continue from the version before it"))
+    }
+
     /// For the read of an object that must exist.
     pub(crate) fn of_read(name: &str, error: BucketError) -> Self {
         match error {

@@ -6,7 +6,7 @@ use crate::{BucketError, Pieces, TierError, frame};
 use bytes::Bytes;
 use crc_fast::{CrcAlgorithm, Digest};
 use futures::{StreamExt, TryStreamExt};
-use ottla_records::BatchHeader;
+use ottla_records::{BatchHeader, HEADER_BYTES};
 use ottla_types::{Offset, TimestampMs};
 use std::ops::Range;
 
@@ -246,6 +246,22 @@ impl Folder {
             missing_bytes: entry.data_bytes,
             footer: Vec::new(),
         }
+    }
+
+    /// The header of the batch that has `offset`. Only a small part of the object is read, and it is not verified.
+    pub async fn header_at(&self, entry: &Entry, offset: Offset) -> Result<Option<BatchHeader>, TierError> {
+        const WINDOW_BYTES: u64 = INDEX_INTERVAL_BYTES + HEADER_BYTES as u64;
+        let start = self.footer(entry).await?.last_point(|point| point.offset <= offset).position;
+        let range = start..entry.data_bytes.min(start + WINDOW_BYTES);
+        let window = self.bucket.get(&self.object(entry), Some(range), WINDOW_BYTES as usize).await?;
+        let mut rest = &window[..];
+        while let Ok(header) = BatchHeader::parse(rest) {
+            if header.next_offset() > offset {
+                return Ok((header.base_offset <= offset).then_some(header));
+            }
+            rest = rest.get(header.total_bytes()..).unwrap_or_default();
+        }
+        Ok(None)
     }
 
     pub async fn footer(&self, entry: &Entry) -> Result<Footer, TierError> {

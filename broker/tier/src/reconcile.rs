@@ -15,19 +15,21 @@ pub struct LocalLog {
     pub is_attached: bool,
 }
 
-/// Reduces `manifest` to the records that belong to `log`, and returns the log start offset. A later start in the
-/// manifest deletes local records only if `is_same_owner`, because another cluster has its own retention.
+/// Reduces `manifest` to the records below `matching_end`, and returns the log start offset. A later start in the
+/// manifest deletes no local records if it stems from the retention of another cluster, or of another history.
 pub async fn fit(
     manifest: &mut Manifest,
     log: &LocalLog,
+    matching_end: Offset,
     is_same_owner: bool,
     pages: Pages<'_>,
 ) -> Result<Offset, TierError> {
+    let is_unrelated = matching_end < manifest.end_offset && matching_end <= manifest.start_offset;
+    manifest.truncate_to(matching_end, pages).await?;
     if manifest.number == 0 {
         manifest.restart_at(log.start_offset);
     }
-    manifest.truncate_to(manifest.history().common_end(&log.history), pages).await?;
-    if manifest.start_offset > log.local_start_offset && !is_same_owner {
+    if manifest.start_offset > log.local_start_offset && (is_unrelated || !is_same_owner) {
         manifest.restart_at(log.local_start_offset);
     }
     fail_point!("tier-starts-at-local-start", return Ok(log.local_start_offset));

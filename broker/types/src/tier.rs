@@ -91,8 +91,9 @@ pub enum TierRequest {
     Describe { topic: Option<String> },
     /// Starts a restore at the receiving broker, or asks for its result.
     Restore(Restore),
-    /// Makes this cluster the only one that changes its folder in the bucket.
-    TakeOver {},
+    /// Makes this cluster the only one that changes its folder in the bucket. `force` accepts the loss of what
+    /// the present owner has uploaded.
+    TakeOver { force: bool },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

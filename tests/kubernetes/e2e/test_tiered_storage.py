@@ -135,7 +135,12 @@ def test_a_drill_beside_the_original_can_take_over_later(tier, other_cluster, ev
     assert_uploads(original, events)
 
     copy.change(tieredStorage={"restore": {"mode": "TakeOver"}})
-    eventually(lambda: copy.condition("Restored")[0] == "True", what="the takeover")
+    copy.wait_stalled("RestoreFailed", "the owner has uploaded records")
+    copy.ottla("cluster", "take-over", "--execute", "--force")
+    for mode in ("Drill", "TakeOver"):
+        copy.change(tieredStorage={"restore": {"mode": mode}})
+        eventually(lambda mode=mode: copy.status()["restore"]["mode"] == mode, what="the mode is applied")
+        eventually(lambda: copy.condition("Restored")[0] == "True", what="the mode is confirmed")
     copy.ottla("produce", events.name, "first", "second")
     eventually(lambda: offset(copy, events, "tiered_end_offset") == len(RECORDS) + 2, pause=1, what="the upload")
     assert copy.read(events.name) == sorted([*RECORDS, "first", "second"])

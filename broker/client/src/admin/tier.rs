@@ -32,9 +32,10 @@ impl Admin {
     }
 
     /// Makes this cluster the owner of its folder in the bucket. The previous owner stops uploading and deleting.
-    pub async fn take_over_bucket(&self) -> Result<(), ClientError> {
+    /// `force` accepts the loss of the records that only the previous owner has.
+    pub async fn take_over_bucket(&self, force: bool) -> Result<(), ClientError> {
         const WHAT: &str = "the bucket";
-        match self.ask_first_broker(WHAT, TierRequest::TakeOver {}).await? {
+        match self.ask_first_broker(WHAT, TierRequest::TakeOver { force }).await? {
             AdminResponse::Tier(TierResponse::Done {}) => Ok(()),
             other => Err(unexpected(WHAT, &other)),
         }

@@ -52,7 +52,13 @@ impl Steps {
         for topic in of_clients.chain(of_coordinators) {
             let tier = backup.tier_id(topic.id).zip(end_offsets.remove(&topic.id));
             let tier = tier.map(|(id, end_offsets)| RestoredTier { id, end_offsets });
-            topics.push(TopicToRestore { id: topic.id, layout: changes.layout(backup, target, topic), tier });
+            let mut layout = changes.layout(backup, target, topic);
+            let uploaded_partitions = tier.as_ref().map_or(0, |tier| tier.end_offsets.len() as i32);
+            if uploaded_partitions > layout.partitions {
+                layout.partitions = uploaded_partitions;
+                changes.with_later_partitions.push(topic.name.to_string());
+            }
+            topics.push(TopicToRestore { id: topic.id, layout, tier });
         }
         for topics in topics.chunks(TOPICS_PER_COMMAND) {
             commands.push(TierCommand::RestoreTopics { topics: topics.to_vec(), leader_epoch });
@@ -61,11 +67,12 @@ impl Steps {
     }
 }
 
-/// The topics that do not fit the present brokers as they were.
+/// The topics that are not restored as the backup has them.
 #[derive(Default)]
 struct Changes {
     with_fewer_replicas: Vec<String>,
     without_racks: Vec<String>,
+    with_later_partitions: Vec<String>,
 }
 
 impl Changes {
@@ -100,6 +107,10 @@ impl Changes {
             (
                 self.without_racks,
                 "This cluster has other racks, so these topics lose their ottla.placement.racks",
+            ),
+            (
+                self.with_later_partitions,
+                "These topics grew after the backup, and may have had further partitions that uploaded nothing",
             ),
         ];
         let relevant = all.into_iter().filter(|(topics, _)| !topics.is_empty());

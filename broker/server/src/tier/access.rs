@@ -102,7 +102,6 @@ impl Tier {
             return Ok(Rights::Unknown);
         };
         let is_valid = image.valid_bucket_claim().is_some();
-        ottla_core::fail_point!("tier-owned-by-copy", let is_valid = true);
         let standing = if is_valid && !claim.is_confirmed && self.is_first_broker() {
             self.confirm_claim(claim).await?
         } else {
@@ -144,7 +143,7 @@ impl Tier {
     }
 
     /// Makes this cluster the owner of its folder, unless it is that already.
-    pub async fn take_over(&self) -> Result<(), TierError> {
+    pub async fn take_over(&self, force: bool) -> Result<(), TierError> {
         let image = self.broker.metadata.image();
         let claim = image
             .bucket_claim()
@@ -153,6 +152,12 @@ impl Tier {
             return Ok(());
         }
         self.probe().await?;
+        if !force && let Some(loss) = self.loss_by_takeover(&image).await? {
+            return Err(TierError::Unavailable(format!(
+                "{loss}. Restore a new cluster to keep them, or run `ottla cluster take-over --execute --force` to \
+                 remove them"
+            )));
+        }
         let latest = owner::latest(&*self.bucket, &claim.root).await?;
         // If the bucket has lost its owners, the numbers must still exceed those in the manifests.
         let number = latest.max(claim.number.saturating_sub((!claim.is_confirmed).into())) + 1;

@@ -116,6 +116,7 @@ impl Tier {
                 author: log.author(written.owner),
                 high_watermark: led.high_watermark,
                 complete_until: led.complete_until,
+                tiered_end_offset: led.tiered_end_offset.unwrap_or(0),
             });
         }
         let hash = hash_of(offsets);

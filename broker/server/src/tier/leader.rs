@@ -71,8 +71,10 @@ impl Tier {
         }
         let local = log.local()?;
         let stored_end = manifest.end_offset;
+        let matching_end = self.matching_end(log, &manifest, &local).await?;
         let is_same_owner = owner == Some(manifest.author.owner);
-        let start_offset = reconcile::fit(&mut manifest, &local, is_same_owner, self.pages(log)).await?;
+        let start_offset =
+            reconcile::fit(&mut manifest, &local, matching_end, is_same_owner, self.pages(log)).await?;
         let epochs = manifest.history().epochs;
         let attached = log.clone();
         blocking(move || {

@@ -7,7 +7,9 @@ mod access;
 mod backups;
 mod cache;
 mod coordinators;
+mod fork;
 mod leader;
+mod manifests;
 mod metered;
 mod purge;
 mod reader;
@@ -17,6 +19,7 @@ mod restore;
 mod restore_plan;
 mod resume;
 mod supervisor;
+mod takeover;
 mod upload;
 mod volumes;
 

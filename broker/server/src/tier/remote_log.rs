@@ -54,6 +54,8 @@ pub(super) struct Status {
     pub missing: Option<TierError>,
     pub next_collection_ms: u64,
     pub local_bytes: Option<u64>,
+    /// The log end offset at which the partition became under-replicated, or has stopped below its minimum ISR.
+    pub shrank_at: Option<Offset>,
     pub backlog: Backlog,
     /// The latest lookups of a time by offset.
     pub times: Vec<TimestampOffset>,

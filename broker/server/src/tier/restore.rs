@@ -101,7 +101,7 @@ impl Tier {
         })?;
         // Until here, a failure has left the source as it was.
         if request.mode == RestoreMode::TakeOver {
-            self.take_over().await?;
+            self.take_over(true).await?;
         }
         self.submit(TierCommand::FinishRestore).await?;
         tracing::info!(source = root, "the cluster is restored");

@@ -1,5 +1,6 @@
 //! Reads from the bucket what a restore would bring back. This changes nothing.
 
+use super::manifests::load_manifests;
 use super::{Tier, blocking};
 use futures::{StreamExt, TryStreamExt, stream};
 use ottla_core::controller::TierCommand;
@@ -9,7 +10,7 @@ use ottla_core::metadata::record::RestoreStage;
 use ottla_core::restore::{self, COORDINATOR_TOPICS, Steps};
 use ottla_tier::backup::{CoordinatorBackup, MetadataBackup, PartitionProgress, Progress, Subject};
 use ottla_tier::manifest::Manifest;
-use ottla_tier::names::{self, Folder};
+use ottla_tier::names;
 use ottla_tier::{Bucket, TierError};
 use ottla_types::tier::{RestorePlan, RestoredTopic, is_name};
 use ottla_types::{
@@ -17,7 +18,6 @@ use ottla_types::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-const CONCURRENT_MANIFESTS: usize = 32;
 const CONCURRENT_BACKUPS: usize = 4;
 /// A bucket with more folders is not searched for clusters.
 const MAX_ROOTS: usize = 100;
@@ -71,7 +71,6 @@ impl Tier {
         let reports = self.read_reports(root, &stored.brokers).await?;
 
         let mut topics: BTreeMap<TopicId, RestoredTopic> = BTreeMap::new();
-        let mut folders = Vec::new();
         for topic in backup.topics().values().filter(|topic| !is_internal_topic(&topic.name)) {
             let tier_id = backup.tier_id(topic.id);
             let partitions = topic.partitions.len();
@@ -84,18 +83,10 @@ impl Tier {
                     ..RestoredTopic::default()
                 },
             );
-            for partition in 0..partitions as i32 {
-                let id = TopicIdPartition { topic_id: topic.id, partition };
-                folders
-                    .extend(tier_id.map(|tier_id| (id, Folder::new(self.bucket.clone(), root, id, tier_id))));
-            }
         }
         let mut end_offsets: BTreeMap<TopicId, Vec<Offset>> = BTreeMap::new();
         let mut latest_epoch = LeaderEpoch(0);
-        let load = |(id, folder): (TopicIdPartition, Folder)| async move {
-            Manifest::load(&folder).await.map(|manifest| (id, manifest))
-        };
-        let mut manifests = stream::iter(folders).map(load).buffered(CONCURRENT_MANIFESTS).boxed();
+        let mut manifests = load_manifests(self.bucket.clone(), root, &backup);
         while let Some((id, manifest)) = manifests.try_next().await? {
             latest_epoch = latest_epoch.max(LeaderEpoch(manifest.author.leader_epoch));
             end_offsets.entry(id.topic_id).or_default().push(manifest.end_offset);
@@ -192,9 +183,14 @@ fn add_partition(
     manifest: &Manifest,
     report: Option<&PartitionProgress>,
 ) {
-    let complete_until = report.and_then(|report| report.complete_until);
+    // The bucket may have lost the manifest on which the report was based.
+    let fitting = report.filter(|report| {
+        report.tiered_end_offset <= manifest.end_offset && report.author.owner >= manifest.author.owner
+    });
+    let complete_until = fitting.and_then(|report| report.complete_until);
     let lost_offsets =
         report.map(|report| (report.high_watermark - manifest.end_offset).max(0).unsigned_abs());
+    topic.partitions = topic.partitions.max(partition as usize + 1);
     topic.offsets += manifest.end_offset.abs_diff(manifest.start_offset);
     topic.bytes += manifest.data_bytes();
     if partition == 0 {

@@ -224,12 +224,9 @@ impl Tier {
             && local.log_end_offset() > 0
             && (rights.owner().is_some() || !status.is_open)
         {
-            let waited_ms =
-                status.backlog.waiting_since().map_or(0, |since| self.broker.clock.wall_ms() - since);
             let is_urgent =
                 volume.is_tight() && (local.awaits_upload() || local.log_dir().is_full()) && ready_bytes > 0;
-            let is_due = is_urgent
-                || is_round && (local.awaits_upload() || waited_ms >= self.settings.upload_interval_ms);
+            let is_due = is_urgent || is_round && self.is_tail_due(&local, &status);
             let duties = Duties {
                 may_upload: settings.uploads,
                 due_offset: if is_due { stable_offset } else { 0 },
@@ -254,6 +251,14 @@ impl Tier {
         Some(Job { log, task: task?, is_round })
     }
 
+    /// True if the records that do not fill an object should be uploaded too.
+    fn is_tail_due(&self, local: &Log, status: &Status) -> bool {
+        let waited_ms = status.backlog.waiting_since().map_or(0, |since| self.broker.clock.wall_ms() - since);
+        // A follower may have left the ISR with a full disk, which only the upload of all its records can free.
+        let frees_follower = status.shrank_at.is_some_and(|offset| local.tiered_end_offset() < offset);
+        local.awaits_upload() || frees_follower || waited_ms >= self.settings.upload_interval_ms
+    }
+
     fn describe_led(
         &self,
         replica: &Partition,
@@ -268,6 +273,10 @@ impl Tier {
         if state.leader().is_ok_and(|leader| leader.latest_offset().is_ok()) && self.has_current_metadata() {
             status.backlog.observe(self.broker.clock.wall_ms(), high_watermark, tiered_end);
         }
+        let is_short = state.leader().is_ok_and(|leader| leader.isr().len() < leader.replicas().len());
+        let is_stalled = state.leader().is_ok_and(|leader| leader.is_under_min_isr());
+        let earlier_shrink = status.shrank_at.filter(|_| !is_stalled);
+        status.shrank_at = is_short.then(|| earlier_shrink.unwrap_or(local.log_end_offset()));
         status.late_transaction = state.late_transaction.map(|open| {
             format!(
                 "producer {} has left a transaction open at offset {}",
@@ -285,7 +294,7 @@ impl Tier {
             local_bytes: local.size_bytes(),
             remote_bytes: is_known.then_some(remote_bytes.unwrap_or(0)),
             pending_bytes: is_known.then(|| local.estimated_bytes_from(tiered_end)),
-            complete_until: status.backlog.complete_until,
+            complete_until: status.backlog.complete_until.filter(|_| is_known),
         }
     }
 

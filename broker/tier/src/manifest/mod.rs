@@ -103,7 +103,7 @@ impl Manifest {
             let name = folder.manifest(number);
             match folder.bucket.get(&name, None, MAX_BYTES).await {
                 Err(BucketError::NotFound) => {}
-                framed => return Self::parse(&name, &framed?),
+                framed => return Self::parse(&name, &framed?).map_err(TierError::of_latest_version),
             }
         }
         Err(TierError::unavailable("the bucket lists a manifest that it does not have"))

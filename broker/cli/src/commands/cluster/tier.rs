@@ -44,6 +44,9 @@ pub(super) struct TakeOverArgs {
     /// Take over, instead of only describing the effects.
     #[arg(long)]
     execute: bool,
+    /// Take over even if that removes records which the present owner has uploaded.
+    #[arg(long, requires = "execute")]
+    force: bool,
     #[command(flatten)]
     connect: ConnectArgs,
 }
@@ -157,6 +160,6 @@ pub(super) async fn take_over(args: TakeOverArgs) -> anyhow::Result<()> {
         )?;
         return Ok(output::line("Nothing was changed. Add --execute to take over.")?);
     }
-    args.connect.admin_with_quorum().await?.take_over_bucket().await?;
+    args.connect.admin_with_quorum().await?.take_over_bucket(args.force).await?;
     Ok(output::line("This cluster owns the bucket.")?)
 }

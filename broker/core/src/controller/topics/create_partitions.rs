@@ -73,7 +73,14 @@ impl Controller {
             }
         };
         self.check_capacity(&draft.image, &sets, 0)?;
-        let partitions = self.new_partitions(&draft.image, topic.partitions.len() as i32, &sets)?;
+        let mut partitions = self.new_partitions(&draft.image, topic.partitions.len() as i32, &sets)?;
+        if draft.image.tier_id(topic.id).is_some() {
+            // The source of a restore may have had these partitions too. With the same epochs, its records in the
+            // bucket would pass for copies of the new ones.
+            for partition in &mut partitions {
+                partition.leader_epoch = partition.leader_epoch.max(topic.partitions[0].leader_epoch.0);
+            }
+        }
         self.mutation_quota.charge(additional)?;
         place::record(draft, topic.id, partitions, &sets);
         *remaining -= additional;

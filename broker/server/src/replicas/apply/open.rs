@@ -108,7 +108,7 @@ impl ReplicaApplier {
         log.map_err(|error| match error {
             CreateError::NoDirectory { .. } if self.is_lost(known) => {
                 "it was on a disk that this broker no longer has. If no copy can come back, `ottla cluster \
-                 elect-leaders --unclean` starts the partition empty"
+                 elect-leaders --unclean` starts the partition empty, or from the bucket if it is tiered"
                     .to_owned()
             }
             error => error.to_string(),

@@ -242,7 +242,7 @@ impl Brokers for KafkaBrokers {
     }
 
     fn take_over_bucket(&self) -> AdminFuture<'_, ()> {
-        async move { self.admin.take_over_bucket().await.map_err(text) }.boxed()
+        async move { self.admin.take_over_bucket(false).await.map_err(text) }.boxed()
     }
 
     fn tolerance(&self) -> AdminFuture<'_, Option<Tolerance>> {

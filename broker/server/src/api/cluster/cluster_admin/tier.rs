@@ -27,9 +27,12 @@ pub(super) async fn handle(context: &Context, request: TierRequest) -> AdminResp
             }
             tier.restore(restore).await.map(TierResponse::Restore)
         }
-        (TierRequest::TakeOver {}, Some(tier)) => {
-            context.audit_change("request take-over", context.image().bucket_root());
-            tier.take_over().await.map(|()| TierResponse::Done {})
+        (TierRequest::TakeOver { force }, Some(tier)) => {
+            context.audit_change(
+                "request take-over",
+                &format!("{}, force={force}", context.image().bucket_root()),
+            );
+            tier.take_over(force).await.map(|()| TierResponse::Done {})
         }
     };
     result.map_or_else(|error| failed(ErrorCode::PolicyViolation, error.to_string()), AdminResponse::Tier)

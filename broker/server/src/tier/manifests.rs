@@ -1,0 +1,66 @@
+//! Reads the manifests of a whole cluster.
+
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt, stream};
+use ottla_core::metadata::Image;
+use ottla_tier::manifest::Manifest;
+use ottla_tier::names::{self, Folder};
+use ottla_tier::{Bucket, TierError};
+use ottla_types::{TopicId, TopicIdPartition};
+use std::sync::Arc;
+
+const CONCURRENT_REQUESTS: usize = 32;
+
+#[derive(Clone)]
+struct TieredTopic {
+    bucket: Arc<dyn Bucket>,
+    root: String,
+    name: String,
+    id: TopicId,
+    tier_id: u64,
+    known_partitions: i32,
+}
+
+impl TieredTopic {
+    /// Includes the partitions that were added after the metadata was backed up.
+    async fn partitions(self) -> Result<Vec<(Self, i32)>, TierError> {
+        let folders = self.bucket.folders(&names::topic_folder(&self.root, self.id, self.tier_id)).await?;
+        let indexes = folders.iter().filter_map(|folder| folder.rsplit('/').next()?.parse::<u16>().ok());
+        let count = indexes.map(|index| i32::from(index) + 1).fold(self.known_partitions, i32::max);
+        Ok((0..count).map(|partition| (self.clone(), partition)).collect())
+    }
+
+    async fn load(self, partition: i32) -> Result<(TopicIdPartition, Manifest), TierError> {
+        let id = TopicIdPartition { topic_id: self.id, partition };
+        match Manifest::load(&Folder::new(self.bucket, &self.root, id, self.tier_id)).await {
+            Err(TierError::Damaged(defect)) => {
+                Err(TierError::Damaged(format!("{}-{partition}: {defect}", self.name)))
+            }
+            loaded => Ok((id, loaded?)),
+        }
+    }
+}
+
+/// The partitions of each topic come in order.
+pub(super) fn load_manifests(
+    bucket: Arc<dyn Bucket>,
+    root: &str,
+    image: &Image,
+) -> BoxStream<'static, Result<(TopicIdPartition, Manifest), TierError>> {
+    let mut topics = Vec::new();
+    for topic in image.topics().values() {
+        let Some(tier_id) = image.tier_id(topic.id) else { continue };
+        topics.push(TieredTopic {
+            bucket: bucket.clone(),
+            root: root.to_owned(),
+            name: topic.name.to_string(),
+            id: topic.id,
+            tier_id,
+            known_partitions: topic.partitions.len() as i32,
+        });
+    }
+    let listed = stream::iter(topics).map(TieredTopic::partitions).buffered(CONCURRENT_REQUESTS);
+    let partitions =
+        listed.map_ok(|partitions| stream::iter(partitions).map(Ok::<_, TierError>)).try_flatten();
+    partitions.map_ok(|(topic, partition)| topic.load(partition)).try_buffered(CONCURRENT_REQUESTS).boxed()
+}
