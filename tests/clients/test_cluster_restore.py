@@ -197,7 +197,8 @@ def test_a_recovery_from_a_backup_that_is_older_than_the_topic_keeps_its_start(s
     recovery.recover(broker, "--from-backup", tmp_path / "backup", "--execute")
     broker.restart()
     assert (cluster.offset("t", EARLIEST), at.text(cluster, "t")) == (0, "ab")
-    cluster.run("cluster take-over --execute")
+    # The backup has no proof that the folder ever belonged to this cluster.
+    cluster.run("cluster take-over --execute --force")
     at.configure(cluster, "t", {"local.retention.ms": 200})
     cluster.write_remote("t", "c")
     assert at.text(cluster, "t") == "abc"

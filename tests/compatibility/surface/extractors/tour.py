@@ -330,6 +330,32 @@ def all_series(tour: Tour) -> None:
     eventually(is_complete, WAIT_SECONDS)
 
 
+def tiers(tour: Tour) -> None:
+    # 0.4.0 has no tiered storage.
+    if tour.ottla("cluster tiers --help").returncode != 0:
+        return
+    settings = {
+        "ottla.tier.url": (tour.cluster.brokers[1].folder / "bucket").as_uri(),
+        "ottla.tier.backup.interval.ms": 200,
+        "remote.log.manager.task.interval.ms": 100,
+    }
+    with Ottla(settings) as broker:
+        address = f"-b {broker.bootstrap}"
+        tour.do(f"topic create tiered -c remote.storage.enable=true -c local.retention.ms=1 {address}")
+
+        def has_all_series() -> bool:
+            tour.do(f"produce tiered value {address}")
+            tour.metrics.scrape(broker.ports[1])
+            return tour.metrics.families <= tour.metrics.sampled | UNSAMPLED
+
+        def is_reported(result: Any) -> bool:
+            return any(None not in topic.values() for topic in result["plan"]["topics"])
+
+        eventually(has_all_series, WAIT_SECONDS)
+        tour.show("cluster tiers", address, lambda rows: rows and None not in rows[0].values())
+        tour.show("cluster restore", address, is_reported)
+
+
 def recovery(tour: Tour) -> None:
     running, stopped = tour.cluster.brokers[1], tour.cluster.brokers[3]
     tour.show("cluster backup", str(running.folder / "backup"))
@@ -362,6 +388,7 @@ STEPS = [
     compaction,
     stopped_broker,
     all_series,
+    tiers,
     recovery,
     log_files,
 ]

@@ -56,7 +56,10 @@ fn cluster(brokers: i32) -> Controller {
 
 /// A cluster that runs at the latest level.
 fn latest(brokers: i32) -> Controller {
-    let mut controller = cluster(brokers);
+    upgraded(cluster(brokers))
+}
+
+fn upgraded(mut controller: Controller) -> Controller {
     let level = FeatureUpdate {
         name: feature::METADATA_VERSION.into(),
         level: feature::METADATA_VERSION_MAX,

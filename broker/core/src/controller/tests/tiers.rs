@@ -46,7 +46,7 @@ fn a_setting_that_an_earlier_build_stored_without_effect_blocks_no_change() {
 
 #[test]
 fn the_purge_of_a_retired_folder_leaves_its_successor() {
-    let mut controller = with_bucket(latest(0));
+    let mut controller = upgraded(with_bucket(cluster(0)));
     let topic_id = create(&mut controller, "t", &[&[1]], &[(ENABLE, "true")])[0].topic_id;
     let first = controller.image().tier_id(topic_id).unwrap();
     assert_eq!(set(&mut controller, ENABLE, "false"), ErrorCode::InvalidConfig);
