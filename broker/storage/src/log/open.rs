@@ -100,6 +100,7 @@ impl Log {
         log.epochs = EpochFile::load(log.segment_dir())?;
         log.load_purged_offset()?;
         log.check_segments(recovery, &left)?;
+        log.finish_remote_restart(now)?;
         let report = log.recover(Recovery { min_end_offset: log.expected_end(recovery), ..recovery })?;
         if log.offsets.end() < start {
             log.restart_at(start, now)?;

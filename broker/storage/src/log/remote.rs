@@ -124,6 +124,18 @@ impl Log {
         Ok(())
     }
 
+    /// Renames the emptied segment if [`Self::restart_from`] has crashed just before that. Recovery would otherwise
+    /// discard the snapshot, because it lies beyond the end.
+    pub(super) fn finish_remote_restart(&mut self, now: TimestampMs) -> Result<(), DiskError> {
+        let start = self.offsets.start();
+        let is_emptied = self.segments.len() == 1 && self.segments[0].size_bytes == 0;
+        let has_base = self.remote.is_some() && self.snapshots.latest_offset() == Some(start);
+        if is_emptied && has_base && self.segments[0].base_offset < start {
+            self.reuse_last_segment(start, now)?;
+        }
+        Ok(())
+    }
+
     /// Completes the leader epochs with those of the remote records, which no recovery can read from the segments.
     pub fn add_remote_epochs(&mut self, epochs: &[(LeaderEpoch, Offset)]) {
         let known_from =
