@@ -38,6 +38,8 @@ def test_a_destroyed_cluster_returns_with_its_topics_acls_and_groups(start_tiere
     at.write(old, "plain", "xy")
     began_ms = time.time() * 1000
     old.write_remote("t", numbered(0, 9))
+    # The leader of an idle partition would vouch for it only up to its first report.
+    old.write_remote("t", "z", 1)
     at.configure(old, "t", {"local.retention.ms": -2})
     acl = acls.Acl(acls.READ, acls.TOPIC, "t")
     with old.anyone() as wire:
@@ -67,7 +69,7 @@ def test_a_destroyed_cluster_returns_with_its_topics_acls_and_groups(start_tiere
         1,
         3,
         False,
-        9,
+        10,
         4,
     )
     assert began_ms < tiered["complete_until"] < lost_ms + 5000
