@@ -75,6 +75,7 @@ pub fn run(mut config: BrokerConfig, start_console: Option<Start>) -> Result<(),
     Pool::run(config.worker_threads, serve(config, levels, start_console))?
 }
 
+#[expect(clippy::disallowed_methods, reason = "the task only waits for signals")]
 async fn serve(config: BrokerConfig, levels: Levels, start_console: Option<Start>) -> Result<(), StartError> {
     let mut signals = StopSignals::install()?;
     let stop = Arc::new(Notify::new());

@@ -117,6 +117,7 @@ impl<E: Exchange> Batcher<E> {
 }
 
 #[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "these tests have no pool")]
 mod tests {
     use super::*;
     use ottla_types::ErrorCode;

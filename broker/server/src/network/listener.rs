@@ -132,6 +132,7 @@ pub struct Server {
 
 impl Server {
     /// Starts accepting on all `listeners`. Must be called within a tokio runtime.
+    #[expect(clippy::disallowed_methods, reason = "these tasks wait only for sockets and timers")]
     pub fn start(
         config: NetConfig,
         listeners: Vec<BoundListener>,
@@ -264,6 +265,7 @@ async fn accept_loop(shared: Arc<Shared>, socket: TcpListener, name: Arc<str>) {
 }
 
 /// Closes a connection that exceeds its quota. A flood is closed at once, so that it cannot exhaust descriptors.
+#[expect(clippy::disallowed_methods, reason = "the task only sleeps")]
 fn close_after(shared: &Shared, stream: TcpStream, delay: Duration) {
     if let Ok(permit) = Arc::clone(&shared.throttled).try_acquire_owned() {
         tokio::spawn(async move {

@@ -148,6 +148,7 @@ async fn connect_verified(
 }
 
 #[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "these tests have no pool")]
 mod tests {
     #![allow(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 

@@ -73,6 +73,7 @@ async fn until_unreachable(found: &[SocketAddr], patience: Duration) {
 }
 
 #[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "these tests have no pool")]
 mod tests {
     #![allow(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 

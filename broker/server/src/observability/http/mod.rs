@@ -32,6 +32,7 @@ pub struct HttpServer {
 
 impl HttpServer {
     /// Starts serving on the current tokio runtime. Fails if the socket cannot be registered with it.
+    #[expect(clippy::disallowed_methods, reason = "the responses run on the pool")]
     pub fn start(listener: BoundListener, state: HttpState) -> std::io::Result<Self> {
         let address = listener.address();
         let socket = listener.into_socket()?;
