@@ -7,7 +7,7 @@ import time
 import pytest
 from confluent_kafka import Producer
 
-from harness import batches, disks, queues
+from harness import batches, disks, queues, recovery
 from harness import partitions as at
 from harness.brokers import Ottla
 from harness.mirror import Mirror
@@ -210,6 +210,35 @@ def test_a_mirror_copies_remote_records_and_never_turns_its_tiering_off(start_ti
     )
     eventually(lambda: at.settings_of(target, "t")["max.message.bytes"] == "5000")
     assert at.settings_of(target, "t")["remote.storage.enable"] == "true"
+
+
+def test_a_mirror_compares_a_last_batch_that_is_only_in_the_bucket(start_tiered, bucket_dir, tmp_path):
+    source = start_tiered({})
+    broker = source.brokers[1]
+    for topic in ("same", "other"):
+        source.create(topic)
+        at.write(source, topic, "a")
+    broker.stop()
+    shutil.copytree(broker.data_dirs[0], tmp_path / "snapshot")
+    broker.restart()
+    at.write(source, "other", "b")
+    target = start_tiered(bucket_dir.settings())
+    mirror = Mirror(target, source).create().start("same", "other")
+    for topic in ("same", "other"):
+        mirror.wait_copied(topic)
+        assert at.configure(target, topic, TIERED) == "NONE"
+        target.wait_remote(topic)
+    target.brokers[1].stop()
+
+    broker.stop()
+    recovery.restore(broker, tmp_path / "snapshot")
+    broker.restart()
+    for topic in ("same", "other"):
+        at.write(source, topic, "xy")
+    target.brokers[1].restart()
+    mirror.wait_copied("same")
+    eventually(lambda: "other records than the copy at offset 1" in str(mirror.partitions("other")))
+    assert [at.text(target, "same"), at.text(target, "other")] == ["axy", "ab"]
 
 
 def test_a_mirror_truncates_within_an_uploaded_object(start_tiered, start_source, bucket_dir):

@@ -85,11 +85,15 @@ impl Partition {
         LocalCopy::of(&*self.lock_unless_hung()?)
     }
 
-    pub fn last_batch(&self) -> Result<Option<BatchHeader>, ErrorCode> {
-        cache_only::retry(|| {
+    pub fn last_batch(self: &Arc<Self>) -> Result<Option<BatchHeader>, ErrorCode> {
+        let mut remote = None;
+        let local = cache_only::retry(|| {
             let state = self.lock_unless_hung().ok_or(ErrorCode::KafkaStorageError)?;
-            state.log()?.last_batch().map_err(|error| error.code())
-        })
+            let mut log = state.log()?;
+            remote = state.remote_range(&log, log.log_end_offset() - 1);
+            log.last_batch().map_err(|error| error.code())
+        })?;
+        remote.map_or(Ok(local), |range| self.remote_header(range))
     }
 
     /// Appends the source's batches to the log that `copy` describes, and describes the result.

@@ -4,6 +4,7 @@ use super::partition::{Partition, ReplicaState, Role, lock_log};
 use super::read::{ReadRequest, ReadResult, Reader};
 use super::residency::Source;
 use ottla_protocol::fetch_response::Tiered;
+use ottla_records::BatchHeader;
 use ottla_runtime::simulated::BoxFuture;
 use ottla_storage::{AbortedTransaction, Log, LogSlice, RemoteBase, TimestampOffset};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
@@ -124,6 +125,21 @@ impl Partition {
         query: TimeQuery,
     ) -> Result<Option<TimestampOffset>, ErrorCode> {
         self.remote_tier().ok_or(ErrorCode::KafkaStorageError)?.find(self, range, query).await
+    }
+
+    /// The header of the first batch of `range`. This fails until its object has arrived.
+    pub(super) fn remote_header(
+        self: &Arc<Self>,
+        range: RemoteRange,
+    ) -> Result<Option<BatchHeader>, ErrorCode> {
+        match self.remote_tier().map_or(RemoteRead::Failed, |tier| tier.read(self, range, 1)) {
+            RemoteRead::Found(slice, _) => {
+                let header = slice.read().ok().and_then(|bytes| BatchHeader::parse(&bytes).ok());
+                header.map(Some).ok_or(ErrorCode::KafkaStorageError)
+            }
+            RemoteRead::Gap(_) => Ok(None),
+            RemoteRead::Pending | RemoteRead::Failed => Err(ErrorCode::OffsetMovedToTieredStorage),
+        }
     }
 
     /// Completes a result that [`ReadResult::is_remote`]. Returns the offset to read instead, if a gap begins here.

@@ -211,6 +211,10 @@ impl SourceFetcher {
                     _ = open.insert(stream.replica.id, (stream, ours))
                 }
                 Ok(_) => {}
+                Err(ErrorCode::OffsetMovedToTieredStorage) => {
+                    let cause = "the bucket to return its last batch";
+                    verdicts.insert(stream.replica.id, Err(Objection::Wait(cause.to_owned())));
+                }
                 Err(code) => {
                     _ = verdicts
                         .insert(stream.replica.id, Err(Objection::Wait(format!("the local log ({code})"))))
