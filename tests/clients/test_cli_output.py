@@ -21,7 +21,6 @@ ODD = "a\x1b[2J\x9b\u202e\r\nz"
 ESCAPED = rb"a\u001b[2J\u009b\u202e\r\nz"
 # Valid arguments for the commands that need more than a 1 in each required place.
 ARGUMENTS = {
-    "ottla cluster take-over": "--execute",
     "ottla queue alter": "q --prefetch 2",
     "ottla mirror check": "--mirror-config <(echo bootstrap.servers=$OTTLA_BOOTSTRAP)",
     "ottla mirror create": "m --mirror-config <(echo bootstrap.servers=$OTTLA_BOOTSTRAP)",

@@ -4,12 +4,10 @@ import json
 import shutil
 import time
 
-import pytest
-
 from harness import acls, queues, recovery
 from harness import partitions as at
 from harness.brokers import CLUSTER_ID, Ottla
-from harness.tiers import EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING, MARKS, numbered
+from harness.tiers import EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING, MARKS, numbered, wait_for_backups
 from harness.transactions import ABORT, COMMIT, Client, code
 from harness.waiting import eventually
 from harness.wire import create_topic
@@ -17,17 +15,6 @@ from harness.wire import create_topic
 pytestmark = MARKS
 PENDING = {"ottla.tier.restore.pending": "true"}
 COLLECTING = {"ottla.tier.collection.interval.ms": 500}
-
-
-def wait_for_backups(names):
-    """Waits until the backups, which `names` lists, have stopped changing."""
-
-    def have_settled():
-        before = names("/backups/")
-        time.sleep(1)
-        return before and before == names("/backups/")
-
-    eventually(have_settled, 60)
 
 
 def test_a_destroyed_cluster_returns_with_its_topics_acls_and_groups(start_tiered, bucket):
@@ -186,6 +173,8 @@ def test_a_recovered_copy_does_not_fence_its_original(start_tiered, bucket_dir, 
     live.write_remote("t", "d")
     assert [at.text(live, "t"), at.text(copy, "t")] == ["abcd", "abcx"]
     assert copy.offset("t", EARLIEST_LOCAL) == 3
+    assert "offsets 3 to 3 of t-0" in copy.run("cluster take-over --execute", status=1)
+    live.write_remote("t", "e")
 
 
 def test_a_recovery_from_a_backup_that_is_older_than_the_topic_keeps_its_start(start_tiered, bucket_dir, tmp_path):
@@ -244,30 +233,3 @@ def test_partitions_that_the_backup_lacks_are_restored_and_never_mistaken_for_ne
     new.run("cluster take-over --execute --force")
     new.wait_remote("t", 2)
     assert new.values("t", 2) == list("new")
-
-
-@pytest.mark.parametrize(("deleted", "written"), [(0, "x"), (0, "vwxyz"), (4, "x"), (4, "vwxyz")])
-def test_a_cluster_that_goes_back_to_a_snapshot_keeps_its_new_records(
-    start_tiered, proxied, bucket, bucket_proxy, tmp_path, deleted, written
-):
-    cluster = start_tiered(proxied)
-    broker = cluster.brokers[1]
-    cluster.topic("t")
-    cluster.write_remote("t", "ab")
-    broker.stop()
-    shutil.copytree(broker.data_dirs[0], tmp_path / "snapshot")
-    broker.restart()
-    cluster.write_remote("t", "cde")
-    if deleted:
-        first = bucket.names("/objects/")[0]
-        assert at.delete_records(cluster, "t", deleted) == "NONE"
-        eventually(lambda: first not in bucket.names())
-    broker.stop()
-    shutil.rmtree(broker.data_dirs[0])
-    shutil.copytree(tmp_path / "snapshot", broker.data_dirs[0])
-    # The new records get the offsets and the leader epoch of those in the bucket.
-    with bucket_proxy.holding():
-        broker.restart()
-        at.write(cluster, "t", written)
-    cluster.wait_remote("t")
-    assert at.text(cluster, "t") == ("" if deleted else "ab") + written

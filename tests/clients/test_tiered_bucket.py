@@ -156,7 +156,8 @@ def test_lost_responses_leave_no_extra_object_and_an_idle_partition_writes_nothi
     def is_quiet():
         bucket_proxy.requests.clear()
         time.sleep(1)
-        return all("/owners/" in path and method == "GET" for method, path in list(bucket_proxy.requests))
+        requests = list(bucket_proxy.requests)
+        return all(method == "GET" and ("/owners/" in path or "checkpoints" in path) for method, path in requests)
 
     eventually(is_quiet)
 

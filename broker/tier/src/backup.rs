@@ -88,6 +88,16 @@ impl Subject {
         Self(format!("{root}/backups/progress-{broker}"))
     }
 
+    /// Empty versions, whose sequence is the checkpoint of the owner's claim.
+    #[must_use]
+    pub fn checkpoints(root: &str) -> Self {
+        Self(format!("{root}/backups/checkpoints"))
+    }
+
+    fn prefix(&self, author: Author) -> String {
+        format!("{}/{:010}-{:010}-", self.0, author.owner, author.leader_epoch)
+    }
+
     /// Adds a version, and returns its name. Two versions with the same author and sequence must be equivalent.
     pub async fn store(
         &self,
@@ -96,7 +106,7 @@ impl Subject {
         sequence: u64,
         backup: &impl Message,
     ) -> Result<String, TierError> {
-        let name = format!("{}/{:010}-{:010}-{sequence:020}", self.0, author.owner, author.leader_epoch);
+        let name = format!("{}{sequence:020}", self.prefix(author));
         match bucket.create(&name, vec![frame::encode(backup)]).await {
             Ok(()) | Err(BucketError::Exists) => Ok(name),
             Err(error) => Err(error.into()),
@@ -117,6 +127,18 @@ impl Subject {
         let mut names = bucket.list(&self.0);
         while let Some(name) = names.try_next().await? {
             latest = latest.max(Some(name));
+        }
+        Ok(latest)
+    }
+
+    /// The highest sequence that `author` has stored, or 0.
+    pub async fn latest_sequence(&self, bucket: &dyn Bucket, author: Author) -> Result<u64, TierError> {
+        let prefix = self.prefix(author);
+        let mut latest = 0;
+        let mut names = bucket.list(&self.0);
+        while let Some(name) = names.try_next().await? {
+            let sequence = name.strip_prefix(&prefix).and_then(|digits| digits.parse().ok());
+            latest = latest.max(sequence.unwrap_or(0));
         }
         Ok(latest)
     }

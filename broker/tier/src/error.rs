@@ -1,6 +1,8 @@
 //! The ways in which work on the bucket fails.
 
 use crate::bucket::BucketError;
+use ottla_types::Offset;
+use std::ops::Range;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TierError {
@@ -12,6 +14,12 @@ pub enum TierError {
     Damaged(String),
     #[error("another leader has written the manifest")]
     Fenced,
+    /// An upload would remove these records from the bucket.
+    #[error(
+        "the bucket has records at the offsets {} to {} that the leader's log lacks; see `ottla cluster take-over`",
+        .0.start, .0.end - 1
+    )]
+    Diverged(Range<Offset>),
 }
 
 impl TierError {

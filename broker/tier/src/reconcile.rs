@@ -4,6 +4,7 @@ use crate::TierError;
 use crate::history::History;
 use crate::manifest::{Manifest, Pages};
 use ottla_types::{Offset, fail_point};
+use std::ops::Range;
 
 /// A replica's log at one moment.
 #[derive(Debug, Clone)]
@@ -13,6 +14,26 @@ pub struct LocalLog {
     pub local_start_offset: Offset,
     /// The log has recorded that it is tiered. Otherwise it cannot know of records below its first segment.
     pub is_attached: bool,
+}
+
+/// The offset up to which the leader epochs allow the manifest to describe this log.
+#[must_use]
+pub fn common_end(manifest: &Manifest, log: &LocalLog) -> Offset {
+    let end = manifest.history().common_end(&log.history);
+    if !manifest.entries.is_empty() {
+        return end;
+    }
+    // An empty manifest has no epochs, but its author cannot have deleted the records of a later leader.
+    let later = log.history.epochs.iter().find(|(epoch, _)| epoch.0 > manifest.author.leader_epoch);
+    later.map_or(end, |(_, start)| end.min(*start))
+}
+
+/// The records in the bucket that the log neither has nor has deleted.
+#[must_use]
+pub fn foreign_offsets(manifest: &Manifest, log: &LocalLog, matching_end: Offset) -> Option<Range<Offset>> {
+    let deleted_end = if log.is_attached { log.start_offset } else { 0 };
+    let offsets = matching_end.max(manifest.start_offset).max(deleted_end)..manifest.end_offset;
+    (!offsets.is_empty()).then_some(offsets)
 }
 
 /// Reduces `manifest` to the records below `matching_end`, and returns the log start offset. A later start in the

@@ -88,12 +88,27 @@ pub fn check_endpoint(text: &str, allows_http: bool) -> Result<(), &'static str>
 #[serde(rename_all = "snake_case")]
 pub enum TierRequest {
     /// Describes the tiered partitions that the receiving broker leads.
-    Describe { topic: Option<String> },
+    Describe {
+        topic: Option<String>,
+    },
     /// Starts a restore at the receiving broker, or asks for its result.
     Restore(Restore),
     /// Makes this cluster the only one that changes its folder in the bucket. `force` accepts the loss of what
     /// the present owner has uploaded.
-    TakeOver { force: bool },
+    TakeOver {
+        force: bool,
+    },
+    PreviewTakeOver {},
+    /// Looks for records in the bucket that the leaders at the receiving broker lack.
+    Compare {},
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TakeOverPreview {
+    /// The cluster owns its folder already.
+    pub is_owner: bool,
+    /// Describes records in the bucket that the cluster lacks. A takeover must then be forced.
+    pub loss: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,6 +134,8 @@ pub enum RestoreMode {
 pub enum TierResponse {
     Partitions(Vec<TieredPartition>),
     Restore(RestoreState),
+    TakeOverPreview(TakeOverPreview),
+    Compared { loss: Option<String> },
     Done {},
 }
 

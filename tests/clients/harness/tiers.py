@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import time
 
 import pytest
 
@@ -33,6 +34,21 @@ MARKS = [
 def numbered(start, end, size=1000):
     """Records of which three fit into an object."""
     return [str(number).ljust(size, ".") for number in range(start, end)]
+
+
+def wait_for_backups(names):
+    """Waits until the backups, which `names` lists, have stopped changing."""
+
+    def backups():
+        # A checkpoint also follows each garbage collection.
+        return [name for name in names("/backups/") if "/checkpoints/" not in str(name)]
+
+    def have_settled():
+        before = backups()
+        time.sleep(1)
+        return before and before == backups()
+
+    eventually(have_settled, 60)
 
 
 class Directory:

@@ -135,7 +135,7 @@ def test_a_drill_beside_the_original_can_take_over_later(tier, other_cluster, ev
     assert_uploads(original, events)
 
     copy.change(tieredStorage={"restore": {"mode": "TakeOver"}})
-    copy.wait_stalled("RestoreFailed", "the owner has uploaded records")
+    copy.wait_stalled("RestoreFailed", "records that this cluster lacks")
     copy.ottla("cluster", "take-over", "--execute", "--force")
     for mode in ("Drill", "TakeOver"):
         copy.change(tieredStorage={"restore": {"mode": mode}})

@@ -26,7 +26,7 @@ impl Findings {
             self.problems.push(problem(
                 "the cluster only reads its bucket, and uploads nothing",
                 format!("{reason}; {}", forecast(soonest)),
-                "nothing, in a drill; `ottla cluster take-over`, if this cluster was restored or recovered for good",
+                "nothing, in a drill; `ottla cluster take-over`, if this cluster is to replace the owner for good",
             ));
         }
     }

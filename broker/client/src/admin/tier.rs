@@ -4,10 +4,11 @@ use super::Admin;
 use super::control::unexpected;
 use crate::error::ClientError;
 use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
-use ottla_types::tier::{Restore, RestoreState, TierRequest, TierResponse, TieredPartition};
+use ottla_types::ErrorCode;
+use ottla_types::tier::{Restore, RestoreState, TakeOverPreview, TierRequest, TierResponse, TieredPartition};
 
 impl Admin {
-    /// The tiered partitions that one broker leads. A broker of 0.4.0 or earlier answers `INVALID_REQUEST`.
+    /// The tiered partitions that one broker leads.
     pub async fn tiered_partitions(
         &self,
         broker: i32,
@@ -15,9 +16,11 @@ impl Admin {
     ) -> Result<Vec<TieredPartition>, ClientError> {
         let what = format!("the tiered partitions of broker {broker}");
         let request = TierRequest::Describe { topic: topic.map(str::to_owned) };
-        match self.ask_broker(broker, &what, AdminRequest::Tier(request)).await? {
-            AdminResponse::Tier(TierResponse::Partitions(partitions)) => Ok(partitions),
-            other => Err(unexpected(&what, &other)),
+        match self.ask_broker(broker, &what, AdminRequest::Tier(request)).await {
+            Ok(AdminResponse::Tier(TierResponse::Partitions(partitions))) => Ok(partitions),
+            // A broker of 0.4.0 or earlier does not know the request, and has no tiered partitions.
+            Err(error) if error.code() == Some(ErrorCode::InvalidRequest) => Ok(Vec::new()),
+            other => Err(unexpected(&what, &other?)),
         }
     }
 
@@ -38,6 +41,24 @@ impl Admin {
         match self.ask_first_broker(WHAT, TierRequest::TakeOver { force }).await? {
             AdminResponse::Tier(TierResponse::Done {}) => Ok(()),
             other => Err(unexpected(WHAT, &other)),
+        }
+    }
+
+    /// What [`Self::take_over_bucket`] would find. This changes nothing.
+    pub async fn preview_take_over(&self) -> Result<TakeOverPreview, ClientError> {
+        const WHAT: &str = "the bucket";
+        match self.ask_first_broker(WHAT, TierRequest::PreviewTakeOver {}).await? {
+            AdminResponse::Tier(TierResponse::TakeOverPreview(preview)) => Ok(preview),
+            other => Err(unexpected(WHAT, &other)),
+        }
+    }
+
+    /// Describes some records in the bucket that a leader at `broker` lacks, if there are any.
+    pub async fn compare_with_bucket(&self, broker: i32) -> Result<Option<String>, ClientError> {
+        let what = format!("the tiered partitions of broker {broker}");
+        match self.ask_broker(broker, &what, AdminRequest::Tier(TierRequest::Compare {})).await? {
+            AdminResponse::Tier(TierResponse::Compared { loss }) => Ok(loss),
+            other => Err(unexpected(&what, &other)),
         }
     }
 

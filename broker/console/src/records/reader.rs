@@ -159,11 +159,7 @@ impl Reader {
         let partition =
             topic.partitions.iter().find(|partition| partition.index == index && partition.leader >= 0);
         let leader = partition.ok_or_else(|| Error::unavailable("The partition has no leader."))?.leader;
-        let tiered = match self.admin.tiered_partitions(leader, Some(&self.topic)).await {
-            // A broker of 0.4.0 or earlier has no tiered partitions.
-            Err(error) if error.code() == Some(ErrorCode::InvalidRequest) => Vec::new(),
-            described => described?,
-        };
+        let tiered = self.admin.tiered_partitions(leader, Some(&self.topic)).await?;
         Ok(tiered.iter().any(|led| led.partition == index && offset < led.local_start_offset))
     }
 

@@ -208,11 +208,20 @@ fn the_bytes_of_level_9_are_still_read_and_written() {
         restored_ends: vec![3, 4],
     };
     let restore = RestoreStage::Finished as i32;
-    let claim =
-        BucketClaim { root: "r".into(), number: 3, token: 5, generation: 4, is_confirmed: true, restore };
+    let claim = BucketClaim {
+        root: "r".into(),
+        number: 3,
+        token: 5,
+        generation: 4,
+        is_confirmed: true,
+        restore,
+        ..BucketClaim::default()
+    };
     let records = [tier.into(), claim.into()];
     assert_eq!(decode(Bytes::from_static(LEVELS[8])).unwrap(), records);
     assert_eq!(encode(&records), LEVELS[8]);
+    let forced = BucketClaim { is_forced: true, checkpoint: 6, ..BucketClaim::default() };
+    assert_eq!(forced.encode_to_vec(), [0x38, 1, 0x40, 6]);
 }
 
 #[test]

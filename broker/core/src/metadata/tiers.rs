@@ -53,6 +53,12 @@ pub struct BucketClaim {
     pub is_confirmed: bool,
     #[prost(enumeration = "RestoreStage", tag = "6")]
     pub restore: i32,
+    /// Leaders may remove the records of earlier owners that their logs lack.
+    #[prost(bool, tag = "7")]
+    pub is_forced: bool,
+    /// A counter that rises here before it rises in the bucket. A higher one there shows that the metadata is old.
+    #[prost(uint64, tag = "8")]
+    pub checkpoint: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]

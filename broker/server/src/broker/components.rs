@@ -83,6 +83,7 @@ impl Base {
             metadata: self.metadata.clone(),
             registration: self.registration.clone(),
             replicas: self.replicas.clone(),
+            peers: self.peers.clone(),
             dirs: self.dirs.clone(),
             disk: host.disk.clone(),
         };

@@ -1,5 +1,6 @@
 //! Finds out what this broker may do in the bucket; see [`ottla_tier::owner`].
 
+use super::checkpoints::Age;
 use super::{Failure, Tier};
 use crate::network::LogLimit;
 use crate::replicas::topic_settings::is_cleanup_paused;
@@ -13,6 +14,8 @@ use tokio::time::sleep;
 
 const MAX_CHECK_INTERVAL_MS: u64 = 60_000;
 const IS_A_COPY: &str = "the cluster was restored or recovered, and its original may still be running";
+const IS_OUTDATED: &str =
+    "the cluster was started from old snapshots of its volumes, or a copy of it is running";
 const IS_SUPERSEDED: &str = "another cluster owns its folder in the bucket";
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -97,7 +100,7 @@ impl Tier {
             }
             let is_needed = image.tiered_topics().next().is_some() || !image.retired_tiers().is_empty();
             if is_needed && self.is_first_broker() {
-                self.submit(TierCommand::Claim { number: 1 }).await?;
+                self.submit(TierCommand::Claim { number: 1, is_forced: false }).await?;
             }
             return Ok(Rights::Unknown);
         };
@@ -117,12 +120,16 @@ impl Tier {
             }
             _ if !is_valid => Ok(Rights::ReadOnly(IS_A_COPY)),
             Standing::Superseded => Ok(Rights::ReadOnly(IS_SUPERSEDED)),
-            Standing::Owner if claim.is_confirmed => self.probe().await.map(|()| Rights::Owner(claim.number)),
+            Standing::Owner if claim.is_confirmed => match self.age_of(claim).await? {
+                Age::Current => self.probe().await.map(|()| Rights::Owner(claim.number)),
+                Age::Outdated => Ok(Rights::ReadOnly(IS_OUTDATED)),
+                Age::Unknown => Ok(self.rights()),
+            },
             Standing::Owner | Standing::Absent => Ok(Rights::Unknown),
         }
     }
 
-    async fn probe(&self) -> Result<(), TierError> {
+    pub(super) async fn probe(&self) -> Result<(), TierError> {
         if !self.access.lock().is_probed {
             let folder = format!("probes/{}-{}", self.broker.dirs.cluster_id(), self.broker.config.node_id);
             // The same name in each attempt leaves only one object if the right to delete is missing.
@@ -133,41 +140,13 @@ impl Tier {
     }
 
     /// Only one broker writes the token. If each did, brokers with different buckets would not notice.
-    async fn confirm_claim(&self, claim: &BucketClaim) -> Result<Standing, TierError> {
+    pub(super) async fn confirm_claim(&self, claim: &BucketClaim) -> Result<Standing, TierError> {
         self.probe().await?;
         let standing = owner::claim(&*self.bucket, &claim.root, claim.number, claim.token).await?;
         if standing == Standing::Owner {
             self.submit(TierCommand::ConfirmClaim { token: claim.token }).await?;
         }
         Ok(standing)
-    }
-
-    /// Makes this cluster the owner of its folder, unless it is that already.
-    pub async fn take_over(&self, force: bool) -> Result<(), TierError> {
-        let image = self.broker.metadata.image();
-        let claim = image
-            .bucket_claim()
-            .ok_or_else(|| TierError::unavailable("the cluster has never had a tiered topic"))?;
-        if self.check_ownership().await.is_ok() {
-            return Ok(());
-        }
-        self.probe().await?;
-        if !force && let Some(loss) = self.loss_by_takeover(&image).await? {
-            return Err(TierError::Unavailable(format!(
-                "{loss}. Restore a new cluster to keep them, or run `ottla cluster take-over --execute --force` to \
-                 remove them"
-            )));
-        }
-        let latest = owner::latest(&*self.bucket, &claim.root).await?;
-        // If the bucket has lost its owners, the numbers must still exceed those in the manifests.
-        let number = latest.max(claim.number.saturating_sub((!claim.is_confirmed).into())) + 1;
-        self.submit(TierCommand::Claim { number }).await?;
-        let claim =
-            self.broker.metadata.image().valid_bucket_claim().filter(|claim| claim.number == number).cloned();
-        match claim {
-            Some(claim) if self.confirm_claim(&claim).await? == Standing::Owner => Ok(()),
-            _ => Err(TierError::unavailable("another cluster has taken over at the same time")),
-        }
     }
 
     /// Asks the bucket whether this cluster is its owner at this moment.

@@ -13,6 +13,8 @@ use std::sync::Arc;
 
 /// A restore can vouch for a partition only up to the last report, so even an idle broker writes one this often.
 const PROGRESS_INTERVAL_MS: u64 = 3_600_000;
+/// The first broker does not see the uploads of the others, so it raises the checkpoint this often even if it is idle.
+const CHECKPOINT_INTERVAL_MS: u64 = 3_600_000;
 
 /// What this broker has written as one owner.
 #[derive(Debug, Default)]
@@ -23,6 +25,8 @@ struct Written {
     progress: Option<u64>,
     progress_ms: u64,
     coordinators: Cursors,
+    checkpoint_ms: u64,
+    puts_at_checkpoint: u64,
 }
 
 fn hash_of(content: impl Hash) -> Option<u64> {
@@ -50,6 +54,7 @@ impl Tier {
                 self.back_up_metadata(&mut written).await,
                 self.back_up_progress(&mut written).await,
                 self.back_up_coordinators(owner, &mut written.coordinators).await,
+                self.raise_checkpoint_if_due(&mut written).await,
             ];
             let result: Result<(), TierError> = results.into_iter().collect();
             if let Err(error) = &result
@@ -70,6 +75,20 @@ impl Tier {
 
     pub(super) async fn delete_outdated(&self, subject: &Subject) -> Result<(), TierError> {
         self.delete_as_owner(subject.outdated(&*self.bucket).await?).await
+    }
+
+    async fn raise_checkpoint_if_due(&self, written: &mut Written) -> Result<(), TierError> {
+        let now_ms = self.broker.clock.now_ms();
+        let puts = self.bucket.put_count();
+        let is_due =
+            puts > written.puts_at_checkpoint || now_ms >= written.checkpoint_ms + CHECKPOINT_INTERVAL_MS;
+        if is_due && self.is_first_broker() {
+            self.raise_checkpoint().await?;
+            written.checkpoint_ms = now_ms;
+            // The checkpoint is a write too.
+            written.puts_at_checkpoint = puts + 1;
+        }
+        Ok(())
     }
 
     async fn back_up_metadata(&self, written: &mut Written) -> Result<(), TierError> {
@@ -109,7 +128,12 @@ impl Tier {
         let mut offsets = Vec::new();
         for log in self.all_logs() {
             let Some(led) = log.status.lock().led.clone() else { continue };
-            offsets.push((log.serial, led.high_watermark, led.tiered_end_offset));
+            offsets.push((
+                log.serial,
+                led.high_watermark,
+                led.tiered_end_offset,
+                led.complete_until.is_some(),
+            ));
             partitions.push(PartitionProgress {
                 topic_id: log.replica.id.topic_id.0.as_bytes().to_vec(),
                 partition: led.partition,

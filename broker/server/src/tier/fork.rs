@@ -9,7 +9,7 @@ use ottla_records::{BatchHeader, RecordBatch};
 use ottla_storage::cache_only;
 use ottla_tier::TierError;
 use ottla_tier::manifest::{Entry, Manifest};
-use ottla_tier::reconcile::LocalLog;
+use ottla_tier::reconcile::{self, LocalLog};
 use ottla_types::Offset;
 use std::sync::Arc;
 
@@ -21,17 +21,13 @@ impl Tier {
         manifest: &Manifest,
         local: &LocalLog,
     ) -> Result<Offset, TierError> {
-        let mut end = manifest.history().common_end(&local.history);
+        let mut end = reconcile::common_end(manifest, local);
         while end > local.local_start_offset.max(manifest.start_offset) {
             match self.differing_object(log, manifest, end - 1).await {
                 Ok(Some(entry)) => end = entry.base_offset.max(local.local_start_offset),
                 Ok(None) => break,
                 Err(damage @ TierError::Damaged(_)) => {
-                    // Another leader's retention may have deleted the object since the manifest was read.
-                    if self.load_manifest(log).await?.number != manifest.number {
-                        return Err(TierError::Fenced);
-                    }
-                    log.note_damage(end - 1, &damage);
+                    self.confirm_damage(log, manifest, end - 1, &damage).await?;
                     break;
                 }
                 Err(error) => return Err(error),

@@ -9,7 +9,7 @@ use crate::replicas::partition::ReplicaState;
 use ottla_core::fail_point;
 use ottla_storage::Log;
 use ottla_tier::collect::{self, MAX_NAMES};
-use ottla_tier::manifest::{Manifest, Retention};
+use ottla_tier::manifest::{Author, Manifest, Retention};
 use ottla_tier::writer::Writer;
 use ottla_tier::{TierError, reconcile};
 use ottla_types::{Offset, TimestampMs};
@@ -70,8 +70,8 @@ impl Tier {
             return Err(TierError::Fenced);
         }
         let local = log.local()?;
-        let stored_end = manifest.end_offset;
         let matching_end = self.matching_end(log, &manifest, &local).await?;
+        let foreign = reconcile::foreign_offsets(&manifest, &local, matching_end);
         let is_same_owner = owner == Some(manifest.author.owner);
         let start_offset =
             reconcile::fit(&mut manifest, &local, matching_end, is_same_owner, self.pages(log)).await?;
@@ -101,17 +101,37 @@ impl Tier {
             log.status.lock().is_open = true;
             return Ok(None);
         };
+        if let Some(offsets) = &foreign
+            && !self.may_remove_foreign(log, manifest.author, owner)?
+        {
+            log.set_view(Arc::new(manifest));
+            return Err(TierError::Diverged(offsets.clone()));
+        }
         if manifest.number == 0 {
             manifest.collected_at = clock.wall_ms();
         }
         let writer = Writer::claim(&log.folder, &manifest, log.author(owner), || clock.now_ms()).await?;
-        if manifest.end_offset < stored_end {
-            let offsets = manifest.end_offset..stored_end;
+        if let Some(offsets) = foreign {
             tracing::warn!(replica = %log.replica, ?offsets, "dropped records from the bucket that the leader's log does not have");
         }
         publish(log, writer.manifest())?;
         log.status.lock().is_open = true;
         Ok(Some(writer))
+    }
+
+    /// The bucket has only committed records. A leader can rightly lack some after an unclean election, here or at the
+    /// source of a mirror. Otherwise they belong to another history, which only an administrator may give up.
+    fn may_remove_foreign(&self, log: &RemoteLog, author: Author, owner: u32) -> Result<bool, TierError> {
+        if author.owner < owner {
+            let image = self.broker.metadata.image();
+            return Ok(image
+                .valid_bucket_claim()
+                .is_some_and(|claim| claim.number == owner && claim.is_forced));
+        }
+        log.with_log(|state, local| {
+            let was_mirrored = local.writable_epoch().is_some_and(|epoch| author.leader_epoch < epoch.0);
+            state.tier.must_resume || state.mirrored.is_some() || was_mirrored
+        })
     }
 }
 

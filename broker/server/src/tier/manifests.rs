@@ -9,7 +9,7 @@ use ottla_tier::{Bucket, TierError};
 use ottla_types::{TopicId, TopicIdPartition};
 use std::sync::Arc;
 
-const CONCURRENT_REQUESTS: usize = 32;
+pub(super) const CONCURRENT_REQUESTS: usize = 32;
 
 #[derive(Clone)]
 struct TieredTopic {
@@ -47,6 +47,30 @@ pub(super) fn load_manifests(
     root: &str,
     image: &Image,
 ) -> BoxStream<'static, Result<(TopicIdPartition, Manifest), TierError>> {
+    let partitions = list_partitions(bucket, root, image);
+    partitions.map_ok(|(topic, partition)| topic.load(partition)).try_buffered(CONCURRENT_REQUESTS).boxed()
+}
+
+/// The name of a partition that one of the image's topics has only in the bucket.
+pub(super) async fn unknown_partition(
+    bucket: Arc<dyn Bucket>,
+    root: &str,
+    image: &Image,
+) -> Result<Option<String>, TierError> {
+    let mut partitions = list_partitions(bucket, root, image);
+    while let Some((topic, partition)) = partitions.try_next().await? {
+        if partition >= topic.known_partitions {
+            return Ok(Some(format!("{}-{partition}", topic.name)));
+        }
+    }
+    Ok(None)
+}
+
+fn list_partitions(
+    bucket: Arc<dyn Bucket>,
+    root: &str,
+    image: &Image,
+) -> BoxStream<'static, Result<(TieredTopic, i32), TierError>> {
     let mut topics = Vec::new();
     for topic in image.topics().values() {
         let Some(tier_id) = image.tier_id(topic.id) else { continue };
@@ -60,7 +84,5 @@ pub(super) fn load_manifests(
         });
     }
     let listed = stream::iter(topics).map(TieredTopic::partitions).buffered(CONCURRENT_REQUESTS);
-    let partitions =
-        listed.map_ok(|partitions| stream::iter(partitions).map(Ok::<_, TierError>)).try_flatten();
-    partitions.map_ok(|(topic, partition)| topic.load(partition)).try_buffered(CONCURRENT_REQUESTS).boxed()
+    listed.map_ok(|partitions| stream::iter(partitions).map(Ok)).try_flatten().boxed()
 }

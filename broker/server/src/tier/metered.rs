@@ -56,6 +56,10 @@ impl MeteredBucket {
         }
     }
 
+    pub fn put_count(&self) -> u64 {
+        self.puts.requests.load(Relaxed)
+    }
+
     pub fn write_metrics(&self, out: &mut Exposition) {
         let all =
             [("put", &self.puts), ("get", &self.gets), ("list", &self.lists), ("delete", &self.deletes)];

@@ -6,6 +6,7 @@
 mod access;
 mod backups;
 mod cache;
+mod checkpoints;
 mod coordinators;
 mod fork;
 mod leader;
@@ -30,6 +31,7 @@ use crate::process::clock::Clock;
 use crate::replicas::quota::Quota;
 use crate::replicas::remote::Stamp;
 use crate::replicas::{Partition, Replicas};
+use crate::rpc::Peers;
 use access::Access;
 use cache::Cache;
 use metered::MeteredBucket;
@@ -61,6 +63,7 @@ pub struct Dependencies {
     pub metadata: Arc<Metadata>,
     pub registration: Arc<Registration>,
     pub replicas: Arc<Replicas>,
+    pub peers: Arc<Peers>,
     pub dirs: Arc<LogDirs>,
     pub disk: Arc<dyn Disk>,
 }

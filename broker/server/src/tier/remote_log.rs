@@ -167,6 +167,22 @@ impl Tier {
         Ok(manifest)
     }
 
+    /// Reports damage in `manifest`, unless a leader may have removed the object since the manifest was read.
+    pub(super) async fn confirm_damage(
+        &self,
+        log: &RemoteLog,
+        manifest: &Manifest,
+        offset: Offset,
+        damage: &TierError,
+    ) -> Result<(), TierError> {
+        let latest = self.load_manifest(log).await?;
+        if latest.start_offset > manifest.start_offset || latest.author != manifest.author {
+            return Err(TierError::Fenced);
+        }
+        log.note_damage(offset, damage);
+        Ok(())
+    }
+
     /// Replaces the view `outdated` by a later one. Concurrent callers share the requests.
     pub(super) async fn renew_view(
         &self,

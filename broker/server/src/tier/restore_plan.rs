@@ -105,7 +105,13 @@ impl Tier {
             warnings: [stored.omissions, steps.warnings].concat(),
         };
         plan.topics.sort_by(|a, b| a.name.cmp(&b.name));
-        plan.warnings.extend(self.unknown_folders(root, &backup).await?);
+        let unknown = self.unknown_folders(root, &backup).await?;
+        if !unknown.is_empty() {
+            let examples: Examples = unknown.into_iter().collect();
+            plan.warnings.push(format!(
+                "The backup knows no topic for these folders, which are neither restored nor deleted: {examples}."
+            ));
+        }
         Ok((plan, steps.commands))
     }
 
@@ -157,11 +163,11 @@ impl Tier {
         Ok(counts.into_iter().sum())
     }
 
-    async fn unknown_folders(&self, root: &str, backup: &Image) -> Result<Option<String>, TierError> {
+    pub(super) async fn unknown_folders(&self, root: &str, image: &Image) -> Result<Vec<String>, TierError> {
         let mut folders: BTreeSet<String> =
             self.bucket.folders(&names::topics_folder(root)).await?.into_iter().collect();
-        let enabled = backup.tiered_topics().filter_map(|topic| Some((topic, backup.tier_id(topic)?)));
-        for (topic, tier_id) in enabled.chain(backup.retired_tiers().iter().copied()) {
+        let enabled = image.tiered_topics().filter_map(|topic| Some((topic, image.tier_id(topic)?)));
+        for (topic, tier_id) in enabled.chain(image.retired_tiers().iter().copied()) {
             folders.remove(&names::topic_folder(root, topic, tier_id));
         }
         let mut unknown = Vec::new();
@@ -171,8 +177,7 @@ impl Tier {
                 unknown.push(folder);
             }
         }
-        let examples: Examples = unknown.iter().cloned().collect();
-        Ok((!unknown.is_empty()).then(|| format!("The backup knows no topic for these folders, which are neither restored nor deleted: {examples}.")))
+        Ok(unknown)
     }
 }
 

@@ -29,11 +29,7 @@ impl Tier {
     ) -> Result<ProducerStates, TierError> {
         match self.replay_producers(log, manifest, offset).await {
             Err(damage @ TierError::Damaged(_)) => {
-                // The leader's retention may have deleted the object since the manifest was read.
-                if self.load_manifest(log).await?.start_offset > manifest.start_offset {
-                    return Err(TierError::Fenced);
-                }
-                log.note_damage(offset - 1, &damage);
+                self.confirm_damage(log, manifest, offset - 1, &damage).await?;
                 Ok(ProducerStates::default())
             }
             replayed => replayed,
@@ -120,6 +116,8 @@ impl Tier {
         match self.open(&log, manifest.clone(), self.rights().owner()).await {
             // The local records are later than all in the bucket. The leader reports the gap between them.
             Err(TierError::Damaged(_)) if log.with_log(|_, local| local.has_remote_records())? => {}
+            // The replica can lead without uploading, and reports that too.
+            Err(TierError::Diverged(_)) => {}
             opened => *log.writer.lock().await = opened?,
         }
         self.end_transactions(&log, &manifest).await?;
@@ -137,7 +135,7 @@ impl Tier {
         local: &LocalLog,
     ) -> Result<Arc<RemoteLog>, TierError> {
         let mut base = self.base_at(log, manifest, manifest.end_offset).await?;
-        let common_end = manifest.history().common_end(&local.history);
+        let common_end = self.matching_end(log, manifest, local).await?;
         if local.is_attached && local.start_offset <= common_end {
             // The manifest may not have the latest DeleteRecords.
             base.log_start_offset = base.log_start_offset.max(local.start_offset);

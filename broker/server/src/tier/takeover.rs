@@ -1,40 +1,140 @@
-//! Finds out whether a takeover would remove records from the bucket.
+//! Makes the cluster the owner of its folder, and finds out beforehand which records that would cost.
+//!
+//! The comparison cannot exclude a later upload. That is safe, because leaders remove no records of an earlier owner
+//! unless the takeover was forced.
 
 use super::Tier;
-use super::manifests::load_manifests;
-use futures::TryStreamExt;
+use super::checkpoints::Age;
+use super::manifests::{CONCURRENT_REQUESTS, unknown_partition};
+use crate::replicas::Partition;
+use futures::{StreamExt, TryStreamExt, future, stream};
+use ottla_client::{Admin, Client, ClientError, ClientOptions};
+use ottla_core::controller::TierCommand;
 use ottla_core::metadata::Image;
-use ottla_tier::TierError;
+use ottla_core::metadata::record::BucketClaim;
 use ottla_tier::owner::{self, Standing};
+use ottla_tier::{TierError, reconcile};
+use ottla_types::tier::TakeOverPreview;
+use std::sync::Arc;
+
+fn claim_of(image: &Image) -> Result<&BucketClaim, TierError> {
+    image.bucket_claim().ok_or_else(|| TierError::unavailable("the cluster has never had a tiered topic"))
+}
 
 impl Tier {
-    /// Describes the records at risk. A recovered cluster has not recorded where it parted from its original, and so
-    /// finds none.
-    pub(super) async fn loss_by_takeover(&self, image: &Image) -> Result<Option<String>, TierError> {
-        let Some(claim) = image.bucket_claim() else { return Ok(None) };
-        let is_drill = claim.number == 0;
-        if !is_drill {
-            let standing = owner::standing(&*self.bucket, &claim.root, claim.number, claim.token).await?;
+    pub async fn take_over(&self, is_forced: bool) -> Result<(), TierError> {
+        if !is_forced {
+            let preview = self.preview_take_over().await?;
+            if let Some(loss) = preview.loss {
+                return Err(TierError::Unavailable(format!(
+                    "{loss}. Restore a new cluster to keep those records, or run `ottla cluster take-over --execute \
+                     --force` to give them up"
+                )));
+            }
+            if preview.is_owner {
+                return Ok(());
+            }
+        }
+        let earlier = claim_of(&self.broker.metadata.image())?.clone();
+        self.probe().await?;
+        let latest = owner::latest(&*self.bucket, &earlier.root).await?;
+        // If the bucket has lost its owners, the numbers must still exceed those in the manifests.
+        let number = latest.max(earlier.number.saturating_sub((!earlier.is_confirmed).into())) + 1;
+        self.submit(TierCommand::Claim { number, is_forced }).await?;
+        let claim =
+            self.broker.metadata.image().valid_bucket_claim().filter(|claim| claim.number == number).cloned();
+        match claim {
+            Some(claim) if self.confirm_claim(&claim).await? == Standing::Owner => Ok(()),
+            _ => Err(TierError::unavailable("another cluster has taken over at the same time")),
+        }
+    }
+
+    pub async fn preview_take_over(&self) -> Result<TakeOverPreview, TierError> {
+        let image = self.broker.metadata.image();
+        let claim = claim_of(&image)?;
+        // A drill has the number 0, which is absent.
+        let standing = owner::standing(&*self.bucket, &claim.root, claim.number, claim.token).await?;
+        if standing == Standing::Superseded {
             let loss =
                 "another cluster has become the owner, and may have uploaded records that this one lacks";
-            return Ok((standing == Standing::Superseded).then(|| loss.to_owned()));
+            return Ok(TakeOverPreview { is_owner: false, loss: Some(loss.to_owned()) });
         }
-        let mut manifests = load_manifests(self.bucket.clone(), &claim.root, image);
-        while let Some((id, manifest)) = manifests.try_next().await? {
-            let Some((topic, tier)) = image.topic(id.topic_id).zip(image.latest_tier(id.topic_id)) else {
-                continue;
-            };
-            let restored_end = tier.restored_ends.get(id.partition as usize).copied().unwrap_or(0);
-            if manifest.end_offset > restored_end {
-                return Ok(Some(format!(
-                    "the owner has uploaded records since this cluster was restored, such as the offsets \
-                     {restored_end} to {} of {}-{}",
-                    manifest.end_offset - 1,
-                    topic.name,
-                    id.partition
-                )));
+        let is_owner = standing == Standing::Owner
+            && image.valid_bucket_claim().is_some()
+            && self.age_of(claim).await? == Age::Current;
+        let mut loss = self.compare_led_partitions().await?;
+        if loss.is_none() {
+            let compared = self.compare_at_other_brokers(&image).await;
+            loss = compared.map_err(TierError::unavailable)?;
+        }
+        if loss.is_none() && !is_owner {
+            loss = self.find_unknown_records(&image).await?;
+        }
+        Ok(TakeOverPreview { is_owner, loss })
+    }
+
+    /// These records stay in the bucket, but the new owner's backups will not lead a restore to them.
+    async fn find_unknown_records(&self, image: &Image) -> Result<Option<String>, TierError> {
+        let root = image.bucket_root();
+        if let Some(partition) = unknown_partition(self.bucket.clone(), root, image).await? {
+            return Ok(Some(format!("the bucket has the partition {partition}, which this cluster lacks")));
+        }
+        let folder = self.unknown_folders(root, image).await?.pop();
+        Ok(folder
+            .map(|folder| format!("the bucket has a topic that this cluster lacks, in the folder {folder}")))
+    }
+
+    async fn compare_at_other_brokers(&self, image: &Image) -> Result<Option<String>, ClientError> {
+        let config = &self.broker.config;
+        let others = image.data_brokers().filter(|broker| !broker.fenced && broker.id != config.node_id);
+        let others: Vec<i32> = others.map(|broker| broker.id.0).collect();
+        if others.is_empty() {
+            return Ok(None);
+        }
+        let address =
+            config.endpoint(&config.inter_broker_listener).map(|at| at.address()).unwrap_or_default();
+        let options = self.broker.peers.data.connector.secure(&ClientOptions::default());
+        let admin = Admin::new(Client::connect(&address, options).await?);
+        let asked: Vec<_> = others.into_iter().map(|broker| admin.compare_with_bucket(broker)).collect();
+        Ok(future::try_join_all(asked).await?.into_iter().flatten().next())
+    }
+
+    /// Describes some records in the bucket that a leader at this broker lacks.
+    pub async fn compare_led_partitions(&self) -> Result<Option<String>, TierError> {
+        let mut replicas: Vec<Arc<Partition>> = Vec::new();
+        for id in self.broker.metadata.image().tiered_topics() {
+            if let Some(topic) = self.broker.replicas.topic_by_id(id) {
+                replicas.extend(topic.partitions());
+            }
+        }
+        let mut losses =
+            stream::iter(replicas).map(|replica| self.compare(replica)).buffered(CONCURRENT_REQUESTS);
+        while let Some(loss) = losses.try_next().await? {
+            if loss.is_some() {
+                return Ok(loss);
             }
         }
         Ok(None)
+    }
+
+    /// A recovering replica does not lead yet. It will first take from the bucket what it lacks.
+    async fn compare(&self, replica: Arc<Partition>) -> Result<Option<String>, TierError> {
+        let stamp = {
+            let state =
+                replica.lock_unless_hung().ok_or_else(|| TierError::unavailable("a log directory hangs"))?;
+            state.leader().ok().and_then(|_| state.stamp(&*state.log().ok()?))
+        };
+        let Some(stamp) = stamp else { return Ok(None) };
+        let log = self.log_of(&replica, stamp);
+        let manifest = self.load_manifest(&log).await?;
+        let local = log.local()?;
+        let matching_end = self.matching_end(&log, &manifest, &local).await?;
+        Ok(reconcile::foreign_offsets(&manifest, &local, matching_end).map(|offsets| {
+            format!(
+                "the bucket has records that this cluster lacks, such as the offsets {} to {} of {replica}",
+                offsets.start,
+                offsets.end - 1
+            )
+        }))
     }
 }

@@ -1,6 +1,7 @@
 mod fencing;
 mod manifests;
 mod objects;
+mod reconcile;
 
 use crate::history::History;
 use crate::manifest::{Author, Entry, Manifest, PageCache, Pages};

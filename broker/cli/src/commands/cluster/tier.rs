@@ -153,13 +153,22 @@ fn print_plan(plan: RestorePlan) -> std::io::Result<()> {
 }
 
 pub(super) async fn take_over(args: TakeOverArgs) -> anyhow::Result<()> {
-    if !args.execute {
-        output::line("The cluster that owns the bucket now could no longer upload or delete.")?;
-        output::line(
-            "Records that it has uploaded, and that this cluster lacks, would be removed from the bucket.",
-        )?;
-        return Ok(output::line("Nothing was changed. Add --execute to take over.")?);
+    let admin = args.connect.admin_with_quorum().await?;
+    if args.execute {
+        admin.take_over_bucket(args.force).await?;
+        return Ok(output::line("This cluster owns the bucket.")?);
     }
-    args.connect.admin_with_quorum().await?.take_over_bucket(args.force).await?;
-    Ok(output::line("This cluster owns the bucket.")?)
+    let preview = admin.preview_take_over().await?;
+    output::line(if preview.is_owner {
+        "This cluster owns the bucket already."
+    } else {
+        "The cluster that owns the bucket now could no longer upload or delete."
+    })?;
+    if let Some(loss) = preview.loss {
+        output::line(&format!("Warning: {loss}."))?;
+        output::line("Nothing was changed. Add --execute --force to take over and give up those records.")?;
+    } else if !preview.is_owner {
+        output::line("Nothing was changed. Add --execute to take over.")?;
+    }
+    Ok(())
 }

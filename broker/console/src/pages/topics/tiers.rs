@@ -8,7 +8,6 @@ use maud::{Markup, html};
 use ottla_admin::text;
 use ottla_client::tier::TieredPartition;
 use ottla_client::{PartitionDescription, TopicDescription};
-use ottla_types::ErrorCode;
 use std::collections::BTreeMap;
 
 type Cell = fn(&TieredPartition) -> Option<String>;
@@ -45,11 +44,7 @@ pub struct Tiers(BTreeMap<i32, Option<TieredPartition>>);
 impl Tiers {
     /// Returns `None` unless a broker says that the topic is tiered.
     pub async fn read(visit: &Visit, topic: &TopicDescription) -> Result<Option<Self>> {
-        let describe = async |id| match visit.admin().tiered_partitions(id, Some(&topic.name)).await {
-            // A broker of 0.4.0 or earlier has no tiered partitions.
-            Err(error) if error.code() == Some(ErrorCode::InvalidRequest) => Ok(Vec::new()),
-            described => described,
-        };
+        let describe = async |id| visit.admin().tiered_partitions(id, Some(&topic.name)).await;
         let answers = visit.ask_brokers(describe).await?;
         let mut described = BTreeMap::new();
         for (broker, partitions) in answers {

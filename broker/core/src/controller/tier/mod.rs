@@ -18,9 +18,16 @@ pub enum TierCommand {
     /// Chooses the token with which the cluster tries to become this owner of its folder.
     Claim {
         number: u32,
+        #[serde(default)]
+        is_forced: bool,
     },
     ConfirmClaim {
         token: u64,
+    },
+    /// Raises [`BucketClaim::checkpoint`].
+    Checkpoint {
+        token: u64,
+        checkpoint: u64,
     },
     /// The folder of a retired tier is empty.
     Purged {
@@ -57,10 +64,18 @@ impl Controller {
 
     fn apply_tier_command(&mut self, draft: &mut Draft, command: TierCommand) -> Result<(), ApiError> {
         match command {
-            TierCommand::Claim { number } => self.claim_bucket(draft, number),
+            TierCommand::Claim { number, is_forced } => self.claim_bucket(draft, number, is_forced),
             TierCommand::ConfirmClaim { token } => {
                 if let Some(claim) = self.image.valid_bucket_claim().filter(|claim| claim.token == token) {
                     draft.push(BucketClaim { is_confirmed: true, ..claim.clone() });
+                }
+            }
+            TierCommand::Checkpoint { token, checkpoint } => {
+                let claim = self.image.valid_bucket_claim();
+                if let Some(claim) =
+                    claim.filter(|claim| claim.token == token && claim.checkpoint < checkpoint)
+                {
+                    draft.push(BucketClaim { checkpoint, ..claim.clone() });
                 }
             }
             TierCommand::Purged { topic_id, tier_id } => {
@@ -93,7 +108,7 @@ impl Controller {
         Ok(())
     }
 
-    fn claim_bucket(&mut self, draft: &mut Draft, number: u32) {
+    fn claim_bucket(&mut self, draft: &mut Draft, number: u32, is_forced: bool) {
         if self.image.valid_bucket_claim().is_some_and(|claim| claim.number >= number) {
             return;
         }
@@ -104,6 +119,8 @@ impl Controller {
             generation: Generation::of_offset(self.image.offset()).0,
             is_confirmed: false,
             restore: self.image.restore_stage() as i32,
+            is_forced,
+            checkpoint: 0,
         });
     }
 

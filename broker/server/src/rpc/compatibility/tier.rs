@@ -9,7 +9,7 @@ pub(super) fn samples() -> Vec<Sample> {
     let tier = Some(RestoredTier { id: 7, end_offsets: vec![8] });
     let topics = vec![TopicToRestore { id: TOPIC_ID, layout: CreateTopic::with_defaults("t"), tier }];
     let commands = vec![
-        TierCommand::Claim { number: 2 },
+        TierCommand::Claim { number: 2, is_forced: false },
         TierCommand::ConfirmClaim { token: 3 },
         TierCommand::Purged { topic_id: TOPIC_ID, tier_id: 7 },
         TierCommand::Resumed { id: PARTITION, leader_epoch },
@@ -18,7 +18,10 @@ pub(super) fn samples() -> Vec<Sample> {
         TierCommand::RestoreTopics { topics, leader_epoch },
         TierCommand::FinishRestore,
     ];
+    let forced = Request::Tier(TierCommand::Claim { number: 2, is_forced: true });
+    let checkpoint = Request::Tier(TierCommand::Checkpoint { token: 3, checkpoint: 4 });
     vec![
+        sample("request.tier.owner", vec![forced, checkpoint]),
         sample("request.tier", Vec::from_iter(commands.into_iter().map(Request::Tier))),
         sample("reply.tier", vec![Reply::Tier(Ok(())), Reply::Tier(Err(error()))]),
     ]

@@ -108,7 +108,12 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         | AdminRequest::Mirror(MirrorRequest::Alter { .. } | MirrorRequest::HandOver { .. })
         | AdminRequest::AlterMovePlan { .. }
         | AdminRequest::ApproveProposal(_)
-        | AdminRequest::Tier(TierRequest::Restore(_) | TierRequest::TakeOver { .. })
+        | AdminRequest::Tier(
+            TierRequest::Restore(_)
+            | TierRequest::TakeOver { .. }
+            | TierRequest::PreviewTakeOver {}
+            | TierRequest::Compare {},
+        )
         | AdminRequest::Unregister { .. } => &[Operation::Alter],
     };
     let is_allowed = |operation| match request {

@@ -27,12 +27,18 @@ pub(super) async fn handle(context: &Context, request: TierRequest) -> AdminResp
             }
             tier.restore(restore).await.map(TierResponse::Restore)
         }
+        (TierRequest::PreviewTakeOver {}, Some(tier)) => {
+            Box::pin(tier.preview_take_over()).await.map(TierResponse::TakeOverPreview)
+        }
+        (TierRequest::Compare {}, Some(tier)) => {
+            tier.compare_led_partitions().await.map(|loss| TierResponse::Compared { loss })
+        }
         (TierRequest::TakeOver { force }, Some(tier)) => {
             context.audit_change(
                 "request take-over",
                 &format!("{}, force={force}", context.image().bucket_root()),
             );
-            tier.take_over(force).await.map(|()| TierResponse::Done {})
+            Box::pin(tier.take_over(force)).await.map(|()| TierResponse::Done {})
         }
     };
     result.map_or_else(|error| failed(ErrorCode::PolicyViolation, error.to_string()), AdminResponse::Tier)

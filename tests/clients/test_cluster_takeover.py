@@ -1,0 +1,126 @@
+"""Clusters whose bucket has records that they lack. Only a forced takeover gives those up."""
+
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from harness import partitions as at
+from harness import recovery
+from harness.tiers import EARLIEST_LOCAL, MARKS, wait_for_backups
+from harness.waiting import eventually
+
+pytestmark = MARKS
+
+
+def go_back(cluster, bucket, folder, deleted=0):
+    """Leaves a stopped broker that has the records "ab", and a bucket with "abcde" from the offset `deleted` on."""
+    broker = cluster.brokers[1]
+    cluster.topic("t")
+    cluster.write_remote("t", "ab")
+    broker.stop()
+    shutil.copytree(broker.data_dirs[0], folder / "snapshot")
+    broker.restart()
+    cluster.write_remote("t", "cde")
+    if deleted:
+        first = bucket.files("/objects/")[0]
+        assert at.delete_records(cluster, "t", deleted) == "NONE"
+        eventually(lambda: not first.exists())
+    wait_for_backups(bucket.files)
+    broker.stop()
+    recovery.restore(broker, folder / "snapshot")
+    return broker
+
+
+@pytest.mark.parametrize(("deleted", "written"), [(0, "x"), (0, "vwxyz"), (4, "x"), (4, "vwxyz"), (5, "vwxyz")])
+def test_an_old_snapshot_only_reads_and_keeps_its_new_records(start_tiered, bucket_dir, tmp_path, deleted, written):
+    cluster = start_tiered(bucket_dir.settings())
+    broker = go_back(cluster, bucket_dir, tmp_path, deleted)
+    files = bucket_dir.files()
+    broker.restart()
+    # The new records get the offsets and the leader epoch of those in the bucket.
+    at.write(cluster, "t", written)
+    cluster.wait_problem("old snapshots")
+    broker.stop()
+    broker.restart()
+    cluster.wait_problem("old snapshots")
+    assert bucket_dir.files() == files
+    if deleted == 5:
+        cluster.run("cluster take-over --execute")
+    else:
+        assert f"offsets {max(2, deleted)} to 4 of t-0" in cluster.run("cluster take-over --execute", status=1)
+        cluster.run("cluster take-over --execute --force")
+    cluster.wait_remote("t")
+    assert at.text(cluster, "t") == ("" if deleted else "ab") + written
+    cluster.wait_healthy()
+
+
+def test_an_old_snapshot_that_is_recovered_continues_at_the_end_of_the_bucket(start_tiered, bucket_dir, tmp_path):
+    cluster = start_tiered(bucket_dir.settings())
+    broker = go_back(cluster, bucket_dir, tmp_path)
+    broker.restart()
+    cluster.wait_problem("old snapshots")
+    broker.stop()
+    recovery.recover(broker, "--execute")
+    broker.restart()
+    assert at.text(cluster, "t") == "abcde"
+    cluster.run("cluster take-over --execute")
+    cluster.write_remote("t", "f")
+    assert at.text(cluster, "t") == "abcdef"
+
+
+def test_a_leader_removes_no_later_upload_if_the_checkpoints_show_nothing(start_tiered, bucket_dir, tmp_path):
+    cluster = start_tiered(bucket_dir.settings())
+    broker = go_back(cluster, bucket_dir, tmp_path)
+    for checkpoint in bucket_dir.files("/checkpoints/"):
+        checkpoint.unlink()
+    files = bucket_dir.files("/topics/")
+    broker.restart()
+    at.write(cluster, "t", "vwxyz")
+    cluster.wait_problem("offsets 2 to 4 that the leader's log lacks")
+    assert (bucket_dir.files("/topics/"), cluster.offset("t", EARLIEST_LOCAL)) == (files, 2)
+    assert at.text(cluster, "t") == "abvwxyz"
+    cluster.run("cluster take-over --execute", status=1)
+    cluster.run("cluster take-over --execute --force")
+    cluster.wait_remote("t")
+    assert at.text(cluster, "t") == "abvwxyz"
+
+
+def test_the_preview_compares_the_topics_and_the_leaders_of_all_brokers(start_tiered, bucket_dir):
+    live = start_tiered(bucket_dir.settings())
+    live.topic("t", partitions=3)
+    live.write_remote("t", "a")
+    wait_for_backups(bucket_dir.files)
+    assert live.run("cluster take-over").strip() == "This cluster owns the bucket already."
+    drill = start_tiered(bucket_dir.settings(), 3)
+    drill.run("cluster restore --execute")
+    assert [drill.values("t", partition) for partition in range(3)] == [["a"], [], []]
+    assert "Warning" not in drill.run("cluster take-over")
+
+    live.topic("new")
+    live.write_remote("new", "a")
+    assert "a topic that this cluster lacks" in drill.run("cluster take-over")
+    live.run("topic alter t --partitions 4")
+    live.write_remote("t", "a", 3)
+    assert "the partition t-3" in drill.run("cluster take-over")
+    elsewhere = next(index for index in range(3) if drill.partitions("t")[index]["LeaderId"] != 1)
+    live.write_remote("t", "b", elsewhere)
+    assert f"of t-{elsewhere}" in drill.run("cluster take-over")
+
+
+def test_an_upload_during_a_takeover_is_kept(start_tiered, bucket, proxied, bucket_proxy):
+    live = start_tiered(bucket.settings())
+    live.topic("t")
+    live.write_remote("t", "ab")
+    wait_for_backups(bucket.names)
+    drill = start_tiered(proxied | {"ottla.tier.collection.interval.ms": 500})
+    drill.run("cluster restore --execute")
+    drill.run("config delete brokers ottla.cleanup.paused")
+    at.write(drill, "t", "x")
+    with ThreadPoolExecutor() as pool, bucket_proxy.holding(lambda request: request.command == "PUT") as held:
+        takeover = pool.submit(drill.run, "cluster take-over --execute")
+        eventually(lambda: held)
+        live.write_remote("t", "c")
+    assert "owns the bucket" in takeover.result()
+    drill.wait_problem("offsets 2 to 2 that the leader's log lacks")
+    assert [at.text(live, "t"), at.text(drill, "t")] == ["abc", "abx"]
