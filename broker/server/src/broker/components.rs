@@ -75,7 +75,8 @@ impl Base {
         let Some(options) = config.bucket.clone().filter(|_| !is_controller_only) else { return Ok(self) };
         let bucket = match &host.bucket {
             Some(bucket) => bucket.clone(),
-            None => Arc::new(ottla_tier::store::Store::open(options)?),
+            // The store's thread inherits the long slices, so that a client's request can interrupt it.
+            None => Arc::new(ottla_runtime::with_long_slices(|| ottla_tier::store::Store::open(options))?),
         };
         let dependencies = tier::Dependencies {
             config: config.clone(),

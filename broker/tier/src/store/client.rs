@@ -85,7 +85,9 @@ fn open(options: &Options, credentials: &Credentials) -> Result<Arc<dyn ObjectSt
                 (AmazonS3ConfigKey::S3Endpoint, &options.endpoint),
                 (AmazonS3ConfigKey::Region, &options.region),
             ];
-            Arc::new(configured!(AmazonS3Builder::new(), "AWS_", overrides).with_bucket_name(bucket).build()?)
+            // Hashing the body would be most of an upload's CPU time, and every object has a checksum of its own.
+            let builder = AmazonS3Builder::new().with_unsigned_payload(true);
+            Arc::new(configured!(builder, "AWS_", overrides).with_bucket_name(bucket).build()?)
         }
         Cloud::Gcs => {
             let overrides = [(GoogleConfigKey::BaseUrl, &options.endpoint)];

@@ -27,7 +27,8 @@ const MIN_BYTES_PER_SECOND: usize = 256 << 10;
 /// S3 closes a connection that has been idle for about 20 seconds.
 const POOL_TIMEOUT: Duration = Duration::from_secs(15);
 const POOL_CONNECTIONS: usize = 16;
-const BUFFER_BYTES: usize = 256 << 10;
+/// Each piece of a response gets a new buffer. From 128 KiB on, the allocator would map fresh pages for every one.
+const BUFFER_BYTES: usize = 96 << 10;
 const MAX_ERROR_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone)]

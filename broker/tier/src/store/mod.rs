@@ -31,7 +31,8 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// For name lookups, and for the files of a directory that serves as the bucket.
 const BLOCKING_THREADS: usize = 8;
-const FILE_PIECE_BYTES: u64 = 256 << 10;
+const FILE_PIECE_BYTES: u64 = 96 << 10;
+const QUEUED_PIECES: usize = 3;
 
 /// The `ottla.tier.*` settings of the same names.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -126,7 +127,7 @@ impl Store {
         request: impl FnOnce(Arc<dyn ObjectStore>) -> BoxStream<'static, object_store::Result<T>> + Send + 'static,
     ) -> Pieces<T> {
         // The end is a message of its own, so that a thread that stops does not look like a complete response.
-        let (sender, receiver) = mpsc::channel::<Result<Option<T>, BucketError>>(1);
+        let (sender, receiver) = mpsc::channel::<Result<Option<T>, BucketError>>(QUEUED_PIECES);
         let clients = self.clients.clone();
         self.runtime.spawn(async move {
             let forward = async {
