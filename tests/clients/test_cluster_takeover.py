@@ -7,8 +7,10 @@ import pytest
 
 from harness import partitions as at
 from harness import recovery
-from harness.tiers import EARLIEST_LOCAL, MARKS, wait_for_backups
+from harness.tiers import EARLIEST, EARLIEST_LOCAL, MARKS, wait_for_backups
+from harness.transactions import code
 from harness.waiting import eventually
+from harness.wire import fetch
 
 pytestmark = MARKS
 
@@ -99,10 +101,10 @@ def test_the_preview_compares_the_topics_and_the_leaders_of_all_brokers(start_ti
 
     live.topic("new")
     live.write_remote("new", "a")
-    assert "a topic that this cluster lacks" in drill.run("cluster take-over")
+    assert "topics that this cluster lacks" in drill.run("cluster take-over")
     live.run("topic alter t --partitions 4")
     live.write_remote("t", "a", 3)
-    assert "the partition t-3" in drill.run("cluster take-over")
+    assert "such as t-3" in drill.run("cluster take-over")
     elsewhere = next(index for index in range(3) if drill.partitions("t")[index]["LeaderId"] != 1)
     live.write_remote("t", "b", elsewhere)
     assert f"of t-{elsewhere}" in drill.run("cluster take-over")
@@ -124,3 +126,109 @@ def test_an_upload_during_a_takeover_is_kept(start_tiered, bucket, proxied, buck
     assert "owns the bucket" in takeover.result()
     drill.wait_problem("offsets 2 to 2 that the leader's log lacks")
     assert [at.text(live, "t"), at.text(drill, "t")] == ["abc", "abx"]
+
+
+@pytest.mark.parametrize("deletion", ["records", "later records", "topic", "tiering"])
+def test_a_deletion_in_a_drill_reaches_the_bucket_only_by_force(start_tiered, bucket_dir, deletion):
+    live = start_tiered(bucket_dir.settings())
+    live.topic("t")
+    live.write_remote("t", "ab")
+    wait_for_backups(bucket_dir.files)
+    drill = start_tiered(bucket_dir.settings())
+    drill.run("cluster restore --execute")
+    at.write(drill, "t", "xy")
+    if deletion == "records":
+        assert at.delete_records(drill, "t", 1) == "NONE"
+    elif deletion == "later records":
+        assert at.delete_records(drill, "t", 4) == "NONE"
+        live.write_remote("t", "c")
+    elif deletion == "topic":
+        at.delete_topic(drill, "t")
+    else:
+        drill.run("config set topic/t remote.storage.enable=false remote.log.delete.on.disable=true")
+    assert "has deleted" in drill.run("cluster take-over --execute", status=1)
+
+
+@pytest.mark.parametrize("loss", ["manifest", "bucket", "takeover"])
+def test_a_forced_takeover_resumes_uploads_after_records_that_are_in_neither_tier(start_tiered, bucket_dir, loss):
+    cluster = start_tiered(bucket_dir.settings())
+    cluster.topic("t")
+    cluster.write_remote("t", "a")
+    if loss == "takeover":
+        wait_for_backups(bucket_dir.files)
+        drill = start_tiered(bucket_dir.settings())
+        drill.run("cluster restore --execute")
+        at.write(drill, "t", "xyz")
+    cluster.write_remote("t", "b")
+    cluster.brokers[1].stop()
+    if loss == "takeover":
+        drill.run("cluster take-over --execute --force")
+        drill.wait_remote("t")
+    else:
+        for path in bucket_dir.files() if loss == "bucket" else bucket_dir.files("/manifests/")[-1:]:
+            path.unlink()
+    cluster.brokers[1].restart()
+    at.write(cluster, "t", "c")
+    lost = "offsets 0 to 1" if loss == "bucket" else "offsets 1 to 1"
+    assert f"in neither tier, such as the {lost}" in cluster.run("cluster take-over --execute", status=1)
+    cluster.run("cluster take-over --execute --force")
+    cluster.wait_remote("t")
+    cluster.wait_problem(f"{lost} cannot be read")
+    assert cluster.offset("t", EARLIEST) == 0
+    with cluster.anyone() as wire:
+        eventually(lambda: code(fetch(wire, "t", 1)) == "KAFKA_STORAGE_ERROR")
+    assert at.delete_records(cluster, "t", 2) == "NONE"
+    assert at.text(cluster, "t") == "c"
+    cluster.wait_healthy()
+
+
+@pytest.mark.parametrize("deleted", [0, 2])
+def test_two_owners_with_the_same_leader_epochs_never_serve_each_others_records(start_tiered, bucket_dir, deleted):
+    live = start_tiered(bucket_dir.settings())
+    live.topic("t")
+    live.write_remote("t", "a")
+    wait_for_backups(bucket_dir.files)
+    first, second = start_tiered(bucket_dir.settings()), start_tiered(bucket_dir.settings())
+    for drill, records in [(first, "bc"), (second, "xyz")]:
+        drill.run("cluster restore --execute")
+        at.write(drill, "t", records)
+    first.run("cluster take-over --execute")
+    first.wait_remote("t")
+    assert "has become the owner" in second.run("cluster take-over --execute", status=1)
+    second.run("cluster take-over --execute --force")
+    second.wait_remote("t")
+    assert at.text(second, "t") == "axyz"
+    if deleted:
+        manifests = bucket_dir.files("/manifests/")
+        assert at.delete_records(second, "t", deleted) == "NONE"
+        eventually(lambda: bucket_dir.files("/manifests/") != manifests)
+
+    def assert_unreadable():
+        first.wait_problem("to 2 cannot be read")
+        with first.anyone() as wire:
+            eventually(lambda: code(fetch(wire, "t", 2)) == "KAFKA_STORAGE_ERROR")
+
+    first.brokers[1].kill()
+    first.brokers[1].restart()
+    at.write(first, "t", "d")
+    assert_unreadable()
+    first.run("cluster take-over --execute --force")
+    first.wait_remote("t")
+    assert_unreadable()
+    assert at.delete_records(first, "t", 3) == "NONE"
+    assert at.text(first, "t") == "d"
+
+
+def test_a_cluster_takes_its_bucket_back_from_a_restore_that_was_a_mistake(start_tiered, bucket_dir):
+    live = start_tiered(bucket_dir.settings())
+    live.topic("t")
+    live.write_remote("t", "ab")
+    wait_for_backups(bucket_dir.files)
+    mistake = start_tiered(bucket_dir.settings())
+    mistake.run("cluster restore --execute --take-over")
+    mistake.write_remote("t", "xyz")
+    at.write(live, "t", "c")
+    live.run("cluster take-over --execute --force")
+    live.wait_remote("t")
+    assert at.text(live, "t") == "abc"
+    live.wait_healthy()

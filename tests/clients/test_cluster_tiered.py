@@ -216,7 +216,7 @@ def test_a_mirror_compares_a_last_batch_that_is_only_in_the_bucket(start_tiered,
     source = start_tiered({})
     broker = source.brokers[1]
     for topic in ("same", "other"):
-        source.create(topic)
+        source.create(topic, 1, 1)
         at.write(source, topic, "a")
     broker.stop()
     shutil.copytree(broker.data_dirs[0], tmp_path / "snapshot")

@@ -2,8 +2,8 @@
 
 use crate::TierError;
 use crate::history::History;
-use crate::manifest::{Manifest, Pages};
-use ottla_types::{Offset, fail_point};
+use crate::manifest::{Author, Entry, Manifest, Pages};
+use ottla_types::{Offset, TimestampMs, fail_point};
 use std::ops::Range;
 
 /// A replica's log at one moment.
@@ -58,18 +58,60 @@ pub async fn fit(
     Ok(if knows_start { manifest.start_offset.max(log.start_offset) } else { manifest.start_offset })
 }
 
-/// Fails if some records of `start_offset..local_start_offset` are in neither tier.
+/// The offsets of `start_offset..local_start_offset` that are in neither tier.
+#[must_use]
+pub fn gap(manifest: &Manifest, start_offset: Offset, local_start_offset: Offset) -> Option<Range<Offset>> {
+    Some(manifest.end_offset.max(start_offset)..local_start_offset).filter(|offsets| !offsets.is_empty())
+}
+
+/// Fails if there is a [`gap`].
 pub fn check_coverage(
     manifest: &Manifest,
     start_offset: Offset,
     local_start_offset: Offset,
 ) -> Result<(), TierError> {
-    let first_missing = manifest.end_offset.max(start_offset);
-    if first_missing >= local_start_offset {
-        return Ok(());
-    }
-    let last = local_start_offset - 1;
+    let Some(missing) = gap(manifest, start_offset, local_start_offset) else { return Ok(()) };
     Err(TierError::Damaged(format!(
-        "offsets {first_missing} to {last} cannot be read: no manifest in the bucket lists them"
+        "offsets {} to {} cannot be read: no manifest in the bucket lists them",
+        missing.start,
+        missing.end - 1
     )))
+}
+
+/// Lets uploads continue after a [`gap`], by listing an object that does not exist. Readers meet it as damage until
+/// retention removes it. `timestamp` stands for that of the lost records.
+pub fn bridge_gap(manifest: &mut Manifest, log: &LocalLog, author: Author, id: u64, timestamp: TimestampMs) {
+    let entry = Entry {
+        id,
+        author,
+        base_offset: manifest.end_offset,
+        end_offset: log.local_start_offset,
+        max_timestamp: timestamp,
+        retained_since: timestamp,
+        // A store cannot be asked for an empty range.
+        footer_bytes: 1,
+        ..Entry::default()
+    };
+    manifest.push(entry, &log.history);
+}
+
+/// Describes what a new owner with this log would remove from the bucket, or could not read.
+#[must_use]
+pub fn loss(
+    manifest: &Manifest,
+    log: &LocalLog,
+    matching_end: Offset,
+    is_owner: bool,
+) -> Vec<(&'static str, Range<Offset>)> {
+    let foreign = foreign_offsets(manifest, log, matching_end).unwrap_or_default();
+    let has_own_start = log.is_attached && !is_owner;
+    let deleted_end = if has_own_start { log.start_offset.min(manifest.end_offset) } else { 0 };
+    let first_missing = matching_end.max(log.start_offset).max(manifest.start_offset);
+    let mut losses = vec![
+        ("the bucket has records that this cluster lacks", foreign),
+        ("the bucket has records that this cluster has deleted", manifest.start_offset..deleted_end),
+        ("some of this cluster's records are in neither tier", first_missing..log.local_start_offset),
+    ];
+    losses.retain(|(_, offsets)| !offsets.is_empty());
+    losses
 }

@@ -26,7 +26,7 @@ impl Findings {
             self.problems.push(problem(
                 "the cluster only reads its bucket, and uploads nothing",
                 format!("{reason}; {}", forecast(soonest)),
-                "nothing, in a drill; `ottla cluster take-over`, if this cluster is to replace the owner for good",
+                format!("nothing, in a drill; otherwise `ottla cluster take-over` shows what a takeover costs; {GUIDE}"),
             ));
         }
     }

@@ -220,8 +220,9 @@ fn the_bytes_of_level_9_are_still_read_and_written() {
     let records = [tier.into(), claim.into()];
     assert_eq!(decode(Bytes::from_static(LEVELS[8])).unwrap(), records);
     assert_eq!(encode(&records), LEVELS[8]);
-    let forced = BucketClaim { is_forced: true, checkpoint: 6, ..BucketClaim::default() };
-    assert_eq!(forced.encode_to_vec(), [0x38, 1, 0x40, 6]);
+    let lineage = Some(super::record::Lineage { generation: 1, inherited: 2, own: vec![4] });
+    let forced = BucketClaim { is_forced: true, checkpoint: 6, lineage, ..BucketClaim::default() };
+    assert_eq!(forced.encode_to_vec(), [0x38, 1, 0x40, 6, 0x4a, 7, 0x08, 1, 0x10, 2, 0x1a, 1, 4]);
 }
 
 #[test]

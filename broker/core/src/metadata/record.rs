@@ -18,7 +18,7 @@ pub use super::mirror_record::{
 };
 pub use super::move_record::{IntendedReplicas, MoveChange, MovePlan, MoveStage, PlanState, RemoveMovePlan};
 pub use super::quota_record::{ClientQuota, QuotaEntityPart, QuotaLimit};
-pub use super::tiers::{BucketClaim, RestoreStage, TierStage, TopicTier};
+pub use super::tiers::{BucketClaim, Lineage, RestoreStage, TierStage, TopicTier};
 
 /// One change to the cluster metadata.
 #[derive(Clone, PartialEq, prost::Message)]

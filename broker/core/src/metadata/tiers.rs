@@ -59,6 +59,23 @@ pub struct BucketClaim {
     /// A counter that rises here before it rises in the bucket. A higher one there shows that the metadata is old.
     #[prost(uint64, tag = "8")]
     pub checkpoint: u64,
+    #[prost(message, optional, tag = "9")]
+    pub lineage: Option<Lineage>,
+}
+
+/// The owners whose objects can hold this cluster's records. Any other owner may have uploaded other records at the
+/// same offsets and leader epochs.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Lineage {
+    /// A recovery ends a lineage, because the logs can then be newer than the metadata.
+    #[prost(uint64, tag = "1")]
+    pub generation: u64,
+    /// The owner at the time of the restore or the recovery. It stands for all earlier ones too.
+    #[prost(uint32, tag = "2")]
+    pub inherited: u32,
+    /// The numbers that this cluster has had since.
+    #[prost(uint32, repeated, tag = "3")]
+    pub own: Vec<u32>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
@@ -116,6 +133,20 @@ impl Image {
     pub fn valid_bucket_claim(&self) -> Option<&BucketClaim> {
         let generation = Generation::of_offset(self.offset).0;
         self.bucket_claim().filter(|claim| claim.number > 0 && claim.generation == generation)
+    }
+
+    /// `None` until the cluster has become an owner, or has found another one in its folder.
+    #[must_use]
+    pub fn bucket_lineage(&self) -> Option<&Lineage> {
+        let generation = Generation::of_offset(self.offset).0;
+        self.bucket_claim()?.lineage.as_ref().filter(|lineage| lineage.generation == generation)
+    }
+
+    /// True if another cluster has become this owner since the two have parted.
+    #[must_use]
+    pub fn is_rival_owner(&self, owner: u32) -> bool {
+        self.bucket_lineage()
+            .is_some_and(|lineage| owner > lineage.inherited && !lineage.own.contains(&owner))
     }
 
     #[must_use]

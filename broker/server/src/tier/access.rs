@@ -118,14 +118,20 @@ impl Tier {
                     claim.root
                 )))
             }
-            _ if !is_valid => Ok(Rights::ReadOnly(IS_A_COPY)),
-            Standing::Superseded => Ok(Rights::ReadOnly(IS_SUPERSEDED)),
+            _ if !is_valid || standing == Standing::Superseded => {
+                // This includes a cluster that was recovered from a backup without its first claim.
+                if image.bucket_lineage().is_none() {
+                    let owner = owner::latest(&*self.bucket, &claim.root).await?;
+                    self.submit(TierCommand::Inherit { owner }).await?;
+                }
+                Ok(Rights::ReadOnly(if is_valid { IS_SUPERSEDED } else { IS_A_COPY }))
+            }
             Standing::Owner if claim.is_confirmed => match self.age_of(claim).await? {
                 Age::Current => self.probe().await.map(|()| Rights::Owner(claim.number)),
                 Age::Outdated => Ok(Rights::ReadOnly(IS_OUTDATED)),
                 Age::Unknown => Ok(self.rights()),
             },
-            Standing::Owner | Standing::Absent => Ok(Rights::Unknown),
+            _ => Ok(Rights::Unknown),
         }
     }
 

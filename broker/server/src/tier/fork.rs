@@ -54,7 +54,10 @@ impl Tier {
 }
 
 /// The batch is verified, so that local damage cannot displace the copy in the bucket.
-async fn local_header(log: Arc<RemoteLog>, offset: Offset) -> Result<Option<BatchHeader>, TierError> {
+pub(super) async fn local_header(
+    log: Arc<RemoteLog>,
+    offset: Offset,
+) -> Result<Option<BatchHeader>, TierError> {
     blocking(move || {
         let locate = || log.with_log(|_, local| local.read_records(offset, 1, true, Offset::MAX));
         let slice = cache_only::retry(locate)?.map_err(TierError::unavailable)?;

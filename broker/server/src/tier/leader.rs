@@ -8,10 +8,10 @@ use super::{Tier, blocking};
 use crate::replicas::partition::ReplicaState;
 use ottla_core::fail_point;
 use ottla_storage::Log;
+use ottla_tier::TierError;
 use ottla_tier::collect::{self, MAX_NAMES};
-use ottla_tier::manifest::{Author, Manifest, Retention};
+use ottla_tier::manifest::{Manifest, Retention};
 use ottla_tier::writer::Writer;
-use ottla_tier::{TierError, reconcile};
 use ottla_types::{Offset, TimestampMs};
 use std::sync::Arc;
 
@@ -55,88 +55,10 @@ impl Tier {
         writer.take_if(|_| done == Err(TierError::Fenced));
         done
     }
-
-    /// Makes the log and the manifest agree. An owner also fences the earlier leaders, and gets a writer.
-    pub(super) async fn open(
-        &self,
-        log: &Arc<RemoteLog>,
-        mut manifest: Manifest,
-        owner: Option<u32>,
-    ) -> Result<Option<Writer>, TierError> {
-        let clock = self.broker.clock;
-        let is_deposed = owner.is_some_and(|owner| manifest.author > log.author(owner));
-        fail_point!("tier-ignores-fencing", let is_deposed = false);
-        if is_deposed {
-            return Err(TierError::Fenced);
-        }
-        let local = log.local()?;
-        let matching_end = self.matching_end(log, &manifest, &local).await?;
-        let foreign = reconcile::foreign_offsets(&manifest, &local, matching_end);
-        let is_same_owner = owner == Some(manifest.author.owner);
-        let start_offset =
-            reconcile::fit(&mut manifest, &local, matching_end, is_same_owner, self.pages(log)).await?;
-        let epochs = manifest.history().epochs;
-        let attached = log.clone();
-        blocking(move || {
-            let attach = |_: &ReplicaState, local_log: &mut Log| {
-                if !local.is_attached {
-                    // DeleteRecords or retention may have run since the comparison.
-                    let has_moved = local_log.log_start_offset() != local.start_offset;
-                    local_log.attach_tier(
-                        attached.stamp.tier_id,
-                        if has_moved { Offset::MAX } else { start_offset },
-                    )?;
-                }
-                local_log.add_remote_epochs(&epochs);
-                Ok::<(), ottla_storage::LogError>(())
-            };
-            attached.with_log(attach)?.map_err(TierError::unavailable)
-        })
-        .await?;
-        raise_log_start(log, start_offset).await?;
-        reconcile::check_coverage(&manifest, start_offset, local.local_start_offset)?;
-
-        let Some(owner) = owner else {
-            log.set_view(Arc::new(manifest));
-            log.status.lock().is_open = true;
-            return Ok(None);
-        };
-        if let Some(offsets) = &foreign
-            && !self.may_remove_foreign(log, manifest.author, owner)?
-        {
-            log.set_view(Arc::new(manifest));
-            return Err(TierError::Diverged(offsets.clone()));
-        }
-        if manifest.number == 0 {
-            manifest.collected_at = clock.wall_ms();
-        }
-        let writer = Writer::claim(&log.folder, &manifest, log.author(owner), || clock.now_ms()).await?;
-        if let Some(offsets) = foreign {
-            tracing::warn!(replica = %log.replica, ?offsets, "dropped records from the bucket that the leader's log does not have");
-        }
-        publish(log, writer.manifest())?;
-        log.status.lock().is_open = true;
-        Ok(Some(writer))
-    }
-
-    /// The bucket has only committed records. A leader can rightly lack some after an unclean election, here or at the
-    /// source of a mirror. Otherwise they belong to another history, which only an administrator may give up.
-    fn may_remove_foreign(&self, log: &RemoteLog, author: Author, owner: u32) -> Result<bool, TierError> {
-        if author.owner < owner {
-            let image = self.broker.metadata.image();
-            return Ok(image
-                .valid_bucket_claim()
-                .is_some_and(|claim| claim.number == owner && claim.is_forced));
-        }
-        log.with_log(|state, local| {
-            let was_mirrored = local.writable_epoch().is_some_and(|epoch| author.leader_epoch < epoch.0);
-            state.tier.must_resume || state.mirrored.is_some() || was_mirrored
-        })
-    }
 }
 
 /// Readers must know the manifest before any replica deletes local records because of it.
-fn publish(log: &RemoteLog, manifest: &Arc<Manifest>) -> Result<(), TierError> {
+pub(super) fn publish(log: &RemoteLog, manifest: &Arc<Manifest>) -> Result<(), TierError> {
     log.set_view(manifest.clone());
     log.with_log(|_, local| local.set_tiered_end_offset(manifest.end_offset))?;
     log.lock()?.followers.wake_all();
@@ -207,7 +129,9 @@ impl Leader<'_> {
         let mut producers = None;
         for _ in 0..MAX_STEPS {
             let mut manifest = Manifest::clone(&*self.manifest()?);
-            if self.log.with_log(|_, local| local.log_start_offset())? > manifest.end_offset {
+            let start_offset = self.log.with_log(|_, local| local.log_start_offset())?;
+            // The log has no epochs for deleted records, so nothing shows that the next object continues those.
+            if start_offset >= manifest.end_offset && start_offset > manifest.start_offset {
                 producers = None;
                 self.trim().await?;
                 continue;

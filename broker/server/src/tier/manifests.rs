@@ -1,4 +1,4 @@
-//! Reads the manifests of a whole cluster.
+//! Reads the folders and the manifests of a whole cluster.
 
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -7,6 +7,7 @@ use ottla_tier::manifest::Manifest;
 use ottla_tier::names::{self, Folder};
 use ottla_tier::{Bucket, TierError};
 use ottla_types::{TopicId, TopicIdPartition};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) const CONCURRENT_REQUESTS: usize = 32;
@@ -64,6 +65,27 @@ pub(super) async fn unknown_partition(
         }
     }
     Ok(None)
+}
+
+/// The folders with objects that belong to none of the image's tiered topics.
+pub(super) async fn untiered_folders(
+    bucket: &dyn Bucket,
+    root: &str,
+    image: &Image,
+) -> Result<BTreeSet<String>, TierError> {
+    let mut folders: BTreeSet<String> =
+        bucket.folders(&names::topics_folder(root)).await?.into_iter().collect();
+    for (topic, tier_id) in image.tiered_topics().filter_map(|topic| Some((topic, image.tier_id(topic)?))) {
+        folders.remove(&names::topic_folder(root, topic, tier_id));
+    }
+    let mut untiered = BTreeSet::new();
+    for folder in folders {
+        // A directory keeps its emptied folders.
+        if bucket.list(&folder).try_next().await?.is_some() {
+            untiered.insert(folder);
+        }
+    }
+    Ok(untiered)
 }
 
 fn list_partitions(

@@ -12,6 +12,7 @@ mod fork;
 mod leader;
 mod manifests;
 mod metered;
+mod open;
 mod purge;
 mod reader;
 mod remote_log;

@@ -225,6 +225,11 @@ impl Tier {
         view: &Manifest,
         offset: Offset,
     ) -> Result<Arc<CachedObject>, TierError> {
+        if offset >= view.end_offset {
+            let (start, local_start) =
+                log.with_log(|_, local| (local.log_start_offset(), local.local_start_offset()))?;
+            reconcile::check_coverage(view, start, local_start)?;
+        }
         let entry = self.first_entry(log, view, offset..offset + 1, TimestampMs::MIN).await?;
         let unlisted = || {
             TierError::Damaged(format!("offset {offset} cannot be read: no manifest in the bucket lists it"))

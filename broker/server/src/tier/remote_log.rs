@@ -155,9 +155,16 @@ impl RemoteLog {
 }
 
 impl Tier {
-    /// Reads the latest manifest, without the records that a mirror has made void since it was written.
+    /// Reads the latest manifest, without the uploads of rival owners and the records that a mirror has made void.
     pub(super) async fn load_manifest(&self, log: &RemoteLog) -> Result<Manifest, TierError> {
         let mut manifest = Manifest::load(&log.folder).await?;
+        let is_rival = |author: Author| self.broker.metadata.image().is_rival_owner(author.owner);
+        // An owner's first manifest removes the objects of its rivals, so only a rival's manifest has any.
+        if is_rival(manifest.author)
+            && let Some(first) = self.pages(log).find(&manifest, |entry| is_rival(entry.author)).await?
+        {
+            manifest.truncate_to(first.base_offset.max(manifest.start_offset), self.pages(log)).await?;
+        }
         // The replica learns of a truncation before the image is published, but forgets it when the mirror stops.
         let of_replica = log.lock()?.mirrored.clone();
         let mirrored = of_replica.or_else(|| self.broker.metadata.image().mirrored(log.replica.id));

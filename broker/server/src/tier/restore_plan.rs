@@ -1,6 +1,6 @@
 //! Reads from the bucket what a restore would bring back. This changes nothing.
 
-use super::manifests::load_manifests;
+use super::manifests::{load_manifests, untiered_folders};
 use super::{Tier, blocking};
 use futures::{StreamExt, TryStreamExt, stream};
 use ottla_core::controller::TierCommand;
@@ -105,7 +105,10 @@ impl Tier {
             warnings: [stored.omissions, steps.warnings].concat(),
         };
         plan.topics.sort_by(|a, b| a.name.cmp(&b.name));
-        let unknown = self.unknown_folders(root, &backup).await?;
+        let mut unknown = untiered_folders(&*self.bucket, root, &backup).await?;
+        for (topic, tier_id) in backup.retired_tiers() {
+            unknown.remove(&names::topic_folder(root, *topic, *tier_id));
+        }
         if !unknown.is_empty() {
             let examples: Examples = unknown.into_iter().collect();
             plan.warnings.push(format!(
@@ -161,23 +164,6 @@ impl Tier {
         }
         let counts: Vec<usize> = stream::iter(loads).buffered(CONCURRENT_BACKUPS).try_collect().await?;
         Ok(counts.into_iter().sum())
-    }
-
-    pub(super) async fn unknown_folders(&self, root: &str, image: &Image) -> Result<Vec<String>, TierError> {
-        let mut folders: BTreeSet<String> =
-            self.bucket.folders(&names::topics_folder(root)).await?.into_iter().collect();
-        let enabled = image.tiered_topics().filter_map(|topic| Some((topic, image.tier_id(topic)?)));
-        for (topic, tier_id) in enabled.chain(image.retired_tiers().iter().copied()) {
-            folders.remove(&names::topic_folder(root, topic, tier_id));
-        }
-        let mut unknown = Vec::new();
-        for folder in folders {
-            // A directory keeps its emptied folders.
-            if self.bucket.list(&folder).try_next().await?.is_some() {
-                unknown.push(folder);
-            }
-        }
-        Ok(unknown)
     }
 }
 

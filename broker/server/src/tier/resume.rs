@@ -109,7 +109,10 @@ impl Tier {
         let is_unfinished = local.local_start_offset == manifest.end_offset
             && local.history.end_offset == manifest.end_offset
             && local.start_offset < manifest.end_offset;
-        if manifest.history().is_ahead_of(&local.history) || is_unfinished {
+        // The end of such a manifest is an offset of another history.
+        let is_unrelated =
+            manifest.entries.is_empty() && self.broker.metadata.image().is_rival_owner(manifest.author.owner);
+        if manifest.history().is_ahead_of(&local.history) && !is_unrelated || is_unfinished {
             log = self.restart_at_end(&log, &manifest, &local).await?;
         }
         // The claim fails if a deposed leader has uploaded more in the meantime. All of this is then repeated.

@@ -5,11 +5,12 @@
 
 use super::Tier;
 use super::checkpoints::Age;
-use super::manifests::{CONCURRENT_REQUESTS, unknown_partition};
+use super::manifests::{CONCURRENT_REQUESTS, unknown_partition, untiered_folders};
 use crate::replicas::Partition;
 use futures::{StreamExt, TryStreamExt, future, stream};
 use ottla_client::{Admin, Client, ClientError, ClientOptions};
 use ottla_core::controller::TierCommand;
+use ottla_core::diagnostics::Examples;
 use ottla_core::metadata::Image;
 use ottla_core::metadata::record::BucketClaim;
 use ottla_tier::owner::{self, Standing};
@@ -23,21 +24,22 @@ fn claim_of(image: &Image) -> Result<&BucketClaim, TierError> {
 
 impl Tier {
     pub async fn take_over(&self, is_forced: bool) -> Result<(), TierError> {
+        let earlier = claim_of(&self.broker.metadata.image())?.clone();
+        // This precedes the comparison, so that a cluster which takes over meanwhile makes the claim fail.
+        let latest = owner::latest(&*self.bucket, &earlier.root).await?;
         if !is_forced {
             let preview = self.preview_take_over().await?;
             if let Some(loss) = preview.loss {
                 return Err(TierError::Unavailable(format!(
-                    "{loss}. Restore a new cluster to keep those records, or run `ottla cluster take-over --execute \
-                     --force` to give them up"
+                    "{loss}. Restore a new cluster to keep what the bucket has, or run `ottla cluster take-over --execute \
+                     --force` to accept the loss"
                 )));
             }
             if preview.is_owner {
                 return Ok(());
             }
         }
-        let earlier = claim_of(&self.broker.metadata.image())?.clone();
         self.probe().await?;
-        let latest = owner::latest(&*self.bucket, &earlier.root).await?;
         // If the bucket has lost its owners, the numbers must still exceed those in the manifests.
         let number = latest.max(earlier.number.saturating_sub((!earlier.is_confirmed).into())) + 1;
         self.submit(TierCommand::Claim { number, is_forced }).await?;
@@ -54,34 +56,39 @@ impl Tier {
         let claim = claim_of(&image)?;
         // A drill has the number 0, which is absent.
         let standing = owner::standing(&*self.bucket, &claim.root, claim.number, claim.token).await?;
-        if standing == Standing::Superseded {
-            let loss =
-                "another cluster has become the owner, and may have uploaded records that this one lacks";
-            return Ok(TakeOverPreview { is_owner: false, loss: Some(loss.to_owned()) });
+        let mut losses = Vec::new();
+        let latest = owner::latest(&*self.bucket, &claim.root).await?;
+        if standing == Standing::Superseded || standing == Standing::Absent && image.is_rival_owner(latest) {
+            losses.push("another cluster has become the owner, and its uploads may be removed".to_owned());
         }
         let is_owner = standing == Standing::Owner
             && image.valid_bucket_claim().is_some()
             && self.age_of(claim).await? == Age::Current;
-        let mut loss = self.compare_led_partitions().await?;
-        if loss.is_none() {
-            let compared = self.compare_at_other_brokers(&image).await;
-            loss = compared.map_err(TierError::unavailable)?;
+        losses.extend(match self.compare_led_partitions().await? {
+            None => self.compare_at_other_brokers(&image).await.map_err(TierError::unavailable)?,
+            found => found,
+        });
+        if !is_owner {
+            losses.extend(self.compare_topics(&image).await?);
         }
-        if loss.is_none() && !is_owner {
-            loss = self.find_unknown_records(&image).await?;
-        }
-        Ok(TakeOverPreview { is_owner, loss })
+        Ok(TakeOverPreview { is_owner, loss: joined(losses) })
     }
 
-    /// These records stay in the bucket, but the new owner's backups will not lead a restore to them.
-    async fn find_unknown_records(&self, image: &Image) -> Result<Option<String>, TierError> {
+    /// The new owner would empty the folders that it has retired. Its backups would lead no restore to unknown ones.
+    async fn compare_topics(&self, image: &Image) -> Result<Vec<String>, TierError> {
         let root = image.bucket_root();
+        let mut losses = Vec::new();
         if let Some(partition) = unknown_partition(self.bucket.clone(), root, image).await? {
-            return Ok(Some(format!("the bucket has the partition {partition}, which this cluster lacks")));
+            losses.push(format!("the bucket has partitions that this cluster lacks, such as {partition}"));
         }
-        let folder = self.unknown_folders(root, image).await?.pop();
-        Ok(folder
-            .map(|folder| format!("the bucket has a topic that this cluster lacks, in the folder {folder}")))
+        let folders = untiered_folders(&*self.bucket, root, image).await?;
+        if !folders.is_empty() {
+            let examples: Examples = folders.into_iter().collect();
+            losses.push(format!(
+                "the bucket has topics that this cluster lacks, has deleted or does not tier: {examples}"
+            ));
+        }
+        Ok(losses)
     }
 
     async fn compare_at_other_brokers(&self, image: &Image) -> Result<Option<String>, ClientError> {
@@ -129,12 +136,14 @@ impl Tier {
         let manifest = self.load_manifest(&log).await?;
         let local = log.local()?;
         let matching_end = self.matching_end(&log, &manifest, &local).await?;
-        Ok(reconcile::foreign_offsets(&manifest, &local, matching_end).map(|offsets| {
-            format!(
-                "the bucket has records that this cluster lacks, such as the offsets {} to {} of {replica}",
-                offsets.start,
-                offsets.end - 1
-            )
-        }))
+        let is_owner = self.rights().owner().is_some();
+        let losses = reconcile::loss(&manifest, &local, matching_end, is_owner);
+        Ok(joined(losses.into_iter().map(|(kind, offsets)| {
+            format!("{kind}, such as the offsets {} to {} of {replica}", offsets.start, offsets.end - 1)
+        })))
     }
+}
+
+fn joined(losses: impl IntoIterator<Item = String>) -> Option<String> {
+    losses.into_iter().reduce(|earlier, next| format!("{earlier}; {next}"))
 }

@@ -60,7 +60,7 @@ pub(super) async fn tiers(args: TiersArgs) -> anyhow::Result<()> {
     if args.output.is_json() {
         output::json(&json!(tiers.partitions))?;
     } else if tiers.partitions.is_empty() && tiers.silent.is_empty() {
-        output::line("No broker leads a tiered partition.")?;
+        output::line("No broker leads a tiered partition that you may describe.")?;
     } else {
         let mut table = Table::new(&[
             "TOPIC",

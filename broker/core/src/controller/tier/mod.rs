@@ -8,7 +8,7 @@ pub use restore::{RestoredTier, TopicToRestore};
 use super::draft::Draft;
 use super::{ApiError, Controller, ControllerResult, Reply};
 use crate::metadata::feature;
-use crate::metadata::record::{BucketClaim, FeatureRange, PartitionChange, TierStage, TopicTier};
+use crate::metadata::record::{BucketClaim, FeatureRange, Lineage, PartitionChange, TierStage, TopicTier};
 use crate::recovery::Generation;
 use ottla_types::{ErrorCode, LeaderEpoch, ProducerId, TopicId, TopicIdPartition};
 
@@ -23,6 +23,10 @@ pub enum TierCommand {
     },
     ConfirmClaim {
         token: u64,
+    },
+    /// Begins the [`Lineage`] of a restored or recovered cluster at the present owner.
+    Inherit {
+        owner: u32,
     },
     /// Raises [`BucketClaim::checkpoint`].
     Checkpoint {
@@ -66,8 +70,16 @@ impl Controller {
         match command {
             TierCommand::Claim { number, is_forced } => self.claim_bucket(draft, number, is_forced),
             TierCommand::ConfirmClaim { token } => {
-                if let Some(claim) = self.image.valid_bucket_claim().filter(|claim| claim.token == token) {
-                    draft.push(BucketClaim { is_confirmed: true, ..claim.clone() });
+                let claim = self.image.valid_bucket_claim();
+                if let Some(claim) = claim.filter(|claim| claim.token == token && !claim.is_confirmed) {
+                    let mut lineage = self.lineage_from(claim.number - 1);
+                    lineage.own.push(claim.number);
+                    draft.push(BucketClaim { is_confirmed: true, lineage: Some(lineage), ..claim.clone() });
+                }
+            }
+            TierCommand::Inherit { owner } => {
+                if let Some(claim) = self.image.bucket_claim() {
+                    draft.push(BucketClaim { lineage: Some(self.lineage_from(owner)), ..claim.clone() });
                 }
             }
             TierCommand::Checkpoint { token, checkpoint } => {
@@ -121,7 +133,14 @@ impl Controller {
             restore: self.image.restore_stage() as i32,
             is_forced,
             checkpoint: 0,
+            lineage: self.image.bucket_lineage().cloned(),
         });
+    }
+
+    /// A lineage that has begun already stays as it is.
+    fn lineage_from(&self, inherited: u32) -> Lineage {
+        let generation = Generation::of_offset(self.image.offset()).0;
+        self.image.bucket_lineage().cloned().unwrap_or(Lineage { generation, inherited, own: Vec::new() })
     }
 
     /// A broker without a bucket could neither serve nor copy a tiered partition.

@@ -21,7 +21,10 @@ pub(super) fn samples() -> Vec<Sample> {
     let forced = Request::Tier(TierCommand::Claim { number: 2, is_forced: true });
     let checkpoint = Request::Tier(TierCommand::Checkpoint { token: 3, checkpoint: 4 });
     vec![
-        sample("request.tier.owner", vec![forced, checkpoint]),
+        sample(
+            "request.tier.owner",
+            vec![forced, checkpoint, Request::Tier(TierCommand::Inherit { owner: 1 })],
+        ),
         sample("request.tier", Vec::from_iter(commands.into_iter().map(Request::Tier))),
         sample("reply.tier", vec![Reply::Tier(Ok(())), Reply::Tier(Err(error()))]),
     ]
