@@ -427,12 +427,14 @@ TIERED = [
     production_target("tiered-live", "ack_p50_ratio", "ack p50 to that alone", limit=1.5),
     production_target("tiered-live", "ack_p99_ratio", "ack p99 to that alone", limit=3),
     production_target("tiered-live", "e2e_p99_ratio", "end-to-end p99 to that alone", limit=3),
+    production_target("tiered-live", "plain_ack_p50_ratio", "ack p50 beside only a plain download, to that alone"),
+    production_target("tiered-live", "plain_ack_p99_ratio", "ack p99 beside only a plain download, to that alone"),
     production_target("tiered-live", "up_mb_per_s", "uploads meanwhile", "MB/s", "higher"),
     production_target("tiered-live", "backfill_mb_per_s", "backfill meanwhile", "MB/s", "higher"),
     production_target("tiered-live", "store_cores", "CPU of MinIO and the relay", "cores"),
     *(
-        production_target("tiered-consumer", f"{partitions}_{key}", f"{setup}, {title}", unit, "higher", **limits)
-        for partitions, setup in ((1, "one partition"), (6, "six partitions"))
+        production_target("tiered-consumer", f"{prefix}_{key}", f"{setup}, {title}", unit, "higher", **limits)
+        for prefix, setup in ((1, "one partition"), (6, "six partitions"), ("link", "a link of 250 MB/s"))
         for key, title, unit, limits in (
             ("mb_per_s", "from the bucket", "MB/s", {}),
             ("local_mb_per_s", "before the upload", "MB/s", {}),

@@ -21,6 +21,8 @@ from .traffic import Numbers, prefixed
 # A broker with 512 MiB downloads this many objects at a time.
 CONNECTIONS = 10
 TURNS = 3
+# Without a limit, two cores bound a read through the broker, because they also run the store and the consumer.
+LINK_BYTES_PER_SECOND = 250_000_000
 # librdkafka pauses for half a second before it looks up an offset, and for a second when its queue is full.
 CONSUMING = [*scenarios.CONSUMING, "offset=0", "queued.min.messages=10000000", "queued.max.messages.kbytes=2000000"]
 READERS = 1000
@@ -36,7 +38,7 @@ def _medians(turns: list[Numbers]) -> Numbers:
     return {key: statistics.median(turn[key] for turn in turns) for key in turns[0]}
 
 
-def _consume(partitions: int, records: int) -> Numbers:
+def _consume(partitions: int, records: int, link_bytes_per_second: int = 0) -> Numbers:
     with tiered_store.running() as store, systems.launch("ottla", store.settings()) as broker:
         topic = Topic(broker, "old", partitions).create(is_tiered=False)
         topic.write(records)
@@ -44,6 +46,7 @@ def _consume(partitions: int, records: int) -> Numbers:
         local = systems.load(*arguments)
         topic.configure(TIERED)
         topic.offload(records)
+        store.limit(0, link_bytes_per_second)
         turns = []
         for _ in range(TURNS):
             # A start empties the broker's cache.
@@ -70,7 +73,8 @@ def _consume(partitions: int, records: int) -> Numbers:
 
 def consumer(options: argparse.Namespace) -> Numbers:
     records = records_in(1e9 * options.tiered_scale)
-    return prefixed("1", _consume(1, records)) | prefixed("6", _consume(6, records))
+    unlimited = prefixed("1", _consume(1, records)) | prefixed("6", _consume(6, records))
+    return unlimited | prefixed("link", _consume(1, records, LINK_BYTES_PER_SECOND))
 
 
 def _connect(broker: Any) -> socket.socket:

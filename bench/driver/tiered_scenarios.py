@@ -8,6 +8,7 @@ import shutil
 import statistics
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 from harness.memory import gauges
 from harness.waiting import eventually
@@ -38,8 +39,18 @@ def _live_beside_transfers(store: tiered_store.Store, shape: Shape, flags: dict[
     return traffic.measure(shape, metered(), **flags) | rates
 
 
+def _live_beside_download(store: tiered_store.Store, shape: Shape, flags: dict[str, object]) -> Numbers:
+    """The brokers do no further work, so this shows what the store and a reader cost on the same machine."""
+    with ThreadPoolExecutor() as pool:
+        download = pool.submit(store.download, tiered_reads.CONNECTIONS)
+        measured = traffic.measure(shape, **flags)
+        assert not download.done(), "the download ended before the live load"
+        download.result()
+    return measured
+
+
 def live(options: argparse.Namespace) -> Numbers:
-    """The live load runs alone, beside uploads and a backfill, and alone again."""
+    """The live load runs alone, beside a plain download, beside uploads and a backfill, and alone again."""
     up_rate = int(UP_BYTES_PER_SECOND * options.tiered_scale)
     down_rate = int(DOWN_BYTES_PER_SECOND * options.tiered_scale)
     # Both must outlast the live client, which has to connect first.
@@ -59,6 +70,7 @@ def live(options: argparse.Namespace) -> Numbers:
         before = traffic.measure(shape, **flags)
 
         store.limit(up_rate, down_rate)
+        plain = _live_beside_download(store, shape, flags)
         backlog.configure(TIERED | {"local.retention.ms": "1"})
         longer = flags | {"seconds": options.seconds + 2}
         with traffic.started(None, mode="backfill", topic=old.name, partitions=PARTITIONS, **longer) as readers:
@@ -74,6 +86,7 @@ def live(options: argparse.Namespace) -> Numbers:
     for name in LATENCIES:
         beside[f"alone_{name}_ms"] = statistics.mean([before[f"{name}_ms"], after[f"{name}_ms"]])
         beside[f"{name}_ratio"] = beside[f"{name}_ms"] / beside[f"alone_{name}_ms"]
+        beside[f"plain_{name}_ratio"] = plain[f"{name}_ms"] / beside[f"alone_{name}_ms"]
     return beside
 
 
