@@ -180,6 +180,10 @@ def test_a_forced_takeover_resumes_uploads_after_records_that_are_in_neither_tie
     assert at.delete_records(cluster, "t", 2) == "NONE"
     assert at.text(cluster, "t") == "c"
     cluster.wait_healthy()
+    wait_for_backups(bucket_dir.files)
+    restored = start_tiered(bucket_dir.settings())
+    restored.run("cluster restore --execute")
+    assert at.text(restored, "t") == "c"
 
 
 @pytest.mark.parametrize("deleted", [0, 2])

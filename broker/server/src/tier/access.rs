@@ -108,7 +108,11 @@ impl Tier {
         let standing = if is_valid && !claim.is_confirmed && self.is_first_broker() {
             self.confirm_claim(claim).await?
         } else {
-            owner::standing(&*self.bucket, &claim.root, claim.number.max(1), claim.token).await?
+            // A drill has no number, and needs only some owner. The first one is gone if the bucket was once lost.
+            let is_drill = claim.number == 0;
+            let number =
+                if is_drill { owner::latest(&*self.bucket, &claim.root).await? } else { claim.number };
+            owner::standing(&*self.bucket, &claim.root, number, claim.token).await?
         };
         match standing {
             Standing::Absent if claim.is_confirmed || claim.number == 0 => {

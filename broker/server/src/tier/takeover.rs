@@ -31,8 +31,8 @@ impl Tier {
             let preview = self.preview_take_over().await?;
             if let Some(loss) = preview.loss {
                 return Err(TierError::Unavailable(format!(
-                    "{loss}. Restore a new cluster to keep what the bucket has, or run `ottla cluster take-over --execute \
-                     --force` to accept the loss"
+                    "{loss}. Restore a new cluster to keep what the bucket has, or run \
+                     `ottla cluster take-over --execute --force` to accept the loss"
                 )));
             }
             if preview.is_owner {
