@@ -70,10 +70,13 @@ def live(options: argparse.Namespace) -> Numbers:
         before = traffic.measure(shape, **flags)
 
         store.limit(up_rate, down_rate)
+        proc.yield_cpu(store.relay.pid)
+        proc.yield_cpu(store.bucket.server.process.pid)
         plain = _live_beside_download(store, shape, flags)
         backlog.configure(TIERED | {"local.retention.ms": "1"})
         longer = flags | {"seconds": options.seconds + 2}
         with traffic.started(None, mode="backfill", topic=old.name, partitions=PARTITIONS, **longer) as readers:
+            proc.yield_cpu(readers.pid)
             beside = _live_beside_transfers(store, shape, flags)
             assert readers.poll() is None, "the backfill ended before the live load"
             beside["backfill_mb_per_s"] = systems.next_report(readers)["bytes_per_s"] / 1e6
