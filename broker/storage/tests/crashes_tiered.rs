@@ -56,14 +56,33 @@ fn local_retention_keeps_the_log_start_and_all_that_is_not_uploaded() {
     });
 }
 
-#[test]
-fn a_log_that_continues_from_the_bucket_has_its_producers() {
-    let options =
-        BuilderOptions { base_offset: 499, producer: Some((42, 0, 0)), ..BuilderOptions::default() };
+fn idempotent_batch(base_offset: i64) -> bytes::Bytes {
+    let options = BuilderOptions { base_offset, producer: Some((42, 0, 0)), ..BuilderOptions::default() };
     let mut builder = RecordBatchBuilder::new(options);
     builder.append(NOW, None, None, &[]).unwrap();
+    builder.build()
+}
+
+#[test]
+fn a_producer_is_remembered_after_its_records_have_left_the_disk() {
+    let scenario = |log: &mut Log| {
+        log.append_as_leader(&[RecordBatch::new(&idempotent_batch(0)).unwrap()], LeaderEpoch(9), NOW).ok()?;
+        log.roll(NOW).ok()?;
+        log.attach_tier(TIER_ID, 0).ok()?;
+        log.set_tiered_end_offset(81);
+        log.prepare_offload(KEEP_NOTHING, NOW).ok()??.sync().ok()?;
+        log.offload(KEEP_NOTHING, NOW).ok()
+    };
+    crash_everywhere(scenario, |log, has_finished| {
+        assert!(log.log_end_offset() == 81 || !has_finished);
+        assert!(log.producers().count() == 1 || log.local_start_offset() < 81);
+    });
+}
+
+#[test]
+fn a_log_that_continues_from_the_bucket_has_its_producers() {
     let mut producers = ProducerStates::default();
-    producers.replay(&RecordBatch::new(&builder.build()).unwrap(), None);
+    producers.replay(&RecordBatch::new(&idempotent_batch(499)).unwrap(), None);
     let base = RemoteBase {
         tier_id: TIER_ID,
         log_start_offset: 0,

@@ -307,8 +307,14 @@ impl Tier {
             retention.max_bytes =
                 Some(if is_full { 0 } else { retention.max_bytes.unwrap_or(u64::MAX).min(few_objects) });
         }
-        let _ =
-            cache_only::retry(|| log.with_log(|_, local| local.offloadable_segments(retention, now.wall_ms)));
+        // The deletion meets an error of the log again. It goes on without the sync, because it may free a full disk.
+        let prepare = || log.with_log(|_, local| local.prepare_offload(retention, now.wall_ms));
+        if let Ok(Ok(Some(snapshot))) = cache_only::retry(prepare)
+            && let Err(error) = snapshot.sync()
+            && let Some(suppressed) = LIMIT.pass()
+        {
+            tracing::warn!(replica = %log.replica, %error, suppressed, "cannot sync a producer snapshot");
+        }
         let offload =
             |_: &ReplicaState, local: &mut Log| (local.offload(retention, now.wall_ms), local.size_bytes());
         let Ok((offloaded, local_bytes)) = log.with_log(offload) else { return };

@@ -1,11 +1,18 @@
 //! Local retention, which deletes the segments of a tiered log whose records are in the bucket.
 
 use super::Log;
-use crate::error::LogError;
+use crate::error::{DiskError, IoContext, LogError};
+use crate::log_dir::LogDir;
+use crate::names;
 use ottla_types::{Offset, TimestampMs, fail_point};
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
 
 /// Local retention closes no smaller segment because of its size.
 const MIN_ROLL_BYTES: u64 = 1 << 20;
+/// The kernel has long written an older file, so the usual local retention of hours needs no sync.
+const WRITEBACK_MS: i64 = 600_000;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LocalRetention {
@@ -17,7 +24,51 @@ pub struct LocalRetention {
     pub min_age_ms: i64,
 }
 
+/// The producer snapshot at which a log will start. Once the earlier segments are gone, it cannot be rebuilt.
+#[derive(Debug)]
+pub struct BaseSnapshot {
+    log_dir: Arc<LogDir>,
+    dir: PathBuf,
+    path: PathBuf,
+}
+
+impl BaseSnapshot {
+    /// Call this without the log's lock.
+    pub fn sync(&self) -> Result<(), DiskError> {
+        let disk = self.log_dir.disk();
+        // A full disk can have prevented the snapshot, and the log can have changed in the meantime.
+        let is_absent = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
+        let file = match disk.open(&self.path) {
+            Err(error) if is_absent(&error) => return Ok(()),
+            opened => opened.during("open", &self.path)?,
+        };
+        match file.sync_data().and_then(|()| disk.sync_dir(&self.dir)) {
+            Err(error) if is_absent(&error) => Ok(()),
+            synced => synced.during("sync", &self.path).inspect_err(|error| self.log_dir.handle_error(error)),
+        }
+    }
+}
+
 impl Log {
+    /// Returns the snapshot to sync before [`Self::offload`], if a power loss could still take it. This may run in a
+    /// [`crate::cache_only`] attempt, and reads all that the deletion needs.
+    pub fn prepare_offload(
+        &mut self,
+        retention: LocalRetention,
+        now: TimestampMs,
+    ) -> Result<Option<BaseSnapshot>, LogError> {
+        let count = self.offloadable_segments(retention, now)?;
+        if !(1..self.segments.len()).contains(&count) || self.producers().next().is_none() {
+            return Ok(None);
+        }
+        let first_kept = &self.segments[count];
+        Ok((now - first_kept.created_ms < WRITEBACK_MS).then(|| BaseSnapshot {
+            log_dir: Arc::clone(&self.log_dir),
+            dir: self.dir.clone(),
+            path: self.segment_dir().file(first_kept.base_offset, names::SNAPSHOT),
+        }))
+    }
+
     /// Deletes the uploaded segments that exceed `retention`. Only whole segments can be deleted, so this also closes
     /// an active segment that has used half of a limit.
     pub fn offload(&mut self, retention: LocalRetention, now: TimestampMs) -> Result<(), LogError> {
@@ -38,6 +89,17 @@ impl Log {
         // While uploads are behind, further segments would free nothing.
         if (is_large || is_old) && !self.awaits_upload() && !self.log_dir.is_full() {
             self.roll(now)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the segments again that a power loss has brought back. They may never have been synced, and recovery
+    /// would discard everything after a torn end, including the [`BaseSnapshot`].
+    pub(super) fn finish_offload(&mut self, now: TimestampMs) -> Result<(), DiskError> {
+        let first_kept = self.segments.iter().position(|segment| segment.base_offset == self.offsets.start());
+        let Some(count) = first_kept.filter(|_| self.has_remote_records()) else { return Ok(()) };
+        for segment in &self.segments.replace(0..count, None) {
+            self.delete_segment_later(segment.base_offset, segment.suffixes(), now)?;
         }
         Ok(())
     }
@@ -65,8 +127,8 @@ impl Log {
         self.tiered_end_offset() < self.segments.active().base_offset
     }
 
-    /// The number of segments that [`Self::offload`] would delete. It may run in a [`crate::cache_only`] attempt.
-    pub fn offloadable_segments(
+    /// The number of segments that [`Self::offload`] would delete.
+    fn offloadable_segments(
         &mut self,
         retention: LocalRetention,
         now: TimestampMs,

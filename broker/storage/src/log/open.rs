@@ -101,6 +101,9 @@ impl Log {
         log.load_purged_offset()?;
         log.check_segments(recovery, &left)?;
         log.finish_remote_restart(now)?;
+        if !recovery.trust_written {
+            log.finish_offload(now)?;
+        }
         let report = log.recover(Recovery { min_end_offset: log.expected_end(recovery), ..recovery })?;
         if log.offsets.end() < start {
             log.restart_at(start, now)?;
