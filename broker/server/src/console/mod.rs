@@ -25,6 +25,9 @@ use peer::{Call, Reply};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+/// Fetches with this client id leave the cache of the bucket to consumers.
+pub const CLIENT_ID: &str = "ottla-console";
+
 /// Starts serving the console in the background.
 pub type Start = fn(std::net::TcpListener, Arc<Gateway>) -> std::io::Result<()>;
 

@@ -2,7 +2,7 @@
 
 use crate::config::MemoryBudget;
 use crate::replicas::Partition;
-use crate::replicas::read::{ReadRequest, ReadResult, Reader};
+use crate::replicas::read::{CachePriority, ReadRequest, ReadResult, Reader};
 use crate::replicas::residency::ReadBudget;
 use ottla_core::fail_point;
 use ottla_core::share::{Charge, Config, Log, LogBatch, Lookup, Selector};
@@ -91,6 +91,7 @@ impl BatchCache {
             last_fetched_epoch: LeaderEpoch::NONE,
             log_start_offset: -1,
             any_replica: false,
+            priority: CachePriority::Normal,
         };
         self.replica.read(&request, &mut ReadBudget::default(), self.now_ms, |state| {
             state.data.register(&self.changed)

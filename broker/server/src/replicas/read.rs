@@ -26,6 +26,14 @@ pub enum Reader {
     },
 }
 
+/// A reader's claim to the cache of the bucket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CachePriority {
+    /// A search or an export of the console, which may pass through months of records.
+    Search,
+    Normal,
+}
+
 /// One partition of a fetch.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadRequest {
@@ -42,6 +50,7 @@ pub struct ReadRequest {
     pub log_start_offset: Offset,
     /// Whether a follower may serve this read (KIP-392).
     pub any_replica: bool,
+    pub priority: CachePriority,
 }
 
 impl ReadRequest {

@@ -1,7 +1,7 @@
 //! What a replica knows of tiered storage, and the interface through which it reads from the bucket.
 
 use super::partition::{Partition, ReplicaState, Role, lock_log};
-use super::read::{ReadRequest, ReadResult, Reader};
+use super::read::{CachePriority, ReadRequest, ReadResult, Reader};
 use super::residency::Source;
 use ottla_protocol::fetch_response::Tiered;
 use ottla_records::BatchHeader;
@@ -70,7 +70,13 @@ pub enum TimeQuery {
 
 pub trait RemoteTier: std::fmt::Debug + Send + Sync {
     /// Returns at least one batch if the first is cached. It never waits for the bucket.
-    fn read(self: Arc<Self>, replica: &Arc<Partition>, range: RemoteRange, max_bytes: u64) -> RemoteRead;
+    fn read(
+        self: Arc<Self>,
+        replica: &Arc<Partition>,
+        range: RemoteRange,
+        max_bytes: u64,
+        priority: CachePriority,
+    ) -> RemoteRead;
 
     fn find(
         self: Arc<Self>,
@@ -132,7 +138,8 @@ impl Partition {
         self: &Arc<Self>,
         range: RemoteRange,
     ) -> Result<Option<BatchHeader>, ErrorCode> {
-        match self.remote_tier().map_or(RemoteRead::Failed, |tier| tier.read(self, range, 1)) {
+        let tier = self.remote_tier().ok_or(ErrorCode::OffsetMovedToTieredStorage)?;
+        match tier.read(self, range, 1, CachePriority::Normal) {
             RemoteRead::Found(slice, _) => {
                 let header = slice.read().ok().and_then(|bytes| BatchHeader::parse(&bytes).ok());
                 header.map(Some).ok_or(ErrorCode::KafkaStorageError)
@@ -150,7 +157,8 @@ impl Partition {
         result: &mut ReadResult,
     ) -> Option<Offset> {
         let source = self.remote_tier().zip(range);
-        match source.map_or(RemoteRead::Failed, |(tier, range)| tier.read(self, range, request.max_bytes)) {
+        let read = source.map(|(tier, range)| tier.read(self, range, request.max_bytes, request.priority));
+        match read.unwrap_or(RemoteRead::Failed) {
             RemoteRead::Found(slice, _) if slice.bytes > request.max_bytes && !request.min_one_batch => {
                 result.is_remote = false;
                 result.batch_exceeds_limit = true;

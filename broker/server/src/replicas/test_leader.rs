@@ -1,6 +1,6 @@
 //! A leader on a simulated disk, whose one follower fetches only when a test asks for it.
 
-use super::read::{ReadRequest, ReadResult, Reader};
+use super::read::{CachePriority, ReadRequest, ReadResult, Reader};
 use super::{AppendOptions, Partition, Role, maintenance};
 use ottla_core::group::Timestamps;
 use ottla_core::metadata::PartitionImage;
@@ -101,6 +101,7 @@ impl TestLeader {
             last_fetched_epoch: LeaderEpoch::NONE,
             log_start_offset: 0,
             any_replica: false,
+            priority: CachePriority::Normal,
         };
         self.replica.read(&request, &mut super::residency::ReadBudget::default(), NOW.now_ms, |_| ()).unwrap()
     }

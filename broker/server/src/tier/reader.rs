@@ -9,6 +9,7 @@ use super::remote_log::RemoteLog;
 use super::{Tier, blocking};
 use crate::network::LogLimit;
 use crate::replicas::Partition;
+use crate::replicas::read::CachePriority;
 use crate::replicas::remote::{RemoteRange, RemoteRead, RemoteTier, TimeQuery};
 use crate::replicas::residency::{is_cached, load_pages};
 use ottla_runtime::simulated::BoxFuture;
@@ -54,14 +55,20 @@ impl RemoteLog {
 }
 
 impl RemoteTier for Tier {
-    fn read(self: Arc<Self>, replica: &Arc<Partition>, range: RemoteRange, max_bytes: u64) -> RemoteRead {
+    fn read(
+        self: Arc<Self>,
+        replica: &Arc<Partition>,
+        range: RemoteRange,
+        max_bytes: u64,
+        priority: CachePriority,
+    ) -> RemoteRead {
         let log = self.log_of(replica, range.stamp);
         let offset = range.offsets.start;
         let stage =
             log.reads.lock().extract_if(offset..=offset, |_, stage| *stage != ReadStage::Loading).next();
         let stage = stage.map(|(_, stage)| stage);
         if let Some(read) =
-            self.read_cached(&log, &range.offsets, max_bytes, stage == Some(ReadStage::Loaded))
+            self.read_cached(&log, &range.offsets, max_bytes, priority, stage == Some(ReadStage::Loaded))
         {
             return read;
         }
@@ -71,7 +78,7 @@ impl RemoteTier for Tier {
         let Ok(permit) = self.waiting_reads.clone().try_acquire_owned() else { return RemoteRead::Pending };
         if log.reads.lock().insert(offset, ReadStage::Loading) != Some(ReadStage::Loading) {
             ottla_runtime::spawn(async move {
-                self.load_for_reader(&log, range.offsets, max_bytes).await;
+                self.load_for_reader(&log, range.offsets, max_bytes, priority).await;
                 drop(permit);
             });
         }
@@ -104,6 +111,7 @@ impl Tier {
         log: &Arc<RemoteLog>,
         offsets: &Range<Offset>,
         max_bytes: u64,
+        priority: CachePriority,
         may_wait: bool,
     ) -> Option<RemoteRead> {
         let object = self.cache.get(log, offsets.start)?;
@@ -115,20 +123,25 @@ impl Tier {
         if !may_wait && !is_cached(&slice, false) {
             return None;
         }
-        if self.cache.note_read(log, &object.entry, &slice) {
-            ottla_runtime::spawn(self.clone().read_ahead(log.clone(), end_offset..offsets.end));
+        if self.cache.note_read(log, &object.entry, &slice, priority) {
+            ottla_runtime::spawn(self.clone().read_ahead(log.clone(), end_offset..offsets.end, priority));
         }
         let aborted = object.aborted_in(&slice);
         Some(RemoteRead::Found(slice, aborted))
     }
 
-    async fn read_ahead(self: Arc<Self>, log: Arc<RemoteLog>, mut offsets: Range<Offset>) -> Option<()> {
+    async fn read_ahead(
+        self: Arc<Self>,
+        log: Arc<RemoteLog>,
+        mut offsets: Range<Offset>,
+        priority: CachePriority,
+    ) -> Option<()> {
         let view = log.view()?;
         let _permit = self.lookups.try_acquire().ok()?;
         for _ in 0..OBJECTS_AHEAD {
             // The reader meets an error itself when it gets there.
             let entry = self.pages(&log).object_at(&view, offsets.start).await.ok()??;
-            if offsets.is_empty() || !self.cache.load_ahead(&log, entry) {
+            if offsets.is_empty() || !self.cache.load_ahead(&log, entry, priority) {
                 break;
             }
             offsets.start = entry.end_offset;
@@ -136,9 +149,15 @@ impl Tier {
         Some(())
     }
 
-    async fn load_for_reader(&self, log: &Arc<RemoteLog>, offsets: Range<Offset>, max_bytes: u64) {
+    async fn load_for_reader(
+        &self,
+        log: &Arc<RemoteLog>,
+        offsets: Range<Offset>,
+        max_bytes: u64,
+        priority: CachePriority,
+    ) {
         let offset = offsets.start;
-        let stage = match self.load_records(log, offsets, max_bytes).await {
+        let stage = match self.load_records(log, offsets, max_bytes, priority).await {
             Ok(()) | Err(TierError::Fenced) => ReadStage::Loaded,
             Err(error) => {
                 log.warn(&error);
@@ -163,8 +182,9 @@ impl Tier {
         log: &Arc<RemoteLog>,
         offsets: Range<Offset>,
         max_bytes: u64,
+        priority: CachePriority,
     ) -> Result<(), TierError> {
-        let object = self.object_at(log, offsets.start).await?;
+        let object = self.object_at(log, offsets.start, priority).await?;
         self.with_file(log, object, move |object| {
             if let Some(slice) = object.open()?.slice(offsets, max_bytes)? {
                 load_pages(&slice);
@@ -190,10 +210,15 @@ impl Tier {
     }
 
     /// An old view may lack an object, or name one that has expired. Only the latest manifest can show damage.
-    async fn object_at(&self, log: &Arc<RemoteLog>, offset: Offset) -> Result<Arc<CachedObject>, TierError> {
+    async fn object_at(
+        &self,
+        log: &Arc<RemoteLog>,
+        offset: Offset,
+        priority: CachePriority,
+    ) -> Result<Arc<CachedObject>, TierError> {
         let known = log.view();
         if let Some(view) = &known {
-            match self.object_in(log, view, offset).await {
+            match self.object_in(log, view, offset, priority).await {
                 Err(TierError::Damaged(_)) => {}
                 loaded => return loaded,
             }
@@ -207,7 +232,7 @@ impl Tier {
             }
             return Err(TierError::unavailable("the records have expired"));
         }
-        let loaded = self.object_in(log, &view, offset).await;
+        let loaded = self.object_in(log, &view, offset, priority).await;
         if let Err(damage @ TierError::Damaged(_)) = &loaded {
             if self.rights() == super::access::Rights::Unknown {
                 return Err(TierError::unavailable("the bucket is not known to be that of this cluster"));
@@ -224,6 +249,7 @@ impl Tier {
         log: &RemoteLog,
         view: &Manifest,
         offset: Offset,
+        priority: CachePriority,
     ) -> Result<Arc<CachedObject>, TierError> {
         if offset >= view.end_offset {
             let (start, local_start) =
@@ -234,7 +260,7 @@ impl Tier {
         let unlisted = || {
             TierError::Damaged(format!("offset {offset} cannot be read: no manifest in the bucket lists it"))
         };
-        self.cache.load(log, entry.ok_or_else(unlisted)?).await
+        self.cache.load(log, entry.ok_or_else(unlisted)?, priority).await
     }
 
     async fn first_entry(
@@ -263,7 +289,7 @@ impl Tier {
     pub(super) async fn check_damage(&self, log: &Arc<RemoteLog>) -> Result<(), TierError> {
         let Some((offset, _)) = log.status.lock().unreadable.clone() else { return Ok(()) };
         if log.with_log(|_, local| local.log_start_offset())? > offset
-            || self.object_at(log, offset).await.is_ok()
+            || self.object_at(log, offset, CachePriority::Normal).await.is_ok()
         {
             log.status.lock().unreadable.take_if(|(known, _)| *known == offset);
         }
@@ -299,7 +325,8 @@ impl Tier {
         target: TimestampMs,
     ) -> Result<Option<TimestampOffset>, TierError> {
         while let Some(entry) = self.first_entry(log, view, offsets.clone(), target).await? {
-            let object = self.object_at(log, entry.base_offset.max(offsets.start)).await?;
+            let object =
+                self.object_at(log, entry.base_offset.max(offsets.start), CachePriority::Normal).await?;
             let searched = offsets.clone();
             if let Some(found) =
                 self.with_file(log, object, move |object| object.open()?.find(searched, target)).await?

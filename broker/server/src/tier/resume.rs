@@ -3,6 +3,7 @@
 use super::remote_log::RemoteLog;
 use super::{Tier, blocking};
 use crate::replicas::Role;
+use crate::replicas::read::CachePriority;
 use crate::replicas::remote::Rebuild;
 use ottla_core::controller::TierCommand;
 use ottla_records::control::{Marker, MarkerOptions, marker_batch};
@@ -58,7 +59,7 @@ impl Tier {
         }
         let writable_epoch = log.with_log(|_, local| local.writable_epoch())?;
         for (entry, mut offsets) in partial.into_iter().rev() {
-            let object = self.cache.load(log, entry).await?;
+            let object = self.cache.load(log, entry, CachePriority::Normal).await?;
             states = blocking(move || {
                 let open = object.open().map_err(TierError::unavailable)?;
                 while let Some(slice) =

@@ -12,6 +12,7 @@ use super::{blocking, pace};
 use crate::metrics::Exposition;
 use crate::process::clock::Clock;
 use crate::replicas::quota::Quota;
+use crate::replicas::read::CachePriority;
 use bytes::Bytes;
 use object::Content;
 use ottla_storage::{Disk, LogSlice, MemoryFile};
@@ -138,11 +139,17 @@ impl Cache {
     }
 
     /// Returns true when an eighth of the object has been served, which suggests a sequential reader.
-    pub fn note_read(&self, log: &RemoteLog, entry: &Entry, slice: &LogSlice) -> bool {
+    pub fn note_read(
+        &self,
+        log: &RemoteLog,
+        entry: &Entry,
+        slice: &LogSlice,
+        priority: CachePriority,
+    ) -> bool {
         let key = (log.serial, entry.base_offset);
         self.update(|state, now_ms| {
             state.reads += 1;
-            state.room.note_read(key, slice.next_offset >= entry.end_offset, now_ms);
+            state.room.note_read(key, slice.next_offset >= entry.end_offset, priority, now_ms);
             let Some(Slot::Ready { served_bytes, .. }) = state.slots.get_mut(&key) else { return false };
             let before = *served_bytes;
             *served_bytes += slice.bytes;
@@ -160,16 +167,16 @@ impl Cache {
         });
     }
 
-    pub async fn load(self: &Arc<Self>, log: &RemoteLog, entry: Entry) -> Outcome {
+    pub async fn load(self: &Arc<Self>, log: &RemoteLog, entry: Entry, priority: CachePriority) -> Outcome {
         let key = (log.serial, entry.base_offset);
         loop {
             let mut outcome = {
                 let mut state = self.state.lock();
-                state.room.note_read(key, false, self.clock.now_ms());
+                state.room.note_read(key, false, priority, self.clock.now_ms());
                 match state.slots.get(&key) {
                     Some(Slot::Ready { object, .. }) => watch::channel(Some(Ok(object.clone()))).1,
                     Some(Slot::Loading(outcome)) => outcome.clone(),
-                    None => self.begin(&mut state, log, entry, None),
+                    None => self.begin(&mut state, log, entry, priority, None),
                 }
             };
             let loaded = outcome.wait_for(Option::is_some).await.map_err(TierError::unavailable)?.clone();
@@ -183,7 +190,7 @@ impl Cache {
     }
 
     /// Begins a download unless that would delay a reader. Returns false if the cache is busy.
-    pub fn load_ahead(self: &Arc<Self>, log: &RemoteLog, entry: Entry) -> bool {
+    pub fn load_ahead(self: &Arc<Self>, log: &RemoteLog, entry: Entry, priority: CachePriority) -> bool {
         let key = (log.serial, entry.base_offset);
         self.update(|state, now_ms| {
             if state.slots.contains_key(&key) {
@@ -191,10 +198,10 @@ impl Cache {
             }
             let Ok(_first_in_queue) = self.admission.try_lock() else { return false };
             let Ok(permit) = self.downloads.clone().try_acquire_owned() else { return false };
-            let Some(reservation) = state.reserve(key, &entry, Urgency::ReadAhead, now_ms) else {
+            let Some(reservation) = state.reserve(key, &entry, Urgency::ReadAhead, priority, now_ms) else {
                 return false;
             };
-            self.begin(state, log, entry, Some((reservation, permit)));
+            self.begin(state, log, entry, priority, Some((reservation, permit)));
             true
         })
     }
@@ -204,6 +211,7 @@ impl Cache {
         state: &mut State,
         log: &RemoteLog,
         entry: Entry,
+        priority: CachePriority,
         admitted: Option<(Reservation, OwnedSemaphorePermit)>,
     ) -> watch::Receiver<Option<Outcome>> {
         let key = (log.serial, entry.base_offset);
@@ -214,7 +222,7 @@ impl Cache {
         ottla_runtime::spawn(async move {
             let (reservation, _permit) = match admitted {
                 Some(admitted) => admitted,
-                None => cache.wait_for_room(key, &entry).await,
+                None => cache.wait_for_room(key, &entry, priority).await,
             };
             pace(&cache.quota, cache.clock, entry.data_bytes).await;
             let outcome = cache.download(&folder, entry, reservation.path.as_deref()).await;
@@ -235,12 +243,17 @@ impl Cache {
         receiver
     }
 
-    async fn wait_for_room(&self, key: Key, entry: &Entry) -> (Reservation, OwnedSemaphorePermit) {
+    async fn wait_for_room(
+        &self,
+        key: Key,
+        entry: &Entry,
+        priority: CachePriority,
+    ) -> (Reservation, OwnedSemaphorePermit) {
         let _first_in_queue = self.admission.lock().await;
         let permit = self.downloads.clone().acquire_owned().await.expect("the semaphore is never closed");
         loop {
             if let Some(reservation) =
-                self.update(|state, now_ms| state.reserve(key, entry, Urgency::ReaderWaits, now_ms))
+                self.update(|state, now_ms| state.reserve(key, entry, Urgency::ReaderWaits, priority, now_ms))
             {
                 return (reservation, permit);
             }
@@ -338,7 +351,14 @@ impl Cache {
 }
 
 impl State {
-    fn reserve(&mut self, key: Key, entry: &Entry, urgency: Urgency, now_ms: u64) -> Option<Reservation> {
+    fn reserve(
+        &mut self,
+        key: Key,
+        entry: &Entry,
+        urgency: Urgency,
+        priority: CachePriority,
+        now_ms: u64,
+    ) -> Option<Reservation> {
         let uses_disk =
             entry.data_bytes <= self.room.capacity.disk_bytes && now_ms >= self.disk_paused_until_ms;
         let size = if uses_disk {
@@ -346,7 +366,7 @@ impl State {
         } else {
             Size { disk_bytes: 0, memory_bytes: OBJECT_BYTES + entry.data_bytes }
         };
-        if !self.room.reserve(key, size, urgency, now_ms) {
+        if !self.room.reserve(key, size, urgency, priority, now_ms) {
             return None;
         }
         self.downloads += 1;

@@ -132,7 +132,7 @@ impl<'a> ConsumerFetch<'a> {
                 }
                 _ => None,
             };
-            let request = read_request(reader, position, context.version >= RACK_FROM);
+            let request = read_request(context, reader, position, context.version >= RACK_FROM);
             let target = FetchTarget {
                 index,
                 place: &mut slot.place,

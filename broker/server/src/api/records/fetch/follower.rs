@@ -196,7 +196,7 @@ impl<'a> FollowerFetch<'a> {
             return None;
         }
         let reader = Reader::Follower { broker: self.request.replica, epoch: self.request.replica_epoch };
-        let request = read_request(reader, self.session.at(index).1, false);
+        let request = read_request(self.context, reader, self.session.at(index).1, false);
         let target = FetchTarget {
             index,
             place: &mut slot.place,

@@ -12,7 +12,7 @@ pub use request::FetchRequest;
 use crate::api::Context;
 use crate::network::Response;
 use crate::replicas::fetch::FetchLimits;
-use crate::replicas::read::{ReadRequest, ReadResult, Reader};
+use crate::replicas::read::{CachePriority, ReadRequest, ReadResult, Reader};
 use consumer::ConsumerFetch;
 use follower::FollowerFetch;
 use ottla_core::fetch_session::{FetchPartition, NO_SESSION, TopicRef};
@@ -92,7 +92,13 @@ fn admit(context: &Context, request: &FetchRequest) -> Result<Reader, ErrorCode>
     Ok(reader)
 }
 
-fn read_request(reader: Reader, position: &FetchPartition, any_replica: bool) -> ReadRequest {
+fn read_request(
+    context: &Context,
+    reader: Reader,
+    position: &FetchPartition,
+    any_replica: bool,
+) -> ReadRequest {
+    let is_console = context.client_id == crate::console::CLIENT_ID;
     ReadRequest {
         reader,
         fetch_offset: position.fetch_offset,
@@ -102,6 +108,7 @@ fn read_request(reader: Reader, position: &FetchPartition, any_replica: bool) ->
         last_fetched_epoch: position.last_fetched_epoch,
         log_start_offset: position.log_start_offset,
         any_replica,
+        priority: if is_console { CachePriority::Search } else { CachePriority::Normal },
     }
 }
 
