@@ -12,12 +12,18 @@ from harness.brokers import Ottla, StartFailed
 from harness.buckets import ACCESS_KEY, SECRET_KEY, Minio, write_credentials
 from harness.certificates import Authority
 from harness.mirror import metric, metrics_text
+from harness.stores import ACCOUNT_KEY
 from harness.tiers import EARLIEST_LOCAL, MARKS, numbered
 from harness.transactions import code
 from harness.waiting import eventually
 from harness.wire import describe_config, fetch
 
 pytestmark = MARKS
+STATIC_KEYS = {
+    "s3": {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY},
+    "gs": {"GOOGLE_BEARER_TOKEN": SECRET_KEY},
+    "az": {"AZURE_STORAGE_ACCOUNT_KEY": ACCOUNT_KEY},
+}
 
 
 def assert_refused(cluster, cause):
@@ -79,6 +85,21 @@ def test_a_contradictory_setting_stops_the_start(start_broker, bucket, change, r
     with pytest.raises(StartFailed, match=reason) as failure:
         start_broker(bucket.settings() | change)
     assert SECRET_KEY not in str(failure.value)
+
+
+@pytest.mark.parametrize(
+    ("url", "variable", "advice"),
+    [
+        ("s3://bucket", "AWS_PROXY_URL", "no HTTP proxy"),
+        ("s3://bucket", "AWS_ALLOW_INVALID_CERTIFICATES", "ottla.tier.ca.file"),
+        ("gs://bucket", "GOOGLE_TIMEOUT", "options of its connections"),
+        ("az://container@account", "AZURE_ALLOW_HTTP", "ottla.tier.allow.http"),
+    ],
+)
+def test_a_variable_that_would_have_no_effect_stops_the_start(start_broker, bucket, tmp_path, url, variable, advice):
+    credentials = write_credentials(tmp_path / "credentials", STATIC_KEYS[url[:2]] | {variable: "true"})
+    with pytest.raises(StartFailed, match=f"{variable} is not supported: .*{advice}"):
+        start_broker(bucket.settings() | {"ottla.tier.url": url, "ottla.tier.credentials.dir": credentials})
 
 
 def test_a_broker_that_returns_with_another_bucket_or_none_deletes_nothing(start_tiered, bucket_dir, tmp_path):

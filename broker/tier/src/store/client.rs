@@ -9,7 +9,7 @@ use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
-use object_store::{ClientOptions, Error, ObjectStore, RetryConfig};
+use object_store::{ClientConfigKey, ClientOptions, Error, ObjectStore, RetryConfig};
 use ottla_types::tier::{BucketUrl, Cloud};
 use std::str::FromStr;
 use std::sync::Arc;
@@ -114,6 +114,7 @@ fn open(options: &Options, credentials: &Credentials) -> Result<Arc<dyn ObjectSt
 fn variables<Key: FromStr>(credentials: &Credentials, prefix: &str) -> Result<Vec<(Key, String)>, AnyError> {
     let mut variables = Vec::new();
     for (name, value) in credentials.environment.iter().chain(&credentials.files) {
+        refuse_http_option(name, prefix)?;
         // `object_store` panics if a value cannot be put into a header or a URL. Only Google's key has several lines.
         let is_plain = value.bytes().all(|byte| byte.is_ascii_graphic());
         let is_free_text = ["_FILE", "_PATH", "_CREDENTIALS", "SERVICE_ACCOUNT", "SECRET"]
@@ -137,4 +138,16 @@ fn variables<Key: FromStr>(credentials: &Credentials, prefix: &str) -> Result<Ve
         }
     }
     Ok(variables)
+}
+
+/// `object_store` accepts these variables, but leaves it to the [`Connector`] to apply them.
+fn refuse_http_option(name: &str, prefix: &str) -> Result<(), String> {
+    let option = name.strip_prefix(prefix).and_then(|rest| rest.to_ascii_lowercase().parse().ok());
+    let advice = match option {
+        None => return Ok(()),
+        Some(ClientConfigKey::AllowHttp) => "use ottla.tier.allow.http instead",
+        Some(ClientConfigKey::AllowInvalidCertificates) => "use ottla.tier.ca.file instead",
+        Some(_) => "the broker uses no HTTP proxy, and chooses the options of its connections itself",
+    };
+    Err(format!("{name} is not supported: {advice}"))
 }
