@@ -1,4 +1,4 @@
-"""The life of a tiered topic on each real store. `tests/run buckets` installs them."""
+"""The life of a tiered topic on each kind of store. `tests/run buckets` installs them."""
 
 import signal
 
@@ -6,7 +6,7 @@ import pytest
 
 from harness import partitions as at
 from harness.buckets import Minio
-from harness.stores import Azurite, SeaweedFs
+from harness.stores import Azurite, GoogleStandIn, SeaweedFs
 from harness.tiers import MARKS, numbered
 from harness.waiting import eventually
 
@@ -15,7 +15,7 @@ pytestmark = [*MARKS, pytest.mark.long, pytest.mark.timeout(600)]
 SENT = numbered(0, 60, 3000)
 
 
-@pytest.fixture(params=[Minio, SeaweedFs, Azurite])
+@pytest.fixture(params=[Minio, SeaweedFs, Azurite, GoogleStandIn])
 def store(request, tmp_path):
     with request.param(tmp_path) as server:
         yield server

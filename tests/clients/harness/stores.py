@@ -2,19 +2,24 @@
 
 import base64
 import contextlib
+import functools
 import hmac
+import json
 import os
+import subprocess
 import uuid
 from email.utils import formatdate
 from xml.etree import ElementTree
 
 import urllib3
 
-from .buckets import ACCESS_KEY, SECRET_KEY, Minio, Server, write_credentials
+from .buckets import ACCESS_KEY, SECRET_KEY, Minio, Proxy, S3Bucket, Server, write_credentials
+from .certificates import openssl
 from .waiting import eventually
 
 ACCOUNT = "testaccount"
 ACCOUNT_KEY = base64.b64encode(SECRET_KEY.encode()).decode()
+SERVICE_ACCOUNT = "broker@example.com"
 
 
 class SeaweedFs(Minio):
@@ -38,6 +43,56 @@ class SeaweedFs(Minio):
             {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY},
         )
         eventually(self.responds, 120)
+
+
+class GoogleStandIn(Minio):
+    """MinIO behind a proxy that translates the login and the precondition of Google's XML API, which resembles S3.
+
+    This runs the broker's client for Google Cloud Storage, but shows nothing about that service.
+    """
+
+    def __enter__(self):
+        self.key_file = self.folder / "account.key"
+        openssl("genpkey", "-algorithm", "RSA", "-out", self.key_file)
+        account = {"private_key": self.key_file.read_text(), "private_key_id": "1", "client_email": SERVICE_ACCOUNT}
+        variables = {"GOOGLE_SERVICE_ACCOUNT_KEY": json.dumps(account, indent=2)}
+        self.credentials = write_credentials(self.folder / "google", variables)
+        self.proxy = Proxy(self.address)
+        self.proxy.intercept = self.translate
+        return super().__enter__()
+
+    def __exit__(self, *_):
+        self.proxy.__exit__()
+        super().__exit__()
+
+    def translate(self, request):
+        if not is_signed(request.headers["Authorization"].removeprefix("Bearer "), self.key_file):
+            return 401
+        del request.headers["Authorization"]
+        if request.headers["x-goog-if-generation-match"] == "0":
+            request.headers["If-None-Match"] = "*"
+        return None
+
+    def new_bucket(self):
+        name = super().new_bucket().name
+        resources = [f"arn:aws:s3:::{name}", f"arn:aws:s3:::{name}/*"]
+        public = {"Effect": "Allow", "Principal": {"AWS": ["*"]}, "Action": ["s3:*"], "Resource": resources}
+        self.client.set_bucket_policy(name, json.dumps({"Version": "2012-10-17", "Statement": [public]}))
+        return GoogleBucket(self, name)
+
+
+@functools.cache
+def is_signed(token, key_file):
+    """True if `token` is a JWT of the service account. Its kind of signature is deterministic."""
+    content, _, signature = token.rpartition(".")
+    command = ["openssl", "dgst", "-sha256", "-sign", key_file]
+    expected = subprocess.run(command, input=content.encode(), capture_output=True, check=True).stdout
+    return signature == base64.urlsafe_b64encode(expected).decode().rstrip("=")
+
+
+class GoogleBucket(S3Bucket):
+    def settings(self):
+        return super().settings(self.server.proxy.endpoint) | {"ottla.tier.url": f"gs://{self.name}/some/prefix"}
 
 
 class Azurite(Server):
