@@ -216,6 +216,25 @@ def test_a_restore_names_a_damaged_manifest_and_does_not_vouch_for_the_one_befor
     assert at.text(new, "t") == "ac"
 
 
+def test_a_restore_names_a_missing_object_and_does_not_vouch_for_its_topic(start_tiered, bucket_dir):
+    old = start_tiered(bucket_dir.settings())
+    old.topic("damaged")
+    old.write_remote("damaged", "a")
+    [first_object] = bucket_dir.files("/objects/")
+    old.write_remote("damaged", "b")
+    old.topic("whole")
+    old.write_remote("whole", "c")
+    wait_for_backups(bucket_dir.files)
+    old.brokers[1].kill()
+    first_object.unlink()
+    plan = json.loads(start_tiered(bucket_dir.settings()).run("cluster restore -o json"))["plan"]
+    claims = [(topic["name"], topic["complete_until"] is not None, topic["lost_offsets"]) for topic in plan["topics"]]
+    assert claims == [("damaged", False, None), ("whole", True, 0)]
+    [warning] = plan["warnings"]
+    assert "The bucket has lost records: damaged-0: offsets 0 to 0 cannot be read" in warning
+    assert first_object.name in warning
+
+
 def test_partitions_that_the_backup_lacks_are_restored_and_never_mistaken_for_new_ones(start_tiered, bucket_dir):
     old = start_tiered(bucket_dir.settings() | {"ottla.tier.backup.interval.ms": 600_000})
     old.topic("t")

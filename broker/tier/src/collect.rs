@@ -3,7 +3,7 @@
 //! It needs no clock. A later manifest can name only objects of the writer's manifest, and those of later authors.
 //! Every other object is garbage for good, provided that the writer has no upload in progress.
 
-use crate::manifest::{Entry, Pages};
+use crate::manifest::{Author, Entry, Manifest, Pages};
 use crate::writer::Writer;
 use crate::{Bucket, TierError, names};
 use futures::{StreamExt, TryStreamExt};
@@ -20,31 +20,72 @@ pub struct Inventory {
     pub damage: Option<TierError>,
 }
 
-/// Compares the bucket with the writer's manifest. This takes nine bytes of memory for each object.
+/// Which objects of a manifest the bucket has. This takes nine bytes of memory for each object.
+struct Census {
+    /// In ascending order.
+    ids: Vec<u64>,
+    is_present: Vec<bool>,
+}
+
+impl Census {
+    /// Passes the other objects of the folder to `note_unlisted`.
+    async fn take(
+        manifest: &Manifest,
+        pages: Pages<'_>,
+        mut note_unlisted: impl FnMut(Author, String),
+    ) -> Result<Self, TierError> {
+        let mut ids = Vec::new();
+        let note = |entry: &Entry| {
+            ids.push(entry.id);
+            entry.level > 0
+        };
+        pages.find(manifest, note).await?;
+        ids.sort_unstable();
+
+        let mut is_present = vec![false; ids.len()];
+        let mut listed = pages.folder.bucket.list(&pages.folder.objects());
+        while let Some(name) = listed.try_next().await? {
+            let Some((author, id)) = names::parse_object(&name) else { continue };
+            match ids.binary_search(&id) {
+                Ok(index) => is_present[index] = true,
+                Err(_) => note_unlisted(author, name),
+            }
+        }
+        Ok(Self { ids, is_present })
+    }
+
+    /// Describes the first missing object.
+    async fn damage(&self, manifest: &Manifest, pages: Pages<'_>) -> Result<Option<TierError>, TierError> {
+        let missing_count = self.is_present.iter().filter(|is_present| !**is_present).count();
+        let mut first_missing = None;
+        if missing_count > 0 {
+            let note = |entry: &Entry| {
+                if self.ids.binary_search(&entry.id).is_ok_and(|index| !self.is_present[index]) {
+                    first_missing.get_or_insert(*entry);
+                }
+                entry.level > 0 && first_missing.is_none()
+            };
+            pages.find(manifest, note).await?;
+        }
+        let defect = format!("is missing (missing objects: {missing_count})");
+        Ok(first_missing
+            .map(|entry| entry.explain(TierError::damaged(&pages.folder.object(&entry), &defect))))
+    }
+}
+
+/// Compares the bucket with the writer's manifest.
 pub async fn inventory(writer: &Writer, pages: Pages<'_>) -> Result<Inventory, TierError> {
     let folder = pages.folder;
     let manifest = writer.manifest();
-    let mut ids = Vec::new();
-    let note = |entry: &Entry| {
-        ids.push(entry.id);
-        entry.level > 0
-    };
-    pages.find(manifest, note).await?;
-    ids.sort_unstable();
-
-    let mut is_present = vec![false; ids.len()];
     let mut garbage = Vec::new();
-    let mut listed = folder.bucket.list(&folder.objects());
-    while let Some(name) = listed.try_next().await? {
-        let Some((author, id)) = names::parse_object(&name) else { continue };
+    let note_garbage = |author: Author, name: String| {
         let is_fenced = author <= manifest.author;
         fail_point!("tier-collects-own-objects-only", let is_fenced = author == manifest.author);
-        match ids.binary_search(&id) {
-            Ok(index) => is_present[index] = true,
-            Err(_) if is_fenced && garbage.len() < MAX_NAMES => garbage.push(name),
-            Err(_) => {}
+        if is_fenced && garbage.len() < MAX_NAMES {
+            garbage.push(name);
         }
-    }
+    };
+    let census = Census::take(manifest, pages, note_garbage).await?;
     let mut listed = folder.bucket.list(&folder.manifests());
     while garbage.len() < MAX_NAMES
         && let Some(name) = listed.try_next().await?
@@ -55,22 +96,16 @@ pub async fn inventory(writer: &Writer, pages: Pages<'_>) -> Result<Inventory, T
     }
     // A later leader may have deleted what seems to be missing.
     writer.confirm().await?;
+    Ok(Inventory { garbage, damage: census.damage(manifest, pages).await? })
+}
 
-    let missing_count = is_present.iter().filter(|is_present| !**is_present).count();
-    let mut first_missing = None;
-    if missing_count > 0 {
-        let note = |entry: &Entry| {
-            if ids.binary_search(&entry.id).is_ok_and(|index| !is_present[index]) {
-                first_missing.get_or_insert(*entry);
-            }
-            entry.level > 0 && first_missing.is_none()
-        };
-        pages.find(manifest, note).await?;
+/// Fails with [`TierError::Damaged`] if the bucket lacks an object of `manifest`.
+pub async fn check_presence(manifest: &Manifest, pages: Pages<'_>) -> Result<(), TierError> {
+    if manifest.entries.is_empty() {
+        return Ok(());
     }
-    let defect = format!("is missing (missing objects: {missing_count})");
-    let damage =
-        first_missing.map(|entry| entry.explain(TierError::damaged(&folder.object(&entry), &defect)));
-    Ok(Inventory { garbage, damage })
+    let census = Census::take(manifest, pages, |_, _| {}).await?;
+    census.damage(manifest, pages).await?.map_or(Ok(()), Err)
 }
 
 /// The next names to delete from a folder that is to become empty.

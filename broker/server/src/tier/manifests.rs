@@ -3,14 +3,22 @@
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use ottla_core::metadata::Image;
-use ottla_tier::manifest::Manifest;
+use ottla_tier::manifest::{Manifest, PageCache, Pages};
 use ottla_tier::names::{self, Folder};
-use ottla_tier::{Bucket, TierError};
+use ottla_tier::{Bucket, TierError, collect};
 use ottla_types::{TopicId, TopicIdPartition};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) const CONCURRENT_REQUESTS: usize = 32;
+const INSPECTIONS: usize = 3;
+
+pub(super) struct StoredPartition {
+    pub id: TopicIdPartition,
+    pub manifest: Manifest,
+    /// Describes records that the manifest lists and the bucket lacks.
+    pub damage: Option<String>,
+}
 
 #[derive(Clone)]
 struct TieredTopic {
@@ -31,14 +39,35 @@ impl TieredTopic {
         Ok((0..count).map(|partition| (self.clone(), partition)).collect())
     }
 
-    async fn load(self, partition: i32) -> Result<(TopicIdPartition, Manifest), TierError> {
+    async fn load(self, partition: i32) -> Result<StoredPartition, TierError> {
         let id = TopicIdPartition { topic_id: self.id, partition };
-        match Manifest::load(&Folder::new(self.bucket, &self.root, id, self.tier_id)).await {
-            Err(TierError::Damaged(defect)) => {
-                Err(TierError::Damaged(format!("{}-{partition}: {defect}", self.name)))
-            }
-            loaded => Ok((id, loaded?)),
+        let folder = Folder::new(self.bucket, &self.root, id, self.tier_id);
+        let name = |defect: String| format!("{}-{partition}: {defect}", self.name);
+        match inspect(&folder).await {
+            Ok((manifest, damage)) => Ok(StoredPartition { id, manifest, damage: damage.map(name) }),
+            Err(TierError::Damaged(defect)) => Err(TierError::Damaged(name(defect))),
+            Err(error) => Err(error),
         }
+    }
+}
+
+/// The latest manifest, and a description of the first of its objects that is missing.
+async fn inspect(folder: &Folder) -> Result<(Manifest, Option<String>), TierError> {
+    let cache = PageCache::default();
+    let mut manifest = Manifest::load(folder).await?;
+    let mut attempts = 1;
+    loop {
+        let defect = match collect::check_presence(&manifest, Pages { folder, cache: &cache }).await {
+            Err(TierError::Damaged(defect)) => defect,
+            checked => return checked.map(|()| (manifest, None)),
+        };
+        // The retention of a source that is still running may have deleted the object.
+        let latest = Manifest::load(folder).await?;
+        if latest.start_offset == manifest.start_offset || attempts == INSPECTIONS {
+            return Ok((manifest, Some(defect)));
+        }
+        manifest = latest;
+        attempts += 1;
     }
 }
 
@@ -47,7 +76,7 @@ pub(super) fn load_manifests(
     bucket: Arc<dyn Bucket>,
     root: &str,
     image: &Image,
-) -> BoxStream<'static, Result<(TopicIdPartition, Manifest), TierError>> {
+) -> BoxStream<'static, Result<StoredPartition, TierError>> {
     let partitions = list_partitions(bucket, root, image);
     partitions.map_ok(|(topic, partition)| topic.load(partition)).try_buffered(CONCURRENT_REQUESTS).boxed()
 }

@@ -1,6 +1,6 @@
 //! Reads from the bucket what a restore would bring back. This changes nothing.
 
-use super::manifests::{load_manifests, untiered_folders};
+use super::manifests::{StoredPartition, load_manifests, untiered_folders};
 use super::{Tier, blocking};
 use futures::{StreamExt, TryStreamExt, stream};
 use ottla_core::controller::TierCommand;
@@ -86,11 +86,15 @@ impl Tier {
         }
         let mut end_offsets: BTreeMap<TopicId, Vec<Offset>> = BTreeMap::new();
         let mut latest_epoch = LeaderEpoch(0);
+        let mut damaged = Vec::new();
         let mut manifests = load_manifests(self.bucket.clone(), root, &backup);
-        while let Some((id, manifest)) = manifests.try_next().await? {
+        while let Some(StoredPartition { id, manifest, damage }) = manifests.try_next().await? {
             latest_epoch = latest_epoch.max(LeaderEpoch(manifest.author.leader_epoch));
             end_offsets.entry(id.topic_id).or_default().push(manifest.end_offset);
-            add_partition(topics.entry(id.topic_id).or_default(), id.partition, &manifest, reports.get(&id));
+            // The source reports only what it has uploaded, and not what the bucket has kept.
+            let report = reports.get(&id).filter(|_| damage.is_none());
+            add_partition(topics.entry(id.topic_id).or_default(), id.partition, &manifest, report);
+            damaged.extend(damage);
         }
 
         let now = self.broker.clock.wall_ms();
@@ -105,6 +109,10 @@ impl Tier {
             warnings: [stored.omissions, steps.warnings].concat(),
         };
         plan.topics.sort_by(|a, b| a.name.cmp(&b.name));
+        if !damaged.is_empty() {
+            let examples: Examples = damaged.into_iter().collect();
+            plan.warnings.push(format!("The bucket has lost records: {examples}."));
+        }
         let mut unknown = untiered_folders(&*self.bucket, root, &backup).await?;
         for (topic, tier_id) in backup.retired_tiers() {
             unknown.remove(&names::topic_folder(root, *topic, *tier_id));
