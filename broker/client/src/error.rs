@@ -56,7 +56,7 @@ fn default_message(code: ErrorCode) -> &'static str {
         | ErrorCode::GroupAuthorizationFailed
         | ErrorCode::TransactionalIdAuthorizationFailed
         | ErrorCode::ClusterAuthorizationFailed => "not authorized",
-        ErrorCode::KafkaStorageError => "the broker's disk failed",
+        ErrorCode::KafkaStorageError => "the broker's disk or bucket failed",
         ErrorCode::UnsupportedVersion => "the broker does not support this request",
         ErrorCode::NonEmptyGroup => "the group has members; stop them first",
         ErrorCode::GroupIdNotFound => "no such group",
