@@ -19,6 +19,7 @@ mod failures;
 mod flush_journal;
 mod freeing_space;
 mod kafka_dump_log;
+mod local_retention;
 mod log_basics;
 mod log_dirs;
 mod metadata_crashes;

@@ -101,6 +101,10 @@ pub enum TierRequest {
     PreviewTakeOver {},
     /// Looks for records in the bucket that the leaders at the receiving broker lack.
     Compare {},
+    /// Describes all replicas of a topic at the receiving broker.
+    DescribeReplicas {
+        topic: String,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,6 +137,7 @@ pub enum RestoreMode {
 #[serde(rename_all = "snake_case")]
 pub enum TierResponse {
     Partitions(Vec<TieredPartition>),
+    Replicas(Vec<TieredReplica>),
     Restore(RestoreState),
     TakeOverPreview(TakeOverPreview),
     Compared { loss: Option<String> },
@@ -195,6 +200,16 @@ pub struct TieredPartition {
     pub pending_bytes: Option<u64>,
     /// Every record that was committed before this time is in the bucket.
     pub complete_until: Option<TimestampMs>,
+}
+
+/// What one replica has on its disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TieredReplica {
+    pub partition: i32,
+    pub log_start_offset: Offset,
+    pub local_start_offset: Offset,
+    /// The first local offset that is within the local retention.
+    pub retained_offset: Offset,
 }
 
 /// A broker's part of the health check.

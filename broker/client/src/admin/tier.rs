@@ -5,7 +5,9 @@ use super::control::unexpected;
 use crate::error::ClientError;
 use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
 use ottla_types::ErrorCode;
-use ottla_types::tier::{Restore, RestoreState, TakeOverPreview, TierRequest, TierResponse, TieredPartition};
+use ottla_types::tier::{
+    Restore, RestoreState, TakeOverPreview, TierRequest, TierResponse, TieredPartition, TieredReplica,
+};
 
 impl Admin {
     /// The tiered partitions that one broker leads.
@@ -21,6 +23,16 @@ impl Admin {
             // A broker of 0.4.0 or earlier does not know the request, and has no tiered partitions.
             Err(error) if error.code() == Some(ErrorCode::InvalidRequest) => Ok(Vec::new()),
             other => Err(unexpected(&what, &other?)),
+        }
+    }
+
+    /// The replicas of a topic at one broker. This needs the permission ClusterAction.
+    pub async fn tiered_replicas(&self, broker: i32, topic: &str) -> Result<Vec<TieredReplica>, ClientError> {
+        let what = format!("the replicas of broker {broker}");
+        let request = TierRequest::DescribeReplicas { topic: topic.to_owned() };
+        match self.ask_broker(broker, &what, AdminRequest::Tier(request)).await? {
+            AdminResponse::Tier(TierResponse::Replicas(replicas)) => Ok(replicas),
+            other => Err(unexpected(&what, &other)),
         }
     }
 
@@ -53,7 +65,8 @@ impl Admin {
         }
     }
 
-    /// Describes some records in the bucket that a leader at `broker` lacks, if there are any.
+    /// Describes some records in the bucket that a leader at `broker` lacks, if there are any. This needs the
+    /// permission ClusterAction.
     pub async fn compare_with_bucket(&self, broker: i32) -> Result<Option<String>, ClientError> {
         let what = format!("the tiered partitions of broker {broker}");
         match self.ask_broker(broker, &what, AdminRequest::Tier(TierRequest::Compare {})).await? {

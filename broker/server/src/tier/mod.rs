@@ -22,6 +22,7 @@ mod restore_plan;
 mod resume;
 mod supervisor;
 mod takeover;
+mod turn_off;
 mod upload;
 mod volumes;
 
@@ -36,6 +37,7 @@ use crate::rpc::Peers;
 use access::Access;
 use cache::Cache;
 use metered::MeteredBucket;
+use ottla_client::{Admin, Client, ClientError, ClientOptions};
 use ottla_core::controller::{Reply, Request, TierCommand};
 use ottla_runtime::pooled;
 use ottla_storage::{Disk, LogDirs};
@@ -215,6 +217,15 @@ impl Tier {
         let image = self.broker.metadata.image();
         let first = image.data_brokers().find(|broker| broker.is_active());
         first.is_some_and(|broker| broker.id == self.broker.config.node_id) && self.has_current_metadata()
+    }
+
+    /// Connects to the brokers with this broker's own login.
+    async fn own_cluster(&self) -> Result<Admin, ClientError> {
+        let config = &self.broker.config;
+        let address =
+            config.endpoint(&config.inter_broker_listener).map(|at| at.address()).unwrap_or_default();
+        let options = self.broker.peers.data.connector.secure(&ClientOptions::default());
+        Ok(Admin::new(Client::connect(&address, options).await?))
     }
 
     async fn submit(&self, command: TierCommand) -> Result<(), TierError> {

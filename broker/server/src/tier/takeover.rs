@@ -8,7 +8,7 @@ use super::checkpoints::Age;
 use super::manifests::{CONCURRENT_REQUESTS, unknown_partition, untiered_folders};
 use crate::replicas::Partition;
 use futures::{StreamExt, TryStreamExt, future, stream};
-use ottla_client::{Admin, Client, ClientError, ClientOptions};
+use ottla_client::ClientError;
 use ottla_core::controller::TierCommand;
 use ottla_core::diagnostics::Examples;
 use ottla_core::metadata::Image;
@@ -98,10 +98,7 @@ impl Tier {
         if others.is_empty() {
             return Ok(None);
         }
-        let address =
-            config.endpoint(&config.inter_broker_listener).map(|at| at.address()).unwrap_or_default();
-        let options = self.broker.peers.data.connector.secure(&ClientOptions::default());
-        let admin = Admin::new(Client::connect(&address, options).await?);
+        let admin = self.own_cluster().await?;
         let asked: Vec<_> = others.into_iter().map(|broker| admin.compare_with_bucket(broker)).collect();
         Ok(future::try_join_all(asked).await?.into_iter().flatten().next())
     }

@@ -1,7 +1,7 @@
 //! Local retention, which deletes the segments of a tiered log whose records are in the bucket.
 
 use super::Log;
-use crate::error::{DiskError, IoContext, LogError};
+use crate::error::{DiskError, IoContext, LogError, ReadError};
 use crate::log_dir::LogDir;
 use crate::names;
 use ottla_types::{Offset, TimestampMs, fail_point};
@@ -125,6 +125,30 @@ impl Log {
     #[must_use]
     pub fn awaits_upload(&self) -> bool {
         self.tiered_end_offset() < self.segments.active().base_offset
+    }
+
+    /// The first local record that is within `retention`. Unlike the local start, this offset does not depend on where
+    /// the replica has closed its segments. It may run in a [`crate::cache_only`] attempt.
+    pub fn first_retained_offset(
+        &mut self,
+        retention: LocalRetention,
+        now: TimestampMs,
+    ) -> Result<Offset, ReadError> {
+        let mut candidates = self.offsets.start()..self.offsets.end();
+        if let Some(age_ms) = retention.max_age_ms.filter(|age_ms| *age_ms < now) {
+            let first_recent = self.offset_for_timestamp(now - age_ms)?;
+            candidates.start = first_recent.map_or(candidates.end, |record| record.offset);
+        }
+        let max_bytes = retention.max_bytes.unwrap_or(u64::MAX);
+        while !candidates.is_empty() {
+            let middle = candidates.start.midpoint(candidates.end);
+            if self.estimated_bytes_from(middle) > max_bytes {
+                candidates.start = middle + 1;
+            } else {
+                candidates.end = middle;
+            }
+        }
+        Ok(candidates.start)
     }
 
     /// The number of segments that [`Self::offload`] would delete.

@@ -8,6 +8,7 @@ use kafka_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 use ottla_core::controller::{ApiError, Request};
 use ottla_types::ErrorCode;
 use ottla_types::acl::Operation;
+use ottla_types::tier::ENABLE;
 
 /// Responds once this broker has applied the change.
 pub async fn handle(context: &Context, request: AlterConfigsRequest) -> AlterConfigsResponse {
@@ -15,6 +16,7 @@ pub async fn handle(context: &Context, request: AlterConfigsRequest) -> AlterCon
     for item in &request.resources {
         let key = (item.resource_type, item.resource_name.clone());
         let values = item.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
+        let enable = item.configs.iter().rfind(|config| &*config.name == ENABLE);
         if let Err(error) = resources::authorize(context, Operation::AlterConfigs, key.0, &key.1)
             .and_then(|()| resources::authorize_queue(context, &key, values))
         {
@@ -22,6 +24,10 @@ pub async fn handle(context: &Context, request: AlterConfigsRequest) -> AlterCon
         } else if item.resource_type == BROKER_LOGGER {
             let message = "Use IncrementalAlterConfigs to change log levels.";
             alterations.complete(key, Err(ApiError::new(ErrorCode::InvalidRequest, message)));
+        } else if let Err(error) =
+            resources::check_tiering(context, &key, enable.and_then(|config| config.value.as_deref())).await
+        {
+            alterations.complete(key, Err(error));
         } else {
             let configs =
                 item.configs.iter().map(|c| (c.name.to_string(), c.value.as_deref().map(String::from)));

@@ -1,6 +1,6 @@
 //! IncrementalAlterConfigs (key 44, KIP-339): changes individual settings.
 
-use super::resources::{self, Alterations, BROKER_LOGGER};
+use super::resources::{self, Alterations, BROKER_LOGGER, ResourceKey};
 use crate::api::Context;
 use crate::api::errors::WithResult;
 use kafka_protocol::messages::incremental_alter_configs_request::AlterableConfig;
@@ -9,6 +9,7 @@ use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterC
 use ottla_core::controller::{AlterConfig, AlterOp, ApiError, Request};
 use ottla_types::ErrorCode;
 use ottla_types::acl::Operation;
+use ottla_types::tier::ENABLE;
 
 /// Responds once this broker has applied the change.
 pub async fn handle(
@@ -28,7 +29,10 @@ pub async fn handle(
                 let result = resources::alter_loggers(context, &item.resource_name, &changes, validate_only);
                 alterations.complete(key, result);
             }
-            Ok(changes) => alterations.forward(key, changes),
+            Ok(changes) => match check_tiering(context, &key, &changes).await {
+                Ok(()) => alterations.forward(key, changes),
+                Err(error) => alterations.complete(key, Err(error)),
+            },
         }
     }
     let results = alterations
@@ -40,6 +44,16 @@ pub async fn handle(
             .with_result(result)
     });
     IncrementalAlterConfigsResponse::default().with_responses(responses.collect())
+}
+
+async fn check_tiering(
+    context: &Context,
+    key: &ResourceKey,
+    changes: &[AlterConfig],
+) -> Result<(), ApiError> {
+    let Some(change) = changes.iter().rfind(|change| change.key == ENABLE) else { return Ok(()) };
+    let enable = change.value.as_deref().filter(|_| change.op == AlterOp::Set);
+    resources::check_tiering(context, key, enable).await
 }
 
 fn change(config: &AlterableConfig) -> Result<AlterConfig, ApiError> {

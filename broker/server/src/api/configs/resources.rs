@@ -5,9 +5,11 @@ use ottla_core::controller::{AlterConfig, AlterOp, ApiError, Reply, Request};
 use ottla_core::metadata::{ConfigResource, ConfigResourceKind};
 use ottla_core::share::declared_topics;
 use ottla_protocol::StrBytes;
-use ottla_types::ErrorCode;
 use ottla_types::acl::{Operation, Resource};
+use ottla_types::settings::TopicKey;
 use ottla_types::share::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, FILTER, TOPICS, topic_names};
+use ottla_types::tier::ENABLE;
+use ottla_types::{ErrorCode, topic_key};
 
 /// The resource type of log levels; it never reaches the controller.
 pub const BROKER_LOGGER: i8 = 8;
@@ -75,6 +77,32 @@ pub fn authorize_queue<'a>(
         context.authorize(Operation::Read, Resource::topic(topic)).map_err(denied)?;
     }
     Ok(())
+}
+
+/// Refuses to end a topic's tiering while its replicas differ, which only the brokers know. `enable` is the value
+/// that the request leaves for `remote.storage.enable`.
+pub async fn check_tiering(
+    context: &Context,
+    key: &ResourceKey,
+    enable: Option<&str>,
+) -> Result<(), ApiError> {
+    let is_topic = ConfigResourceKind::from_id(key.0.into()) == Some(ConfigResourceKind::Topic);
+    let setting: TopicKey<bool> = topic_key!(ENABLE);
+    if !is_topic || setting.parse(enable) {
+        return Ok(());
+    }
+    let is_tiered = {
+        let image = context.image();
+        image.topic_id(&key.1).is_some_and(|id| image.tier_id(id).is_some())
+    };
+    let checked = match &context.broker.tier {
+        _ if !is_tiered => Ok(()),
+        Some(tier) => Box::pin(tier.check_turn_off(&key.1)).await,
+        None => Err("this node has no ottla.tier.url. Send the request to a broker".to_owned()),
+    };
+    checked.map_err(|cause| {
+        ApiError::new(ErrorCode::InvalidConfig, format!("Cannot turn {ENABLE} off: {cause}."))
+    })
 }
 
 /// Collects the resources of one request. `C` is the list of changes to one resource.

@@ -109,12 +109,13 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         | AdminRequest::AlterMovePlan { .. }
         | AdminRequest::ApproveProposal(_)
         | AdminRequest::Tier(
-            TierRequest::Restore(_)
-            | TierRequest::TakeOver { .. }
-            | TierRequest::PreviewTakeOver {}
-            | TierRequest::Compare {},
+            TierRequest::Restore(_) | TierRequest::TakeOver { .. } | TierRequest::PreviewTakeOver {},
         )
         | AdminRequest::Unregister { .. } => &[Operation::Alter],
+        // Brokers ask each other.
+        AdminRequest::Tier(TierRequest::Compare {} | TierRequest::DescribeReplicas { .. }) => {
+            &[Operation::ClusterAction]
+        }
     };
     let is_allowed = |operation| match request {
         // The CLI sends this before every listing and continues without it, so a denial is not an incident.

@@ -33,6 +33,9 @@ pub(super) async fn handle(context: &Context, request: TierRequest) -> AdminResp
         (TierRequest::Compare {}, Some(tier)) => {
             tier.compare_led_partitions().await.map(|loss| TierResponse::Compared { loss })
         }
+        (TierRequest::DescribeReplicas { topic }, Some(tier)) => {
+            tier.describe_replicas(&topic).await.map(TierResponse::Replicas)
+        }
         (TierRequest::TakeOver { force }, Some(tier)) => {
             context.audit_change(
                 "request take-over",

@@ -1,0 +1,57 @@
+"""The end of a topic's tiering, while its replicas have different parts of the log on their disks."""
+
+import pytest
+
+from harness import partitions as at
+from harness.tiers import EARLIEST, EARLIEST_PENDING, MARKS, numbered
+from harness.waiting import eventually
+
+pytestmark = MARKS
+OFF = {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
+TURN_OFF = "config set topic/t remote.storage.enable=false remote.log.delete.on.disable=true"
+SENT = numbered(0, 9)
+
+
+@pytest.fixture
+def cluster(start_tiered, bucket_dir):
+    """Broker 1 has the records of the topic on its disk, and broker 2 has them only in the bucket."""
+    cluster = start_tiered(bucket_dir.settings() | {"ottla.tier.upload.interval.ms": 100}, 3)
+    cluster.topic("t", {"local.retention.ms": -2, "min.insync.replicas": 1}, on=[1])
+    at.write(cluster, "t", SENT)
+    eventually(lambda: cluster.offset("t", EARLIEST_PENDING) == len(SENT))
+    cluster.move("t", [1, 2])
+    assert cluster.local_bytes(2, "t") == 0
+    return cluster
+
+
+def test_no_request_deletes_the_records_that_a_new_replica_has_left_out(cluster):
+    refusal = "offsets 0 to 8 of t-0, which broker 1 has on its disk and broker 2 has only in the bucket"
+    assert at.configure(cluster, "t", {"remote.log.delete.on.disable": "true"}) == "NONE"
+    for leader in (1, 2):
+        at.elect(cluster, "t", leader)
+        assert refusal in cluster.run(TURN_OFF, status=1)
+        assert at.configure(cluster, "t", {"remote.storage.enable": None}) == "INVALID_CONFIG"
+        with cluster.anyone() as wire:
+            configs = [{"Name": "remote.log.delete.on.disable", "Value": "true"}]
+            resources = [{"ResourceType": at.TOPIC, "ResourceName": "t", "Configs": configs}]
+            assert refusal in wire.call("AlterConfigs", Resources=resources)["Responses"][0]["ErrorMessage"]
+        assert cluster.values("t") == SENT
+
+    cluster.brokers[2].stop()
+    assert "not all replicas of t-0 are in sync" in cluster.run(TURN_OFF, status=1)
+
+
+def test_a_replica_that_is_added_after_the_last_upload_keeps_all_records(cluster):
+    cluster.run("config set topic/t remote.log.copy.disable=true")
+    cluster.move("t", [1, 3])
+    assert at.configure(cluster, "t", OFF) == "NONE"
+    at.elect(cluster, "t", 3)
+    assert cluster.values("t") == SENT
+
+
+def test_the_records_can_be_given_up(cluster):
+    assert at.delete_records(cluster, "t", len(SENT) - 1) == "NONE"
+    assert "offsets 8 to 8 of t-0" in cluster.run(TURN_OFF, status=1)
+    assert at.delete_records(cluster, "t", len(SENT)) == "NONE"
+    assert at.configure(cluster, "t", OFF) == "NONE"
+    assert cluster.offset("t", EARLIEST) == len(SENT)
