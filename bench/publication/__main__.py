@@ -4,7 +4,7 @@ import argparse
 import sys
 
 from . import pages
-from .measure import measure
+from .measure import RUNS, measure
 from .results import ROOT, Results
 
 
@@ -14,9 +14,12 @@ def main() -> None:
     modes.add_argument("--resume", action="store_true", help="keep the runs that this binary has already finished")
     modes.add_argument("--render", action="store_true", help="only rewrite the tables and charts")
     modes.add_argument("--check", action="store_true", help="only check that the tables show the stored figures")
+    parser.add_argument("--only", nargs="+", choices=RUNS, help="measure these runs, and keep the stored others")
     options = parser.parse_args()
     if not (options.render or options.check):
-        measure(options.resume).store()
+        measure(options.only, options.resume).store()
+    elif options.only:
+        parser.error("--only selects what to measure, but --render and --check measure nothing")
     results = Results.load()
     for path, text in pages.render(results).items():
         if not options.check:

@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from .results import MIN_ROUNDS, ROOT, Results, Rounds
+from .results import MIN_ROUNDS, ROOT, Results, Rounds, Run, Setup
 
 SCRATCH = ROOT / "bench/results/publication"
 RABBITMQ_SCRIPTS = Path(os.environ.get("OTTLA_BENCH_RABBITMQ", "/usr/lib/rabbitmq/bin"))
@@ -32,16 +32,23 @@ RUNS = {
 }
 
 
-def measure(resume: bool) -> Results:
+def measure(only: list[str] | None, resume: bool) -> Results:
+    """With `only`, the other runs are the stored ones."""
     if os.geteuid() != 0:
         sys.exit("bench/publish: the scenarios with slow volumes need root")
     peers = _peers()
     SCRATCH.mkdir(parents=True, exist_ok=True)
     binary = _binary()
-    runs = {name: _run(binary, arguments, resume) for name, arguments in RUNS.items()}
     build = _output(binary, "--version").removeprefix("ottla ")
-    cores = len(os.sched_getaffinity(0))
-    return Results(build, datetime.date.today().isoformat(), _machine(), cores, peers, runs)
+    setup = Setup(version=build.split()[0], machine=_machine(), cores=len(os.sched_getaffinity(0)), peers=peers)
+    try:
+        runs = Results.load().runs_to_keep(setup) if only else {}
+    except ValueError as error:
+        sys.exit(f"bench/publish: {error}; measure all runs, without --only")
+    for name in only or RUNS:
+        rounds = _run(binary, RUNS[name], resume)
+        runs[name] = Run(build, datetime.date.today().isoformat(), rounds)
+    return Results(setup, runs)
 
 
 def _output(*command: str | Path) -> str:

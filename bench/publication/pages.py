@@ -68,9 +68,11 @@ def _weak(results: Results) -> str:
 
 
 def _setup(results: Results) -> str:
-    version = results.build.split()[0]
+    setup = results.setup
+    dates = sorted({run.date for run in results.runs.values()})
+    period = f"on {dates[0]}" if len(dates) == 1 else f"between {dates[0]} and {dates[-1]}"
     text = (
-        f"The figures were measured on {results.date} with the static binary of Ottla {version}, {results.peers}. "
-        f"All brokers and clients shared one machine with {results.cores} cores ({results.machine})."
+        f"The figures were measured {period} with the static binary of Ottla {setup.version}, {setup.peers}. "
+        f"All brokers and clients shared one machine with {setup.cores} cores ({setup.machine})."
     )
     return textwrap.fill(text, COLUMNS)

@@ -41,17 +41,37 @@ class Summary:
 
 
 @dataclasses.dataclass(frozen=True)
-class Results:
-    build: str
-    date: str
+class Setup:
+    """What all published runs have in common."""
+
+    version: str
     machine: str
     cores: int
     peers: str
-    runs: dict[str, Rounds]
+
+
+@dataclasses.dataclass(frozen=True)
+class Run:
+    build: str
+    date: str
+    rounds: Rounds
+
+
+@dataclasses.dataclass(frozen=True)
+class Results:
+    setup: Setup
+    runs: dict[str, Run]
 
     @staticmethod
     def load() -> "Results":
-        return Results(**json.loads(STORED.read_text()))
+        stored = json.loads(STORED.read_text())
+        return Results(Setup(**stored["setup"]), {name: Run(**run) for name, run in stored["runs"].items()})
+
+    def runs_to_keep(self, setup: Setup) -> dict[str, Run]:
+        """The manual names one setup for all figures, so the runs of another one cannot stay."""
+        if setup != self.setup:
+            raise ValueError(f"the other runs were measured with {self.setup}, and not with {setup}")
+        return self.runs
 
     def store(self) -> None:
         text = json.dumps(dataclasses.asdict(self), indent=1)
@@ -59,11 +79,11 @@ class Results:
         STORED.write_text(with_short_lists + "\n")
 
     def has(self, figure: Figure, system: str) -> bool:
-        return figure.key in self.runs[figure.run].get(system, {})
+        return figure.key in self.runs[figure.run].rounds.get(system, {})
 
     def summary(self, figure: Figure, system: str) -> Summary | None:
         """Returns None if the system fell behind in any round, because the figure would then describe a backlog."""
-        measured = self.runs[figure.run][system]
+        measured = self.runs[figure.run].rounds[system]
         values = [value * figure.factor for value in measured[figure.key]]
         if len(values) < MIN_ROUNDS:
             raise ValueError(f"{figure.key} of {system} has fewer than {MIN_ROUNDS} rounds")
@@ -73,7 +93,7 @@ class Results:
 
     def _sustains(self, measured: dict[str, list[float]], load: str) -> bool:
         rounds = zip(measured[f"{load}_cores"], measured[f"{load}_client_cores"], strict=True)
-        busy_share = max(brokers + client for brokers, client in rounds) / self.cores
+        busy_share = max(brokers + client for brokers, client in rounds) / self.setup.cores
         return min(measured[f"{load}_sustained"]) >= MIN_ACKNOWLEDGED_SHARE and busy_share <= MAX_BUSY_SHARE
 
 

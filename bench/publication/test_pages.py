@@ -1,16 +1,23 @@
 """The rules by which rounds become published figures."""
 
+import dataclasses
+
 import pytest
 
 from .pages import cell, fill
-from .results import Figure, Results
+from .results import Figure, Results, Run, Setup
 
 P99 = Figure("p99", "run", "live_p99", "ms", paced_load="live")
 STEADY = {"live_p99": [1234, 0.456, 20], "live_sustained": [1] * 3, "live_cores": [1] * 3, "live_client_cores": [0] * 3}
+SETUP = Setup("0.5.0", "a machine", 2, "Kafka")
+
+
+def results(**changes):
+    return Results(SETUP, {"run": Run("0.5.0 (abc)", "2027-01-01", {"kafka": STEADY | changes})})
 
 
 def shown(**changes):
-    return cell(Results("", "", "", 2, "", {"run": {"kafka": STEADY | changes}}), P99, "kafka")
+    return cell(results(**changes), P99, "kafka")
 
 
 def test_a_figure_is_the_median_with_the_range():
@@ -25,6 +32,13 @@ def test_one_overloaded_round_withholds_the_figure(changes):
 def test_two_rounds_are_too_few():
     with pytest.raises(ValueError, match="fewer than 3 rounds"):
         shown(live_p99=[1, 2])
+
+
+@pytest.mark.parametrize("change", [{"version": "0.6.0"}, {"machine": "another"}, {"cores": 8}, {"peers": "others"}])
+def test_runs_are_kept_only_beside_those_of_the_same_setup(change):
+    assert list(results().runs_to_keep(SETUP)) == ["run"]
+    with pytest.raises(ValueError, match="the other runs were measured with"):
+        results().runs_to_keep(dataclasses.replace(SETUP, **change))
 
 
 def test_only_the_marked_part_of_a_page_is_replaced():
