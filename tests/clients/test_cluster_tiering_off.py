@@ -49,6 +49,24 @@ def test_a_replica_that_is_added_after_the_last_upload_keeps_all_records(cluster
     assert cluster.values("t") == SENT
 
 
+@pytest.mark.parametrize("is_tiered_again", [False, True])
+def test_a_replica_that_has_missed_the_end_copies_the_records_that_it_lacks(cluster, is_tiered_again):
+    cluster.run("config set topic/t remote.log.copy.disable=true")
+    at.write(cluster, "t", "y")
+    cluster.brokers[2].stop()
+    cluster.move("t", [1, 3])
+    assert at.configure(cluster, "t", OFF) == "NONE"
+    if is_tiered_again:
+        assert at.configure(cluster, "t", {"remote.storage.enable": "true"}) == "NONE"
+    at.write(cluster, "t", "z")
+    # The broker never learns that it had lost the partition, so it keeps its directory.
+    cluster.begin_move("t", [1, 2])
+    cluster.brokers[2].restart()
+    cluster.wait_moved("t", [1, 2])
+    at.elect(cluster, "t", 2)
+    assert cluster.values("t") == [*SENT, "y", "z"]
+
+
 def test_the_records_can_be_given_up(cluster):
     assert at.delete_records(cluster, "t", len(SENT) - 1) == "NONE"
     assert "offsets 8 to 8 of t-0" in cluster.run(TURN_OFF, status=1)

@@ -14,7 +14,7 @@ fn the_first_retained_offset_does_not_depend_on_the_segments() {
     for segment_bytes in [200, 500, 1 << 20] {
         let config = Arc::new(LogConfig { segment_bytes, ..LogConfig::default() });
         let machine = Machine::new(0, 16 << 20, config.clone(), NOW, false);
-        let mut workload = Workload::new(&machine);
+        let workload = Workload::new(&machine);
         workload.create(&config).unwrap();
         let handle = workload.log().unwrap();
         let mut log = handle.lock();

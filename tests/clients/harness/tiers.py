@@ -119,9 +119,15 @@ class Tiered(Cluster):
         eventually(lambda: self.run("cluster health"), 60, pause=0.3)
 
     def move(self, topic, replicas):
+        self.begin_move(topic, replicas)
+        self.wait_moved(topic, replicas)
+
+    def begin_move(self, topic, replicas):
         with self.anyone() as wire:
             topics = [{"Name": topic, "Partitions": [{"PartitionIndex": 0, "Replicas": replicas}]}]
             wire.call("AlterPartitionReassignments", Topics=topics)
+
+    def wait_moved(self, topic, replicas):
         eventually(lambda: self.partitions(topic)[0]["ReplicaNodes"] == replicas and self.is_whole(topic), 60)
 
 

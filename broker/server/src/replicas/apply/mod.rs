@@ -4,6 +4,7 @@
 //! opened stays registered without a log and returns `KAFKA_STORAGE_ERROR`; it is never silently recreated
 //! empty.
 
+mod cut;
 mod mirror;
 mod open;
 mod reconcile;
@@ -285,10 +286,11 @@ impl ReplicaApplier {
             guard.agreed_epoch = partition.unclean_epoch;
         }
         guard.is_fenced = topic.settings.load().is_read_only;
-        if !self.apply_mirror(image, replica, &mut guard) {
+        if !self.apply_mirror(image, replica, &mut guard)
+            || !self.apply_tier(image, replica, &mut guard, partition)
+        {
             return;
         }
-        self.apply_tier(image, replica, &mut guard, partition);
         if let Role::Leader(leader) = &mut guard.role {
             let config = topic.settings.load().replication;
             match leader.handle_metadata_change(now_ms, config, partition, image) {
