@@ -17,8 +17,9 @@ pub struct TierState {
     pub id: Option<u64>,
     /// The metadata has elected this replica, but see [`ottla_core::restore::must_resume`].
     pub must_resume: bool,
-    /// A new follower leaves out all that is uploaded, and not only what this leader has deleted.
-    pub skips_uploaded: bool,
+    /// With both of these, a new follower leaves out all that is uploaded, and not only what this leader has deleted.
+    pub relies_on_bucket: bool,
+    pub has_working_bucket: bool,
     /// Uploads are behind and the volume is filling up, so a mirror must wait.
     pub is_backlogged: bool,
     /// The steps by which a follower skips the records in the bucket.
@@ -93,7 +94,8 @@ impl TierState {
     /// The offset at which a follower must restart its log instead of fetching.
     pub(super) fn restart_offset(&self, log: &Log, request: &ReadRequest) -> Option<Tiered> {
         let tier_id = log.tier_id()?;
-        let offset = if self.skips_uploaded { log.tiered_end_offset() } else { log.local_start_offset() };
+        let skips_uploaded = self.relies_on_bucket && self.has_working_bucket;
+        let offset = if skips_uploaded { log.tiered_end_offset() } else { log.local_start_offset() };
         let is_new = request.last_fetched_epoch.is_none();
         let skipped = log.log_start_offset()..if is_new { offset } else { log.local_start_offset() };
         skipped.contains(&request.fetch_offset).then_some(Tiered { tier_id, offset })

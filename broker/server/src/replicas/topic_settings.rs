@@ -113,6 +113,12 @@ impl TopicSettings {
         }
     }
 
+    /// False for a topic with delayed records, and for one that is leaving the bucket. Their replicas need the records
+    /// on their disks.
+    pub const fn relies_on_bucket(&self) -> bool {
+        self.uploads && self.local_retention.min_age_ms == 0
+    }
+
     /// The validation rules for a batch that is produced at `now`.
     pub fn produce_rules(&self, now: TimestampMs, max_decompressed_bytes: usize) -> ProduceRules {
         ProduceRules { now, max_decompressed_bytes, ..self.rules }

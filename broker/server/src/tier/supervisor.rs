@@ -205,10 +205,7 @@ impl Tier {
         volume.count_log(grown_bytes, local_bytes - pending_bytes);
         let stable_offset = local.last_stable_offset(state.high_watermark());
         let ready_bytes = pending_bytes.saturating_sub(local.estimated_bytes_from(stable_offset));
-        // Neither delayed records nor a topic that is leaving the bucket may depend on it, so a new replica of such
-        // a topic copies all that its leader has.
-        let relies_on_bucket = settings.uploads && settings.local_retention.min_age_ms == 0;
-        state.tier.skips_uploaded = relies_on_bucket && is_reachable && status.failure.0.is_none();
+        state.tier.has_working_bucket = is_reachable && status.failure.0.is_none();
         state.tier.is_backlogged =
             volume.is_tight() && settings.uploads && ready_bytes > self.settings.object_bytes;
         status.led = state

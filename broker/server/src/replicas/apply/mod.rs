@@ -286,6 +286,7 @@ impl ReplicaApplier {
             guard.agreed_epoch = partition.unclean_epoch;
         }
         guard.is_fenced = topic.settings.load().is_read_only;
+        guard.tier.relies_on_bucket = topic.settings.load().relies_on_bucket();
         if !self.apply_mirror(image, replica, &mut guard)
             || !self.apply_tier(image, replica, &mut guard, partition)
         {
@@ -435,6 +436,7 @@ impl ReplicaApplier {
             let Some(mut state) = self.lock_or_postpone(&replica) else { continue };
             // An outdated replica may not know yet that it has become a copy.
             state.is_fenced = settings.is_read_only || state.is_fenced && self.outdated.contains(&replica.id);
+            state.tier.relies_on_bucket = settings.relies_on_bucket();
             fail_point!(
                 "follower-ignores-config-change",
                 if state.leader().is_err() {
