@@ -57,14 +57,23 @@ CHARTS = {
 
 @dataclasses.dataclass(frozen=True)
 class Reference:
-    """What a weak figure is compared with: another key or another system of the same run."""
+    """What a figure of Ottla is compared with: another key or another system of the same run."""
 
     title: str
     key: str
     system: str = "ottla"
 
 
-WEAK: list[tuple[Figure, Reference | None]] = [
+Compared = tuple[Figure, Reference | None]
+
+TIERED: list[Compared] = [
+    (
+        Figure("Bytes that a replaced broker copies", "tiered-costs", "tiered_replace_mb", "MB"),
+        Reference("without tiering", "tiered_replace_plain_mb"),
+    ),
+    (Figure("Writes to the bucket", "tiered-costs", "tiered_requests_writes_per_gib", "per GiB"), None),
+]
+WEAK: list[Compared] = [
     (
         Figure("200 producers at 2,000 records/s, CPU", "small", "services_cores", "cores"),
         Reference("for a minimal program", "services_cores", "unavoidable"),

@@ -19,7 +19,8 @@ def render(results: Results) -> dict[Path, str]:
             "one-broker": _comparison(results, "Measurement", figures.ONE_BROKER),
             "three-brokers": _comparison(results, "Measurement", figures.THREE_BROKERS),
             "queues": _comparison(results, "Measurement", figures.QUEUES),
-            "weak": _weak(results),
+            "tiered": _beside_references(results, figures.TIERED),
+            "weak": _beside_references(results, figures.WEAK),
             "setup": _setup(results),
         },
     }
@@ -56,9 +57,9 @@ def _comparison(results: Results, title: str, shown: list[Figure]) -> str:
     return _table([title, *(figures.SYSTEMS[system] for system in systems)], rows)
 
 
-def _weak(results: Results) -> str:
+def _beside_references(results: Results, shown: list[figures.Compared]) -> str:
     rows = []
-    for figure, reference in figures.WEAK:
+    for figure, reference in shown:
         comparison = ""
         if reference:
             other = dataclasses.replace(figure, key=reference.key)
