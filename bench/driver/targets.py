@@ -432,6 +432,7 @@ TIERED = [
     production_target("tiered-live", "up_mb_per_s", "uploads meanwhile", "MB/s", "higher"),
     production_target("tiered-live", "backfill_mb_per_s", "backfill meanwhile", "MB/s", "higher"),
     production_target("tiered-live", "store_cores", "CPU of MinIO and the relay", "cores"),
+    production_target("tiered-live", "stolen_cores", "steal time meanwhile", "cores"),
     *(
         production_target("tiered-consumer", f"{prefix}_{key}", f"{setup}, {title}", unit, "higher", **limits)
         for prefix, setup in ((1, "one partition"), (6, "six partitions"), ("link", "a link of 250 MB/s"))

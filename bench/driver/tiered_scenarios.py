@@ -33,6 +33,7 @@ def _live_beside_transfers(store: tiered_store.Store, shape: Shape, flags: dict[
     def metered() -> Iterator[None]:
         with store.counting() as counts, proc.Cost(store.relay.pid, store.bucket.server.process.pid) as cost:
             yield
+        rates["stolen_cores"] = cost.steal / cost.seconds
         rates.update({f"{way}_mb_per_s": counts[f"{way}_bytes"] / 1e6 / cost.seconds for way in ("up", "down")})
         rates["store_cores"] = cost.cpu / cost.seconds
 

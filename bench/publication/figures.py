@@ -68,6 +68,22 @@ Compared = tuple[Figure, Reference | None]
 
 TIERED: list[Compared] = [
     (
+        Figure("One consumer, through a link of 250 MB/s", "tiered", "tiered_consumer_link_mb_per_s", "MB/s"),
+        Reference("for a plain download", "tiered_consumer_link_plain_mb_per_s"),
+    ),
+    (
+        Figure("One consumer, without a limit", "tiered", "tiered_consumer_1_mb_per_s", "MB/s"),
+        Reference("for a plain download", "tiered_consumer_1_plain_mb_per_s"),
+    ),
+    *(
+        (
+            Figure(f"{quantile} beside transfers of {rate} MB/s", run, f"tiered_live_ack_{quantile}_ms", "ms"),
+            Reference("without them", f"tiered_live_alone_ack_{quantile}_ms"),
+        )
+        for run, rate in (("tiered-light", 38), ("tiered", 150))
+        for quantile in ("p50", "p99")
+    ),
+    (
         Figure("Bytes that a replaced broker copies", "tiered-costs", "tiered_replace_mb", "MB"),
         Reference("without tiering", "tiered_replace_plain_mb"),
     ),

@@ -29,6 +29,8 @@ RUNS = {
     "mirror": "--only mirror-copy --systems ottla",
     "overload": "--only cluster-overload --systems ottla",
     "flush": "--only cluster-flush --systems ottla --idle-seconds 2",
+    "tiered": "--only tiered-live tiered-consumer --systems ottla",
+    "tiered-light": "--only tiered-live --systems ottla --tiered-scale 0.25",
     "tiered-costs": "--only tiered-replace tiered-requests --systems ottla --tiered-scale 0.25",
 }
 
