@@ -44,7 +44,7 @@ fn crash_everywhere(scenario: impl Fn(&mut Log) -> Option<()>, check: impl Fn(&L
 fn offload(log: &mut Log) -> Option<()> {
     log.attach_tier(TIER_ID, 0).ok()?;
     log.set_tiered_end_offset(50);
-    log.offload(KEEP_NOTHING, NOW).ok()
+    log.offload(KEEP_NOTHING, i64::MAX, NOW).ok()
 }
 
 #[test]
@@ -70,13 +70,29 @@ fn a_producer_is_remembered_after_its_records_have_left_the_disk() {
         log.roll(NOW).ok()?;
         log.attach_tier(TIER_ID, 0).ok()?;
         log.set_tiered_end_offset(81);
-        log.prepare_offload(KEEP_NOTHING, NOW).ok()??.sync().ok()?;
-        log.offload(KEEP_NOTHING, NOW).ok()
+        let prepared = log.prepare_offload(KEEP_NOTHING, NOW).ok()?;
+        prepared.snapshot?.sync().ok()?;
+        log.offload(KEEP_NOTHING, prepared.end_offset, NOW).ok()
     };
     crash_everywhere(scenario, |log, has_finished| {
         assert!(log.log_end_offset() == 81 || !has_finished);
         assert!(log.producers().count() == 1 || log.local_start_offset() < 81);
     });
+}
+
+#[test]
+fn an_upload_after_the_preparation_frees_no_further_segment() {
+    let (_machine, workload) = filled(0, false);
+    let handle = workload.log().unwrap();
+    let mut log = handle.lock();
+    log.roll(NOW).unwrap();
+    log.attach_tier(TIER_ID, 0).unwrap();
+    log.set_tiered_end_offset(50);
+    let prepared = log.prepare_offload(KEEP_NOTHING, NOW).unwrap();
+    assert!((1..=50).contains(&prepared.end_offset), "{prepared:?}");
+    log.set_tiered_end_offset(80);
+    log.offload(KEEP_NOTHING, prepared.end_offset, NOW).unwrap();
+    assert_eq!(log.local_start_offset(), prepared.end_offset);
 }
 
 #[test]

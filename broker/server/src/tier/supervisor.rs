@@ -18,7 +18,7 @@ use ottla_storage::{LocalRetention, Log, cache_only};
 use ottla_tier::TierError;
 use ottla_tier::manifest::Entry;
 use ottla_types::tier::TieredPartition;
-use ottla_types::{TopicIdPartition, broker_key};
+use ottla_types::{Offset, TopicIdPartition, broker_key};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -307,14 +307,17 @@ impl Tier {
         }
         // The deletion meets an error of the log again. It goes on without the sync, because it may free a full disk.
         let prepare = || log.with_log(|_, local| local.prepare_offload(retention, now.wall_ms));
-        if let Ok(Ok(Some(snapshot))) = cache_only::retry(prepare)
+        let prepared = cache_only::retry(prepare).ok().and_then(Result::ok);
+        let end_offset = prepared.as_ref().map_or(Offset::MAX, |prepared| prepared.end_offset);
+        if let Some(snapshot) = prepared.and_then(|prepared| prepared.snapshot)
             && let Err(error) = snapshot.sync()
             && let Some(suppressed) = LIMIT.pass()
         {
             tracing::warn!(replica = %log.replica, %error, suppressed, "cannot sync a producer snapshot");
         }
-        let offload =
-            |_: &ReplicaState, local: &mut Log| (local.offload(retention, now.wall_ms), local.size_bytes());
+        let offload = |_: &ReplicaState, local: &mut Log| {
+            (local.offload(retention, end_offset, now.wall_ms), local.size_bytes())
+        };
         let Ok((offloaded, local_bytes)) = log.with_log(offload) else { return };
         if let Err(error) = offloaded
             && let Some(suppressed) = LIMIT.pass()

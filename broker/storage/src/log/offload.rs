@@ -32,6 +32,15 @@ pub struct BaseSnapshot {
     path: PathBuf,
 }
 
+/// The result of [`Log::prepare_offload`].
+#[derive(Debug)]
+pub struct PreparedOffload {
+    /// No later record may be deleted, because the log would then start at another snapshot.
+    pub end_offset: Offset,
+    /// To be synced before the deletion, unless a power loss can no longer take it.
+    pub snapshot: Option<BaseSnapshot>,
+}
+
 impl BaseSnapshot {
     /// Call this without the log's lock.
     pub fn sync(&self) -> Result<(), DiskError> {
@@ -50,33 +59,40 @@ impl BaseSnapshot {
 }
 
 impl Log {
-    /// Returns the snapshot to sync before [`Self::offload`], if a power loss could still take it. This may run in a
-    /// [`crate::cache_only`] attempt, and reads all that the deletion needs.
+    /// Precedes [`Self::offload`]. This may run in a [`crate::cache_only`] attempt, and reads all that the deletion needs.
     pub fn prepare_offload(
         &mut self,
         retention: LocalRetention,
         now: TimestampMs,
-    ) -> Result<Option<BaseSnapshot>, LogError> {
-        let count = self.offloadable_segments(retention, now)?;
-        if !(1..self.segments.len()).contains(&count) || self.producers().next().is_none() {
-            return Ok(None);
+    ) -> Result<PreparedOffload, LogError> {
+        let count = self.offloadable_segments(retention, Offset::MAX, now)?;
+        if count == self.segments.len() {
+            return Ok(PreparedOffload { end_offset: self.offsets.end(), snapshot: None });
         }
         let first_kept = &self.segments[count];
-        Ok((now - first_kept.created_ms < WRITEBACK_MS).then(|| BaseSnapshot {
+        let has_producers = self.producers().next().is_some();
+        let needs_sync = count > 0 && has_producers && now - first_kept.created_ms < WRITEBACK_MS;
+        let snapshot = needs_sync.then(|| BaseSnapshot {
             log_dir: Arc::clone(&self.log_dir),
             dir: self.dir.clone(),
             path: self.segment_dir().file(first_kept.base_offset, names::SNAPSHOT),
-        }))
+        });
+        Ok(PreparedOffload { end_offset: first_kept.base_offset, snapshot })
     }
 
-    /// Deletes the uploaded segments that exceed `retention`. Only whole segments can be deleted, so this also closes
-    /// an active segment that has used half of a limit.
-    pub fn offload(&mut self, retention: LocalRetention, now: TimestampMs) -> Result<(), LogError> {
+    /// Deletes the uploaded segments below `end_offset` that exceed `retention`. Only whole segments can be deleted, so
+    /// this also closes an active segment that has used half of a limit.
+    pub fn offload(
+        &mut self,
+        retention: LocalRetention,
+        end_offset: Offset,
+        now: TimestampMs,
+    ) -> Result<(), LogError> {
         self.check_online()?;
         if self.remote.is_none() {
             return Ok(());
         }
-        let count = self.offloadable_segments(retention, now)?;
+        let count = self.offloadable_segments(retention, end_offset, now)?;
         if count > 0 {
             let deleted = self.delete_first_segments(count, now);
             self.debug_check();
@@ -155,6 +171,7 @@ impl Log {
     fn offloadable_segments(
         &mut self,
         retention: LocalRetention,
+        end_offset: Offset,
         now: TimestampMs,
     ) -> Result<usize, LogError> {
         let tiered_end = self.tiered_end_offset();
@@ -166,7 +183,7 @@ impl Log {
         for index in 0..candidates {
             let segment = &self.segments[index];
             let is_held = retention.min_age_ms > 0 && now - segment.modified_ms < retention.min_age_ms;
-            if is_held || self.segment_end(index) > tiered_end {
+            if is_held || self.segment_end(index) > tiered_end.min(end_offset) {
                 return Ok(index);
             }
             later_bytes -= segment.size_bytes;
