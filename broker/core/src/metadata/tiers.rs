@@ -106,6 +106,11 @@ impl Image {
         self.latest_tier(topic).filter(|tier| tier.stage() == TierStage::Enabled).map(|tier| tier.tier_id)
     }
 
+    #[must_use]
+    pub fn is_tiered(&self, topic: &str) -> bool {
+        self.topic_id(topic).is_some_and(|id| self.tier_id(id).is_some())
+    }
+
     /// True if the metadata proves that a period is over. It may be older than a log, so not knowing one proves nothing.
     #[must_use]
     pub fn has_tier_ended(&self, topic: TopicId, tier_id: u64) -> bool {

@@ -55,7 +55,7 @@ impl TopicSettings {
         let flush_messages = settings.get(topic_key!("flush.messages"));
         let is_cleanup_paused = is_cleanup_paused(image, config) && !is_internal_topic(topic);
         let retention = |key| if is_cleanup_paused { -1 } else { settings.get(key) };
-        let is_tiered = image.topic_id(topic).is_some_and(|id| image.tier_id(id).is_some());
+        let is_tiered = image.is_tiered(topic);
         let log = LogConfig {
             segment_bytes: settings.get(topic_key!("segment.bytes")),
             segment_ms: settings.get(topic_key!("segment.ms")),

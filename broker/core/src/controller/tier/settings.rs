@@ -23,7 +23,7 @@ impl Controller {
         topic: &str,
         after: &Overrides,
     ) -> Result<bool, ApiError> {
-        let is_tiered = image.topic_id(topic).is_some_and(|id| image.tier_id(id).is_some());
+        let is_tiered = image.is_tiered(topic);
         if !self.effective::<bool>(image, after, topic_key!(ENABLE)) {
             if is_tiered && !self.effective::<bool>(image, after, topic_key!("remote.log.delete.on.disable"))
             {

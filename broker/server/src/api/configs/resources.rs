@@ -91,10 +91,7 @@ pub async fn check_tiering(
     if !is_topic || setting.parse(enable) {
         return Ok(());
     }
-    let is_tiered = {
-        let image = context.image();
-        image.topic_id(&key.1).is_some_and(|id| image.tier_id(id).is_some())
-    };
+    let is_tiered = context.image().is_tiered(&key.1);
     let checked = match &context.broker.tier {
         _ if !is_tiered => Ok(()),
         Some(tier) => Box::pin(tier.check_turn_off(&key.1)).await,
