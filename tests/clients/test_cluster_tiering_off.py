@@ -1,5 +1,7 @@
 """The end of a topic's tiering, while its replicas have different parts of the log on their disks."""
 
+import signal
+
 import pytest
 
 from harness import partitions as at
@@ -65,6 +67,29 @@ def test_a_replica_that_has_missed_the_end_copies_the_records_that_it_lacks(clus
     cluster.wait_moved("t", [1, 2])
     at.elect(cluster, "t", 2)
     assert cluster.values("t") == [*SENT, "y", "z"]
+
+
+def test_such_a_replica_keeps_its_log_until_a_leader_answers(cluster):
+    at.write(cluster, "t", "y")
+    cluster.brokers[2].stop()
+    kept_bytes = cluster.local_bytes(2, "t")
+    assert kept_bytes > 0
+    cluster.move("t", [1])
+    assert at.configure(cluster, "t", OFF) == "NONE"
+    cluster.begin_move("t", [1, 2])
+    eventually(lambda: cluster.partitions("t", 3)[0]["ReplicaNodes"] == [1, 2])
+    # The metadata names broker 1 as the leader until its session has expired.
+    cluster.brokers[1].signal(signal.SIGSTOP)
+    cluster.brokers[2].restart()
+    eventually(lambda: cluster.partitions("t", 2)[0]["LeaderId"] == -1, 60)
+    assert cluster.local_bytes(2, "t") == kept_bytes
+
+    cluster.brokers[1].signal(signal.SIGCONT)
+    cluster.wait_moved("t", [1, 2])
+    at.elect(cluster, "t", 2)
+    assert cluster.values("t") == [*SENT, "y"]
+    [stray] = cluster.brokers[2].partition_dir("t").parent.glob("t-0.*-stray")
+    assert sum(path.stat().st_size for path in stray.glob("*.log")) == kept_bytes
 
 
 def test_the_records_can_be_given_up(cluster):

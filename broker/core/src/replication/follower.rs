@@ -3,7 +3,7 @@
 //! The caller owns the log and reports its offsets.
 //!
 //! Invariants:
-//! - The fetch offset is the log end offset, and is durable if `flush.messages` is 1.
+//! - The fetch offset is the log end offset, unless the log is short. It is durable if `flush.messages` is 1.
 //! - Only a response to the latest fetch position has an effect.
 //! - The high watermark lies between the log start offset and the log end offset.
 
@@ -11,6 +11,9 @@ use super::partition_state::EpochEnd;
 use crate::fail_point;
 use crate::fetch_session::FetchPartition;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
+
+/// No log has this offset, so a fetch for it acknowledges nothing, and is answered with OFFSET_OUT_OF_RANGE.
+const OUTSIDE_ANY_LOG: Offset = -1;
 
 /// The offsets of the follower's local log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,6 +26,8 @@ pub struct FollowerLog {
     pub latest_epoch: LeaderEpoch,
     /// If above the log end offset: the purged offset of the leader's log when the copy began.
     pub purged_offset: Offset,
+    /// The log lacks its first records, and the bucket has given them up. It must not join the ISR like this.
+    pub is_short: bool,
 }
 
 /// The state in which a replica starts to follow a leader.
@@ -79,6 +84,9 @@ pub enum FollowerEffect {
         log_start_offset: Offset,
         purged_offset: Offset,
     },
+    /// Make a short log start at this offset of the leader or earlier, which may empty it. Then call
+    /// `handle_log_reset`.
+    Refill(Offset),
     /// Send ListOffsets to the leader, then call `handle_leader_offsets`.
     ListOffsets,
     /// Sync the log, then call `handle_flushed`.
@@ -146,12 +154,16 @@ impl Follower {
     /// The position to fetch from, or `None` if the follower must not fetch now.
     pub(super) fn fetch_position(&self, max_bytes: i32) -> Option<FetchPartition> {
         (self.stage == Stage::Fetching).then_some(FetchPartition {
-            fetch_offset: self.log.log_end_offset,
+            fetch_offset: self.fetch_offset(),
             log_start_offset: self.log.log_start_offset,
             max_bytes,
             current_leader_epoch: self.leader_epoch,
-            last_fetched_epoch: self.log.latest_epoch,
+            last_fetched_epoch: if self.log.is_short { LeaderEpoch::NONE } else { self.log.latest_epoch },
         })
+    }
+
+    fn fetch_offset(&self) -> Offset {
+        if self.log.is_short { OUTSIDE_ANY_LOG } else { self.log.log_end_offset }
     }
 
     pub(super) fn set_requested(&mut self, position: FetchPartition) {
@@ -174,7 +186,7 @@ impl Follower {
     ) {
         let current = self.requested.filter(|requested| {
             self.stage == Stage::Fetching
-                && requested.fetch_offset == self.log.log_end_offset
+                && requested.fetch_offset == self.fetch_offset()
                 && requested.current_leader_epoch == self.leader_epoch
         });
         fail_point!("accept-stale-fetch-response", let current = self.fetch_position(0));
@@ -305,7 +317,9 @@ impl Follower {
             return;
         }
         let end = self.log.log_end_offset;
-        if leader.log_end_offset < end {
+        if self.log.is_short {
+            effects.push(FollowerEffect::Refill(leader.log_start_offset));
+        } else if leader.log_end_offset < end {
             effects.push(FollowerEffect::TruncateTo(leader.log_end_offset));
         } else if leader.log_start_offset > end {
             effects.push(FollowerEffect::StartAt(leader.log_start_offset));

@@ -66,6 +66,7 @@ impl ReplicaFetcher {
                 FollowerEffect::Recopy { log_start_offset, purged_offset } => {
                     self.truncate(&target, Truncation::Recopy { log_start_offset, purged_offset }).await
                 }
+                FollowerEffect::Refill(offset) => self.truncate(&target, Truncation::Refill(offset)).await,
                 FollowerEffect::ListOffsets => deferred.lookups.push(target),
                 FollowerEffect::Flush => deferred.flushes.push(target),
                 FollowerEffect::LogStartAdvanced(offset) => {

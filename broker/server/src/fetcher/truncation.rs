@@ -18,6 +18,7 @@ pub(super) enum Truncation {
     To(Offset),
     StartAt(Offset),
     Recopy { log_start_offset: Offset, purged_offset: Offset },
+    Refill(Offset),
 }
 
 impl Truncation {
@@ -27,7 +28,8 @@ impl Truncation {
         match self {
             Self::To(offset) => offset.max(start)..end,
             Self::Recopy { .. } if log.purged_offset() <= log.log_end_offset() => start..end,
-            Self::StartAt(_) | Self::Recopy { .. } => end..end,
+            Self::Refill(offset) if lacks_records_from(log, offset) => start..log.log_end_offset(),
+            Self::StartAt(_) | Self::Recopy { .. } | Self::Refill(_) => end..end,
         }
     }
 
@@ -39,8 +41,19 @@ impl Truncation {
                 log.truncate_fully_and_start_at(log_start_offset, now)?;
                 log.set_purged_offset(purged_offset)
             }
+            Self::Refill(_) if !log.is_short() => Ok(()),
+            Self::Refill(offset) => {
+                if lacks_records_from(log, offset) {
+                    log.truncate_fully_and_start_at(offset, now)?;
+                }
+                log.detach_tier()
+            }
         }
     }
+}
+
+fn lacks_records_from(log: &Log, leader_start_offset: Offset) -> bool {
+    log.is_short() && leader_start_offset < log.local_start_offset()
 }
 
 impl ReplicaFetcher {
@@ -119,6 +132,7 @@ impl ReplicaFetcher {
         self.context.replicas.records_set_aside.fetch_add(offsets.start.abs_diff(offsets.end), Relaxed);
         let reason = match truncation {
             Truncation::Recopy { .. } => "the leader has compacted beyond the end of this log",
+            Truncation::Refill(_) => "this log has missed the end of its tiering",
             Truncation::To(_) | Truncation::StartAt(_) => "the leader does not have them",
         };
         let (replica, leader, path) = (&target.replica, self.leader, plan.path().display());

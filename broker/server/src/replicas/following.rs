@@ -30,5 +30,6 @@ pub fn follower_log(log: &Log) -> FollowerLog {
         flushed_offset: log.flushed_offset(),
         latest_epoch: log.latest_epoch().unwrap_or(LeaderEpoch::NONE),
         purged_offset: log.purged_offset(),
+        is_short: log.is_short(),
     }
 }

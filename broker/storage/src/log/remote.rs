@@ -22,13 +22,16 @@ pub(super) struct Remote {
     pub start: Offset,
     /// The bucket is known to have the records below this offset. It is not stored.
     tiered_end: Offset,
+    /// See [`Log::mark_tier_ended`]. It is not stored.
+    has_ended: bool,
 }
 
 impl Remote {
     pub fn parse(name: &str) -> Option<Self> {
         let (tier_id, start) = name.strip_prefix(names::TIER)?.split_once('.')?;
         let start = start.parse().ok().filter(|start| *start >= 0)?;
-        let remote = Self { tier_id: tier_id.parse().ok()?, recorded_start: start, start, tiered_end: 0 };
+        let tier_id = tier_id.parse().ok()?;
+        let remote = Self { tier_id, recorded_start: start, start, tiered_end: 0, has_ended: false };
         (remote.file_name() == name).then_some(remote)
     }
 
@@ -90,6 +93,21 @@ impl Log {
         self.check_online()?;
         let attached = self.record_tier(tier_id, log_start_offset.min(self.offsets.start()));
         Ok(self.report_disk_error(attached)?)
+    }
+
+    /// Notes that the bucket has given up its records. Unlike [`Self::detach_tier`], this keeps the fact that the log
+    /// lacks them, also across a restart.
+    pub fn mark_tier_ended(&mut self) {
+        if let Some(remote) = &mut self.remote {
+            remote.has_ended = true;
+            remote.tiered_end = 0;
+        }
+    }
+
+    /// True if the first records are in neither tier.
+    #[must_use]
+    pub fn is_short(&self) -> bool {
+        self.remote.as_ref().is_some_and(|remote| remote.has_ended) && self.has_remote_records()
     }
 
     /// Gives up the records that are only in the bucket.
@@ -170,6 +188,9 @@ impl Log {
         let Some(tier_id) = original.tier_id() else { return self.detach_tier() };
         self.attach_tier(tier_id, original.log_start_offset())?;
         self.set_tiered_end_offset(original.tiered_end_offset());
+        if original.is_short() {
+            self.mark_tier_ended();
+        }
         self.add_remote_epochs(original.epochs());
         let synced = self.log_dir.disk().sync_dir(&self.dir).during("sync", &self.dir);
         Ok(self.report_disk_error(synced)?)
@@ -207,6 +228,7 @@ impl Log {
             recorded_start: start,
             start,
             tiered_end: same_tier.map_or(0, |old| old.tiered_end),
+            has_ended: same_tier.is_some_and(|old| old.has_ended),
         };
         let disk = self.log_dir.disk();
         let path = self.dir.join(remote.file_name());

@@ -17,6 +17,7 @@ fn log(end: Offset) -> FollowerLog {
         log_end_offset: end,
         flushed_offset: end,
         latest_epoch: LeaderEpoch(3),
+        is_short: false,
     }
 }
 
@@ -349,6 +350,30 @@ fn a_log_that_ends_below_the_leaders_purged_offset_is_copied_again_once() {
     assert_eq!(exchange(&mut fetcher, 0, &purged(11)), [recopy]);
     fetcher.handle_log_reset(&partition(0), FollowerLog { purged_offset: 11, ..log(0) });
     assert_eq!(exchange(&mut fetcher, 1, &purged(11)), [FollowerEffect::Append]);
+}
+
+#[test]
+fn a_short_log_acknowledges_nothing_and_is_refilled_only_after_an_answer() {
+    let mut fetcher = fetcher(0);
+    let short = FollowerLog { is_short: true, ..log(10) };
+    let position = |fetcher: &Fetcher| *fetcher.session.get(&partition(0)).unwrap();
+    fetcher.follow(partition(0), InitialFetchState { log: short, ..follow(10) });
+    assert_eq!(
+        (position(&fetcher).fetch_offset, position(&fetcher).last_fetched_epoch),
+        (-1, LeaderEpoch::NONE)
+    );
+
+    let out_of_range = failed(ErrorCode::OffsetOutOfRange);
+    assert_eq!(exchange(&mut fetcher, 0, &out_of_range), [FollowerEffect::ListOffsets]);
+    fetcher.handle_leader_offsets(0, &partition(0), Err(ErrorCode::NetworkException));
+    assert_eq!(effects(&mut fetcher), []);
+
+    assert_eq!(exchange(&mut fetcher, BACKOFF_MS, &out_of_range), [FollowerEffect::ListOffsets]);
+    let leader = LeaderOffsets { log_start_offset: 2, log_end_offset: 30 };
+    fetcher.handle_leader_offsets(BACKOFF_MS, &partition(0), Ok(leader));
+    assert_eq!(effects(&mut fetcher), [FollowerEffect::Refill(2)]);
+    fetcher.handle_log_reset(&partition(0), FollowerLog { log_start_offset: 2, ..log(2) });
+    assert_eq!(position(&fetcher).fetch_offset, 2);
 }
 
 #[test]

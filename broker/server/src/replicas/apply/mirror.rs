@@ -1,11 +1,11 @@
 //! Applies the state of a mirror partition to its replica, before that leads or follows.
 
 use super::ReplicaApplier;
-use crate::replicas::Partition;
 use crate::replicas::partition::ReplicaState;
+use crate::replicas::{Partition, Role, lock_log};
 use ottla_core::metadata::Image;
 use ottla_types::mirror::MirrorState;
-use ottla_types::{LeaderEpoch, Offset};
+use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 
 impl ReplicaApplier {
     /// Returns false if the log still has void records. The replica then has no role until a retry.
@@ -28,15 +28,25 @@ impl ReplicaApplier {
         state.confirmed_offset.take_if(|_| state.mirrored.is_none());
         let Some(offset) = pending_alignment(state) else { return true };
         state.confirmed_offset = None;
-        let Ok(end) = state.log().map(|log| log.log_end_offset()) else { return true };
-        let truncated = self.cut_log(replica, state, |log, now| match offset <= log.log_start_offset() {
+        self.fetchers.unfollow(&replica.id);
+        let known = self.known_high_watermark(replica, state);
+        let Ok(mut log) = lock_log(&state.log) else { return true };
+        let (end, now) = (log.log_end_offset(), self.clock.wall_ms());
+        let truncated = match offset <= log.log_start_offset() {
             true => log.truncate_fully_and_start_at(offset, now),
             false => log.truncate_to(offset, now),
-        });
+        };
+        let truncated = truncated.and_then(|()| log.limit_purged_offset());
+        let high_watermark = known.clamp(log.local_start_offset(), log.log_end_offset());
+        drop(log);
+        state.role =
+            Role::Follower { leader: BrokerId::NONE, leader_epoch: state.leader_epoch(), high_watermark };
+        state.fail_waiters(ErrorCode::NotLeaderOrFollower);
         match &truncated {
             Ok(()) => tracing::warn!(%replica, offset, end, "truncated the log to match the mirror's source"),
             Err(error) => {
                 tracing::error!(%replica, offset, %error, "cannot truncate the log to match the mirror's source");
+                self.outdated.insert(replica.id);
             }
         }
         truncated.is_ok()

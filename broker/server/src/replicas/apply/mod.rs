@@ -4,7 +4,6 @@
 //! opened stays registered without a log and returns `KAFKA_STORAGE_ERROR`; it is never silently recreated
 //! empty.
 
-mod cut;
 mod mirror;
 mod open;
 mod reconcile;
@@ -287,11 +286,10 @@ impl ReplicaApplier {
         }
         guard.is_fenced = topic.settings.load().is_read_only;
         guard.tier.relies_on_bucket = topic.settings.load().relies_on_bucket();
-        if !self.apply_mirror(image, replica, &mut guard)
-            || !self.apply_tier(image, replica, &mut guard, partition)
-        {
+        if !self.apply_mirror(image, replica, &mut guard) {
             return;
         }
+        self.apply_tier(image, replica, &mut guard, partition);
         if let Role::Leader(leader) = &mut guard.role {
             let config = topic.settings.load().replication;
             match leader.handle_metadata_change(now_ms, config, partition, image) {

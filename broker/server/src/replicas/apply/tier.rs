@@ -2,7 +2,7 @@
 //!
 //! When tiering ends, a log starts at its first segment. That is safe for the replicas in sync, which were compared
 //! beforehand. Any other log may lack older records, which it would make all replicas delete once it leads. Such a
-//! log is copied again.
+//! log stays *short* until its leader has answered, and is then copied again.
 
 use super::ReplicaApplier;
 use crate::replicas::partition::ReplicaState;
@@ -13,14 +13,13 @@ use ottla_types::BrokerId;
 use std::sync::Arc;
 
 impl ReplicaApplier {
-    /// Returns false if the log could not be emptied. The replica then has no role until a retry.
     pub(super) fn apply_tier(
         &mut self,
         image: &Image,
         replica: &Arc<Partition>,
         state: &mut ReplicaState,
         partition: &PartitionImage,
-    ) -> bool {
+    ) {
         let topic_id = replica.id.topic_id;
         let is_elected =
             partition.leader == self.me && self.is_registered_in(image) && state.leader().is_err();
@@ -29,25 +28,23 @@ impl ReplicaApplier {
         if state.tier.must_resume {
             replica.wake_tier();
         }
-        if state.tier.id != image.tier_id(topic_id) || state.leader_epoch() != partition.leader_epoch {
-            state.tier.id = image.tier_id(topic_id);
+        let is_same_epoch = state.leader_epoch() == partition.leader_epoch;
+        let earlier_tier_id = std::mem::replace(&mut state.tier.id, image.tier_id(topic_id));
+        if state.tier.id != earlier_tier_id || !is_same_epoch {
             state.tier.rebuild = None;
         }
-        let Ok(log) = state.log() else { return true };
+        let Ok(mut log) = lock_log(&state.log) else { return };
         let has_ended = log.tier_id().is_some_and(|tier_id| image.has_tier_ended(topic_id, tier_id));
-        let is_short = has_ended && log.has_remote_records();
-        let is_offline = log.offline_reason().is_some();
-        drop(log);
-        if is_short && !has_committed_records(partition, self.me) {
-            // In both cases the replica fetches nothing. Without a leader, its log may be the last copy.
-            if partition.leader.is_none() || is_offline {
-                return true;
-            }
-            if !self.empty_short_log(replica, state, partition) {
-                return false;
-            }
+        // The removal of a replica raises the leader epoch. Without one, this replica was part of the comparison. It
+        // must then keep its log even outside the ISR, because its earlier fetches may be taking it back in.
+        let was_compared = is_same_epoch && earlier_tier_id == log.tier_id();
+        if has_ended
+            && log.has_remote_records()
+            && !was_compared
+            && !has_committed_records(partition, self.me)
+        {
+            return log.mark_tier_ended();
         }
-        let Ok(mut log) = lock_log(&state.log) else { return true };
         let mut applied = if has_ended { log.detach_tier() } else { Ok(()) };
         // A log with a later start may have lost its record, and learns from the bucket what precedes it.
         if let Some(tier_id) =
@@ -65,31 +62,6 @@ impl ReplicaApplier {
         if has_ended {
             replica.publish_log_start(state);
         }
-        true
-    }
-
-    fn empty_short_log(
-        &mut self,
-        replica: &Partition,
-        state: &mut ReplicaState,
-        partition: &PartitionImage,
-    ) -> bool {
-        let may_be_sole_copy = state.may_be_sole_copy(partition);
-        let emptied = self.cut_log(replica, state, |log, now| {
-            if may_be_sole_copy && log.size_bytes() > 0 {
-                let plan = log.set_aside_plan(log.local_start_offset())?;
-                plan.run()?;
-                tracing::warn!(%replica, path = %plan.path().display(), "records that the leader may lack were set aside as a stray log");
-            }
-            log.truncate_fully_and_start_at(log.log_start_offset(), now)
-        });
-        match &emptied {
-            Ok(()) => {
-                tracing::info!(%replica, "copying the log again, because its tiering has ended while it was not in sync")
-            }
-            Err(error) => tracing::error!(%replica, %error, "cannot empty a log whose tiering has ended"),
-        }
-        emptied.is_ok()
     }
 }
 
