@@ -7,6 +7,7 @@ import json
 import os
 import socketserver
 import threading
+import time
 
 import pytest
 from test_cluster_transactions_upstream import KAFKA_VERSION, go_test
@@ -28,6 +29,8 @@ pytestmark = [
 SUITE = "org.apache.kafka.clients.consumer.ShareConsumerTest"
 SUITE_SIZE = 108
 TESTS_AT_A_TIME = 6
+# The Java client's reconnect.backoff.max.ms, with its jitter and a margin.
+RECONNECT_SECONDS = 1.5
 ARTIFACTS = [
     f"org.apache.kafka:kafka-clients-integration-tests:{KAFKA_VERSION}:jar:test",
     f"org.apache.kafka:kafka-clients:{KAFKA_VERSION}:jar:test",
@@ -74,6 +77,9 @@ class ClusterOfTest(socketserver.StreamRequestHandler):
                 if command == "result":
                     break
                 getattr(cluster.brokers[arguments[0]], command)()
+                if command == "start":
+                    # The suite expects a connection at once. Ottla starts before the client's next attempt.
+                    time.sleep(RECONNECT_SECONDS)
                 self.wfile.write(b"\n")
             name, trace = arguments
             logs = [broker.output(20) for broker in cluster.brokers.values() if trace]
