@@ -1,6 +1,8 @@
 """The end of a topic's tiering, while its replicas have different parts of the log on their disks."""
 
 import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -90,6 +92,26 @@ def test_such_a_replica_keeps_its_log_until_a_leader_answers(cluster):
     assert cluster.values("t") == [*SENT, "y"]
     [stray] = cluster.brokers[2].partition_dir("t").parent.glob("t-0.*-stray")
     assert sum(path.stat().st_size for path in stray.glob("*.log")) == kept_bytes
+
+
+def test_a_replica_that_joins_during_the_comparison_makes_it_void(cluster):
+    cluster.run("config set topic/t remote.log.copy.disable=true")
+    cluster.move("t", [1, 3])
+    cluster.run("config set topic/t remote.log.copy.disable=false")
+    configs = [{"Name": name, "ConfigOperation": 0, "Value": value} for name, value in OFF.items()]
+    resources = [{"ResourceType": at.TOPIC, "ResourceName": "t", "Configs": configs}]
+    cluster.brokers[3].signal(signal.SIGSTOP)
+    with cluster.brokers[1].wire() as turning_off, cluster.brokers[2].wire() as moving, ThreadPoolExecutor() as pool:
+        answer = pool.submit(turning_off.call, "IncrementalAlterConfigs", Resources=resources)
+        # The comparison begins, and waits for broker 3.
+        time.sleep(0.5)
+        topics = [{"Name": "t", "Partitions": [{"PartitionIndex": 0, "Replicas": [1, 3, 2]}]}]
+        moving.call("AlterPartitionReassignments", Topics=topics)
+        eventually(lambda: 2 in cluster.partitions("t", 1)[0]["IsrNodes"])
+        cluster.brokers[3].signal(signal.SIGCONT)
+        assert "Cannot turn remote.storage.enable off" in answer.result()["Responses"][0]["ErrorMessage"]
+    at.elect(cluster, "t", 2)
+    assert cluster.values("t") == SENT
 
 
 def test_the_records_can_be_given_up(cluster):

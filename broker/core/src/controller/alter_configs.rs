@@ -3,7 +3,7 @@
 use super::draft::Draft;
 use super::error::ApiError;
 use super::topics::internal::{CLEANUP_POLICY, check_cleanup_policy};
-use super::{Controller, ControllerResult, Reply, group_configs, topics, validate_configs};
+use super::{ComparedTopic, Controller, ControllerResult, Reply, group_configs, topics, validate_configs};
 use crate::metadata::record::Config;
 use crate::metadata::{ConfigResource, ConfigResourceKind, Image};
 use ottla_types::{BrokerId, ErrorCode};
@@ -40,8 +40,9 @@ impl Controller {
         &mut self,
         resources: Vec<(ConfigResource, Vec<AlterConfig>)>,
         validate_only: bool,
+        compared: &[ComparedTopic],
     ) -> ControllerResult {
-        self.alter_each(resources, validate_only, |image, resource, changes| {
+        self.alter_each(resources, validate_only, compared, |image, resource, changes| {
             let mut keys = BTreeSet::new();
             if changes.iter().any(|change| !keys.insert(&change.key)) {
                 return Err(ApiError::new(ErrorCode::InvalidRequest, "Error due to duplicate config keys"));
@@ -59,8 +60,9 @@ impl Controller {
         &mut self,
         resources: Vec<ReplaceConfigs>,
         validate_only: bool,
+        compared: &[ComparedTopic],
     ) -> ControllerResult {
-        self.alter_each(resources, validate_only, |_, _, settings| {
+        self.alter_each(resources, validate_only, compared, |_, _, settings| {
             let mut after = Overrides::new();
             for (key, value) in settings {
                 let value = value.clone().ok_or_else(|| null_value(key))?;
@@ -79,6 +81,7 @@ impl Controller {
         &mut self,
         resources: Vec<(ConfigResource, C)>,
         validate_only: bool,
+        compared: &[ComparedTopic],
         after: impl Fn(&Image, &ConfigResource, &C) -> Result<Overrides, ApiError>,
     ) -> ControllerResult {
         let mut times: BTreeMap<&ConfigResource, usize> = BTreeMap::new();
@@ -95,7 +98,10 @@ impl Controller {
                 check_resource(&draft.image, &resource)
                     .and_then(|()| after(&draft.image, &resource, &changes))
                     .and_then(|after| self.check_copied_settings(&resource, &after).map(|()| after))
-                    .and_then(|after| self.store(&mut draft, &resource, &after))
+                    .and_then(|after| {
+                        self.check_comparison(&draft.image, &resource, &after, compared)?;
+                        self.store(&mut draft, &resource, &after)
+                    })
             };
             results.push((resource, result));
         }

@@ -76,7 +76,7 @@ pub use reassign::{ReassignmentTarget, reassignments};
 pub use registration::RegisterBroker;
 pub use request::{ControllerResult, Reply, Request};
 pub use scram::ScramAlteration;
-pub use tier::{RestoredTier, TierCommand, TopicToRestore};
+pub use tier::{ComparedTopic, RestoredTier, TierCommand, TopicToRestore};
 pub(crate) use topics::brokers as placement_brokers;
 pub use topics::{
     Assignment, CreateTopic, CreatedTopic, DeleteTopicResult, NewPartitions, TopicRef, is_valid_topic_name,
@@ -210,11 +210,11 @@ impl Controller {
             Request::CreatePartitions { topics, validate_only } => {
                 self.create_partitions(topics, validate_only)
             }
-            Request::IncrementalAlterConfigs { resources, validate_only } => {
-                self.incremental_alter_configs(resources, validate_only)
+            Request::IncrementalAlterConfigs { resources, validate_only, compared } => {
+                self.incremental_alter_configs(resources, validate_only, &compared)
             }
-            Request::AlterConfigs { resources, validate_only } => {
-                self.replace_configs(resources, validate_only)
+            Request::AlterConfigs { resources, validate_only, compared } => {
+                self.replace_configs(resources, validate_only, &compared)
             }
             Request::AlterClientQuotas { alterations, validate_only } => {
                 self.alter_client_quotas(&alterations, validate_only)

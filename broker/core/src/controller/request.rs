@@ -14,6 +14,7 @@ use super::mutation_quota::MeteredClient;
 use super::reassign::ReassignmentTarget;
 use super::registration::RegisterBroker;
 use super::scram::ScramAlteration;
+use super::tier::ComparedTopic;
 use super::topics::{CreateTopic, CreatedTopic, DeleteTopicResult, NewPartitions, TopicRef};
 use crate::metadata::record::Preference;
 use crate::metadata::{ConfigResource, MetadataRecord};
@@ -54,10 +55,15 @@ pub enum Request {
     IncrementalAlterConfigs {
         resources: Vec<(ConfigResource, Vec<AlterConfig>)>,
         validate_only: bool,
+        /// The topics whose tiering this request may end.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        compared: Vec<ComparedTopic>,
     },
     AlterConfigs {
         resources: Vec<ReplaceConfigs>,
         validate_only: bool,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        compared: Vec<ComparedTopic>,
     },
     AlterClientQuotas {
         alterations: Vec<QuotaAlteration>,

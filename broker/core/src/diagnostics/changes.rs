@@ -202,7 +202,7 @@ mod tests {
             (ConfigResource::topic("a"), vec![value("retention.ms")]),
             (ConfigResource::all_brokers(), vec![value("ssl.key.password"), value("no.such.key")]),
         ];
-        Request::AlterConfigs { resources, validate_only }
+        Request::AlterConfigs { resources, validate_only, compared: Vec::new() }
     }
 
     #[test]

@@ -11,8 +11,10 @@ pub(super) fn alter(
         op: *op,
         value: value.map(str::to_owned),
     });
+    let compared = Vec::from_iter(ComparedTopic::of(controller.image(), &resource.name));
     let resources = vec![(resource, changes.collect())];
-    let outcome = controller.handle(0, Request::IncrementalAlterConfigs { resources, validate_only: false });
+    let outcome =
+        controller.handle(0, Request::IncrementalAlterConfigs { resources, validate_only: false, compared });
     let Reply::AlterConfigs(mut results) = outcome.reply else { panic!() };
     let code = results.remove(0).1.map_or_else(|error| error.code, |()| ErrorCode::None);
     (outcome.records.len(), code)
@@ -101,7 +103,8 @@ fn legacy_alter_configs_deletes_omitted_settings() {
     create(&mut controller, "t", &[&[1]], &[("retention.ms", "5"), ("segment.bytes", "1048576")]);
     let resources =
         vec![(ConfigResource::topic("t"), vec![("retention.ms".to_owned(), Some("6".to_owned()))])];
-    let outcome = controller.handle(0, Request::AlterConfigs { resources, validate_only: false });
+    let outcome =
+        controller.handle(0, Request::AlterConfigs { resources, validate_only: false, compared: Vec::new() });
     assert_eq!(outcome.records.len(), 2);
     let settings = controller.image().config(&ConfigResource::topic("t")).unwrap();
     assert_eq!(settings.iter().collect::<Vec<_>>(), [(&"retention.ms".to_owned(), &"6".to_owned())]);

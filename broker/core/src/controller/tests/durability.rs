@@ -13,7 +13,10 @@ pub fn set(
     let op = if value.is_some() { AlterOp::Set } else { AlterOp::Delete };
     let resources =
         vec![(resource.clone(), vec![AlterConfig { key: key.into(), op, value: value.map(Into::into) }])];
-    let outcome = controller.handle(0, Request::IncrementalAlterConfigs { resources, validate_only: false });
+    let outcome = controller.handle(
+        0,
+        Request::IncrementalAlterConfigs { resources, validate_only: false, compared: Vec::new() },
+    );
     let Reply::AlterConfigs(mut results) = outcome.reply else { panic!() };
     results.remove(0).1
 }

@@ -62,3 +62,22 @@ fn the_purge_of_a_retired_folder_leaves_its_successor() {
     assert!(controller.image().retired_tiers().is_empty());
     assert_eq!(controller.image().tier_id(topic_id), Some(second));
 }
+
+#[test]
+fn tiering_ends_only_with_a_comparison_of_the_present_replicas() {
+    let mut controller = upgraded(with_bucket(cluster(0)));
+    create(&mut controller, "t", &[&[1]], &[(ENABLE, "true"), ("remote.log.delete.on.disable", "true")]);
+    let present = ComparedTopic::of(controller.image(), "t").unwrap();
+    let mut turn_off = |compared: Vec<ComparedTopic>| {
+        let change = AlterConfig { key: ENABLE.into(), op: AlterOp::Delete, value: None };
+        let resources = vec![(ConfigResource::topic("t"), vec![change])];
+        controller.handle(0, Request::IncrementalAlterConfigs { resources, validate_only: false, compared });
+        !controller.image().is_tiered("t")
+    };
+    let other_epoch = ottla_types::PartitionEpoch(present.partition_epochs[0].0 + 1);
+    assert!(!turn_off(Vec::new()));
+    assert!(!turn_off(vec![ComparedTopic { partition_epochs: vec![other_epoch], ..present.clone() }]));
+    assert!(!turn_off(vec![ComparedTopic { partition_epochs: Vec::new(), ..present.clone() }]));
+    assert!(!turn_off(vec![ComparedTopic { tier_id: present.tier_id + 1, ..present.clone() }]));
+    assert!(turn_off(vec![present]));
+}

@@ -1,8 +1,10 @@
 //! The controller's part in tiered storage. It never touches the bucket; the brokers report what they did there.
 
+mod comparison;
 mod restore;
 mod settings;
 
+pub use comparison::ComparedTopic;
 pub use restore::{RestoredTier, TopicToRestore};
 
 use super::draft::Draft;

@@ -1,10 +1,11 @@
 //! Turns tiering on and off for a topic, with the rules of KIP-405 and KIP-950.
 
+use super::ComparedTopic;
 use crate::controller::draft::Draft;
 use crate::controller::validate_configs::invalid;
 use crate::controller::{ApiError, Controller};
 use crate::metadata::record::{TierStage, TopicTier};
-use crate::metadata::{ConfigResource, Image};
+use crate::metadata::{ConfigResource, ConfigResourceKind, Image};
 use ottla_types::settings::{TopicKey, Value};
 use ottla_types::tier::ENABLE;
 use ottla_types::{BrokerId, TopicId, is_internal_topic, topic_key};
@@ -41,6 +42,26 @@ impl Controller {
             return Ok(checked.is_ok());
         }
         checked.map(|()| true)
+    }
+
+    /// Refuses to end a topic's tiering unless its present replicas are among those that were `compared`.
+    pub(in crate::controller) fn check_comparison(
+        &self,
+        image: &Image,
+        resource: &ConfigResource,
+        after: &Overrides,
+        compared: &[ComparedTopic],
+    ) -> Result<(), ApiError> {
+        if resource.kind != ConfigResourceKind::Topic || self.effective(image, after, topic_key!(ENABLE)) {
+            return Ok(());
+        }
+        match ComparedTopic::of(image, &resource.name) {
+            Some(present) if !compared.contains(&present) => Err(invalid(format!(
+                "Cannot turn {ENABLE} off: the replicas of {} have changed while they were compared. Try again.",
+                resource.name
+            ))),
+            _ => Ok(()),
+        }
     }
 
     fn check_tiered_settings(&self, image: &Image, topic: &str, after: &Overrides) -> Result<(), ApiError> {

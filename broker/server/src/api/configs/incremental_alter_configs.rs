@@ -6,7 +6,7 @@ use crate::api::errors::WithResult;
 use kafka_protocol::messages::incremental_alter_configs_request::AlterableConfig;
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
-use ottla_core::controller::{AlterConfig, AlterOp, ApiError, Request};
+use ottla_core::controller::{AlterConfig, AlterOp, ApiError, ComparedTopic, Request};
 use ottla_types::ErrorCode;
 use ottla_types::acl::Operation;
 use ottla_types::tier::ENABLE;
@@ -18,6 +18,7 @@ pub async fn handle(
 ) -> IncrementalAlterConfigsResponse {
     let validate_only = request.validate_only;
     let mut alterations = Alterations::default();
+    let mut compared = Vec::new();
     for item in &request.resources {
         let key = (item.resource_type, item.resource_name.clone());
         let values = item.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
@@ -30,13 +31,19 @@ pub async fn handle(
                 alterations.complete(key, result);
             }
             Ok(changes) => match check_tiering(context, &key, &changes).await {
-                Ok(()) => alterations.forward(key, changes),
+                Ok(topic) => {
+                    compared.extend(topic);
+                    alterations.forward(key, changes);
+                }
                 Err(error) => alterations.complete(key, Err(error)),
             },
         }
     }
-    let results = alterations
-        .submit(context, |resources| Request::IncrementalAlterConfigs { resources, validate_only });
+    let results = alterations.submit(context, |resources| Request::IncrementalAlterConfigs {
+        resources,
+        validate_only,
+        compared,
+    });
     let responses = results.await.into_iter().map(|((kind, name), result)| {
         AlterConfigsResourceResponse::default()
             .with_resource_type(kind)
@@ -50,8 +57,8 @@ async fn check_tiering(
     context: &Context,
     key: &ResourceKey,
     changes: &[AlterConfig],
-) -> Result<(), ApiError> {
-    let Some(change) = changes.iter().rfind(|change| change.key == ENABLE) else { return Ok(()) };
+) -> Result<Option<ComparedTopic>, ApiError> {
+    let Some(change) = changes.iter().rfind(|change| change.key == ENABLE) else { return Ok(None) };
     let enable = change.value.as_deref().filter(|_| change.op == AlterOp::Set);
     resources::check_tiering(context, key, enable).await
 }

@@ -1,7 +1,7 @@
 //! The logic shared by AlterConfigs and IncrementalAlterConfigs.
 
 use crate::api::Context;
-use ottla_core::controller::{AlterConfig, AlterOp, ApiError, Reply, Request};
+use ottla_core::controller::{AlterConfig, AlterOp, ApiError, ComparedTopic, Reply, Request};
 use ottla_core::metadata::{ConfigResource, ConfigResourceKind};
 use ottla_core::share::declared_topics;
 use ottla_protocol::StrBytes;
@@ -80,20 +80,18 @@ pub fn authorize_queue<'a>(
 }
 
 /// Refuses to end a topic's tiering while its replicas differ, which only the brokers know. `enable` is the value
-/// that the request leaves for `remote.storage.enable`.
+/// that the request leaves for `remote.storage.enable`. The controller needs the result to end the tiering.
 pub async fn check_tiering(
     context: &Context,
     key: &ResourceKey,
     enable: Option<&str>,
-) -> Result<(), ApiError> {
+) -> Result<Option<ComparedTopic>, ApiError> {
     let is_topic = ConfigResourceKind::from_id(key.0.into()) == Some(ConfigResourceKind::Topic);
     let setting: TopicKey<bool> = topic_key!(ENABLE);
-    if !is_topic || setting.parse(enable) {
-        return Ok(());
+    if !is_topic || setting.parse(enable) || !context.image().is_tiered(&key.1) {
+        return Ok(None);
     }
-    let is_tiered = context.image().is_tiered(&key.1);
     let checked = match &context.broker.tier {
-        _ if !is_tiered => Ok(()),
         Some(tier) => Box::pin(tier.check_turn_off(&key.1)).await,
         None => Err("this node has no ottla.tier.url. Send the request to a broker".to_owned()),
     };

@@ -172,9 +172,16 @@ fn settings() -> Requests {
     vec![
         (
             "request.incremental_alter_configs",
-            Request::IncrementalAlterConfigs { resources: altered, validate_only: true },
+            Request::IncrementalAlterConfigs {
+                resources: altered,
+                validate_only: true,
+                compared: Vec::new(),
+            },
         ),
-        ("request.alter_configs", Request::AlterConfigs { resources: replaced.into(), validate_only: true }),
+        (
+            "request.alter_configs",
+            Request::AlterConfigs { resources: replaced.into(), validate_only: true, compared: Vec::new() },
+        ),
         ("request.update_features", Request::UpdateFeatures { updates: updates.into(), validate_only: true }),
     ]
 }

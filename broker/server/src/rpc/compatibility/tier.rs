@@ -1,8 +1,10 @@
 //! The messages of tiered storage.
 
 use super::{PARTITION, Sample, TOPIC_ID, error, sample};
-use ottla_core::controller::{CreateTopic, Reply, Request, RestoredTier, TierCommand, TopicToRestore};
-use ottla_types::{LeaderEpoch, ProducerId};
+use ottla_core::controller::{
+    ComparedTopic, CreateTopic, Reply, Request, RestoredTier, TierCommand, TopicToRestore,
+};
+use ottla_types::{LeaderEpoch, PartitionEpoch, ProducerId};
 
 pub(super) fn samples() -> Vec<Sample> {
     let leader_epoch = LeaderEpoch(5);
@@ -20,7 +22,18 @@ pub(super) fn samples() -> Vec<Sample> {
     ];
     let forced = Request::Tier(TierCommand::Claim { number: 2, is_forced: true });
     let checkpoint = Request::Tier(TierCommand::Checkpoint { token: 3, checkpoint: 4 });
+    let compared =
+        vec![ComparedTopic { topic_id: TOPIC_ID, tier_id: 7, partition_epochs: vec![PartitionEpoch(9)] }];
+    let turn_offs = vec![
+        Request::IncrementalAlterConfigs {
+            resources: Vec::new(),
+            validate_only: true,
+            compared: compared.clone(),
+        },
+        Request::AlterConfigs { resources: Vec::new(), validate_only: true, compared },
+    ];
     vec![
+        sample("request.tier.compared", turn_offs),
         sample(
             "request.tier.owner",
             vec![forced, checkpoint, Request::Tier(TierCommand::Inherit { owner: 1 })],
