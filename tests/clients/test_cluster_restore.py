@@ -4,6 +4,8 @@ import json
 import shutil
 import time
 
+import pytest
+
 from harness import acls, queues, recovery
 from harness import partitions as at
 from harness.brokers import CLUSTER_ID, Ottla
@@ -135,6 +137,23 @@ def test_a_drill_writes_nothing_until_it_takes_over(start_tiered, bucket, proxie
     drill.wait_healthy()
 
 
+def test_a_drill_sends_no_consumer_to_records_that_its_original_has_deleted(start_tiered, bucket_dir):
+    live = start_tiered(bucket_dir.settings())
+    live.topic("t")
+    live.write_remote("t", "ab")
+    [first_object] = bucket_dir.files("/objects/")
+    live.write_remote("t", "c")
+    wait_for_backups(bucket_dir.files)
+    drill = start_tiered(bucket_dir.settings() | PENDING)
+    drill.run("cluster restore --execute")
+    drill.wait_problem("only reads its bucket")
+    assert drill.offset("t", EARLIEST) == 0
+    assert at.delete_records(live, "t", 2) == "NONE"
+    eventually(lambda: not first_object.exists())
+    eventually(lambda: drill.offset("t", EARLIEST) == 2)
+    assert at.text(drill, "t") == "c"
+
+
 def test_an_empty_cluster_with_the_same_id_leaves_the_backups_alone(start_tiered, bucket_dir):
     settings = bucket_dir.settings() | {"ottla.cluster.id": CLUSTER_ID}
     old = start_tiered(settings)
@@ -233,6 +252,31 @@ def test_a_restore_names_a_missing_object_and_does_not_vouch_for_its_topic(start
     [warning] = plan["warnings"]
     assert "The bucket has lost records: damaged-0: offsets 0 to 0 cannot be read" in warning
     assert first_object.name in warning
+
+
+@pytest.mark.parametrize("lost", ["/manifests/", "/topics/"])
+def test_a_restore_names_a_partition_that_has_lost_its_manifests(start_tiered, bucket_dir, lost):
+    old = start_tiered(bucket_dir.settings())
+    old.topic("t")
+    old.write_remote("t", "ab")
+    wait_for_backups(bucket_dir.files)
+    old.brokers[1].kill()
+    for path in bucket_dir.files(lost):
+        path.unlink()
+    orphans = bucket_dir.files("/objects/")
+    new = start_tiered(bucket_dir.settings())
+    plan = json.loads(new.run("cluster restore --execute --take-over -o json"))["plan"]
+    [topic] = plan["topics"]
+    assert (topic["complete_until"], topic["lost_offsets"]) == (None, None)
+    assert plan["warnings"] == ["The bucket has lost records: t-0: the manifests are missing."]
+
+    at.write(new, "t", "c")
+    if orphans:
+        new.wait_problem("has lost its manifests")
+        assert bucket_dir.files("/objects/") == orphans
+    for path in orphans:
+        path.unlink()
+    new.wait_remote("t")
 
 
 def test_partitions_that_the_backup_lacks_are_restored_and_never_mistaken_for_new_ones(start_tiered, bucket_dir):

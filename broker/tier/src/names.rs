@@ -43,7 +43,8 @@ impl Folder {
         numbered(&self.manifests(), number)
     }
 
-    pub(crate) fn objects(&self) -> String {
+    #[must_use]
+    pub fn objects(&self) -> String {
         format!("{}/objects", self.path)
     }
 

@@ -53,7 +53,8 @@ impl Writer {
             if names::highest_number(&*folder.bucket, &folder.manifests()).await? > 0 {
                 return Err(TierError::Fenced);
             }
-            return Err(TierError::damaged(&name, "is in a folder that has lost its manifests"));
+            let defect = "is in a folder that has lost its manifests, and uploads wait until those are back or the folder is empty";
+            return Err(TierError::damaged(&name, defect));
         }
         let mut manifest = latest.clone();
         manifest.number += 1;

@@ -20,6 +20,8 @@ pub struct TierState {
     /// With both of these, a new follower leaves out all that is uploaded, and not only what this leader has deleted.
     pub relies_on_bucket: bool,
     pub has_working_bucket: bool,
+    /// Another cluster may delete records from the bucket, of which this one learns only by asking.
+    pub only_reads_bucket: bool,
     /// Uploads are behind and the volume is filling up, so a mirror must wait.
     pub is_backlogged: bool,
     /// The steps by which a follower skips the records in the bucket.
@@ -67,6 +69,8 @@ pub enum TimeQuery {
     Greatest(TimestampMs),
     /// The timestamp at the beginning of the range, to the precision of an object's index.
     AtStart,
+    /// The log start offset without a timestamp, if the retention of the bucket's owner has raised it.
+    RaisedStart,
 }
 
 pub trait RemoteTier: std::fmt::Debug + Send + Sync {

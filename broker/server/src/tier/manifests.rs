@@ -12,11 +12,12 @@ use std::sync::Arc;
 
 pub(super) const CONCURRENT_REQUESTS: usize = 32;
 const INSPECTIONS: usize = 3;
+pub(super) const LOST_MANIFESTS: &str = "the manifests are missing";
 
 pub(super) struct StoredPartition {
     pub id: TopicIdPartition,
     pub manifest: Manifest,
-    /// Describes records that the manifest lists and the bucket lacks.
+    /// Describes records that the manifest lists and the bucket lacks, or the loss of the manifests.
     pub damage: Option<String>,
 }
 
@@ -55,6 +56,13 @@ impl TieredTopic {
 async fn inspect(folder: &Folder) -> Result<(Manifest, Option<String>), TierError> {
     let cache = PageCache::default();
     let mut manifest = Manifest::load(folder).await?;
+    if manifest.number == 0 && folder.bucket.list(&folder.objects()).try_next().await?.is_some() {
+        // A source that is still running may have made its first upload meanwhile.
+        manifest = Manifest::load(folder).await?;
+        if manifest.number == 0 {
+            return Ok((manifest, Some(LOST_MANIFESTS.to_owned())));
+        }
+    }
     let mut attempts = 1;
     loop {
         let defect = match collect::check_presence(&manifest, Pages { folder, cache: &cache }).await {

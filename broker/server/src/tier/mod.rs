@@ -10,6 +10,7 @@ mod checkpoints;
 mod coordinators;
 mod fork;
 mod leader;
+mod log_start;
 mod manifests;
 mod metered;
 mod open;

@@ -4,7 +4,7 @@
 //! afterwards. A failed load is reported to one fetch, after a pause that keeps its client from spinning.
 
 use super::cache::CachedObject;
-use super::leader::raise_log_start;
+use super::log_start::adopt_start;
 use super::remote_log::RemoteLog;
 use super::{Tier, blocking};
 use crate::network::LogLimit;
@@ -93,6 +93,9 @@ impl RemoteTier for Tier {
     ) -> BoxFuture<Result<Option<TimestampOffset>, ErrorCode>> {
         let log = self.log_of(replica, range.stamp);
         Box::pin(async move {
+            if matches!(query, TimeQuery::RaisedStart) {
+                return Ok(self.raised_start(&log, range.offsets.start).await);
+            }
             self.search(&log, range.offsets, query).await.map_err(|error| {
                 log.warn(&error);
                 ErrorCode::KafkaStorageError
@@ -225,11 +228,7 @@ impl Tier {
         }
         let view = self.renew_view(log, known).await?;
         if offset < view.start_offset {
-            let (is_leader, local_start) =
-                log.with_log(|state, local| (state.leader().is_ok(), local.local_start_offset()))?;
-            if is_leader {
-                raise_log_start(log, view.start_offset.min(local_start)).await?;
-            }
+            adopt_start(log, &view).await?;
             return Err(TierError::unavailable("the records have expired"));
         }
         let loaded = self.object_in(log, &view, offset, priority).await;
@@ -307,6 +306,9 @@ impl Tier {
             outdated => self.renew_view(log, outdated).await?,
         };
         let found = match query {
+            TimeQuery::RaisedStart => {
+                unreachable!("`find` answers this query, which must not wait for a view")
+            }
             TimeQuery::AtStart => return self.time_at(log, &view, offsets).await,
             TimeQuery::From(target) => self.first_from(log, &view, offsets.clone(), target).await?,
             TimeQuery::Greatest(least) => self.greatest(log, &view, offsets.clone(), least).await?,

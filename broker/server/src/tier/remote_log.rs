@@ -44,6 +44,7 @@ pub(super) struct Status {
     pub is_open: bool,
     pub next_round_ms: u64,
     pub next_offload_ms: u64,
+    pub next_start_check_ms: u64,
     pub retry_ms: u64,
     pub failure: Failure,
     /// Describes a transaction that keeps records from being uploaded.

@@ -1,6 +1,6 @@
 //! Reads from the bucket what a restore would bring back. This changes nothing.
 
-use super::manifests::{StoredPartition, load_manifests, untiered_folders};
+use super::manifests::{LOST_MANIFESTS, StoredPartition, load_manifests, untiered_folders};
 use super::{Tier, blocking};
 use futures::{StreamExt, TryStreamExt, stream};
 use ottla_core::controller::TierCommand;
@@ -91,9 +91,15 @@ impl Tier {
         while let Some(StoredPartition { id, manifest, damage }) = manifests.try_next().await? {
             latest_epoch = latest_epoch.max(LeaderEpoch(manifest.author.leader_epoch));
             end_offsets.entry(id.topic_id).or_default().push(manifest.end_offset);
+            let topic = topics.entry(id.topic_id).or_default();
+            let report = reports.get(&id);
+            let has_lost_folder =
+                manifest.number == 0 && report.is_some_and(|report| report.tiered_end_offset > 0);
+            let damage = damage.or_else(|| {
+                has_lost_folder.then(|| format!("{}-{}: {LOST_MANIFESTS}", topic.name, id.partition))
+            });
             // The source reports only what it has uploaded, and not what the bucket has kept.
-            let report = reports.get(&id).filter(|_| damage.is_none());
-            add_partition(topics.entry(id.topic_id).or_default(), id.partition, &manifest, report);
+            add_partition(topic, id.partition, &manifest, report.filter(|_| damage.is_none()));
             damaged.extend(damage);
         }
 

@@ -10,7 +10,7 @@ use kafka_protocol::messages::list_offsets_response::{
 };
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use ottla_core::replication::check_leader_epoch;
-use ottla_storage::cache_only;
+use ottla_storage::{Log, cache_only};
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs, broker_key};
 use std::collections::BTreeSet;
@@ -202,9 +202,18 @@ fn look_up(
         error.code()
     };
     let in_log = |offset| Ok(at(offset, log.epoch_at(offset).unwrap_or(LeaderEpoch::NONE)));
+    let remote_search = |log: &Log, query: TimeQuery| {
+        state.remote_range(log, 0).map(|range| RemoteSearch { replica: replica.clone(), range, query })
+    };
     let found = match requested.timestamp {
         LATEST => return end_is_known.map(|()| at(end, leader_epoch)),
-        EARLIEST => return in_log(log.log_start_offset()),
+        EARLIEST => {
+            // A consumer that is sent to a deleted offset would skip to the end by default.
+            if is_consumer && state.tier.only_reads_bucket {
+                *search = remote_search(&log, TimeQuery::RaisedStart);
+            }
+            return in_log(log.log_start_offset());
+        }
         EARLIEST_LOCAL => return in_log(log.local_start_offset()),
         LATEST_TIERED if log.tiered_end_offset() > log.log_start_offset() => {
             return in_log(log.tiered_end_offset() - 1);
@@ -218,8 +227,7 @@ fn look_up(
         MAX_TIMESTAMP => TimeQuery::Greatest(found.map_or(0, |local| local.timestamp)),
         timestamp => TimeQuery::From(timestamp),
     };
-    *search =
-        state.remote_range(&log, 0).map(|range| RemoteSearch { replica: replica.clone(), range, query });
+    *search = remote_search(&log, query);
     let found = found.filter(|found| found.offset < end).map(|found| ListedOffset {
         timestamp: found.timestamp,
         offset: found.offset,
