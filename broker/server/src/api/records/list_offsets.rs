@@ -209,7 +209,7 @@ fn look_up(
         LATEST => return end_is_known.map(|()| at(end, leader_epoch)),
         EARLIEST => {
             // A consumer that is sent to a deleted offset would skip to the end by default.
-            if is_consumer && state.tier.only_reads_bucket {
+            if is_consumer && state.tier.only_reads_bucket && state.tier.has_working_bucket {
                 *search = remote_search(&log, TimeQuery::RaisedStart);
             }
             return in_log(log.log_start_offset());
