@@ -265,12 +265,14 @@ def test_a_restore_names_a_partition_that_has_lost_its_manifests(start_tiered, b
         path.unlink()
     orphans = bucket_dir.files("/objects/")
     new = start_tiered(bucket_dir.settings())
-    plan = json.loads(new.run("cluster restore --execute --take-over -o json"))["plan"]
+    plan = json.loads(new.run("cluster restore --execute -o json"))["plan"]
     [topic] = plan["topics"]
     assert (topic["complete_until"], topic["lost_offsets"]) == (None, None)
     assert plan["warnings"] == ["The bucket has lost records: t-0: the manifests are missing."]
 
+    # After the takeover, a leader that has not resumed yet would wait for the folder.
     at.write(new, "t", "c")
+    new.run("cluster take-over --execute --force")
     if orphans:
         new.wait_problem("has lost its manifests")
         assert bucket_dir.files("/objects/") == orphans
