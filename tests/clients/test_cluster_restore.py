@@ -16,6 +16,7 @@ from harness.wire import create_topic
 
 pytestmark = MARKS
 PENDING = {"ottla.tier.restore.pending": "true"}
+DEFAULT_ROUND = {"remote.log.manager.task.interval.ms": 30_000}
 COLLECTING = {"ottla.tier.collection.interval.ms": 500}
 
 
@@ -144,14 +145,27 @@ def test_a_drill_sends_no_consumer_to_records_that_its_original_has_deleted(star
     [first_object] = bucket_dir.files("/objects/")
     live.write_remote("t", "c")
     wait_for_backups(bucket_dir.files)
-    drill = start_tiered(bucket_dir.settings() | PENDING)
+    drill = start_tiered(bucket_dir.settings() | PENDING | DEFAULT_ROUND)
     drill.run("cluster restore --execute")
     drill.wait_problem("only reads its bucket")
     assert drill.offset("t", EARLIEST) == 0
     assert at.delete_records(live, "t", 2) == "NONE"
     eventually(lambda: not first_object.exists())
-    eventually(lambda: drill.offset("t", EARLIEST) == 2)
+    assert drill.offset("t", EARLIEST) == 2
     assert at.text(drill, "t") == "c"
+
+
+def test_a_drill_asks_a_silent_bucket_only_once_for_the_log_start(start_tiered, bucket, proxied, bucket_proxy):
+    live = start_tiered(bucket.settings())
+    live.topic("t")
+    live.write_remote("t", "ab")
+    wait_for_backups(bucket.names)
+    drill = start_tiered(proxied | PENDING | DEFAULT_ROUND)
+    drill.run("cluster restore --execute")
+    assert at.text(drill, "t") == "ab"
+    with bucket_proxy.holding(lambda request: "manifests" in request.path) as held:
+        assert [drill.offset("t", EARLIEST) for _ in range(5)] == [0] * 5
+        assert len(held) == 1
 
 
 def test_an_empty_cluster_with_the_same_id_leaves_the_backups_alone(start_tiered, bucket_dir):

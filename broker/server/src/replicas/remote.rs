@@ -69,8 +69,6 @@ pub enum TimeQuery {
     Greatest(TimestampMs),
     /// The timestamp at the beginning of the range, to the precision of an object's index.
     AtStart,
-    /// The log start offset without a timestamp, if the retention of the bucket's owner has raised it.
-    RaisedStart,
 }
 
 pub trait RemoteTier: std::fmt::Debug + Send + Sync {
@@ -89,6 +87,14 @@ pub trait RemoteTier: std::fmt::Debug + Send + Sync {
         range: RemoteRange,
         query: TimeQuery,
     ) -> BoxFuture<Result<Option<TimestampOffset>, ErrorCode>>;
+
+    /// The log start offset after the deletions of the bucket's owner, or `None` if the replica has lost its stamp.
+    /// If the bucket fails, the known offset stands for a round, and a read from there reports the failure.
+    fn log_start(
+        self: Arc<Self>,
+        replica: &Arc<Partition>,
+        stamp: Stamp,
+    ) -> BoxFuture<Option<TimestampOffset>>;
 
     /// Announces that a replica waits for a [`Rebuild`], or must resume.
     fn wake(&self);
@@ -137,6 +143,10 @@ impl Partition {
         query: TimeQuery,
     ) -> Result<Option<TimestampOffset>, ErrorCode> {
         self.remote_tier().ok_or(ErrorCode::KafkaStorageError)?.find(self, range, query).await
+    }
+
+    pub async fn remote_log_start(self: &Arc<Self>, stamp: Stamp) -> Option<TimestampOffset> {
+        self.remote_tier()?.log_start(self, stamp).await
     }
 
     /// The header of the first batch of `range`. This fails until its object has arrived.

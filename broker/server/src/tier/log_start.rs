@@ -6,7 +6,7 @@ use super::remote_log::RemoteLog;
 use ottla_storage::{Log, TimestampOffset};
 use ottla_tier::TierError;
 use ottla_tier::manifest::Manifest;
-use ottla_types::{LeaderEpoch, Offset};
+use ottla_types::LeaderEpoch;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,29 +21,30 @@ pub(super) async fn adopt_start(log: &Arc<RemoteLog>, view: &Manifest) -> Result
 }
 
 impl Tier {
-    /// The log start offset, if it exceeds `known_offset`. The bucket is asked at most once in each round. If it fails,
-    /// the known offset stands, and a read from there reports the failure.
-    pub(super) async fn raised_start(
-        &self,
-        log: &Arc<RemoteLog>,
-        known_offset: Offset,
-    ) -> Option<TimestampOffset> {
-        let now_ms = self.broker.clock.now_ms();
-        if now_ms < log.status.lock().next_start_check_ms {
-            return None;
+    /// See [`RemoteTier::log_start`](crate::replicas::remote::RemoteTier::log_start).
+    pub(super) async fn checked_start(&self, log: &Arc<RemoteLog>) -> Option<TimestampOffset> {
+        let clock = self.broker.clock;
+        let asked_ms = clock.now_ms();
+        // The callers that arrive during a check wait for it here, and share its result.
+        let mut next_check_ms = log.next_start_check_ms.lock().await;
+        if asked_ms >= *next_check_ms {
+            let pause_ms = match self.check_start(log).await {
+                Ok(()) => 0,
+                Err(error) => {
+                    log.warn(&error);
+                    self.settings.round_ms
+                }
+            };
+            *next_check_ms = clock.now_ms() + pause_ms;
         }
-        let renewed = tokio::time::timeout(CHECK_TIMEOUT, self.renew_view(log, log.view())).await;
-        // Concurrent callers have shared the request, and none of them may return before its result is applied.
-        let adopted = match renewed {
-            Ok(Ok(view)) => adopt_start(log, &view).await.is_ok(),
-            Ok(Err(_)) | Err(_) => false,
+        log.with_log(|_, local| start_of(local)).ok()
+    }
+
+    async fn check_start(&self, log: &Arc<RemoteLog>) -> Result<(), TierError> {
+        let Ok(renewed) = tokio::time::timeout(CHECK_TIMEOUT, self.renew_view(log, log.view())).await else {
+            return Err(TierError::Unavailable(format!("no manifest has arrived within {CHECK_TIMEOUT:?}")));
         };
-        log.status.lock().next_start_check_ms = now_ms + self.settings.round_ms;
-        if !adopted {
-            return None;
-        }
-        let start = log.with_log(|_, local| start_of(local)).ok()?;
-        (start.offset > known_offset).then_some(start)
+        adopt_start(log, &*renewed?).await
     }
 }
 

@@ -10,7 +10,7 @@ use super::{Tier, blocking};
 use crate::network::LogLimit;
 use crate::replicas::Partition;
 use crate::replicas::read::CachePriority;
-use crate::replicas::remote::{RemoteRange, RemoteRead, RemoteTier, TimeQuery};
+use crate::replicas::remote::{RemoteRange, RemoteRead, RemoteTier, Stamp, TimeQuery};
 use crate::replicas::residency::{is_cached, load_pages};
 use ottla_runtime::simulated::BoxFuture;
 use ottla_storage::{TimestampOffset, cache_only};
@@ -44,7 +44,7 @@ impl RemoteLog {
         }
     }
 
-    fn warn(&self, error: &TierError) {
+    pub fn warn(&self, error: &TierError) {
         static LIMIT: LogLimit = LogLimit::new();
         if *error != TierError::Fenced
             && let Some(suppressed) = LIMIT.pass()
@@ -93,14 +93,20 @@ impl RemoteTier for Tier {
     ) -> BoxFuture<Result<Option<TimestampOffset>, ErrorCode>> {
         let log = self.log_of(replica, range.stamp);
         Box::pin(async move {
-            if matches!(query, TimeQuery::RaisedStart) {
-                return Ok(self.raised_start(&log, range.offsets.start).await);
-            }
             self.search(&log, range.offsets, query).await.map_err(|error| {
                 log.warn(&error);
                 ErrorCode::KafkaStorageError
             })
         })
+    }
+
+    fn log_start(
+        self: Arc<Self>,
+        replica: &Arc<Partition>,
+        stamp: Stamp,
+    ) -> BoxFuture<Option<TimestampOffset>> {
+        let log = self.log_of(replica, stamp);
+        Box::pin(async move { self.checked_start(&log).await })
     }
 
     fn wake(&self) {
@@ -306,9 +312,6 @@ impl Tier {
             outdated => self.renew_view(log, outdated).await?,
         };
         let found = match query {
-            TimeQuery::RaisedStart => {
-                unreachable!("`find` answers this query, which must not wait for a view")
-            }
             TimeQuery::AtStart => return self.time_at(log, &view, offsets).await,
             TimeQuery::From(target) => self.first_from(log, &view, offsets.clone(), target).await?,
             TimeQuery::Greatest(least) => self.greatest(log, &view, offsets.clone(), least).await?,

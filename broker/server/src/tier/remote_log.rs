@@ -29,6 +29,8 @@ pub(super) struct RemoteLog {
     view: Mutex<Option<Arc<Manifest>>>,
     /// Held while a reader renews the view.
     renewing: tokio::sync::Mutex<()>,
+    /// An earlier request for the log start offset does not ask the bucket. Held during such a check.
+    pub next_start_check_ms: tokio::sync::Mutex<u64>,
     /// Held by the leader's job for its whole run.
     pub writer: tokio::sync::Mutex<Option<Writer>>,
     pub reads: Mutex<BTreeMap<Offset, ReadStage>>,
@@ -44,7 +46,6 @@ pub(super) struct Status {
     pub is_open: bool,
     pub next_round_ms: u64,
     pub next_offload_ms: u64,
-    pub next_start_check_ms: u64,
     pub retry_ms: u64,
     pub failure: Failure,
     /// Describes a transaction that keeps records from being uploaded.
@@ -108,6 +109,7 @@ impl RemoteLog {
             folder,
             view: Mutex::default(),
             renewing: tokio::sync::Mutex::default(),
+            next_start_check_ms: tokio::sync::Mutex::default(),
             writer: tokio::sync::Mutex::default(),
             reads: Mutex::default(),
             status: Mutex::default(),

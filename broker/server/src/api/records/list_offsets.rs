@@ -10,7 +10,7 @@ use kafka_protocol::messages::list_offsets_response::{
 };
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use ottla_core::replication::check_leader_epoch;
-use ottla_storage::{Log, cache_only};
+use ottla_storage::{Log, TimestampOffset, cache_only};
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs, broker_key};
 use std::collections::BTreeSet;
@@ -58,7 +58,21 @@ impl ListedOffset {
 struct RemoteSearch {
     replica: Arc<Partition>,
     range: RemoteRange,
-    query: TimeQuery,
+    query: RemoteQuery,
+}
+
+enum RemoteQuery {
+    LogStart,
+    Time(TimeQuery),
+}
+
+impl RemoteSearch {
+    async fn run(self) -> Result<Option<TimestampOffset>, ErrorCode> {
+        match self.query {
+            RemoteQuery::LogStart => Ok(self.replica.remote_log_start(self.range.stamp).await),
+            RemoteQuery::Time(query) => self.replica.find_remote(self.range, query).await,
+        }
+    }
 }
 
 /// The local logs are read before the first wait, so requests that need no bucket are answered in order.
@@ -80,7 +94,7 @@ pub async fn handle(context: &Context, request: &ListOffsetsRequest) -> ListOffs
         if Instant::now() >= deadline {
             return (place, Err(ErrorCode::RequestTimedOut));
         }
-        let found = timeout_at(deadline, search.replica.find_remote(search.range, search.query)).await;
+        let found = timeout_at(deadline, search.run()).await;
         (place, found.unwrap_or(Err(ErrorCode::RequestTimedOut)))
     };
     let mut results = stream::iter(searches).map(run).buffer_unordered(CONCURRENT_SEARCHES).boxed();
@@ -202,7 +216,7 @@ fn look_up(
         error.code()
     };
     let in_log = |offset| Ok(at(offset, log.epoch_at(offset).unwrap_or(LeaderEpoch::NONE)));
-    let remote_search = |log: &Log, query: TimeQuery| {
+    let remote_search = |log: &Log, query: RemoteQuery| {
         state.remote_range(log, 0).map(|range| RemoteSearch { replica: replica.clone(), range, query })
     };
     let found = match requested.timestamp {
@@ -210,7 +224,7 @@ fn look_up(
         EARLIEST => {
             // A consumer that is sent to a deleted offset would skip to the end by default.
             if is_consumer && state.tier.only_reads_bucket && state.tier.has_working_bucket {
-                *search = remote_search(&log, TimeQuery::RaisedStart);
+                *search = remote_search(&log, RemoteQuery::LogStart);
             }
             return in_log(log.log_start_offset());
         }
@@ -227,7 +241,7 @@ fn look_up(
         MAX_TIMESTAMP => TimeQuery::Greatest(found.map_or(0, |local| local.timestamp)),
         timestamp => TimeQuery::From(timestamp),
     };
-    *search = remote_search(&log, query);
+    *search = remote_search(&log, RemoteQuery::Time(query));
     let found = found.filter(|found| found.offset < end).map(|found| ListedOffset {
         timestamp: found.timestamp,
         offset: found.offset,
