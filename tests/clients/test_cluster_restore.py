@@ -268,31 +268,48 @@ def test_a_restore_names_a_missing_object_and_does_not_vouch_for_its_topic(start
     assert first_object.name in warning
 
 
-@pytest.mark.parametrize("lost", ["/manifests/", "/topics/"])
-def test_a_restore_names_a_partition_that_has_lost_its_manifests(start_tiered, bucket_dir, lost):
+def restore_without(start_tiered, bucket_dir, lost, flags):
+    """Returns the restored cluster, and the contents of the files with `lost` in their paths."""
     old = start_tiered(bucket_dir.settings())
     old.topic("t")
     old.write_remote("t", "ab")
     wait_for_backups(bucket_dir.files)
     old.brokers[1].kill()
-    for path in bucket_dir.files(lost):
+    contents = {path: path.read_bytes() for path in bucket_dir.files(lost)}
+    for path in contents:
         path.unlink()
-    orphans = bucket_dir.files("/objects/")
     new = start_tiered(bucket_dir.settings())
-    plan = json.loads(new.run("cluster restore --execute -o json"))["plan"]
+    plan = json.loads(new.run(f"cluster restore --execute {flags} -o json"))["plan"]
     [topic] = plan["topics"]
     assert (topic["complete_until"], topic["lost_offsets"]) == (None, None)
     assert plan["warnings"] == ["The bucket has lost records: t-0: the manifests are missing."]
+    return new, contents
 
-    # After the takeover, a leader that has not resumed yet would wait for the folder.
+
+def test_a_restore_names_a_partition_that_has_lost_its_folder(start_tiered, bucket_dir):
+    new, _ = restore_without(start_tiered, bucket_dir, "/topics/", "--take-over")
+    new.write_remote("t", "c")
+    assert at.text(new, "t") == "c"
+
+
+@pytest.mark.parametrize("flags", ["", "--take-over"])
+def test_a_restored_partition_waits_for_its_lost_manifests(start_tiered, bucket_dir, tmp_path, flags):
+    new, manifests = restore_without(start_tiered, bucket_dir, "/manifests/", flags)
+    new.wait_problem("has lost its manifests")
+    latest = max(manifests)
+    (tmp_path / "manifest").write_bytes(manifests[latest])
+    (tmp_path / "manifest").rename(latest)
     at.write(new, "t", "c")
-    new.run("cluster take-over --execute --force")
-    if orphans:
-        new.wait_problem("has lost its manifests")
-        assert bucket_dir.files("/objects/") == orphans
-    for path in orphans:
-        path.unlink()
-    new.wait_remote("t")
+    assert at.text(new, "t") == "abc"
+
+
+def test_a_restored_partition_without_manifests_starts_anew_in_an_emptied_folder(start_tiered, bucket_dir):
+    new, _ = restore_without(start_tiered, bucket_dir, "/manifests/", "--take-over")
+    new.wait_problem("has lost its manifests")
+    [orphan] = bucket_dir.files("/objects/")
+    orphan.unlink()
+    new.write_remote("t", "c")
+    assert at.text(new, "t") == "c"
 
 
 def test_partitions_that_the_backup_lacks_are_restored_and_never_mistaken_for_new_ones(start_tiered, bucket_dir):

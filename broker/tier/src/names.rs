@@ -43,8 +43,7 @@ impl Folder {
         numbered(&self.manifests(), number)
     }
 
-    #[must_use]
-    pub fn objects(&self) -> String {
+    pub(crate) fn objects(&self) -> String {
         format!("{}/objects", self.path)
     }
 

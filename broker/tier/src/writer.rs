@@ -13,7 +13,6 @@
 use crate::manifest::{Author, Manifest};
 use crate::names::{self, Folder};
 use crate::{BucketError, TierError, frame};
-use futures::TryStreamExt;
 use ottla_types::fail_point;
 use std::sync::Arc;
 
@@ -46,16 +45,8 @@ impl Writer {
         if is_deposed {
             return Err(TierError::Fenced);
         }
-        // A claim precedes the first upload, so the garbage collection must not take these objects for leftovers.
-        if latest.number == 0
-            && let Some(name) = folder.bucket.list(&folder.objects()).try_next().await?
-        {
-            if names::highest_number(&*folder.bucket, &folder.manifests()).await? > 0 {
-                return Err(TierError::Fenced);
-            }
-            let defect = "is in a folder that has lost its manifests, and uploads wait until those are back or the folder is empty";
-            return Err(TierError::damaged(&name, defect));
-        }
+        // The garbage collection would take the objects of lost manifests for leftovers.
+        latest.check_none_lost(folder).await?;
         let mut manifest = latest.clone();
         manifest.number += 1;
         manifest.author = author;

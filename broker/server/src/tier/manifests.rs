@@ -56,12 +56,11 @@ impl TieredTopic {
 async fn inspect(folder: &Folder) -> Result<(Manifest, Option<String>), TierError> {
     let cache = PageCache::default();
     let mut manifest = Manifest::load(folder).await?;
-    if manifest.number == 0 && folder.bucket.list(&folder.objects()).try_next().await?.is_some() {
-        // A source that is still running may have made its first upload meanwhile.
-        manifest = Manifest::load(folder).await?;
-        if manifest.number == 0 {
-            return Ok((manifest, Some(LOST_MANIFESTS.to_owned())));
-        }
+    match manifest.check_none_lost(folder).await {
+        Err(TierError::Damaged(_)) => return Ok((manifest, Some(LOST_MANIFESTS.to_owned()))),
+        // A source that is still running has made its first upload meanwhile.
+        Err(TierError::Fenced) => manifest = Manifest::load(folder).await?,
+        checked => checked?,
     }
     let mut attempts = 1;
     loop {

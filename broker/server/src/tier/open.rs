@@ -57,6 +57,8 @@ impl Tier {
         reconcile::check_coverage(&manifest, start_offset, local.local_start_offset)?;
 
         let Some(owner) = owner else {
+            // An owner finds this out with its claim. A restored partition would otherwise pass for an empty one.
+            manifest.check_none_lost(&log.folder).await?;
             log.set_view(Arc::new(manifest));
             log.status.lock().is_open = true;
             return Ok(None);

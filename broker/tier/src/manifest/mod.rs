@@ -15,6 +15,7 @@ use crate::history::History;
 use crate::names::{self, Folder};
 use crate::{BucketError, TierError, frame};
 use bytes::Bytes;
+use futures::TryStreamExt;
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 
 pub const PAGE_ENTRIES: usize = 64;
@@ -107,6 +108,20 @@ impl Manifest {
             }
         }
         Err(TierError::unavailable("the bucket lists a manifest that it does not have"))
+    }
+
+    /// Tells a new folder from one that has lost its manifests, if [`Self::load`] has found none. A claim precedes the
+    /// first upload, so a new folder has no objects. Fails with [`TierError::Fenced`] if it has been claimed since.
+    pub async fn check_none_lost(&self, folder: &Folder) -> Result<(), TierError> {
+        if self.number > 0 {
+            return Ok(());
+        }
+        let Some(name) = folder.bucket.list(&folder.objects()).try_next().await? else { return Ok(()) };
+        if names::highest_number(&*folder.bucket, &folder.manifests()).await? > 0 {
+            return Err(TierError::Fenced);
+        }
+        let defect = "is in a folder that has lost its manifests; put those back, or empty the folder";
+        Err(TierError::damaged(&name, defect))
     }
 
     pub fn parse(name: &str, framed: &Bytes) -> Result<Self, TierError> {
