@@ -1,5 +1,6 @@
 """Tiered partitions under elections, moves and mirrors."""
 
+import json
 import shutil
 import signal
 import time
@@ -299,3 +300,13 @@ def test_a_follower_with_a_small_disk_blocks_no_producer_for_long(start_tiered, 
             producer.produce("t", b"v" * 500_000)
             assert producer.flush(60) == 0
         assert list(at.records(cluster, "t")) == list(range(200))
+
+
+def test_a_new_leader_describes_its_tiers_at_once(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings() | {"remote.log.manager.task.interval.ms": 30_000}, 3)
+    cluster.topic("t")
+    for written in range(1, 5):
+        at.elect_next(cluster, "t")
+        at.write(cluster, "t", "a")
+        described = json.loads(cluster.run("cluster tiers -o json"))
+        assert [partition["high_watermark"] for partition in described] == [written]

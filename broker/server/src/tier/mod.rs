@@ -8,6 +8,7 @@ mod backups;
 mod cache;
 mod checkpoints;
 mod coordinators;
+mod describe;
 mod fork;
 mod leader;
 mod log_start;
@@ -31,6 +32,7 @@ use crate::config::BrokerConfig;
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
 use crate::process::clock::Clock;
+use crate::replicas::partition::ReplicaState;
 use crate::replicas::quota::Quota;
 use crate::replicas::remote::Stamp;
 use crate::replicas::{Partition, Replicas};
@@ -41,7 +43,7 @@ use metered::MeteredBucket;
 use ottla_client::{Admin, Client, ClientError, ClientOptions};
 use ottla_core::controller::{Reply, Request, TierCommand};
 use ottla_runtime::pooled;
-use ottla_storage::{Disk, LogDirs};
+use ottla_storage::{Disk, Log, LogDirs};
 use ottla_tier::manifest::{PageCache, Pages};
 use ottla_tier::names::Folder;
 use ottla_tier::{Bucket, TierError};
@@ -197,6 +199,23 @@ impl Tier {
             Arc::new(RemoteLog::new(replica.clone(), stamp, self.next_serial.fetch_add(1, Relaxed), folder));
         logs.insert(replica.id, log.clone());
         log
+    }
+
+    /// Returns `None` unless the replica's log takes part in the present tiering of its topic.
+    fn current_log(
+        &self,
+        replica: &Arc<Partition>,
+        state: &ReplicaState,
+        local: &Log,
+    ) -> Option<Arc<RemoteLog>> {
+        let stamp = state.stamp(local).filter(|stamp| Some(stamp.tier_id) == state.tier.id)?;
+        Some(self.log_of(replica, stamp))
+    }
+
+    fn tiered_replicas(&self) -> Vec<Arc<Partition>> {
+        let image = self.broker.metadata.image();
+        let topics = image.tiered_topics().filter_map(|id| self.broker.replicas.topic_by_id(id));
+        topics.flat_map(|topic| topic.partitions()).collect()
     }
 
     fn all_logs(&self) -> Vec<Arc<RemoteLog>> {

@@ -10,10 +10,6 @@ use std::collections::BTreeMap;
 const MAX_NAMED: usize = 10;
 
 impl Tier {
-    pub fn led_partitions(&self) -> Vec<TieredPartition> {
-        self.all_logs().iter().filter_map(|log| log.status.lock().led.clone()).collect()
-    }
-
     /// The causes name objects and offsets, so they are left out for a topic that is not visible.
     pub fn report(&self, is_visible: impl Fn(&str) -> bool) -> TierReport {
         let mut report = self.whole_report(|replica, cause| match is_visible(&replica.topic) {

@@ -17,7 +17,6 @@ use ottla_storage::names::TIER_CACHE_DIR;
 use ottla_storage::{LocalRetention, Log, cache_only};
 use ottla_tier::TierError;
 use ottla_tier::manifest::Entry;
-use ottla_types::tier::TieredPartition;
 use ottla_types::{Offset, TopicIdPartition, broker_key};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -193,8 +192,7 @@ impl Tier {
         let mut guard = replica.lock_unless_hung()?;
         let state = &mut *guard;
         let mut local = lock_log(&state.log).ok()?;
-        let stamp = state.stamp(&local).filter(|stamp| Some(stamp.tier_id) == state.tier.id)?;
-        let log = self.log_of(replica, stamp);
+        let log = self.current_log(replica, state, &local)?;
         let remote_bytes = log.view().map(|view| view.data_bytes());
         let mut status = log.status.lock();
 
@@ -209,10 +207,7 @@ impl Tier {
         state.tier.only_reads_bucket = matches!(rights, Rights::ReadOnly(_));
         state.tier.is_backlogged =
             volume.is_tight() && settings.uploads && ready_bytes > self.settings.object_bytes;
-        status.led = state
-            .leader()
-            .is_ok()
-            .then(|| self.describe_led(replica, state, &local, &mut status, remote_bytes));
+        status.led = self.describe_led(replica, state, &local, &mut status, remote_bytes);
 
         let is_round = now_ms >= status.next_round_ms;
         let task = if state.tier.must_resume {
@@ -256,45 +251,6 @@ impl Tier {
         // A follower may have left the ISR with a full disk, which only the upload of all its records can free.
         let frees_follower = status.shrank_at.is_some_and(|offset| local.tiered_end_offset() < offset);
         local.awaits_upload() || frees_follower || waited_ms >= self.settings.upload_interval_ms
-    }
-
-    fn describe_led(
-        &self,
-        replica: &Partition,
-        state: &ReplicaState,
-        local: &Log,
-        status: &mut Status,
-        remote_bytes: Option<u64>,
-    ) -> TieredPartition {
-        let high_watermark = state.high_watermark();
-        let tiered_end = local.tiered_end_offset();
-        // A new leader's high watermark may be below records that were committed long ago.
-        if state.leader().is_ok_and(|leader| leader.latest_offset().is_ok()) && self.has_current_metadata() {
-            status.backlog.observe(self.broker.clock.wall_ms(), high_watermark, tiered_end);
-        }
-        let is_short = state.leader().is_ok_and(|leader| leader.isr().len() < leader.replicas().len());
-        let is_stalled = state.leader().is_ok_and(|leader| leader.is_under_min_isr());
-        let earlier_shrink = status.shrank_at.filter(|_| !is_stalled);
-        status.shrank_at = is_short.then(|| earlier_shrink.unwrap_or(local.log_end_offset()));
-        status.late_transaction = state.late_transaction.map(|open| {
-            format!(
-                "producer {} has left a transaction open at offset {}",
-                open.producer.id, open.first_offset
-            )
-        });
-        let is_known = status.is_open || local.log_end_offset() == 0;
-        TieredPartition {
-            topic: replica.topic.to_string(),
-            partition: replica.id.partition,
-            log_start_offset: local.log_start_offset(),
-            local_start_offset: local.local_start_offset(),
-            tiered_end_offset: is_known.then_some(tiered_end),
-            high_watermark,
-            local_bytes: local.size_bytes(),
-            remote_bytes: is_known.then_some(remote_bytes.unwrap_or(0)),
-            pending_bytes: is_known.then(|| local.estimated_bytes_from(tiered_end)),
-            complete_until: status.backlog.complete_until.filter(|_| is_known),
-        }
     }
 
     fn offload(&self, log: &RemoteLog, mut retention: LocalRetention, is_tight: bool) {

@@ -105,12 +105,7 @@ impl Tier {
 
     /// Describes some records in the bucket that a leader at this broker lacks.
     pub async fn compare_led_partitions(&self) -> Result<Option<String>, TierError> {
-        let mut replicas: Vec<Arc<Partition>> = Vec::new();
-        for id in self.broker.metadata.image().tiered_topics() {
-            if let Some(topic) = self.broker.replicas.topic_by_id(id) {
-                replicas.extend(topic.partitions());
-            }
-        }
+        let replicas = self.tiered_replicas();
         let mut losses =
             stream::iter(replicas).map(|replica| self.compare(replica)).buffered(CONCURRENT_REQUESTS);
         while let Some(loss) = losses.try_next().await? {

@@ -8,12 +8,12 @@ use ottla_types::tier::{RestoreMode, TierRequest, TierResponse};
 
 pub(super) async fn handle(context: &Context, request: TierRequest) -> AdminResponse {
     let result = match (request, &context.broker.tier) {
-        (TierRequest::Describe { topic }, tier) => {
-            let mut led = tier.as_ref().map(|tier| tier.led_partitions()).unwrap_or_default();
-            led.retain(|led| {
-                topic.as_ref().is_none_or(|name| *name == led.topic) && context.may_describe_topic(&led.topic)
-            });
-            Ok(TierResponse::Partitions(led))
+        (TierRequest::Describe { .. }, None) => Ok(TierResponse::Partitions(Vec::new())),
+        (TierRequest::Describe { topic }, Some(tier)) => {
+            tier.describe_partitions(topic).await.map(|mut led| {
+                led.retain(|partition| context.may_describe_topic(&partition.topic));
+                TierResponse::Partitions(led)
+            })
         }
         (_, None) => {
             return failed(
