@@ -109,7 +109,7 @@ def test_a_replica_that_joins_during_the_comparison_makes_it_void(cluster):
         moving.call("AlterPartitionReassignments", Topics=topics)
         eventually(lambda: 2 in cluster.partitions("t", 1)[0]["IsrNodes"])
         cluster.brokers[3].signal(signal.SIGCONT)
-        assert "Cannot turn remote.storage.enable off" in answer.result()["Responses"][0]["ErrorMessage"]
+        assert "have changed while they were compared" in answer.result()["Responses"][0]["ErrorMessage"]
     at.elect(cluster, "t", 2)
     assert cluster.values("t") == SENT
 

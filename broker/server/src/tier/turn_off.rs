@@ -7,8 +7,7 @@ use super::{Tier, blocking};
 use crate::replicas::Partition;
 use futures::future;
 use ottla_client::ClientError;
-use ottla_core::controller::ComparedTopic;
-use ottla_core::metadata::PartitionImage;
+use ottla_core::metadata::{PartitionImage, TopicImage};
 use ottla_storage::{LocalRetention, cache_only};
 use ottla_tier::TierError;
 use ottla_types::tier::TieredReplica;
@@ -20,12 +19,9 @@ use std::sync::Arc;
 type Reports = BTreeMap<i32, Vec<(BrokerId, TieredReplica)>>;
 
 impl Tier {
-    /// Fails unless every replica has on its disk what the local retention keeps at any other replica. Returns
-    /// `None` if the topic is not tiered.
-    pub async fn check_turn_off(&self, name: &str) -> Result<Option<ComparedTopic>, String> {
-        let image = self.broker.metadata.image();
-        let Some(topic) = image.topic_by_name(name) else { return Ok(None) };
-        let compared = ComparedTopic::of(&image, name);
+    /// Fails unless every replica has on its disk what the local retention keeps at any other replica.
+    pub async fn check_turn_off(&self, topic: &TopicImage) -> Result<(), String> {
+        let name: &str = &topic.name;
         let replicated: Vec<(i32, &Arc<PartitionImage>)> =
             (0..).zip(&topic.partitions).filter(|(_, partition)| partition.replicas.len() > 1).collect();
         // A replica that is not in sync may still restart its log at the end of the bucket.
@@ -37,7 +33,7 @@ impl Tier {
         let brokers: BTreeSet<BrokerId> =
             replicated.iter().flat_map(|(_, partition)| partition.replicas.iter().copied()).collect();
         if brokers.is_empty() {
-            return Ok(compared);
+            return Ok(());
         }
         let asked = self.ask_for_replicas(name, brokers).await;
         let reports = asked.map_err(|error| format!("the replicas cannot be compared: {error}"))?;
@@ -49,7 +45,7 @@ impl Tier {
             }
             compare(&format!("{name}-{index}"), &replicas)?;
         }
-        Ok(compared)
+        Ok(())
     }
 
     async fn ask_for_replicas(

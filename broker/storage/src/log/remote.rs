@@ -95,8 +95,8 @@ impl Log {
         Ok(self.report_disk_error(attached)?)
     }
 
-    /// Notes that the bucket has given up its records. Unlike [`Self::detach_tier`], this keeps the fact that the log
-    /// lacks them, also across a restart.
+    /// Notes that the bucket has given up its records. Unlike [`Self::detach_tier`], this keeps the stored log start
+    /// offset, which shows that the log lacks them. The mark is not stored, so the caller repeats it after a restart.
     pub fn mark_tier_ended(&mut self) {
         if let Some(remote) = &mut self.remote {
             remote.has_ended = true;

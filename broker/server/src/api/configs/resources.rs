@@ -88,16 +88,21 @@ pub async fn check_tiering(
 ) -> Result<Option<ComparedTopic>, ApiError> {
     let is_topic = ConfigResourceKind::from_id(key.0.into()) == Some(ConfigResourceKind::Topic);
     let setting: TopicKey<bool> = topic_key!(ENABLE);
-    if !is_topic || setting.parse(enable) || !context.image().is_tiered(&key.1) {
+    if !is_topic || setting.parse(enable) {
         return Ok(None);
     }
+    // The epochs and the replicas that are compared must come from one image.
+    let image = context.broker.metadata.image();
+    let Some(topic) = image.topic_by_name(&key.1) else { return Ok(None) };
+    let Some(compared) = ComparedTopic::of(&image, &topic.name) else { return Ok(None) };
     let checked = match &context.broker.tier {
-        Some(tier) => Box::pin(tier.check_turn_off(&key.1)).await,
+        Some(tier) => Box::pin(tier.check_turn_off(topic)).await,
         None => Err("this node has no ottla.tier.url. Send the request to a broker".to_owned()),
     };
     checked.map_err(|cause| {
         ApiError::new(ErrorCode::InvalidConfig, format!("Cannot turn {ENABLE} off: {cause}."))
-    })
+    })?;
+    Ok(Some(compared))
 }
 
 /// Collects the resources of one request. `C` is the list of changes to one resource.
