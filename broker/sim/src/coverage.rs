@@ -120,6 +120,8 @@ pub enum Path {
     TierExpiredBySize,
     /// An object of a deleted topic was removed.
     TierPurged,
+    /// The tiering of a partition with uploaded records was turned off.
+    TieringEnded,
 }
 
 #[derive(Debug, Default)]

@@ -35,6 +35,8 @@ fn search_for(path: &str) -> (&'static [&'static str], std::ops::Range<usize>) {
         (&["racks"], 1..20)
     } else if starts_with(&["Distant", "Starved"]) {
         (&["distance"], 1..10)
+    } else if starts_with(&["TieringEnded"]) {
+        (&["tiering-off"], 1..20)
     } else if starts_with(&["Tier"]) {
         (&["tiers"], 1..20)
     } else if starts_with(&["Health"]) {

@@ -143,6 +143,7 @@ fn observe_image(history: &mut History, profile: Profile, image: &Image) {
         metadata::changes_are_valid(&before, image);
         metadata::ready_brokers_have_a_full_quorum(history, image);
         history.replacements.observe(&before, image, history.controllers.len());
+        tiers::ends::observe(history, &before);
         permits::check(&before, image);
         availability::check(profile, history.starved, &before, image);
         history.placements.observe(&before, image, &mut history.coverage);

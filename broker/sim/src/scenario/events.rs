@@ -175,4 +175,6 @@ pub enum Operation {
     RemoveAndReturnReplica,
     /// Tiers the main topic, if it was created without tiering.
     EnableTiering,
+    /// Tiers the trimmed topic, or tries to end its tiering while its replicas change.
+    ToggleTiering,
 }

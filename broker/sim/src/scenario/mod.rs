@@ -93,8 +93,10 @@ pub struct Scenario {
 
 impl Scenario {
     pub fn random(profile: Profile) -> Self {
-        if profile == Profile::Tiers {
-            return Self::tiered();
+        match profile {
+            Profile::Tiers => return Self::tiered(),
+            Profile::TieringOff => return Self::with_tiering_off(),
+            _ => {}
         }
         let mut scenario = Self::without_jobs(profile);
         if scenario.has_queue && random_bool(0.5) {

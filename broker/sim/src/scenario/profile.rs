@@ -34,6 +34,7 @@ pub enum Profile {
     Distance,
     Outages,
     Tiers,
+    TieringOff,
 }
 
 impl Profile {
@@ -70,7 +71,7 @@ impl Profile {
             Power | Network | Restarts | Groups | Disks | Reconfiguration | Latency | Transactions
             | LogDirs => 0.15,
             Isr | Blackout | Overload | LargeTopics | Retention | Compaction | Disasters | Queues
-            | Mirror | Tiers => 0.0,
+            | Mirror | Tiers | TieringOff => 0.0,
         }
     }
 
@@ -146,6 +147,10 @@ impl Profile {
                 vec![KillLeader, KillDuringWrite, Isolate, PowerLoss, Wipe, DelayLeaderMetadata],
                 subset(&mixed, 0.3).into_iter().filter(|fault| *fault != StepClock).collect(),
             ].concat(), 200..2_000),
+            Self::TieringOff => ([
+                vec![Kill, Kill, Wipe, DelayMetadata, DelayControllerRequests, DelayControllerRequests],
+                subset(&mixed, 0.2),
+            ].concat(), seldom),
             Self::LogDirs => ([
                 vec![FailingDirectory, CrashDuringMaintenance, PowerLoss], subset(&mixed, 0.3),
             ].concat(), seldom),
@@ -182,6 +187,7 @@ impl Profile {
                 vec![Reassign, MoveLeader, ElectPreferredLeaders, EnableTiering],
             ]
             .concat(),
+            Self::TieringOff => [vec![ToggleTiering; 4], vec![DeleteRecords, ElectPreferredLeaders]].concat(),
             Self::Disasters | Self::Outages => vec![ElectPreferredLeaders],
             Self::Racks => vec![CreateTopicDuringOutage, CreateTopicDuringOutage, ElectPreferredLeaders],
             Self::Distance => vec![CreateOrDeleteTopic, ElectPreferredLeaders],

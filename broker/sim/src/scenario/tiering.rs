@@ -28,6 +28,22 @@ impl Scenario {
         scenario
     }
 
+    /// No limit of retention is reached, so only DeleteRecords and the end of tiering remove records.
+    pub(super) fn with_tiering_off() -> Self {
+        const DAY_MS: u32 = 86_400_000;
+        let mut scenario = Self::without_jobs(Profile::TieringOff);
+        scenario.partitions = 1;
+        scenario.retention = Some(RetentionLimits { ms: DAY_MS.into(), bytes: 1 << 30 });
+        scenario.faults.push(Fault::Bucket(LostResponses));
+        scenario.tiering = Some(Tiering {
+            local_retention_ms: DAY_MS.into(),
+            round_ms: random_range(100..300),
+            upload_interval_ms: random_range(100..300),
+            main_topic_from_ms: None,
+        });
+        scenario
+    }
+
     /// A partition must have a leader soon after a blackout, and that leader needs the bucket. Only uploads fail.
     fn with_blackouts() -> Self {
         let mut scenario = Self::without_jobs(Profile::Blackout);

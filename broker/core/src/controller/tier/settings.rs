@@ -8,7 +8,7 @@ use crate::metadata::record::{TierStage, TopicTier};
 use crate::metadata::{ConfigResource, ConfigResourceKind, Image};
 use ottla_types::settings::{TopicKey, Value};
 use ottla_types::tier::ENABLE;
-use ottla_types::{BrokerId, TopicId, is_internal_topic, topic_key};
+use ottla_types::{BrokerId, TopicId, fail_point, is_internal_topic, topic_key};
 use std::collections::BTreeMap;
 
 /// The value of a local retention that stands for the topic's whole retention.
@@ -55,6 +55,7 @@ impl Controller {
         if resource.kind != ConfigResourceKind::Topic || self.effective(image, after, topic_key!(ENABLE)) {
             return Ok(());
         }
+        fail_point!("tier-ends-with-other-replicas", return Ok(()));
         match ComparedTopic::of(image, &resource.name) {
             Some(present) if !compared.contains(&present) => Err(invalid(format!(
                 "Cannot turn {ENABLE} off: the replicas of {} have changed while they were compared. Try again.",

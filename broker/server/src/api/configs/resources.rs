@@ -2,6 +2,7 @@
 
 use crate::api::Context;
 use ottla_core::controller::{AlterConfig, AlterOp, ApiError, ComparedTopic, Reply, Request};
+use ottla_core::fail_point;
 use ottla_core::metadata::{ConfigResource, ConfigResourceKind};
 use ottla_core::share::declared_topics;
 use ottla_protocol::StrBytes;
@@ -95,6 +96,7 @@ pub async fn check_tiering(
     let image = context.broker.metadata.image();
     let Some(topic) = image.topic_by_name(&key.1) else { return Ok(None) };
     let Some(compared) = ComparedTopic::of(&image, &topic.name) else { return Ok(None) };
+    fail_point!("tier-ends-without-comparison", return Ok(Some(compared)));
     let checked = match &context.broker.tier {
         Some(tier) => Box::pin(tier.check_turn_off(topic)).await,
         None => Err("this node has no ottla.tier.url. Send the request to a broker".to_owned()),

@@ -7,6 +7,7 @@
 use super::ReplicaApplier;
 use crate::replicas::partition::ReplicaState;
 use crate::replicas::{Partition, lock_log};
+use ottla_core::fail_point;
 use ottla_core::metadata::{Image, PartitionImage};
 use ottla_core::restore::must_resume;
 use ottla_types::BrokerId;
@@ -38,6 +39,7 @@ impl ReplicaApplier {
         // The removal of a replica raises the leader epoch. Without one, this replica was part of the comparison. It
         // must then keep its log even outside the ISR, because its earlier fetches may be taking it back in.
         let was_compared = is_same_epoch && earlier_tier_id == log.tier_id();
+        fail_point!("tier-keeps-short-log", let was_compared = true);
         if has_ended
             && log.has_remote_records()
             && !was_compared

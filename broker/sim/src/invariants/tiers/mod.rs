@@ -1,12 +1,13 @@
 //! The properties of tiered storage. In the end, the bucket has every retained record and nothing else.
 
+pub mod ends;
 pub mod manifests;
 pub mod replicas;
 
 use crate::history::History;
 use ottla_tier::manifest::{Entry, Manifest};
 use ottla_tier::{MemoryBucket, names};
-use ottla_types::{LeaderEpoch, Offset, TopicIdPartition};
+use ottla_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 use std::collections::BTreeMap;
 
 /// Apart from the claims, only this many of a partition's latest manifests may remain.
@@ -22,6 +23,10 @@ pub struct PartitionTier {
     pub batch_bytes: BTreeMap<(Offset, LeaderEpoch), u64>,
     /// The highest offset that DeleteRecords has made the start of a replica.
     pub deleted_before: Offset,
+    /// The first offset on each broker's disk, as of the last time that the broker had the log open.
+    local_starts: BTreeMap<BrokerId, Offset>,
+    /// How far the partition was uploaded under each tier id that has ended.
+    former_ends: BTreeMap<u64, Offset>,
 }
 
 impl PartitionTier {

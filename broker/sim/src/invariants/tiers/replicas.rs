@@ -22,7 +22,11 @@ pub fn check_all(history: &mut History, scenario: &Scenario, broker: BrokerId) {
         let Some(partition) = history.partitions.get_mut(id) else { continue };
         let log = log.lock();
         let start = log.log_start_offset();
-        let covered_end = partition.tier.manifest.end_offset.max(start).max(partition.log_start_offset);
+        partition.tier.local_starts.insert(broker, log.local_start_offset());
+        // A log that has missed the end of its tiering may lack records, for as long as it remembers that.
+        let former_end = log.tier_id().and_then(|tier_id| partition.tier.former_ends.get(&tier_id));
+        let uploaded_end = former_end.copied().unwrap_or(partition.tier.manifest.end_offset);
+        let covered_end = uploaded_end.max(start).max(partition.log_start_offset);
         let is_covered = log.local_start_offset() <= covered_end;
         let has_advanced = start > partition.log_start_offset;
         if is_covered && !has_advanced {

@@ -2,6 +2,8 @@
 //!
 //! Requests may fail or time out at any point. Each decision is therefore based on the committed metadata.
 
+mod tiering;
+
 use super::maintenance::{delete_records, move_replicas};
 use super::move_plans;
 use super::session::{
@@ -132,6 +134,7 @@ impl Administrator {
                 misuse(&admin, node.0).await
             }
             Operation::EnableTiering => self.enable_tiering(&admin).await?,
+            Operation::ToggleTiering => self.toggle_tiering(&admin, &image).await?,
             Operation::DeleteRecords => delete_records(self.session()).await?,
             Operation::MoveReplicas => {
                 move_replicas(self.session(), broker, self.scenario.shape.log_dirs).await?
@@ -147,14 +150,6 @@ impl Administrator {
             self.history.lock().placements.hand_over(partition);
         }
         admin.reassign(moves).await.ok().map(drop)
-    }
-
-    async fn enable_tiering(&self, admin: &Admin) -> Option<()> {
-        if now_ms() < self.scenario.tiering?.main_topic_from_ms? {
-            return None;
-        }
-        let changes = [(tier::ENABLE.to_owned(), AlterOp::Set("true".to_owned()))];
-        admin.alter_configs(&ConfigResource::topic(MAIN_TOPIC), &changes, false).await.ok()
     }
 
     async fn move_leader(&self, admin: &Admin, image: &Image, topic: &str) -> Option<()> {
