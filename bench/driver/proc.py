@@ -44,16 +44,6 @@ def reset_peak_memory(pid: int) -> float:
     return peak_memory(pid)
 
 
-def yield_cpu(pid: int) -> None:
-    """Lets every other process go first, for a program that would run on another machine."""
-    for thread in Path(f"/proc/{pid}/task").iterdir():
-        os.sched_setscheduler(int(thread.name), os.SCHED_IDLE, os.sched_param(0))
-    # With autogroups, Linux first divides the CPU time among sessions, whatever the policies of their threads.
-    autogroup = Path(f"/proc/{pid}/autogroup")
-    if os.getsid(pid) == pid and autogroup.exists():
-        autogroup.write_text("19")
-
-
 def steal_seconds():
     """The time for which a hypervisor has withheld the machine's CPUs since it booted."""
     with open("/proc/stat") as stat:

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from harness.memory import gauges
 from harness.waiting import eventually
 
-from . import clusters, proc, scenarios, systems, tiered_reads, tiered_store, traffic
+from . import clusters, idle_group, proc, scenarios, systems, tiered_reads, tiered_store, traffic
 from .steady_scenarios import measured_flags
 from .tiered_topic import TIERED, TIMEOUT_SECONDS, Topic, records_in
 from .traffic import SHAPES, Numbers, Shape, prefixed
@@ -59,7 +59,11 @@ def live(options: argparse.Namespace) -> Numbers:
     old_records = records_in(down_rate * seconds)
     backlog_records = records_in(up_rate * seconds)
     shape = SHAPES["live"].scaled(options.rate_scale)
-    with tiered_store.running() as store, clusters.running("ottla", store.settings()) as cluster:
+    with (
+        idle_group.created() as idle,
+        tiered_store.running() as store,
+        clusters.running("ottla", store.settings()) as cluster,
+    ):
         cluster.create("live", shape.partitions, configs=TIERED)
         old = Topic(cluster.brokers[1], "old", PARTITIONS).create()
         old.write(old_records)
@@ -71,13 +75,13 @@ def live(options: argparse.Namespace) -> Numbers:
         before = traffic.measure(shape, **flags)
 
         store.limit(up_rate, down_rate)
-        proc.yield_cpu(store.relay.pid)
-        proc.yield_cpu(store.bucket.server.process.pid)
+        idle.add(store.relay.pid)
+        idle.add(store.bucket.server.process.pid)
         plain = _live_beside_download(store, shape, flags)
         backlog.configure(TIERED | {"local.retention.ms": "1"})
         longer = flags | {"seconds": options.seconds + 2}
         with traffic.started(None, mode="backfill", topic=old.name, partitions=PARTITIONS, **longer) as readers:
-            proc.yield_cpu(readers.pid)
+            idle.add(readers.pid)
             beside = _live_beside_transfers(store, shape, flags)
             assert readers.poll() is None, "the backfill ended before the live load"
             beside["backfill_mb_per_s"] = systems.next_report(readers)["bytes_per_s"] / 1e6
