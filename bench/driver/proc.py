@@ -44,6 +44,12 @@ def reset_peak_memory(pid: int) -> float:
     return peak_memory(pid)
 
 
+def children_cpu_seconds() -> float:
+    """User and system CPU seconds of this process's children that have exited."""
+    times = os.times()
+    return times.children_user + times.children_system
+
+
 def steal_seconds():
     """The time for which a hypervisor has withheld the machine's CPUs since it booted."""
     with open("/proc/stat") as stat:

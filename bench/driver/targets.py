@@ -440,6 +440,7 @@ TIERED = [
             ("mb_per_s", "from the bucket", "MB/s", {}),
             ("local_mb_per_s", "before the upload", "MB/s", {}),
             ("plain_mb_per_s", "plain download", "MB/s", {}),
+            ("cpu_bound_mb_per_s", "the most that the cores allow", "MB/s", {}),
             ("ratio", "rate to that of the plain download", "", {"limit": 0.8}),
         )
     ),

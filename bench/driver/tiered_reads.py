@@ -55,8 +55,16 @@ def _consume(partitions: int, records: int, link_bytes_per_second: int = 0) -> N
             eventually(lambda: topic.total("remote_bytes"), TIMEOUT_SECONDS)
             plain = store.download(CONNECTIONS)
             systems.back_pages(int(plain["bytes"]))
-            with store.counting() as counts, proc.Cost(broker.pid) as cost, proc.Cost(store.relay.pid) as relay:
+            earlier_cpu_seconds = proc.children_cpu_seconds()
+            with (
+                store.counting() as counts,
+                proc.Cost(broker.pid) as cost,
+                proc.Cost(store.relay.pid) as relay,
+                proc.Cost(store.bucket.server.process.pid) as server,
+            ):
                 cold = systems.load(*arguments)
+            consumer_cpu_seconds = proc.children_cpu_seconds() - earlier_cpu_seconds
+            cpu_seconds = cost.cpu + relay.cpu + server.cpu + consumer_cpu_seconds
             megabytes = plain["bytes"] / 1e6
             turn = {
                 "ratio": plain["seconds"] / cold["seconds"],
@@ -65,6 +73,8 @@ def _consume(partitions: int, records: int, link_bytes_per_second: int = 0) -> N
                 "local_mb_per_s": megabytes / local["seconds"],
                 "downloaded_share": counts["down_bytes"] / plain["bytes"],
                 "cores": cost.cpu / cost.seconds,
+                "broker_cpu_share": cost.cpu / cpu_seconds,
+                "cpu_bound_mb_per_s": megabytes * len(os.sched_getaffinity(0)) / cpu_seconds,
                 "relay_cores": relay.cpu / relay.seconds,
             }
             turns.append(turn)
