@@ -20,7 +20,11 @@ pub fn check(before: &Image, image: &Image) {
     }
     for topic in image.topics().values() {
         let min = topic_setting(image, &topic.name, MIN_INSYNC_REPLICAS);
-        for partition in topic.partitions.iter().filter(|partition| partition.replicas.len() > min) {
+        for partition in &topic.partitions {
+            // A replica that is being added may need hours, so it is no spare that a restart could wait for.
+            if partition.replicas.len() - partition.adding.len() <= min {
+                continue;
+            }
             assert!(
                 !partition.isr.contains(&holder) || partition.isr.len() > min,
                 "the permit of broker {holder} violates min.insync.replicas: {partition:?}"

@@ -32,7 +32,7 @@ impl Scenario {
     pub(super) fn with_tiering_off() -> Self {
         const DAY_MS: u32 = 86_400_000;
         let mut scenario = Self::without_jobs(Profile::TieringOff);
-        scenario.partitions = 1;
+        scenario.partitions = 1 + i32::from(scenario.has_transactions);
         scenario.retention = Some(RetentionLimits { ms: DAY_MS.into(), bytes: 1 << 30 });
         scenario.faults.push(Fault::Bucket(LostResponses));
         scenario.tiering = Some(Tiering {
