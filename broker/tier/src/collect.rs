@@ -7,10 +7,11 @@ use crate::manifest::{Author, Entry, Manifest, Pages};
 use crate::writer::Writer;
 use crate::{Bucket, TierError, names};
 use futures::{StreamExt, TryStreamExt};
-use ottla_types::fail_point;
+use ottla_types::{Offset, fail_point};
 
 /// The most names that one pass returns, and that S3 deletes in one request.
 pub const MAX_NAMES: usize = 1_000;
+pub const MAX_REPAIRS: usize = 64;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Inventory {
@@ -18,6 +19,8 @@ pub struct Inventory {
     pub garbage: Vec<String>,
     /// Describes the first object that the manifest names and the bucket lacks.
     pub damage: Option<TierError>,
+    /// The first missing objects whose records the leader still has, in order. There are at most [`MAX_REPAIRS`].
+    pub repairable: Vec<Entry>,
 }
 
 /// Which objects of a manifest the bucket has. This takes nine bytes of memory for each object.
@@ -54,13 +57,36 @@ impl Census {
         Ok(Self { ids, is_present })
     }
 
+    fn lacks(&self, entry: &Entry) -> bool {
+        self.ids.binary_search(&entry.id).is_ok_and(|index| !self.is_present[index])
+    }
+
+    /// The first missing objects with records that begin at or after `offset`.
+    async fn missing_from(
+        &self,
+        offset: Offset,
+        manifest: &Manifest,
+        pages: Pages<'_>,
+    ) -> Result<Vec<Entry>, TierError> {
+        let mut missing = Vec::new();
+        let note = |entry: &Entry| {
+            let has_room = missing.len() < MAX_REPAIRS;
+            if has_room && entry.level == 0 && entry.base_offset >= offset && self.lacks(entry) {
+                missing.push(*entry);
+            }
+            has_room && entry.level > 0 && entry.end_offset > offset
+        };
+        pages.find(manifest, note).await?;
+        Ok(missing)
+    }
+
     /// Describes the first missing object.
     async fn damage(&self, manifest: &Manifest, pages: Pages<'_>) -> Result<Option<TierError>, TierError> {
         let missing_count = self.is_present.iter().filter(|is_present| !**is_present).count();
         let mut first_missing = None;
         if missing_count > 0 {
             let note = |entry: &Entry| {
-                if self.ids.binary_search(&entry.id).is_ok_and(|index| !self.is_present[index]) {
+                if self.lacks(entry) {
                     first_missing.get_or_insert(*entry);
                 }
                 entry.level > 0 && first_missing.is_none()
@@ -73,8 +99,12 @@ impl Census {
     }
 }
 
-/// Compares the bucket with the writer's manifest.
-pub async fn inventory(writer: &Writer, pages: Pages<'_>) -> Result<Inventory, TierError> {
+/// Compares the bucket with the writer's manifest. The leader has the records from `local_offset` on.
+pub async fn inventory(
+    writer: &Writer,
+    local_offset: Offset,
+    pages: Pages<'_>,
+) -> Result<Inventory, TierError> {
     let folder = pages.folder;
     let manifest = writer.manifest();
     let mut garbage = Vec::new();
@@ -96,7 +126,10 @@ pub async fn inventory(writer: &Writer, pages: Pages<'_>) -> Result<Inventory, T
     }
     // A later leader may have deleted what seems to be missing.
     writer.confirm().await?;
-    Ok(Inventory { garbage, damage: census.damage(manifest, pages).await? })
+    let damage = census.damage(manifest, pages).await?;
+    let repairable =
+        if damage.is_some() { census.missing_from(local_offset, manifest, pages).await? } else { Vec::new() };
+    Ok(Inventory { garbage, damage, repairable })
 }
 
 /// Fails with [`TierError::Damaged`] if the bucket lacks an object of `manifest`.

@@ -108,6 +108,12 @@ impl Writer {
         Err(TierError::unavailable("the bucket does not return the manifests that it was given"))
     }
 
+    /// True if the bucket has neither the writer's manifest nor a later one. No leader deletes the latest manifest.
+    pub async fn is_lost(&self) -> Result<bool, TierError> {
+        let latest = names::highest_number(&*self.folder.bucket, &self.folder.manifests()).await?;
+        Ok(latest < self.manifest.number)
+    }
+
     /// Fails unless the writer's manifest is still the latest.
     pub async fn confirm(&self) -> Result<(), TierError> {
         let latest = names::highest_number(&*self.folder.bucket, &self.folder.manifests()).await?;

@@ -46,7 +46,7 @@ fn problems(id: i32, tier: &TierReport) -> Vec<Problem> {
     let forecast = forecast(tier.seconds_until_full);
     let mut problems = Vec::new();
     for (partition, damage) in &tier.damaged {
-        let next = format!("put the object back, or delete the records up to there; {GUIDE}");
+        let next = format!("put back what the bucket has lost; without a copy, {GUIDE}");
         problems.push(problem(
             format!("broker {id} has found damage of {partition} in the bucket"),
             damage,

@@ -296,7 +296,10 @@ impl Tier {
         if log.with_log(|_, local| local.log_start_offset())? > offset
             || self.object_at(log, offset, CachePriority::Normal).await.is_ok()
         {
-            log.status.lock().unreadable.take_if(|(known, _)| *known == offset);
+            let mut status = log.status.lock();
+            status.unreadable.take_if(|(known, _)| *known == offset);
+            // The collection may have found the same damage.
+            status.next_collection_ms = 0;
         }
         Ok(())
     }

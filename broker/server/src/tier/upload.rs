@@ -53,17 +53,11 @@ impl Tier {
                 Some(states) => states,
                 None => self.producers_at(log, manifest, offset).await?,
             };
-            pace(&self.upload_quota, self.broker.clock, source.slices.iter().map(|slice| slice.bytes).sum())
-                .await;
-            let memory = self.uploads.clone().acquire_owned().await.map_err(TierError::unavailable)?;
+            let memory = self.admit(&source).await?;
             while let Some(transferred) = transfers.try_join_next() {
                 transferred.map_err(TierError::unavailable)??;
             }
-            let author = manifest.author;
-            let now = self.broker.clock.wall_ms();
-            let (object, states) =
-                blocking(move || ottla_runtime::with_long_slices(|| source.build(author, earlier, now)))
-                    .await?;
+            let (object, states) = self.build(source, manifest.author, earlier).await?;
             *producers = Some(states);
             entries.push(object.entry);
             transfers.spawn(pooled(self.clone().transfer(log.clone(), object, memory)));
@@ -87,18 +81,71 @@ impl Tier {
         if offset >= stable_offset {
             return Ok(None);
         }
+        let source = self.locate(log, offset..stable_offset).await?;
+        let is_wanted =
+            source.slices.last().is_some_and(|last| last.next_offset < stable_offset || offset < due_offset);
+        Ok(is_wanted.then_some(source))
+    }
+
+    /// Uploads the records of the object `lost` again. Returns verified objects with the same offsets, or `None` if the
+    /// local log does not have all those records.
+    pub(super) async fn upload_again(
+        self: &Arc<Self>,
+        log: &Arc<RemoteLog>,
+        manifest: &Manifest,
+        lost: &Entry,
+    ) -> Result<Option<Vec<Entry>>, TierError> {
+        let local = log.local()?;
+        let mut offsets = lost.base_offset.max(local.start_offset)..lost.end_offset;
+        if offsets.start < local.local_start_offset || offsets.is_empty() {
+            return Ok(None);
+        }
+        let mut producers = self.producers_at(log, manifest, lost.base_offset).await?;
+        let mut copies: Vec<Entry> = Vec::new();
+        while !offsets.is_empty() {
+            let mut source = self.locate(log, offsets.clone()).await?;
+            if source.slices.last().is_none_or(|last| last.next_offset > offsets.end) {
+                return Ok(None);
+            }
+            // The records below the log start offset become a gap in the first copy.
+            source.base_offset = copies.last().map_or(lost.base_offset, |last| last.end_offset);
+            let memory = self.admit(&source).await?;
+            let (object, states) = self.build(source, manifest.author, producers).await?;
+            producers = states;
+            offsets.start = object.entry.end_offset;
+            let retained_since = object.entry.retained_since.min(lost.retained_since);
+            copies.push(Entry { retained_since, ..object.entry });
+            self.clone().transfer(log.clone(), object, memory).await?;
+        }
+        Ok(Some(copies))
+    }
+
+    /// The first records of `offsets` that fit into an object.
+    async fn locate(&self, log: &Arc<RemoteLog>, offsets: Range<Offset>) -> Result<Source, TierError> {
         let log = log.clone();
         let max_bytes = self.settings.object_bytes;
         blocking(move || {
-            let locate = || log.with_log(|_, local| Source::locate(local, offset..stable_offset, max_bytes));
-            let source = cache_only::retry(locate)?.map_err(TierError::unavailable)?;
-            let is_wanted = source
-                .slices
-                .last()
-                .is_some_and(|last| last.next_offset < stable_offset || offset < due_offset);
-            Ok(is_wanted.then_some(source))
+            let locate = || log.with_log(|_, local| Source::locate(local, offsets.clone(), max_bytes));
+            cache_only::retry(locate)?.map_err(TierError::unavailable)
         })
         .await
+    }
+
+    /// Waits for the quota, and then for the memory of an object.
+    async fn admit(&self, source: &Source) -> Result<OwnedSemaphorePermit, TierError> {
+        let bytes = source.slices.iter().map(|slice| slice.bytes).sum();
+        pace(&self.upload_quota, self.broker.clock, bytes).await;
+        self.uploads.clone().acquire_owned().await.map_err(TierError::unavailable)
+    }
+
+    async fn build(
+        &self,
+        source: Source,
+        author: Author,
+        producers: ProducerStates,
+    ) -> Result<(NewObject, ProducerStates), TierError> {
+        let now = self.broker.clock.wall_ms();
+        blocking(move || ottla_runtime::with_long_slices(|| source.build(author, producers, now))).await
     }
 
     async fn transfer(

@@ -120,7 +120,7 @@ impl Manifest {
         if names::highest_number(&*folder.bucket, &folder.manifests()).await? > 0 {
             return Err(TierError::Fenced);
         }
-        let defect = "is in a folder that has lost its manifests; put those back, or empty the folder";
+        let defect = "is in a folder that has lost its manifests";
         Err(TierError::damaged(&name, defect))
     }
 
@@ -205,6 +205,34 @@ impl Manifest {
         self.epochs.retain(|start| start.offset < offset);
         self.end_offset = offset;
         Ok(())
+    }
+
+    /// Lists `copies` in the place of the object `lost`, whose offsets they must cover. The pages above that object are
+    /// dissolved, and are left to the garbage collection. After an error, the manifest must be discarded.
+    pub async fn replace(
+        &mut self,
+        lost: &Entry,
+        copies: Vec<Entry>,
+        pages: Pages<'_>,
+    ) -> Result<(), TierError> {
+        assert!(is_chain(&copies, lost.base_offset, lost.end_offset), "{copies:?} cannot replace {lost:?}");
+        loop {
+            let index = self.entries.partition_point(|entry| entry.end_offset <= lost.base_offset);
+            let entry = self.entries[index];
+            if entry.level == 0 {
+                assert_eq!(entry, *lost, "only a listed object can be replaced");
+                self.entries.splice(index..=index, copies);
+                return Ok(());
+            }
+            let children = pages.children(&entry).await?;
+            self.entries.splice(index..=index, children.iter().copied());
+        }
+    }
+
+    /// False if [`Self::replace`] could make the manifest too large to be read.
+    #[must_use]
+    pub fn has_room_for_repairs(&self) -> bool {
+        prost::Message::encoded_len(self) < MAX_BYTES / 4
     }
 
     /// Removes the records below `offset`, or as many as one step can. Returns the entries whose objects may be deleted

@@ -36,7 +36,7 @@ fn a_leader_that_has_slept_through_many_claims_notices() {
     let sleeper = claim(&place, 1, 0).unwrap();
     let outdated = place.latest();
     for epoch in 1..100 {
-        let garbage = run(inventory(&claim(&place, 1, epoch).unwrap(), place.pages())).unwrap().garbage;
+        let garbage = run(inventory(&claim(&place, 1, epoch).unwrap(), 0, place.pages())).unwrap().garbage;
         run(place.folder.bucket.delete(garbage)).unwrap();
     }
     assert!(!place.bucket.objects.lock().contains_key(&place.folder.manifest(2)));
@@ -66,11 +66,11 @@ fn only_the_current_leader_collects_and_it_names_what_is_missing() {
     let deposed = append(&place, claim(&place, 1, 1).unwrap(), 1).unwrap();
     let (orphan, _) = upload(&place, &deposed, 2);
     let current = append(&place, claim(&place, 1, 2).unwrap(), 3).unwrap();
-    assert_eq!(run(inventory(&deposed, place.pages())), Err(TierError::Fenced));
-    let found = run(inventory(&current, place.pages())).unwrap();
+    assert_eq!(run(inventory(&deposed, 0, place.pages())), Err(TierError::Fenced));
+    let found = run(inventory(&current, 0, place.pages())).unwrap();
     assert_eq!((found.garbage, found.damage), (vec![orphan], None));
 
     place.bucket.objects.lock().remove(&place.folder.object(&current.manifest().entries[1]));
-    let damage = run(inventory(&current, place.pages())).unwrap().damage.unwrap();
+    let damage = run(inventory(&current, 0, place.pages())).unwrap().damage.unwrap();
     assert!(damage.to_string().starts_with("offsets 10 to 19 cannot be read"), "{damage}");
 }

@@ -81,6 +81,26 @@ fn a_manifest_stays_small_and_retention_finds_single_objects_in_it() {
 }
 
 #[test]
+fn an_object_is_replaced_at_any_depth() {
+    let place = Place::new();
+    let mut manifest = Manifest::default();
+    let mut ids = 0..;
+    let mut model = grow(&place, &mut manifest, &mut ids, 10_000);
+    assert!(manifest.entries.iter().any(|entry| entry.level == 2));
+    for index in [9_999, 5_000, 64, 0] {
+        let lost = model[index];
+        let middle = lost.base_offset + 5;
+        let first = Entry { id: ids.next().unwrap(), end_offset: middle, ..lost };
+        let second = Entry { id: ids.next().unwrap(), base_offset: middle, ..lost };
+        run(manifest.replace(&lost, vec![first, second], place.pages())).unwrap();
+        model.splice(index..=index, [first, second]);
+        model.extend(grow(&place, &mut manifest, &mut ids, 70));
+        assert!(manifest.is_consistent());
+        assert_eq!(objects(&place, &manifest), model);
+    }
+}
+
+#[test]
 fn every_change_of_a_stored_manifest_is_damage() {
     let mut manifest = Manifest::default();
     manifest.number = 3;

@@ -3,13 +3,14 @@
 //! The order of writes: an object, the manifest, the tiered end offset, and only then local deletions. To delete: the
 //! log start offset, the manifest, and then the objects. A crash can thus leave an extra object, but no missing one.
 
+mod collection;
+
 use super::remote_log::RemoteLog;
 use super::{Tier, blocking};
 use crate::replicas::partition::ReplicaState;
 use ottla_core::fail_point;
 use ottla_storage::Log;
 use ottla_tier::TierError;
-use ottla_tier::collect::{self, MAX_NAMES};
 use ottla_tier::manifest::{Manifest, Retention};
 use ottla_tier::writer::Writer;
 use ottla_types::{Offset, TimestampMs};
@@ -17,8 +18,6 @@ use std::sync::Arc;
 
 /// A job gives way to other partitions after this many manifests.
 const MAX_STEPS: usize = 8;
-/// A collection that has failed or found damage is repeated after this time.
-const COLLECTION_RETRY_MS: u64 = 600_000;
 
 /// What a leader does besides uploading full objects.
 #[derive(Debug, Clone, Copy)]
@@ -121,7 +120,7 @@ impl Leader<'_> {
         // Neither may keep the other from running: a full bucket needs deletions, and a full disk uploads.
         let uploaded = if duties.may_upload { self.upload(duties.due_offset).await } else { Ok(()) };
         let cleaned =
-            if duties.cleans && self.tier.has_current_metadata() { self.clean().await } else { Ok(()) };
+            if duties.cleans && self.tier.has_current_metadata() { self.clean(duties).await } else { Ok(()) };
         uploaded.and(cleaned)
     }
 
@@ -150,13 +149,13 @@ impl Leader<'_> {
         Ok(())
     }
 
-    async fn clean(&mut self) -> Result<(), TierError> {
+    async fn clean(&mut self, duties: Duties) -> Result<(), TierError> {
         let expired = self.expire().await;
         for _ in 0..MAX_STEPS {
             self.trim().await?;
         }
         expired?;
-        self.collect().await
+        self.collect(duties).await
     }
 
     async fn expire(&mut self) -> Result<(), TierError> {
@@ -181,42 +180,7 @@ impl Leader<'_> {
         fail_point!("tier-deletes-before-manifest", self.tier.delete_as_owner(names.clone()).await?);
         self.commit(manifest).await?;
         // The damage may have been among these records.
-        self.log.status.lock().next_collection_ms = 0;
+        self.collect_again();
         if self.tier.is_cleanup_paused() { Ok(()) } else { self.tier.delete_as_owner(names).await }
-    }
-
-    async fn collect(&mut self) -> Result<(), TierError> {
-        let now = self.tier.broker.clock.now();
-        let interval_ms = self.tier.settings.collection_interval_ms;
-        let manifest = self.manifest()?;
-        if now.wall_ms.abs_diff(manifest.collected_at) < interval_ms
-            || now.now_ms < self.log.status.lock().next_collection_ms
-        {
-            return Ok(());
-        }
-        self.log.status.lock().next_collection_ms = now.now_ms + interval_ms.min(COLLECTION_RETRY_MS);
-        let writer = self.writer.as_ref().ok_or(TierError::Fenced)?;
-        let inventory = match collect::inventory(writer, self.tier.pages(self.log)).await {
-            Err(damage @ TierError::Damaged(_)) => {
-                collect::Inventory { garbage: Vec::new(), damage: Some(damage) }
-            }
-            inventory => inventory?,
-        };
-        self.log.status.lock().missing.clone_from(&inventory.damage);
-        if let Some(error) = inventory.damage {
-            tracing::error!(replica = %self.log.replica, %error, "the bucket has lost records");
-            return Ok(());
-        }
-        if !self.tier.is_cleanup_paused() {
-            let has_more = inventory.garbage.len() == MAX_NAMES;
-            self.tier.delete_as_owner(inventory.garbage).await?;
-            if has_more {
-                self.log.status.lock().next_collection_ms = 0;
-                return Ok(());
-            }
-        }
-        let mut collected = Manifest::clone(&manifest);
-        collected.collected_at = now.wall_ms;
-        self.commit(collected).await
     }
 }

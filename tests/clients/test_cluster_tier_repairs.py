@@ -1,0 +1,116 @@
+"""Buckets that lose what a leader still has."""
+
+import pytest
+
+from harness import partitions as at
+from harness.tiers import EARLIEST_LOCAL, EARLIEST_PENDING, LATEST, MARKS, numbered
+from harness.transactions import ABORT, COMMIT, Client
+from harness.waiting import eventually
+from harness.wire import fetch
+
+pytestmark = MARKS
+UPLOADING = {"ottla.tier.upload.interval.ms": 100}
+COLLECTING = UPLOADING | {"ottla.tier.collection.interval.ms": 500}
+KEEPING = {"local.retention.ms": -2}
+
+
+def wait_uploaded(cluster):
+    eventually(lambda: cluster.offset("t", EARLIEST_PENDING) == cluster.offset("t", LATEST))
+
+
+def wait_repairs(cluster, count):
+    eventually(lambda: cluster.brokers[1].output().count("were uploaded again") == count, 60)
+
+
+def offload(cluster):
+    at.configure(cluster, "t", {"local.retention.ms": 200})
+    cluster.wait_remote("t")
+
+
+def restart(cluster):
+    cluster.brokers[1].stop()
+    cluster.brokers[1].restart()
+
+
+@pytest.mark.parametrize("start_offset", [0, 1])
+def test_missing_objects_are_uploaded_again_and_survive_a_move(start_tiered, bucket_dir, start_offset):
+    cluster = start_tiered(bucket_dir.settings() | COLLECTING, 3)
+    cluster.topic("t", KEEPING | {"min.insync.replicas": 1, "remote.storage.enable": "false"}, on=[1])
+    at.write(cluster, "t", numbered(0, 9))
+    at.configure(cluster, "t", {"remote.storage.enable": "true"})
+    wait_uploaded(cluster)
+    assert at.delete_records(cluster, "t", start_offset) == "NONE"
+    for path in bucket_dir.files("/objects/"):
+        path.unlink()
+    wait_repairs(cluster, 3)
+    cluster.wait_healthy()
+    cluster.move("t", [2])
+    assert cluster.offset("t", EARLIEST_LOCAL) == 9
+    assert cluster.values("t") == numbered(start_offset, 9)
+
+
+def test_an_object_that_is_lost_for_good_does_not_keep_later_ones_from_their_repair(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings() | COLLECTING)
+    cluster.topic("t")
+    cluster.write_remote("t", "a")
+    at.configure(cluster, "t", KEEPING)
+    with Client(cluster.bootstrap) as client:
+        producer = client.producer("p")
+        for value, outcome in [("aborted", ABORT), ("committed", COMMIT)]:
+            producer.write("t", value)
+            producer.finish(outcome)
+        eventually(lambda: cluster.offset("t", EARLIEST_PENDING) == 5)
+        lost = bucket_dir.files("/objects/")
+        first_content = lost[0].read_bytes()
+        for path in lost:
+            path.unlink()
+        wait_repairs(cluster, len(lost) - 1)
+        cluster.wait_problem("offsets 0 to 0 cannot be read")
+        lost[0].write_bytes(first_content)
+        offload(cluster)
+        assert client.read("t") == ["a", "committed"]
+    cluster.wait_healthy()
+
+
+def test_a_new_leader_replaces_a_damaged_object_by_objects_of_its_own_size(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings() | UPLOADING)
+    cluster.topic("t", KEEPING | {"remote.storage.enable": "false"})
+    at.write(cluster, "t", numbered(0, 3))
+    at.configure(cluster, "t", {"remote.storage.enable": "true"})
+    wait_uploaded(cluster)
+    [damaged] = bucket_dir.files("/objects/")
+    damaged.write_bytes(damaged.read_bytes()[:-1])
+    cluster.brokers[1].settings["ottla.tier.object.bytes"] = 1024
+    restart(cluster)
+    wait_repairs(cluster, 1)
+    assert len(set(bucket_dir.files("/objects/")) - {damaged}) == 3
+    offload(cluster)
+    assert cluster.values("t") == numbered(0, 3)
+    cluster.wait_healthy()
+
+
+def test_the_next_leader_reports_an_object_that_a_reader_has_missed(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings())
+    cluster.topic("t")
+    cluster.write_remote("t", numbered(0, 9))
+    manifests = bucket_dir.files("/manifests/")
+    bucket_dir.files("/objects/")[0].unlink()
+    with cluster.anyone() as wire:
+        fetch(wire, "t", 0)
+    eventually(lambda: bucket_dir.files("/manifests/") != manifests)
+    restart(cluster)
+    cluster.wait_problem("is missing")
+
+
+def test_an_idle_leader_writes_its_lost_manifest_again(start_tiered, bucket, proxied, bucket_proxy):
+    cluster = start_tiered(proxied | COLLECTING)
+    cluster.topic("t")
+    cluster.write_remote("t", numbered(0, 9))
+    with bucket_proxy.holding(lambda request: "list-type" in request.path and "manifests" in request.path) as held:
+        eventually(lambda: held)
+        for name in bucket.names("/manifests/"):
+            bucket.server.client.remove_object(bucket_name=bucket.name, object_name=name)
+    eventually(lambda: bucket.names("/manifests/"))
+    restart(cluster)
+    assert cluster.values("t") == numbered(0, 9)
+    cluster.wait_healthy()
