@@ -18,6 +18,8 @@ pytestmark = MARKS
 PENDING = {"ottla.tier.restore.pending": "true"}
 DEFAULT_ROUND = {"remote.log.manager.task.interval.ms": 30_000}
 COLLECTING = {"ottla.tier.collection.interval.ms": 500}
+NO_MANIFESTS = "The bucket has lost records: t-0: the manifests are missing."
+SET_BACK = "The bucket has lost the latest manifests of t-0. Put them back before the restore."
 
 
 def test_a_destroyed_cluster_returns_with_its_topics_acls_and_groups(start_tiered, bucket):
@@ -268,33 +270,49 @@ def test_a_restore_names_a_missing_object_and_does_not_vouch_for_its_topic(start
     assert first_object.name in warning
 
 
-def restore_without(start_tiered, bucket_dir, lost, flags):
-    """Returns the restored cluster, and the contents of the files with `lost` in their paths."""
+def lose_cluster_and_files(start_tiered, bucket_dir, part, selected=slice(None)):
+    """Returns an empty cluster, and the contents of the lost files, which have `part` in their paths."""
     old = start_tiered(bucket_dir.settings())
     old.topic("t")
-    old.write_remote("t", "ab")
+    for record in "ab":
+        old.write_remote("t", record)
     wait_for_backups(bucket_dir.files)
     old.brokers[1].kill()
-    contents = {path: path.read_bytes() for path in bucket_dir.files(lost)}
+    contents = {path: path.read_bytes() for path in bucket_dir.files(part)[selected]}
     for path in contents:
         path.unlink()
-    new = start_tiered(bucket_dir.settings())
-    plan = json.loads(new.run(f"cluster restore --execute {flags} -o json"))["plan"]
+    return start_tiered(bucket_dir.settings()), contents
+
+
+def restore_with_unknown_loss(cluster, flags, warning):
+    plan = json.loads(cluster.run(f"cluster restore --execute {flags} -o json"))["plan"]
     [topic] = plan["topics"]
     assert (topic["complete_until"], topic["lost_offsets"]) == (None, None)
-    assert plan["warnings"] == ["The bucket has lost records: t-0: the manifests are missing."]
-    return new, contents
+    assert plan["warnings"] == [warning]
 
 
-def test_a_restore_names_a_partition_that_has_lost_its_folder(start_tiered, bucket_dir):
-    new, _ = restore_without(start_tiered, bucket_dir, "/topics/", "--take-over")
+@pytest.mark.parametrize("lost", [("/topics/",), ("/manifests/", slice(-1, None))])
+def test_a_restore_does_not_take_over_a_partition_that_is_behind_its_last_upload(start_tiered, bucket_dir, lost):
+    new, contents = lose_cluster_and_files(start_tiered, bucket_dir, *lost)
+    assert SET_BACK in new.run("cluster restore --execute --take-over", status=1)
+    for path, content in contents.items():
+        path.write_bytes(content)
+    new.run("cluster restore --execute --take-over")
+    assert at.text(new, "t") == "ab"
+
+
+def test_a_lost_folder_is_given_up_by_way_of_a_drill(start_tiered, bucket_dir):
+    new, _ = lose_cluster_and_files(start_tiered, bucket_dir, "/topics/")
+    restore_with_unknown_loss(new, "", SET_BACK)
+    new.run("cluster take-over --execute")
     new.write_remote("t", "c")
     assert at.text(new, "t") == "c"
 
 
 @pytest.mark.parametrize("flags", ["", "--take-over"])
 def test_a_restored_partition_waits_for_its_lost_manifests(start_tiered, bucket_dir, tmp_path, flags):
-    new, manifests = restore_without(start_tiered, bucket_dir, "/manifests/", flags)
+    new, manifests = lose_cluster_and_files(start_tiered, bucket_dir, "/manifests/")
+    restore_with_unknown_loss(new, flags, NO_MANIFESTS)
     new.wait_problem("has lost its manifests")
     latest = max(manifests)
     (tmp_path / "manifest").write_bytes(manifests[latest])
@@ -304,10 +322,13 @@ def test_a_restored_partition_waits_for_its_lost_manifests(start_tiered, bucket_
 
 
 def test_a_restored_partition_without_manifests_starts_anew_in_an_emptied_folder(start_tiered, bucket_dir):
-    new, _ = restore_without(start_tiered, bucket_dir, "/manifests/", "--take-over")
+    new, _ = lose_cluster_and_files(start_tiered, bucket_dir, "/manifests/")
+    restore_with_unknown_loss(new, "--take-over", NO_MANIFESTS)
     new.wait_problem("has lost its manifests")
-    [orphan] = bucket_dir.files("/objects/")
-    orphan.unlink()
+    orphans = bucket_dir.files("/objects/")
+    assert len(orphans) == 2
+    for path in orphans:
+        path.unlink()
     new.write_remote("t", "c")
     assert at.text(new, "t") == "c"
 

@@ -4,7 +4,7 @@
 //! so a deposed writer cannot replace a later version.
 
 use crate::collect::some_names;
-use crate::manifest::Author;
+use crate::manifest::{Author, Manifest};
 use crate::{Bucket, BucketError, TierError, frame};
 use bytes::Bytes;
 use futures::TryStreamExt;
@@ -66,6 +66,20 @@ pub struct PartitionProgress {
     pub complete_until: Option<TimestampMs>,
     #[prost(int64, tag = "6")]
     pub tiered_end_offset: Offset,
+    #[prost(uint64, tag = "7")]
+    pub tier_id: u64,
+    /// The leader relied on the bucket for retained records below this offset. It is 0 if there were none.
+    #[prost(int64, tag = "8")]
+    pub relied_end_offset: Offset,
+}
+
+impl PartitionProgress {
+    /// True if the folder of `tier_id` must have had a later manifest than `latest`. Only a later author may remove
+    /// records from the end.
+    #[must_use]
+    pub fn shows_lost_manifest(&self, tier_id: u64, latest: &Manifest) -> bool {
+        self.tier_id == tier_id && latest.author <= self.author && latest.end_offset < self.relied_end_offset
+    }
 }
 
 /// The versions of one backup.

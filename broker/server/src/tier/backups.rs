@@ -134,6 +134,7 @@ impl Tier {
                 led.tiered_end_offset,
                 led.complete_until.is_some(),
             ));
+            let known_end = led.tiered_end_offset.unwrap_or(led.local_start_offset);
             partitions.push(PartitionProgress {
                 topic_id: log.replica.id.topic_id.0.as_bytes().to_vec(),
                 partition: led.partition,
@@ -141,6 +142,8 @@ impl Tier {
                 high_watermark: led.high_watermark,
                 complete_until: led.complete_until,
                 tiered_end_offset: led.tiered_end_offset.unwrap_or(0),
+                tier_id: log.stamp.tier_id,
+                relied_end_offset: if known_end > led.log_start_offset { known_end } else { 0 },
             });
         }
         let hash = hash_of(offsets);

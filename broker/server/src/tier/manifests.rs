@@ -12,10 +12,11 @@ use std::sync::Arc;
 
 pub(super) const CONCURRENT_REQUESTS: usize = 32;
 const INSPECTIONS: usize = 3;
-pub(super) const LOST_MANIFESTS: &str = "the manifests are missing";
+const LOST_MANIFESTS: &str = "the manifests are missing";
 
 pub(super) struct StoredPartition {
     pub id: TopicIdPartition,
+    pub tier_id: u64,
     pub manifest: Manifest,
     /// Describes records that the manifest lists and the bucket lacks, or the loss of the manifests.
     pub damage: Option<String>,
@@ -45,7 +46,9 @@ impl TieredTopic {
         let folder = Folder::new(self.bucket, &self.root, id, self.tier_id);
         let name = |defect: String| format!("{}-{partition}: {defect}", self.name);
         match inspect(&folder).await {
-            Ok((manifest, damage)) => Ok(StoredPartition { id, manifest, damage: damage.map(name) }),
+            Ok((manifest, damage)) => {
+                Ok(StoredPartition { id, tier_id: self.tier_id, manifest, damage: damage.map(name) })
+            }
             Err(TierError::Damaged(defect)) => Err(TierError::Damaged(name(defect))),
             Err(error) => Err(error),
         }

@@ -2,6 +2,7 @@
 //! continues a restore that has failed.
 
 use super::Tier;
+use super::restore_plan::PlannedRestore;
 use ottla_core::controller::TierCommand;
 use ottla_core::metadata::Image;
 use ottla_core::metadata::record::RestoreStage;
@@ -74,12 +75,18 @@ impl Tier {
         let root = self.find_root(request.source).await?;
         let fits = restore::check_target(&self.broker.metadata.image(), &root);
         if request.mode == RestoreMode::Preview {
-            let (mut plan, _) = self.plan_restore(&root).await?;
+            let mut plan = self.plan_restore(&root).await?.plan;
             plan.warnings.extend(fits.err());
             return Ok(plan);
         }
         fits.map_err(TierError::Unavailable)?;
-        let (plan, commands) = self.plan_restore(&root).await?;
+        let PlannedRestore { plan, commands, setback } = self.plan_restore(&root).await?;
+        // An owner would reuse the numbers of the lost manifests, and take their objects for garbage.
+        if let Some(setback) = setback.filter(|_| request.mode == RestoreMode::TakeOver) {
+            return Err(TierError::Unavailable(format!(
+                "{setback} To give up their records, restore the cluster as a drill, and then take over."
+            )));
+        }
         tracing::warn!(source = root, mode = ?request.mode, topics = plan.topics.len(), "restoring the cluster from its bucket");
         for command in commands {
             self.submit(command).await?;

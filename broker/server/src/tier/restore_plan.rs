@@ -1,6 +1,6 @@
 //! Reads from the bucket what a restore would bring back. This changes nothing.
 
-use super::manifests::{LOST_MANIFESTS, StoredPartition, load_manifests, untiered_folders};
+use super::manifests::{StoredPartition, load_manifests, untiered_folders};
 use super::{Tier, blocking};
 use futures::{StreamExt, TryStreamExt, stream};
 use ottla_core::controller::TierCommand;
@@ -23,6 +23,13 @@ const CONCURRENT_BACKUPS: usize = 4;
 const MAX_ROOTS: usize = 100;
 
 type Reports = BTreeMap<TopicIdPartition, PartitionProgress>;
+
+pub(super) struct PlannedRestore {
+    pub plan: RestorePlan,
+    pub commands: Vec<TierCommand>,
+    /// Describes the partitions that would continue before their last uploads, if there are any.
+    pub setback: Option<String>,
+}
 
 impl Tier {
     pub(super) async fn find_root(&self, source: Option<String>) -> Result<String, TierError> {
@@ -55,10 +62,7 @@ impl Tier {
         }
     }
 
-    pub(super) async fn plan_restore(
-        &self,
-        root: &str,
-    ) -> Result<(RestorePlan, Vec<TierCommand>), TierError> {
+    pub(super) async fn plan_restore(&self, root: &str) -> Result<PlannedRestore, TierError> {
         let stored =
             Subject::metadata(root).load_latest(&*self.bucket, 2 * self.settings.backup_bytes).await?;
         let stored: MetadataBackup = stored
@@ -87,19 +91,27 @@ impl Tier {
         let mut end_offsets: BTreeMap<TopicId, Vec<Offset>> = BTreeMap::new();
         let mut latest_epoch = LeaderEpoch(0);
         let mut damaged = Vec::new();
+        let mut set_back = Vec::new();
         let mut manifests = load_manifests(self.bucket.clone(), root, &backup);
-        while let Some(StoredPartition { id, manifest, damage }) = manifests.try_next().await? {
+        while let Some(StoredPartition { id, tier_id, manifest, damage }) = manifests.try_next().await? {
             latest_epoch = latest_epoch.max(LeaderEpoch(manifest.author.leader_epoch));
             end_offsets.entry(id.topic_id).or_default().push(manifest.end_offset);
             let topic = topics.entry(id.topic_id).or_default();
             let report = reports.get(&id);
-            let has_lost_folder =
-                manifest.number == 0 && report.is_some_and(|report| report.tiered_end_offset > 0);
-            let damage = damage.or_else(|| {
-                has_lost_folder.then(|| format!("{}-{}: {LOST_MANIFESTS}", topic.name, id.partition))
-            });
+            let is_behind = report.is_some_and(|report| report.shows_lost_manifest(tier_id, &manifest));
+            // A partition with objects but no manifest does not continue at all.
+            let waits = manifest.number == 0 && damage.is_some();
+            if is_behind && !waits {
+                set_back.push(format!("{}-{}", topic.name, id.partition));
+            }
             // The source reports only what it has uploaded, and not what the bucket has kept.
-            add_partition(topic, id.partition, &manifest, report.filter(|_| damage.is_none()));
+            let has_lost_folder = is_behind && manifest.number == 0;
+            add_partition(
+                topic,
+                id.partition,
+                &manifest,
+                report.filter(|_| damage.is_none() && !has_lost_folder),
+            );
             damaged.extend(damage);
         }
 
@@ -119,17 +131,33 @@ impl Tier {
             let examples: Examples = damaged.into_iter().collect();
             plan.warnings.push(format!("The bucket has lost records: {examples}."));
         }
-        let mut unknown = untiered_folders(&*self.bucket, root, &backup).await?;
+        let setback = (!set_back.is_empty()).then(|| {
+            let examples: Examples = set_back.into_iter().collect();
+            format!(
+                "The bucket has lost the latest manifests of {examples}. Put them back before the restore."
+            )
+        });
+        plan.warnings.extend(setback.clone());
+        plan.warnings.extend(self.describe_unknown_folders(root, &backup).await?);
+        Ok(PlannedRestore { plan, commands: steps.commands, setback })
+    }
+
+    async fn describe_unknown_folders(
+        &self,
+        root: &str,
+        backup: &Image,
+    ) -> Result<Option<String>, TierError> {
+        let mut unknown = untiered_folders(&*self.bucket, root, backup).await?;
         for (topic, tier_id) in backup.retired_tiers() {
             unknown.remove(&names::topic_folder(root, *topic, *tier_id));
         }
-        if !unknown.is_empty() {
-            let examples: Examples = unknown.into_iter().collect();
-            plan.warnings.push(format!(
-                "The backup knows no topic for these folders, which are neither restored nor deleted: {examples}."
-            ));
+        if unknown.is_empty() {
+            return Ok(None);
         }
-        Ok((plan, steps.commands))
+        let examples: Examples = unknown.into_iter().collect();
+        Ok(Some(format!(
+            "The backup knows no topic for these folders, which are neither restored nor deleted: {examples}."
+        )))
     }
 
     /// The report of each partition's latest leader.
