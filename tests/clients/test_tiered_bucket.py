@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import shutil
 import time
 
 import pytest
@@ -161,6 +162,21 @@ def test_an_outage_fills_the_disk_with_a_forecast_and_everything_resumes(start_t
             eventually(lambda: code(at.send(cluster, "t", batch, retry=False)) == "NONE", 60)
         assert len(at.records(cluster, "t")) == count + 100
         cluster.wait_healthy()
+
+
+@pytest.mark.root
+def test_a_nearly_full_volume_gives_up_its_only_segment_without_a_further_write(start_tiered, bucket_dir):
+    with disks.small_disk(256) as folder:
+        cluster = start_tiered(
+            bucket_dir.settings(), make=lambda own, node_id: Ottla(own, data_dirs=[folder], node_id=node_id)
+        )
+        cluster.topic("t", {"local.retention.ms": -2})
+        sent = numbered(0, 4, 500_000)
+        at.write(cluster, "t", sent)
+        (folder / "other").write_bytes(bytes(shutil.disk_usage(folder).free - (22 << 20)))
+        cluster.wait_remote("t")
+        assert "is full" not in cluster.brokers[1].output()
+        assert cluster.values("t") == sent
 
 
 def test_lost_responses_leave_no_extra_object_and_an_idle_partition_writes_nothing(

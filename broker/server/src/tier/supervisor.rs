@@ -240,7 +240,7 @@ impl Tier {
         drop(local);
         drop(guard);
         if offloads {
-            self.offload(&log, settings.local_retention, volume.is_tight());
+            self.offload(&log, settings.local_retention, volume);
         }
         Some(Job { log, task: task?, is_round })
     }
@@ -253,14 +253,13 @@ impl Tier {
         local.awaits_upload() || frees_follower || waited_ms >= self.settings.upload_interval_ms
     }
 
-    fn offload(&self, log: &RemoteLog, mut retention: LocalRetention, is_tight: bool) {
+    fn offload(&self, log: &RemoteLog, mut retention: LocalRetention, volume: &Volume) {
         static LIMIT: LogLimit = LogLimit::new();
         let now = self.broker.clock.now();
-        if is_tight {
-            let few_objects = 2 * self.settings.object_bytes;
+        if let Some(spared_bytes) = volume.spared_bytes(self.settings.object_bytes) {
             let Ok(is_full) = log.with_log(|_, local| local.log_dir().is_full()) else { return };
             retention.max_bytes =
-                Some(if is_full { 0 } else { retention.max_bytes.unwrap_or(u64::MAX).min(few_objects) });
+                Some(if is_full { 0 } else { retention.max_bytes.unwrap_or(u64::MAX).min(spared_bytes) });
         }
         // The deletion meets an error of the log again. It goes on without the sync, because it may free a full disk.
         let prepare = || log.with_log(|_, local| local.prepare_offload(retention, now.wall_ms));
@@ -281,7 +280,9 @@ impl Tier {
         {
             tracing::warn!(replica = %log.replica, %error, suppressed, "local retention failed");
         }
-        if is_tight && let Ok(remove) = log.with_log(|_, local| local.hasten_deletions()) {
+        if volume.is_tight()
+            && let Ok(remove) = log.with_log(|_, local| local.hasten_deletions())
+        {
             remove();
         }
         let mut status = log.status.lock();

@@ -32,6 +32,13 @@ impl Volume {
         self.is_full || self.space.is_some_and(|(free_bytes, _)| free_bytes < self.reserve_bytes())
     }
 
+    /// The most uploaded bytes that a log may keep, if the volume is tight. At first, two objects remain for the readers
+    /// of recent records. That can be too much with many logs, and it keeps the whole segment before those bytes.
+    pub fn spared_bytes(&self, object_bytes: u64) -> Option<u64> {
+        let is_critical = self.space.is_some_and(|(free_bytes, _)| free_bytes < self.reserve_bytes() / 2);
+        self.is_tight().then_some(if is_critical { 0 } else { 2 * object_bytes })
+    }
+
     pub fn count_log(&mut self, grown_bytes: u64, uploaded_bytes: u64) {
         self.grown_bytes += grown_bytes as f64;
         self.uploaded_bytes += uploaded_bytes;
@@ -111,6 +118,12 @@ mod tests {
         assert_eq!(volume.seconds_until_full(), None);
         volume.count_log(500, 1_000);
         assert_eq!(volume.seconds_until_full(), Some(100));
+    }
+
+    #[test]
+    fn logs_keep_less_as_the_volume_fills() {
+        let spared = [2_000, 1_999, 1_000, 999].map(|free_bytes| volume(free_bytes).spared_bytes(8));
+        assert_eq!(spared, [None, Some(16), Some(16), Some(0)]);
     }
 
     #[test]
