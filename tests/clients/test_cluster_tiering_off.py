@@ -6,12 +6,19 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from harness import disks
 from harness import partitions as at
-from harness.tiers import EARLIEST, EARLIEST_PENDING, MARKS, numbered
+from harness.brokers import Ottla
+from harness.tiers import EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING, MARKS, numbered
 from harness.waiting import eventually
 
 pytestmark = MARKS
 OFF = {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
+OFF_RESOURCE = {
+    "ResourceType": at.TOPIC,
+    "ResourceName": "t",
+    "Configs": [{"Name": name, "ConfigOperation": 0, "Value": value} for name, value in OFF.items()],
+}
 TURN_OFF = "config set topic/t remote.storage.enable=false remote.log.delete.on.disable=true"
 SENT = numbered(0, 9)
 
@@ -98,11 +105,9 @@ def test_a_replica_that_joins_during_the_comparison_makes_it_void(cluster):
     cluster.run("config set topic/t remote.log.copy.disable=true")
     cluster.move("t", [1, 3])
     cluster.run("config set topic/t remote.log.copy.disable=false")
-    configs = [{"Name": name, "ConfigOperation": 0, "Value": value} for name, value in OFF.items()]
-    resources = [{"ResourceType": at.TOPIC, "ResourceName": "t", "Configs": configs}]
     cluster.brokers[3].signal(signal.SIGSTOP)
     with cluster.brokers[1].wire() as turning_off, cluster.brokers[2].wire() as moving, ThreadPoolExecutor() as pool:
-        answer = pool.submit(turning_off.call, "IncrementalAlterConfigs", Resources=resources)
+        answer = pool.submit(turning_off.call, "IncrementalAlterConfigs", Resources=[OFF_RESOURCE])
         # The comparison begins, and waits for broker 3.
         time.sleep(0.5)
         topics = [{"Name": "t", "Partitions": [{"PartitionIndex": 0, "Replicas": [1, 3, 2]}]}]
@@ -112,6 +117,27 @@ def test_a_replica_that_joins_during_the_comparison_makes_it_void(cluster):
         assert "have changed while they were compared" in answer.result()["Responses"][0]["ErrorMessage"]
     at.elect(cluster, "t", 2)
     assert cluster.values("t") == SENT
+
+
+@pytest.mark.root
+def test_a_replica_that_was_compared_makes_no_room_on_its_volume(start_tiered, bucket_dir):
+    with disks.small_disk(256) as folder:
+
+        def make(settings, node_id):
+            return Ottla(settings, data_dirs=[folder] if node_id == 2 else None, node_id=node_id)
+
+        cluster = start_tiered(bucket_dir.settings() | {"ottla.tier.upload.interval.ms": 100}, 3, make=make)
+        for topic in ("t", "other"):
+            cluster.topic(topic, {"local.retention.ms": -2}, on=[2, 1])
+        sent = numbered(0, 4, 500_000)
+        at.write(cluster, "t", sent)
+        eventually(lambda: cluster.offset("t", EARLIEST_PENDING) == len(sent))
+        with cluster.anyone() as wire:
+            [validated] = wire.call("IncrementalAlterConfigs", Resources=[OFF_RESOURCE], ValidateOnly=True)["Responses"]
+        assert validated["ErrorCode"] == 0
+        disks.leave_free(folder, 22)
+        cluster.write_remote("other", sent[:3])
+        assert cluster.offset("t", EARLIEST_LOCAL) == 0
 
 
 def test_the_records_can_be_given_up(cluster):

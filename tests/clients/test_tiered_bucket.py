@@ -2,7 +2,6 @@
 
 import contextlib
 import itertools
-import shutil
 import time
 
 import pytest
@@ -171,9 +170,9 @@ def test_a_nearly_full_volume_gives_up_its_only_segment_without_a_further_write(
             bucket_dir.settings(), make=lambda own, node_id: Ottla(own, data_dirs=[folder], node_id=node_id)
         )
         cluster.topic("t", {"local.retention.ms": -2})
-        sent = numbered(0, 4, 500_000)
+        sent = numbered(0, 3, 500_000)
         at.write(cluster, "t", sent)
-        (folder / "other").write_bytes(bytes(shutil.disk_usage(folder).free - (22 << 20)))
+        disks.leave_free(folder, 22)
         cluster.wait_remote("t")
         assert "is full" not in cluster.brokers[1].output()
         assert cluster.values("t") == sent

@@ -106,6 +106,11 @@ def evict(folder):
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
+def leave_free(folder, mebibytes):
+    with (folder / "ballast").open("wb") as ballast:
+        os.posix_fallocate(ballast.fileno(), 0, shutil.disk_usage(folder).free - (mebibytes << 20))
+
+
 def fill(folder):
     """Uses up all free space and returns the filler file."""
     ballast = Path(folder) / "ballast"

@@ -4,6 +4,7 @@
 
 pub mod append;
 pub mod apply;
+pub(crate) mod comparison_hold;
 pub mod fetch;
 pub mod flush;
 pub mod following;

@@ -1,5 +1,6 @@
 //! What a replica knows of tiered storage, and the interface through which it reads from the bucket.
 
+use super::comparison_hold::ComparisonHold;
 use super::partition::{Partition, ReplicaState, Role, lock_log};
 use super::read::{CachePriority, ReadRequest, ReadResult, Reader};
 use super::residency::Source;
@@ -24,6 +25,7 @@ pub struct TierState {
     pub only_reads_bucket: bool,
     /// Uploads are behind and the volume is filling up, so a mirror must wait.
     pub is_backlogged: bool,
+    pub hold: ComparisonHold,
     /// The steps by which a follower skips the records in the bucket.
     pub rebuild: Option<Box<Rebuild>>,
 }

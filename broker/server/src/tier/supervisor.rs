@@ -6,7 +6,6 @@ use super::remote_log::{RemoteLog, Status};
 use super::volumes::{Volume, Volumes};
 use super::{Tier, UPLOADS};
 use crate::network::LogLimit;
-use crate::replicas::partition::ReplicaState;
 use crate::replicas::remote::Rebuild;
 use crate::replicas::topic_settings::TopicSettings;
 use crate::replicas::{Partition, lock_log};
@@ -189,6 +188,7 @@ impl Tier {
         let now_ms = self.broker.clock.now_ms();
         let rights = self.rights();
         let is_reachable = self.access.lock().failure.0.is_none();
+        let has_current_metadata = self.has_current_metadata();
         let mut guard = replica.lock_unless_hung()?;
         let state = &mut *guard;
         let mut local = lock_log(&state.log).ok()?;
@@ -203,6 +203,9 @@ impl Tier {
         volume.count_log(grown_bytes, local_bytes - pending_bytes);
         let stable_offset = local.last_stable_offset(state.high_watermark());
         let ready_bytes = pending_bytes.saturating_sub(local.estimated_bytes_from(stable_offset));
+        if has_current_metadata {
+            state.tier.hold.expire(now_ms);
+        }
         state.tier.has_working_bucket = is_reachable && status.failure.0.is_none();
         state.tier.only_reads_bucket = matches!(rights, Rights::ReadOnly(_));
         state.tier.is_backlogged =
@@ -271,10 +274,15 @@ impl Tier {
         {
             tracing::warn!(replica = %log.replica, %error, suppressed, "cannot sync a producer snapshot");
         }
-        let offload = |_: &ReplicaState, local: &mut Log| {
+        let (offloaded, local_bytes) = {
+            // The hold is checked under the lock of the deletion, so that no comparison can come between them.
+            let Ok(mut state) = log.lock() else { return };
+            if volume.is_tight() && !state.tier.hold.ask_for_room() {
+                return;
+            }
+            let Ok(mut local) = state.log() else { return };
             (local.offload(retention, end_offset, now.wall_ms), local.size_bytes())
         };
-        let Ok((offloaded, local_bytes)) = log.with_log(offload) else { return };
         if let Err(error) = offloaded
             && let Some(suppressed) = LIMIT.pass()
         {

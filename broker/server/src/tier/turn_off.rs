@@ -5,15 +5,21 @@
 
 use super::{Tier, blocking};
 use crate::replicas::Partition;
+use crate::replicas::comparison_hold::PROMISE_MS;
 use futures::future;
 use ottla_client::ClientError;
+use ottla_core::group::Timestamps;
 use ottla_core::metadata::{PartitionImage, TopicImage};
 use ottla_storage::{LocalRetention, cache_only};
 use ottla_tier::TierError;
+use ottla_types::BrokerId;
 use ottla_types::tier::TieredReplica;
-use ottla_types::{BrokerId, TimestampMs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// The rest of the replicas' promise is left for the controller.
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(PROMISE_MS / 4);
 
 /// The replicas of each partition.
 type Reports = BTreeMap<i32, Vec<(BrokerId, TieredReplica)>>;
@@ -35,7 +41,10 @@ impl Tier {
         if brokers.is_empty() {
             return Ok(());
         }
-        let asked = self.ask_for_replicas(name, brokers).await;
+        let Ok(asked) = tokio::time::timeout(ANSWER_TIMEOUT, self.ask_for_replicas(name, brokers)).await
+        else {
+            return Err(format!("a replica has not answered within {ANSWER_TIMEOUT:?}. Try again"));
+        };
         let reports = asked.map_err(|error| format!("the replicas cannot be compared: {error}"))?;
         for (index, partition) in replicated {
             let mut replicas = reports.get(&index).cloned().unwrap_or_default();
@@ -68,7 +77,7 @@ impl Tier {
     pub async fn describe_replicas(&self, topic: &str) -> Result<Vec<TieredReplica>, TierError> {
         let Some(topic) = self.broker.replicas.topic(topic) else { return Ok(Vec::new()) };
         let retention = topic.settings.load().local_retention;
-        let now = self.broker.clock.wall_ms();
+        let now = self.broker.clock.now();
         blocking(move || {
             let replicas = topic.partitions();
             replicas.iter().map(|replica| cache_only::retry(|| describe(replica, retention, now))).collect()
@@ -80,16 +89,19 @@ impl Tier {
 fn describe(
     replica: &Partition,
     retention: LocalRetention,
-    now: TimestampMs,
+    now: Timestamps,
 ) -> Result<TieredReplica, TierError> {
     let failed = |cause: &dyn std::fmt::Display| TierError::Unavailable(format!("{replica}: {cause}"));
-    let state = replica.lock_unless_hung().ok_or_else(|| failed(&"the log directory hangs"))?;
+    let mut state = replica.lock_unless_hung().ok_or_else(|| failed(&"the log directory hangs"))?;
+    if !state.tier.hold.promise(now.now_ms) {
+        return Err(failed(&"its volume is nearly full, and must make room first. Try again in a minute"));
+    }
     let mut log = state.log().map_err(|error| failed(&error))?;
     Ok(TieredReplica {
         partition: replica.id.partition,
         log_start_offset: log.log_start_offset(),
         local_start_offset: log.local_start_offset(),
-        retained_offset: log.first_retained_offset(retention, now).map_err(|error| failed(&error))?,
+        retained_offset: log.first_retained_offset(retention, now.wall_ms).map_err(|error| failed(&error))?,
     })
 }
 
