@@ -54,7 +54,8 @@ def test_a_scale_down_that_empties_a_zone_is_refused_or_reported(other_cluster):
     cluster.change(replicas=2)
     cluster.wait_stalled("ScaleDownRefused", "keepZoneTolerance", "too few zones")
     assert not any(broker.get("cordoned") for broker in cluster.status()["brokers"])
-    assert "ToleranceAtRisk" in cluster.namespace.run("events", "--for", f"clusters.ottla.dev/{cluster.name}")
+    # The operator publishes the Events of a status after it has written that status.
+    eventually(lambda: "ToleranceAtRisk" in dict(cluster.namespace.events("Cluster", cluster.name)))
     cluster.change(rollout={"keepZoneTolerance": None})
     cluster.wait_settled(2, 240)
     assert cluster.condition("ZoneTolerant")[:2] == ("False", "TooFewZones")
