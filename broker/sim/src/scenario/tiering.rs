@@ -30,13 +30,14 @@ impl Scenario {
 
     /// No limit of retention is reached, so only DeleteRecords and the end of tiering remove records.
     pub(super) fn with_tiering_off() -> Self {
-        const DAY_MS: u32 = 86_400_000;
+        // The files of the simulated disk date from 1970, and the local retention counts from that time too.
+        const CENTURY_MS: i64 = 100 * 365 * 86_400_000;
         let mut scenario = Self::without_jobs(Profile::TieringOff);
         scenario.partitions = 1 + i32::from(scenario.has_transactions);
-        scenario.retention = Some(RetentionLimits { ms: DAY_MS.into(), bytes: 1 << 30 });
+        scenario.retention = Some(RetentionLimits { ms: CENTURY_MS, bytes: 1 << 30 });
         scenario.faults.push(Fault::Bucket(LostResponses));
         scenario.tiering = Some(Tiering {
-            local_retention_ms: DAY_MS.into(),
+            local_retention_ms: CENTURY_MS.unsigned_abs(),
             round_ms: random_range(100..300),
             upload_interval_ms: random_range(100..300),
             main_topic_from_ms: None,
