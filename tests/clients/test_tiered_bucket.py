@@ -166,9 +166,9 @@ def test_an_outage_fills_the_disk_with_a_forecast_and_everything_resumes(start_t
 @pytest.mark.root
 def test_a_nearly_full_volume_gives_up_its_only_segment_without_a_further_write(start_tiered, bucket_dir):
     with disks.small_disk(256) as folder:
-        cluster = start_tiered(
-            bucket_dir.settings(), make=lambda own, node_id: Ottla(own, data_dirs=[folder], node_id=node_id)
-        )
+        # The whole log is smaller than the two objects that a volume with more room would spare.
+        settings = bucket_dir.settings() | {"ottla.tier.object.bytes": 2 << 20}
+        cluster = start_tiered(settings, make=lambda own, node_id: Ottla(own, data_dirs=[folder], node_id=node_id))
         cluster.topic("t", {"local.retention.ms": -2})
         sent = numbered(0, 3, 500_000)
         at.write(cluster, "t", sent)
