@@ -6,7 +6,8 @@ use rand::{random_bool, random_range};
 
 #[derive(Debug, Clone, Copy)]
 pub struct Tiering {
-    pub local_retention_ms: u64,
+    /// Without a value, each topic keeps its whole retention on the disks.
+    pub local_retention_ms: Option<u64>,
     /// The value of `remote.log.manager.task.interval.ms`.
     pub round_ms: u64,
     pub upload_interval_ms: u64,
@@ -20,7 +21,7 @@ impl Scenario {
         let mut scenario = if has_blackouts { Self::with_blackouts() } else { Self::with_maintenance() };
         scenario.profile = Profile::Tiers;
         scenario.tiering = Some(Tiering {
-            local_retention_ms: random_range(500..3_000),
+            local_retention_ms: Some(random_range(500..3_000)),
             round_ms: random_range(100..500),
             upload_interval_ms: random_range(100..1_000),
             main_topic_from_ms: (!has_blackouts && random_bool(0.25)).then(|| random_range(3_000..15_000)),
@@ -37,7 +38,7 @@ impl Scenario {
         scenario.retention = Some(RetentionLimits { ms: CENTURY_MS, bytes: 1 << 30 });
         scenario.faults.push(Fault::Bucket(LostResponses));
         scenario.tiering = Some(Tiering {
-            local_retention_ms: CENTURY_MS.unsigned_abs(),
+            local_retention_ms: None,
             round_ms: random_range(100..300),
             upload_interval_ms: random_range(100..300),
             main_topic_from_ms: None,

@@ -229,7 +229,9 @@ impl Administrator {
         if let Some(tiering) = self.scenario.tiering {
             let is_tiered = name != MAIN_TOPIC || tiering.main_topic_from_ms.is_none();
             configs.push((tier::ENABLE.to_owned(), is_tiered.to_string()));
-            configs.push(("local.retention.ms".to_owned(), tiering.local_retention_ms.to_string()));
+            if let Some(retention_ms) = tiering.local_retention_ms {
+                configs.push(("local.retention.ms".to_owned(), retention_ms.to_string()));
+            }
         }
         let topic = NewTopic {
             name,

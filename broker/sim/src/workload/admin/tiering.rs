@@ -3,11 +3,15 @@
 use super::{Administrator, Move, REPLICATION_FACTOR, broker_ids};
 use crate::system::now_ms;
 use crate::workload::session::{MAIN_TOPIC, TRIMMED_TOPIC, sleep_ms};
+use kafka_protocol::messages::IncrementalAlterConfigsRequest;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use ottla_client::{Admin, AlterOp, ConfigResource};
 use ottla_core::metadata::{Image, PartitionImage};
 use ottla_types::{BrokerId, TopicPartition, tier};
 use rand::seq::SliceRandom;
 use rand::{random_bool, random_range, rng};
+
+const TOPIC_RESOURCE: i8 = 2;
 
 impl Administrator {
     pub(super) async fn enable_tiering(&self, admin: &Admin) -> Option<()> {
@@ -24,19 +28,18 @@ impl Administrator {
             return turn_on(admin, TRIMMED_TOPIC).await;
         }
         if random_bool(0.2) {
-            return turn_off(admin).await;
+            return self.turn_off().await;
         }
         self.reassign(admin, &moves(image, |partition| without_one_replica(image, partition))).await;
         let keeps_tiering = random_bool(0.3);
         let end = async {
             if !keeps_tiering {
                 sleep_ms(50).await;
-                turn_off(&self.connect().await?).await?;
+                self.turn_off().await;
             }
-            Some(())
         };
         let refill = async {
-            sleep_ms(random_range(0..400)).await;
+            sleep_ms(random_range(40..200)).await;
             self.until(|admin| async move {
                 let image = self.image();
                 let refills = moves(&image, |partition| with_all_replicas(&image, partition));
@@ -47,21 +50,27 @@ impl Administrator {
         tokio::join!(end, refill);
         self.move_leader(admin, &self.image(), TRIMMED_TOPIC).await
     }
+
+    /// Asks any broker, because only a forwarded request can be delayed between its comparison and the controller.
+    async fn turn_off(&self) -> Option<()> {
+        let set = |key: &'static str, value: &'static str| {
+            AlterableConfig::default().with_name(key.into()).with_value(Some(value.into()))
+        };
+        let resource = AlterConfigsResource::default()
+            .with_resource_type(TOPIC_RESOURCE)
+            .with_resource_name(TRIMMED_TOPIC.into())
+            .with_configs(vec![set(tier::ENABLE, "false"), set("remote.log.delete.on.disable", "true")]);
+        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+        let broker = random_range(1..=self.scenario.shape.brokers);
+        let response = self.session().broker(broker).await?.send(request).await.ok()?;
+        tracing::info!(refusal = ?response.responses[0].error_message, "asked to turn tiering off");
+        Some(())
+    }
 }
 
 async fn turn_on(admin: &Admin, topic: &str) -> Option<()> {
     let changes = [(tier::ENABLE.to_owned(), AlterOp::Set("true".to_owned()))];
     admin.alter_configs(&ConfigResource::topic(topic), &changes, false).await.ok()
-}
-
-async fn turn_off(admin: &Admin) -> Option<()> {
-    let changes = [
-        (tier::ENABLE.to_owned(), AlterOp::Set("false".to_owned())),
-        ("remote.log.delete.on.disable".to_owned(), AlterOp::Set("true".to_owned())),
-    ];
-    let result = admin.alter_configs(&ConfigResource::topic(TRIMMED_TOPIC), &changes, false).await;
-    tracing::info!(?result, "asked to turn tiering off");
-    result.ok()
 }
 
 fn moves(image: &Image, target_of: impl Fn(&PartitionImage) -> Vec<BrokerId>) -> Vec<Move> {
