@@ -19,7 +19,7 @@ def wait_uploaded(cluster):
 
 
 def wait_repairs(cluster, count):
-    eventually(lambda: cluster.brokers[1].output().count("were uploaded again") == count, 60)
+    eventually(lambda: cluster.brokers[1].output(10_000).count("were uploaded again") == count, 60)
 
 
 def offload(cluster):
