@@ -24,6 +24,8 @@ from .wire import Wire
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qg"
 
 
+# A Kubernetes on this machine diverts or rejects connections to these ports, although they can be bound.
+NODE_PORTS = range(30_000, 32_768)
 _handed_out = set()
 
 
@@ -36,7 +38,7 @@ def free_ports(count):
     # Tests that run in parallel use disjoint ports, because a stopped broker's port looks free.
     worker, workers = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:]), int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", 1))
     for port in random.sample(range(min(10_000, lowest_given // 2) + worker, lowest_given, workers), k=50 * count):
-        if port not in _handed_out and _is_free(port):
+        if port not in NODE_PORTS and port not in _handed_out and _is_free(port):
             found.append(port)
             _handed_out.add(port)
         if len(found) == count:
