@@ -143,6 +143,7 @@ def test_sizes_are_proposed_and_tracked_and_a_backfill_is_no_load():
         assert sorted(row["LeaderId"] for row in cluster.partitions("t").values()) == [1, 2, 3]
 
 
+@pytest.mark.own_security("the mirror connects in plaintext")
 def test_the_first_copy_of_a_mirror_is_no_load_and_a_follower_is_no_consumer():
     with Cluster(1) as source, Cluster(3, SETTINGS) as target:
         source.create("t", 1, 1, {"min.insync.replicas": "1"})

@@ -1,5 +1,6 @@
 """Known limits of docs/concepts/guarantees.md that need a wrong clock or a changed file."""
 
+import json
 import sys
 
 import pytest
@@ -8,6 +9,7 @@ from test_storage_faults import flip, with_records
 from world import clock
 
 from harness.cluster import Cluster
+from harness.security import Profile
 from harness.tools import run
 from harness.waiting import eventually
 from harness.wire import list_offset
@@ -18,9 +20,9 @@ EIGHT_DAYS_SECONDS = 8 * 24 * 3600
 # After a wrong checksum, librdkafka reads on in the middle of the batch and resets its offset. Closing the consumer
 # during that reset can block forever, so this process ends without closing it.
 PRINT_FIRST_MESSAGE = """
-import os, sys
+import json, os, sys
 from confluent_kafka import Consumer, TopicPartition
-consumer = Consumer({"bootstrap.servers": sys.argv[1], "group.id": "g", "check.crcs": sys.argv[2]})
+consumer = Consumer(json.loads(sys.argv[1]))
 consumer.assign([TopicPartition("t", 0, 0)])
 message = consumer.poll(30)
 print(message.error().name() if message.error() else message.value().decode(), flush=True)
@@ -48,7 +50,9 @@ def test_a_follower_whose_clock_runs_ahead_expires_records_and_can_still_lead(tm
 
 def test_a_changed_byte_reaches_only_consumers_that_check_no_checksum(start_broker):
     def first_message(checks):
-        return run([sys.executable, "-c", PRINT_FIRST_MESSAGE, broker.bootstrap, checks]).strip()
+        settings = {"bootstrap.servers": broker.bootstrap, "group.id": "g", "check.crcs": checks}
+        settings |= Profile.of_suite().librdkafka()
+        return run([sys.executable, "-c", PRINT_FIRST_MESSAGE, json.dumps(settings)]).strip()
 
     broker = with_records(start_broker({"ottla.scrub.enable": "false"}), count=1)
     flip(broker.segments("t")[0])

@@ -25,6 +25,8 @@ class Shell:
             "PATH": f"{folder}/bin:{os.environ['PATH']}",
             "OTTLA_BOOTSTRAP": bootstrap,
         }
+        if properties := os.environ.get("TEST_CLIENT_PROPERTIES"):
+            self.environment["OTTLA_COMMAND_CONFIG"] = properties
 
     @contextlib.contextmanager
     def start(self, line, **streams):
