@@ -91,9 +91,9 @@ def test_a_hung_directory_delays_only_its_own_partitions_and_loses_their_leaders
         for index in range(4):
             assert write(first if index < 2 else second, "t", index) == "NONE"
         before = cluster.partitions("t")
+        # More producers than the broker has threads to spare. Their logins could outlast the detection of the hang.
+        producers = [stack.enter_context(first.wire()) for _ in range(300)]
         with frozen(mount):
-            # More producers than the broker has threads to spare.
-            producers = [stack.enter_context(first.wire()) for _ in range(300)]
             for wire in producers:
                 begin_write(wire, "t", hung_led)
             assert write(second, "t", hung_followed, acks=1) == "NONE"

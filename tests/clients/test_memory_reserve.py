@@ -2,6 +2,7 @@
 
 import contextlib
 import gzip
+import ssl
 import struct
 import types
 from collections.abc import Callable
@@ -219,6 +220,7 @@ def start_queue(broker: Broker) -> queues.Member:
 
 
 @pytest.mark.parametrize("first", [None, *(pytest.param(add, marks=pytest.mark.long) for add in REFUSALS)])
+@pytest.mark.own_security("has a listener of its own for users")
 def test_a_broker_of_128_mb_survives_everything_being_exhausted_together(start_broker, first) -> None:
     """With `first`, one kind of state takes the whole reserve, and the others get their minimums."""
     source = start_broker({})
@@ -317,6 +319,7 @@ def test_features_that_are_not_used_hold_no_memory(start_broker):
     assert {use: used_bytes(broker, use) for use in unused} == dict.fromkeys(unused, 0)
 
 
+@pytest.mark.own_security("the mirror connects in plaintext")
 def test_a_full_broker_mirrors_the_largest_batch_and_an_overfull_one_says_why_it_waits(start_broker):
     source = start_broker({})
     broker = start_broker({**SETTINGS, "ottla.memory.bytes": 64 * MB})
@@ -342,6 +345,7 @@ def test_a_full_broker_mirrors_the_largest_batch_and_an_overfull_one_says_why_it
         mirror.wait_copied("large")
 
 
+@pytest.mark.own_security("the mirror connects in plaintext")
 def test_a_last_batch_that_no_longer_fits_holds_up_only_its_own_partition(start_broker):
     source = start_broker({})
     broker = start_broker({**SETTINGS, "ottla.memory.bytes": 64 * MB})
@@ -414,7 +418,7 @@ def test_the_limits_follow_a_resized_container():
         start_application(broker)
         exhaust(wire, {add_offsets: REFUSALS[add_offsets]})
         large = batches.batch([bytes(12 * MB)])
-        with broker.wire() as other, pytest.raises(ConnectionError):
+        with broker.wire() as other, pytest.raises((ConnectionError, ssl.SSLEOFError)):
             produce(other, "out", large)
         resize(256)
         assert [add_offsets(wire, 1_000), code(produce(wire, "out", large))] == ["NONE"] * 2
