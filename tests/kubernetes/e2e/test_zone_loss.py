@@ -213,17 +213,21 @@ def time_until_writable(settings, since):
 
 
 def kill_zone(nodes, zone_nodes, pods):
-    """Stops the nodes, and returns the moment at which the first of the brokers in `pods` died."""
+    """Stops the nodes, and returns the moment at which the first of the brokers in `pods` died.
+
+    A node's link can go down before its brokers' sockets close. The earliest possible moment then counts."""
     with contextlib.ExitStack() as stack:
         addresses = [(pod["status"]["podIP"], 9092) for pod in pods]
         connections = [stack.enter_context(socket.create_connection(address, 30)) for address in addresses]
         threads = stack.enter_context(ThreadPoolExecutor(len(zone_nodes)))
+        began = time.monotonic()
         stops = [threads.submit(nodes.stop, node) for node in zone_nodes]
-        closed, _, _ = select.select(connections, [], [], 120)
-        died = time.monotonic()
+        closed = []
+        while not closed and not all(stop.done() for stop in stops):
+            closed, _, _ = select.select(connections, [], [], 0.05)
+        died = time.monotonic() if closed else began
         for stop in stops:
             stop.result()
-        assert closed, "no broker has died"
         return died
 
 
