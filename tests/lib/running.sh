@@ -30,14 +30,18 @@ start_in_background() { # step, niceness
 
 # Runs a step, or waits for its end if it runs in the background. Returns its exit code.
 finish_step() { # step
-  local step=$1 status=0
+  local step=$1 status=0 pipe tee_pid
   if [ -n "${BACKGROUND[$step]:-}" ]; then
     wait "${BACKGROUND[$step]}" || status=$?
     unset "BACKGROUND[$step]"
     cat "$LOGS/$step.log"
   else
-    timed_step "$step" > >(tee "$LOGS/$step.log") || status=$?
-    wait $! 2>/dev/null
+    exec {pipe}> >(tee "$LOGS/$step.log")
+    tee_pid=$!
+    # The step gets the pipe only as its output. A daemon that inherited another descriptor would keep tee waiting.
+    timed_step "$step" >&"$pipe" {pipe}>&- || status=$?
+    exec {pipe}>&-
+    wait "$tee_pid" 2>/dev/null
   fi
   return "$status"
 }
