@@ -1,21 +1,17 @@
 """Buckets that lose what a leader still has."""
 
+import shutil
+
 import pytest
 
 from harness import partitions as at
-from harness.tiers import EARLIEST_LOCAL, EARLIEST_PENDING, LATEST, MARKS, numbered
+from harness.tiers import EARLIEST_LOCAL, EARLIEST_PENDING, KEEPING, MARKS, UPLOADING, numbered
 from harness.transactions import ABORT, COMMIT, Client
 from harness.waiting import eventually
 from harness.wire import fetch
 
 pytestmark = MARKS
-UPLOADING = {"ottla.tier.upload.interval.ms": 100}
 COLLECTING = UPLOADING | {"ottla.tier.collection.interval.ms": 500}
-KEEPING = {"local.retention.ms": -2}
-
-
-def wait_uploaded(cluster):
-    eventually(lambda: cluster.offset("t", EARLIEST_PENDING) == cluster.offset("t", LATEST))
 
 
 def wait_repairs(cluster, count):
@@ -38,7 +34,7 @@ def test_missing_objects_are_uploaded_again_and_survive_a_move(start_tiered, buc
     cluster.topic("t", KEEPING | {"min.insync.replicas": 1, "remote.storage.enable": "false"}, on=[1])
     at.write(cluster, "t", numbered(0, 9))
     at.configure(cluster, "t", {"remote.storage.enable": "true"})
-    wait_uploaded(cluster)
+    cluster.wait_uploaded("t")
     assert at.delete_records(cluster, "t", start_offset) == "NONE"
     for path in bucket_dir.files("/objects/"):
         path.unlink()
@@ -77,7 +73,7 @@ def test_a_new_leader_replaces_a_damaged_object_by_objects_of_its_own_size(start
     cluster.topic("t", KEEPING | {"remote.storage.enable": "false"})
     at.write(cluster, "t", numbered(0, 3))
     at.configure(cluster, "t", {"remote.storage.enable": "true"})
-    wait_uploaded(cluster)
+    cluster.wait_uploaded("t")
     [damaged] = bucket_dir.files("/objects/")
     damaged.write_bytes(damaged.read_bytes()[:-1])
     cluster.brokers[1].settings["ottla.tier.object.bytes"] = 1024
@@ -114,3 +110,78 @@ def test_an_idle_leader_writes_its_lost_manifest_again(start_tiered, bucket, pro
     restart(cluster)
     assert cluster.values("t") == numbered(0, 9)
     cluster.wait_healthy()
+
+
+def test_the_part_of_a_lost_object_that_is_still_on_the_disk_is_saved(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings() | COLLECTING)
+    cluster.topic("t", KEEPING | {"remote.storage.enable": "false", "segment.ms": 1})
+    at.write(cluster, "t", numbered(0, 9))
+    at.configure(cluster, "t", {"remote.storage.enable": "true", "local.retention.bytes": 1500})
+    eventually(lambda: cluster.offset("t", EARLIEST_LOCAL) == 7)
+    cluster.wait_uploaded("t")
+    lost = bucket_dir.files("/objects/")[2]
+    content = lost.read_bytes()
+    lost.unlink()
+    cluster.wait_problem("offsets 6 to 6 cannot be read")
+    offload(cluster)
+    with cluster.anyone() as wire:
+        eventually(lambda: numbered(7, 8)[0].encode() in (fetch(wire, "t", 7)["Records"] or b""))
+    lost.write_bytes(content)
+    assert cluster.values("t") == numbered(0, 9)
+    cluster.wait_healthy()
+
+
+@pytest.mark.parametrize("remembers_page", [True, False])
+def test_a_long_partition_is_uploaded_again_without_the_page_of_its_manifest(start_tiered, bucket_dir, remembers_page):
+    cluster = start_tiered(bucket_dir.settings() | COLLECTING | {"ottla.tier.object.bytes": 1024})
+    cluster.topic("t", KEEPING)
+    at.write(cluster, "t", numbered(0, 130))
+    cluster.wait_uploaded("t")
+    lost = bucket_dir.files("/objects/")
+    assert len(lost) == 130 + 1
+    if not remembers_page:
+        cluster.brokers[1].stop()
+    for path in lost:
+        path.unlink()
+    if not remembers_page:
+        cluster.brokers[1].restart()
+    eventually(lambda: len(bucket_dir.files("/objects/")) >= 130, 60)
+    offload(cluster)
+    assert cluster.values("t") == numbered(0, 130)
+    cluster.wait_healthy()
+
+
+def test_manifests_that_come_back_after_a_repair_hide_no_later_record(start_tiered, bucket_dir, tmp_path):
+    cluster = start_tiered(bucket_dir.settings() | UPLOADING)
+    cluster.topic("t", KEEPING)
+    for record in numbered(0, 9):
+        at.write(cluster, "t", [record])
+        cluster.wait_uploaded("t")
+    cluster.brokers[1].stop()
+    folder = bucket_dir.files("/manifests/")[0].parents[1]
+    folder.rename(tmp_path / "lost")
+    cluster.brokers[1].restart()
+    cluster.wait_uploaded("t")
+    at.write(cluster, "t", numbered(9, 10))
+    offload(cluster)
+    assert len(bucket_dir.files("/manifests/")) < len(list(tmp_path.glob("lost/manifests/*")))
+    shutil.copytree(tmp_path / "lost", folder, dirs_exist_ok=True)
+    cluster.write_remote("t", numbered(10, 11))
+    restart(cluster)
+    assert cluster.values("t") == numbered(0, 11)
+    cluster.wait_healthy()
+
+
+def test_a_forced_takeover_does_not_give_up_a_folder_that_is_lost_later(start_tiered, bucket_dir, tmp_path):
+    cluster = start_tiered(bucket_dir.settings())
+    cluster.topic("t")
+    cluster.write_remote("t", numbered(0, 3))
+    folder = bucket_dir.files("/manifests/")[0].parents[1]
+    for attempt in ("first", "second"):
+        cluster.brokers[1].stop()
+        folder.rename(tmp_path / attempt)
+        cluster.brokers[1].restart()
+        cluster.wait_problem("offsets 0 to 2 cannot be read: no manifest in the bucket lists them")
+        assert not bucket_dir.files("/manifests/")
+        cluster.run("cluster take-over --execute --force")
+        cluster.wait_problem("is missing")

@@ -8,6 +8,7 @@ use crate::writer::Writer;
 use crate::{Bucket, TierError, names};
 use futures::{StreamExt, TryStreamExt};
 use ottla_types::{Offset, fail_point};
+use std::collections::BTreeMap;
 
 /// The most names that one pass returns, and that S3 deletes in one request.
 pub const MAX_NAMES: usize = 1_000;
@@ -15,11 +16,19 @@ pub const MAX_REPAIRS: usize = 64;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Inventory {
-    /// At most [`MAX_NAMES`] objects and manifests that may be deleted.
+    /// At most [`MAX_NAMES`] objects and manifests that may be deleted. There are none after a loss.
     pub garbage: Vec<String>,
-    /// Describes the first object that the manifest names and the bucket lacks.
+    pub loss: Loss,
+}
+
+/// The objects and pages of a manifest that the bucket lacks, and the pages that cannot be read.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Loss {
+    /// Describes the first of them.
     pub damage: Option<TierError>,
-    /// The first missing objects whose records the leader still has, in order. There are at most [`MAX_REPAIRS`].
+    /// The end of the last of them, or 0.
+    pub end_offset: Offset,
+    /// The first of them of which the leader still has records, in order. There are at most [`MAX_REPAIRS`].
     pub repairable: Vec<Entry>,
 }
 
@@ -28,6 +37,8 @@ struct Census {
     /// In ascending order.
     ids: Vec<u64>,
     is_present: Vec<bool>,
+    /// By their ids. The objects of these pages are unknown.
+    unreadable_pages: BTreeMap<u64, TierError>,
 }
 
 impl Census {
@@ -38,11 +49,17 @@ impl Census {
         mut note_unlisted: impl FnMut(Author, String),
     ) -> Result<Self, TierError> {
         let mut ids = Vec::new();
-        let note = |entry: &Entry| {
+        let mut unreadable_pages = BTreeMap::new();
+        let mut remaining = manifest.entries.clone();
+        while let Some(entry) = remaining.pop() {
             ids.push(entry.id);
-            entry.level > 0
-        };
-        pages.find(manifest, note).await?;
+            if entry.level > 0 {
+                match pages.children(&entry).await {
+                    Err(damage @ TierError::Damaged(_)) => _ = unreadable_pages.insert(entry.id, damage),
+                    children => remaining.extend_from_slice(&children?),
+                }
+            }
+        }
         ids.sort_unstable();
 
         let mut is_present = vec![false; ids.len()];
@@ -54,48 +71,41 @@ impl Census {
                 Err(_) => note_unlisted(author, name),
             }
         }
-        Ok(Self { ids, is_present })
+        Ok(Self { ids, is_present, unreadable_pages })
     }
 
     fn lacks(&self, entry: &Entry) -> bool {
         self.ids.binary_search(&entry.id).is_ok_and(|index| !self.is_present[index])
     }
 
-    /// The first missing objects with records that begin at or after `offset`.
-    async fn missing_from(
+    /// The leader has the records from `local_offset` on.
+    async fn loss(
         &self,
-        offset: Offset,
+        local_offset: Offset,
         manifest: &Manifest,
         pages: Pages<'_>,
-    ) -> Result<Vec<Entry>, TierError> {
-        let mut missing = Vec::new();
-        let note = |entry: &Entry| {
-            let has_room = missing.len() < MAX_REPAIRS;
-            if has_room && entry.level == 0 && entry.base_offset >= offset && self.lacks(entry) {
-                missing.push(*entry);
-            }
-            has_room && entry.level > 0 && entry.end_offset > offset
-        };
-        pages.find(manifest, note).await?;
-        Ok(missing)
-    }
-
-    /// Describes the first missing object.
-    async fn damage(&self, manifest: &Manifest, pages: Pages<'_>) -> Result<Option<TierError>, TierError> {
+    ) -> Result<Loss, TierError> {
         let missing_count = self.is_present.iter().filter(|is_present| !**is_present).count();
-        let mut first_missing = None;
-        if missing_count > 0 {
-            let note = |entry: &Entry| {
-                if self.lacks(entry) {
-                    first_missing.get_or_insert(*entry);
-                }
-                entry.level > 0 && first_missing.is_none()
-            };
-            pages.find(manifest, note).await?;
+        let mut loss = Loss::default();
+        if missing_count == 0 && self.unreadable_pages.is_empty() {
+            return Ok(loss);
         }
         let defect = format!("is missing (missing objects: {missing_count})");
-        Ok(first_missing
-            .map(|entry| entry.explain(TierError::damaged(&pages.folder.object(&entry), &defect))))
+        let missing = |entry: &Entry| entry.explain(TierError::damaged(&pages.folder.object(entry), &defect));
+        let note = |entry: &Entry| {
+            let unreadable = self.unreadable_pages.get(&entry.id);
+            if unreadable.is_none() && !self.lacks(entry) {
+                return entry.level > 0;
+            }
+            loss.damage.get_or_insert_with(|| unreadable.cloned().unwrap_or_else(|| missing(entry)));
+            loss.end_offset = entry.end_offset;
+            if entry.end_offset > local_offset && loss.repairable.len() < MAX_REPAIRS {
+                loss.repairable.push(*entry);
+            }
+            false
+        };
+        pages.find(manifest, note).await?;
+        Ok(loss)
     }
 }
 
@@ -126,10 +136,12 @@ pub async fn inventory(
     }
     // A later leader may have deleted what seems to be missing.
     writer.confirm().await?;
-    let damage = census.damage(manifest, pages).await?;
-    let repairable =
-        if damage.is_some() { census.missing_from(local_offset, manifest, pages).await? } else { Vec::new() };
-    Ok(Inventory { garbage, damage, repairable })
+    let loss = census.loss(local_offset, manifest, pages).await?;
+    // The objects of a lost page would pass for garbage.
+    if loss.damage.is_some() {
+        garbage.clear();
+    }
+    Ok(Inventory { garbage, loss })
 }
 
 /// Fails with [`TierError::Damaged`] if the bucket lacks an object of `manifest`.
@@ -138,7 +150,7 @@ pub async fn check_presence(manifest: &Manifest, pages: Pages<'_>) -> Result<(),
         return Ok(());
     }
     let census = Census::take(manifest, pages, |_, _| {}).await?;
-    census.damage(manifest, pages).await?.map_or(Ok(()), Err)
+    census.loss(Offset::MAX, manifest, pages).await?.damage.map_or(Ok(()), Err)
 }
 
 /// The next names to delete from a folder that is to become empty.

@@ -25,6 +25,8 @@ FAST = {
     "auto.leader.rebalance.enable": "false",
 }
 TIERED = {"remote.storage.enable": "true", "local.retention.ms": 200}
+KEEPING = {"local.retention.ms": -2}
+UPLOADING = {"ottla.tier.upload.interval.ms": 100}
 MARKS = [
     pytest.mark.ottla_only("Kafka needs a plugin for a bucket"),
     pytest.mark.own_security("tests the bucket's security instead"),
@@ -84,6 +86,9 @@ class Tiered(Cluster):
             answer = client.request(lambda: list_offset(client.leader(topic, partition), topic, timestamp, partition))
         assert code(answer) == "NONE"
         return answer["Offset"]
+
+    def wait_uploaded(self, topic):
+        eventually(lambda: self.offset(topic, EARLIEST_PENDING) == self.offset(topic, LATEST), 60)
 
     def wait_remote(self, topic, partition=0):
         """Waits until the leader has no record on its disk."""

@@ -157,6 +157,8 @@ pub struct Tiered {
     pub tier_id: u64,
     /// The bucket has the records below this offset. With `OFFSET_MOVED_TO_TIERED_STORAGE`, the follower starts here.
     pub offset: i64,
+    /// The bucket has lost records below this offset, and none from here on. `None` if the leader does not know yet.
+    pub lost_end_offset: Option<i64>,
 }
 
 impl Tiered {
@@ -164,7 +166,11 @@ impl Tiered {
 
     /// Reads the content of the tagged field.
     pub fn read(field: &mut Reader) -> Result<Self, WireError> {
-        Ok(Self { tier_id: field.i64()?.cast_unsigned(), offset: field.i64()? })
+        Ok(Self {
+            tier_id: field.i64()?.cast_unsigned(),
+            offset: field.i64()?,
+            lost_end_offset: Some(field.i64()?).filter(|offset| *offset >= 0),
+        })
     }
 }
 
@@ -404,9 +410,10 @@ fn put_partition_tags(out: &mut impl Sink, partition: &PartitionData) {
     }
     if let Some(tiered) = partition.tiered {
         out.varint(Tiered::TAG as usize);
-        out.varint(8 + 8);
+        out.varint(8 + 8 + 8);
         out.i64(tiered.tier_id.cast_signed());
         out.i64(tiered.offset);
+        out.i64(tiered.lost_end_offset.unwrap_or(-1));
     }
 }
 

@@ -18,6 +18,7 @@ impl ReplicaFetcher {
         if state.tier.id != Some(tiered.tier_id) {
             return false;
         }
+        state.tier.lost_end_offset = tiered.lost_end_offset.or(state.tier.lost_end_offset);
         let epoch = state.leader_epoch();
         if fetched.error == ErrorCode::OffsetMovedToTieredStorage {
             return self.skip_remote_records(replica, &mut state, fetched, tiered);

@@ -224,7 +224,7 @@ impl ReplicaState {
                     ..offsets
                 });
             }
-            tiered = log.tier_id().map(|tier_id| Tiered { tier_id, offset: log.tiered_end_offset() });
+            tiered = log.tier_id().map(|tier_id| self.tier.describe(tier_id, log.tiered_end_offset()));
             let fetch = FollowerFetch {
                 broker,
                 broker_epoch: epoch,

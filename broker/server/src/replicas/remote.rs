@@ -26,6 +26,9 @@ pub struct TierState {
     /// Uploads are behind and the volume is filling up, so a mirror must wait.
     pub is_backlogged: bool,
     pub hold: ComparisonHold,
+    /// The bucket has lost records below this offset, and none from here on. It outlasts a change of leader. After a
+    /// start it is `None`, until a leader has read the manifest.
+    pub lost_end_offset: Option<Offset>,
     /// The steps by which a follower skips the records in the bucket.
     pub rebuild: Option<Box<Rebuild>>,
 }
@@ -103,14 +106,29 @@ pub trait RemoteTier: std::fmt::Debug + Send + Sync {
 }
 
 impl TierState {
+    /// True if `log` may have the last copy of records that the bucket has lost.
+    pub fn has_lost_records(&self, log: &Log) -> bool {
+        self.lost_end_offset.is_some_and(|lost_end| log.local_start_offset() < lost_end)
+    }
+
+    /// True if the bucket's copies can stand in for the uploaded records of `log`. A log shrinks only from its front,
+    /// so one lost record keeps all later ones.
+    pub fn may_offload(&self, log: &Log) -> bool {
+        self.lost_end_offset.is_some() && !self.has_lost_records(log)
+    }
+
+    pub(super) const fn describe(&self, tier_id: u64, offset: Offset) -> Tiered {
+        Tiered { tier_id, offset, lost_end_offset: self.lost_end_offset }
+    }
+
     /// The offset at which a follower must restart its log instead of fetching.
     pub(super) fn restart_offset(&self, log: &Log, request: &ReadRequest) -> Option<Tiered> {
         let tier_id = log.tier_id()?;
-        let skips_uploaded = self.relies_on_bucket && self.has_working_bucket;
+        let skips_uploaded = self.relies_on_bucket && self.has_working_bucket && self.may_offload(log);
         let offset = if skips_uploaded { log.tiered_end_offset() } else { log.local_start_offset() };
         let is_new = request.last_fetched_epoch.is_none();
         let skipped = log.log_start_offset()..if is_new { offset } else { log.local_start_offset() };
-        skipped.contains(&request.fetch_offset).then_some(Tiered { tier_id, offset })
+        skipped.contains(&request.fetch_offset).then_some(self.describe(tier_id, offset))
     }
 }
 

@@ -189,14 +189,11 @@ impl Tier {
         {
             return log.clone();
         }
-        let folder = Folder::new(
-            self.bucket.clone(),
-            self.broker.metadata.image().bucket_root(),
-            replica.id,
-            stamp.tier_id,
-        );
-        let log =
-            Arc::new(RemoteLog::new(replica.clone(), stamp, self.next_serial.fetch_add(1, Relaxed), folder));
+        let image = self.broker.metadata.image();
+        let folder = Folder::new(self.bucket.clone(), image.bucket_root(), replica.id, stamp.tier_id);
+        let first_claim = image.bucket_claim().map_or(0, |claim| claim.number);
+        let serial = self.next_serial.fetch_add(1, Relaxed);
+        let log = Arc::new(RemoteLog::new(replica.clone(), stamp, serial, folder, first_claim));
         logs.insert(replica.id, log.clone());
         log
     }

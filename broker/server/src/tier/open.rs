@@ -36,7 +36,7 @@ impl Tier {
             reconcile::fit(&mut manifest, &local, matching_end, is_same_owner, self.pages(log)).await?;
         attach(log.clone(), &manifest, local.clone(), start_offset).await?;
         raise_log_start(log, start_offset).await?;
-        let is_forced = self.is_forced_over(manifest.author, owner);
+        let is_forced = self.is_forced_over(log, &manifest, owner);
         // Otherwise an administrator may still put a lost manifest back.
         if let Some(owner) = owner.filter(|_| is_forced)
             && reconcile::gap(&manifest, start_offset, local.local_start_offset).is_some()
@@ -51,8 +51,6 @@ impl Tier {
                 rand::random(),
                 timestamp.unwrap_or(now),
             );
-            // The collection reports the missing object.
-            manifest.collected_at = 0;
         }
         reconcile::check_coverage(&manifest, start_offset, local.local_start_offset)?;
 
@@ -82,11 +80,15 @@ impl Tier {
         Ok(Some(writer))
     }
 
-    /// True if an administrator has agreed that this owner's logs overrule the manifests of `author`.
-    fn is_forced_over(&self, author: Author, owner: Option<u32>) -> bool {
+    /// True if an administrator has agreed that this owner's logs overrule `manifest`.
+    fn is_forced_over(&self, log: &RemoteLog, manifest: &Manifest, owner: Option<u32>) -> bool {
+        // An empty folder has no author. The agreement does not cover one that was lost after the takeover.
+        let written_owner = log.status.lock().written.as_ref().map_or(0, |written| written.author.owner);
+        let last_owner =
+            if manifest.number == 0 { log.first_claim.max(written_owner) } else { manifest.author.owner };
         let image = self.broker.metadata.image();
         let claim = image.valid_bucket_claim().filter(|claim| Some(claim.number) == owner);
-        claim.is_some_and(|claim| claim.is_forced && author.owner < claim.number)
+        claim.is_some_and(|claim| claim.is_forced && last_owner < claim.number)
     }
 }
 

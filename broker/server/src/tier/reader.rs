@@ -38,7 +38,10 @@ pub(super) enum ReadStage {
 impl RemoteLog {
     pub fn note_damage(&self, offset: Offset, damage: &TierError) {
         let mut status = self.status.lock();
-        if status.unreadable.as_ref().is_none_or(|(known, _)| offset < *known) {
+        // After a partial repair, the same offset has another description.
+        let is_news =
+            |(known, text): &(Offset, TierError)| offset < *known || offset == *known && damage != text;
+        if status.unreadable.as_ref().is_none_or(is_news) {
             tracing::error!(replica = %self.replica, error = %damage, "the bucket has lost records");
             status.unreadable = Some((offset, damage.clone()));
         }

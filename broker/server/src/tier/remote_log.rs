@@ -1,5 +1,6 @@
 //! The state of one replica's records in the bucket, for as long as the replica keeps its stamp.
 
+use super::access::Rights;
 use super::reader::ReadStage;
 use super::{Failure, Tier};
 use crate::replicas::partition::ReplicaState;
@@ -25,6 +26,8 @@ pub(super) struct RemoteLog {
     /// Identifies this log in the cache.
     pub serial: u64,
     pub folder: Folder,
+    /// The number of the cluster's claim when the replica got its stamp, or 0.
+    pub first_claim: u32,
     /// The part of a recent manifest that belongs to the replica's log.
     view: Mutex<Option<Arc<Manifest>>>,
     /// Held while a reader renews the view.
@@ -44,6 +47,10 @@ pub(super) struct Status {
     pub led: Option<TieredPartition>,
     /// The leader has compared its log with the manifest.
     pub is_open: bool,
+    /// The last manifest that the leader has written.
+    pub written: Option<Arc<Manifest>>,
+    /// The bucket may no longer be as `written` says, until a collection has shown it.
+    pub is_in_doubt: bool,
     pub next_round_ms: u64,
     pub next_offload_ms: u64,
     pub retry_ms: u64,
@@ -54,6 +61,8 @@ pub(super) struct Status {
     pub unreadable: Option<(Offset, TierError)>,
     /// The damage that the last garbage collection has found.
     pub missing: Option<TierError>,
+    /// Describes the records that a follower keeps because the bucket may lack some of them.
+    pub kept: Option<TierError>,
     pub next_collection_ms: u64,
     pub local_bytes: Option<u64>,
     /// The log end offset at which the partition became under-replicated, or has stopped below its minimum ISR.
@@ -64,6 +73,15 @@ pub(super) struct Status {
 }
 
 impl Status {
+    /// True if the owner that has written the leader's manifest has disappeared from the bucket, or has been renewed.
+    pub fn has_lost_owner(&self, rights: Rights) -> bool {
+        self.written.as_ref().is_some_and(|written| match rights {
+            Rights::Unknown => true,
+            Rights::ReadOnly(_) => false,
+            Rights::Owner(number) => number != written.author.owner,
+        })
+    }
+
     pub fn damage(&self) -> Option<&TierError> {
         let of_job = self
             .failure
@@ -71,7 +89,8 @@ impl Status {
             .as_ref()
             .map(|(_, error)| error)
             .filter(|error| matches!(error, TierError::Damaged(_)));
-        self.unreadable.as_ref().map(|(_, error)| error).or(self.missing.as_ref()).or(of_job)
+        let of_read = self.unreadable.as_ref().map(|(_, error)| error);
+        of_read.or(self.missing.as_ref()).or(of_job).or(self.kept.as_ref())
     }
 }
 
@@ -101,12 +120,13 @@ impl Backlog {
 }
 
 impl RemoteLog {
-    pub fn new(replica: Arc<Partition>, stamp: Stamp, serial: u64, folder: Folder) -> Self {
+    pub fn new(replica: Arc<Partition>, stamp: Stamp, serial: u64, folder: Folder, first_claim: u32) -> Self {
         Self {
             replica,
             stamp,
             serial,
             folder,
+            first_claim,
             view: Mutex::default(),
             renewing: tokio::sync::Mutex::default(),
             next_start_check_ms: tokio::sync::Mutex::default(),
@@ -145,6 +165,14 @@ impl RemoteLog {
         })
     }
 
+    /// Makes every replica that has a record below `end_offset` keep its log, until the leader publishes a manifest.
+    pub fn report_loss(&self, end_offset: Offset) -> Result<(), TierError> {
+        let mut state = self.lock()?;
+        state.tier.lost_end_offset = state.tier.lost_end_offset.max(Some(end_offset));
+        state.followers.wake_all();
+        Ok(())
+    }
+
     pub fn view(&self) -> Option<Arc<Manifest>> {
         self.view.lock().clone()
     }
@@ -161,6 +189,16 @@ impl Tier {
     /// Reads the latest manifest, without the uploads of rival owners and the records that a mirror has made void.
     pub(super) async fn load_manifest(&self, log: &RemoteLog) -> Result<Manifest, TierError> {
         let mut manifest = Manifest::load(&log.folder).await?;
+        let written = log.status.lock().written.clone();
+        // No earlier author can write after a claim. Such a manifest was lost, and has been put back too late.
+        if let Some(own) = written
+            && manifest.author < own.author
+            && manifest.number >= own.number
+        {
+            let number = manifest.number;
+            manifest = Manifest::clone(&own);
+            manifest.number = number;
+        }
         let is_rival = |author: Author| self.broker.metadata.image().is_rival_owner(author.owner);
         // An owner's first manifest removes the objects of its rivals, so only a rival's manifest has any.
         if is_rival(manifest.author)

@@ -200,7 +200,14 @@ impl Tier {
         let pending_bytes = local.estimated_bytes_from(local.tiered_end_offset());
         let grown_bytes =
             status.local_bytes.replace(local_bytes).map_or(0, |before| local_bytes.saturating_sub(before));
-        volume.count_log(grown_bytes, local_bytes - pending_bytes);
+        if status.has_lost_owner(rights) && !status.is_in_doubt {
+            status.is_in_doubt = true;
+            status.next_collection_ms = 0;
+            state.tier.lost_end_offset = Some(Offset::MAX);
+            state.followers.wake_all();
+        }
+        let has_lost_records = state.tier.has_lost_records(&local);
+        volume.count_log(grown_bytes, if has_lost_records { 0 } else { local_bytes - pending_bytes });
         let stable_offset = local.last_stable_offset(state.high_watermark());
         let ready_bytes = pending_bytes.saturating_sub(local.estimated_bytes_from(stable_offset));
         if has_current_metadata {
@@ -211,6 +218,12 @@ impl Tier {
         state.tier.is_backlogged =
             volume.is_tight() && settings.uploads && ready_bytes > self.settings.object_bytes;
         status.led = self.describe_led(replica, state, &local, &mut status, remote_bytes);
+        status.kept = (has_lost_records && status.led.is_none()).then(|| {
+            TierError::Damaged(format!(
+                "this follower keeps its records from offset {} on, because the bucket may lack some of them",
+                local.local_start_offset()
+            ))
+        });
 
         let is_round = now_ms >= status.next_round_ms;
         let task = if state.tier.must_resume {
@@ -281,6 +294,7 @@ impl Tier {
                 return;
             }
             let Ok(mut local) = state.log() else { return };
+            let end_offset = if state.tier.may_offload(&local) { end_offset } else { 0 };
             (local.offload(retention, end_offset, now.wall_ms), local.size_bytes())
         };
         if let Err(error) = offloaded

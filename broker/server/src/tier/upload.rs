@@ -23,6 +23,8 @@ use tokio::task::JoinSet;
 const OBJECTS_PER_MANIFEST: usize = 8;
 /// Each slice holds a segment open.
 const MAX_SLICES: usize = 32;
+/// The copies of a higher page would not fit into a manifest.
+const MAX_REPAIRED_LEVEL: u32 = 2;
 
 /// The records of the next object, as located under the replica's lock.
 struct Source {
@@ -87,8 +89,8 @@ impl Tier {
         Ok(is_wanted.then_some(source))
     }
 
-    /// Uploads the records of the object `lost` again. Returns verified objects with the same offsets, or `None` if the
-    /// local log does not have all those records.
+    /// Uploads the records of the object or page `lost` again, as far as the local log has them. Returns entries with
+    /// the same offsets, or `None` if nothing could be saved.
     pub(super) async fn upload_again(
         self: &Arc<Self>,
         log: &Arc<RemoteLog>,
@@ -96,11 +98,13 @@ impl Tier {
         lost: &Entry,
     ) -> Result<Option<Vec<Entry>>, TierError> {
         let local = log.local()?;
-        let mut offsets = lost.base_offset.max(local.start_offset)..lost.end_offset;
-        if offsets.start < local.local_start_offset || offsets.is_empty() {
+        let mut offsets = lost.base_offset.max(local.local_start_offset)..lost.end_offset;
+        if offsets.is_empty() || lost.level > MAX_REPAIRED_LEVEL {
             return Ok(None);
         }
-        let mut producers = self.producers_at(log, manifest, lost.base_offset).await?;
+        let is_partial = offsets.start > lost.base_offset.max(local.start_offset);
+        let base_offset = if is_partial { offsets.start } else { lost.base_offset };
+        let mut producers = self.producers_at(log, manifest, base_offset).await?;
         let mut copies: Vec<Entry> = Vec::new();
         while !offsets.is_empty() {
             let mut source = self.locate(log, offsets.clone()).await?;
@@ -108,7 +112,7 @@ impl Tier {
                 return Ok(None);
             }
             // The records below the log start offset become a gap in the first copy.
-            source.base_offset = copies.last().map_or(lost.base_offset, |last| last.end_offset);
+            source.base_offset = copies.last().map_or(base_offset, |last| last.end_offset);
             let memory = self.admit(&source).await?;
             let (object, states) = self.build(source, manifest.author, producers).await?;
             producers = states;
@@ -116,6 +120,9 @@ impl Tier {
             let retained_since = object.entry.retained_since.min(lost.retained_since);
             copies.push(Entry { retained_since, ..object.entry });
             self.clone().transfer(log.clone(), object, memory).await?;
+        }
+        if is_partial {
+            copies.insert(0, lost.before(&copies));
         }
         Ok(Some(copies))
     }

@@ -91,6 +91,9 @@ pub struct Manifest {
     /// The time of the last garbage collection that found every object.
     #[prost(int64, tag = "8")]
     pub collected_at: TimestampMs,
+    /// The end of the last object or page that is known to be missing or damaged, or 0.
+    #[prost(int64, tag = "9")]
+    pub lost_end_offset: Offset,
 }
 
 impl Manifest {
@@ -141,7 +144,7 @@ impl Manifest {
             }
         };
         let is_ordered = self.epochs.is_sorted_by(|a, b| a.epoch < b.epoch && a.offset < b.offset);
-        self.start_offset >= 0 && is_covered && is_ordered
+        self.start_offset >= 0 && self.lost_end_offset >= 0 && is_covered && is_ordered
     }
 
     #[must_use]
@@ -207,7 +210,7 @@ impl Manifest {
         Ok(())
     }
 
-    /// Lists `copies` in the place of the object `lost`, whose offsets they must cover. The pages above that object are
+    /// Lists `copies` in the place of the object or page `lost`, whose offsets they must cover. The pages above it are
     /// dissolved, and are left to the garbage collection. After an error, the manifest must be discarded.
     pub async fn replace(
         &mut self,
@@ -219,10 +222,12 @@ impl Manifest {
         loop {
             let index = self.entries.partition_point(|entry| entry.end_offset <= lost.base_offset);
             let entry = self.entries[index];
-            if entry.level == 0 {
-                assert_eq!(entry, *lost, "only a listed object can be replaced");
+            if entry == *lost {
                 self.entries.splice(index..=index, copies);
                 return Ok(());
+            }
+            if entry.level <= lost.level {
+                return Err(TierError::unavailable("another repair has replaced the object"));
             }
             let children = pages.children(&entry).await?;
             self.entries.splice(index..=index, children.iter().copied());

@@ -46,14 +46,25 @@ pub struct Pages<'a> {
 }
 
 impl Pages<'_> {
+    /// The entries of a page, if they are known without a request.
+    #[must_use]
+    pub fn cached_children(self, page: &Entry) -> Option<Arc<[Entry]>> {
+        self.cache.get(page)
+    }
+
     pub async fn children(self, page: &Entry) -> Result<Arc<[Entry]>, TierError> {
         assert!(page.level > 0, "only a page has children");
-        if let Some(children) = self.cache.get(page) {
+        if let Some(children) = self.cached_children(page) {
             return Ok(children);
         }
         let name = self.folder.object(page);
         let loaded = frame::load(&*self.folder.bucket, &name, MAX_PAGE_BYTES).await;
-        let Page { entries } = loaded.map_err(|error| page.explain(error))?;
+        let Page { mut entries } = loaded.map_err(|error| page.explain(error))?;
+        // The end of the page may have been replaced while the page was lost.
+        entries.retain(|child| child.base_offset < page.end_offset);
+        if let Some(last) = entries.last_mut() {
+            last.end_offset = last.end_offset.min(page.end_offset);
+        }
         let descends = entries.iter().all(|child| child.level < page.level);
         if !descends || !is_chain(&entries, page.base_offset, page.end_offset) {
             return Err(page.explain(TierError::damaged(&name, "is not the page that its manifest names")));
@@ -122,6 +133,15 @@ impl Pages<'_> {
 }
 
 impl Entry {
+    /// The part of this entry that remains if `copies` replace its end.
+    #[must_use]
+    pub fn before(&self, copies: &[Self]) -> Self {
+        let end_offset = copies.first().map_or(self.end_offset, |first| first.base_offset);
+        // The size of an object also says where its footer begins.
+        let copied_bytes = if self.level == 0 { 0 } else { copies.iter().map(|copy| copy.data_bytes).sum() };
+        Self { end_offset, data_bytes: self.data_bytes.saturating_sub(copied_bytes), ..*self }
+    }
+
     /// Adds the affected offsets to the description of damage.
     #[must_use]
     pub fn explain(&self, error: TierError) -> TierError {

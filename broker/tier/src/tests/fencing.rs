@@ -68,9 +68,9 @@ fn only_the_current_leader_collects_and_it_names_what_is_missing() {
     let current = append(&place, claim(&place, 1, 2).unwrap(), 3).unwrap();
     assert_eq!(run(inventory(&deposed, 0, place.pages())), Err(TierError::Fenced));
     let found = run(inventory(&current, 0, place.pages())).unwrap();
-    assert_eq!((found.garbage, found.damage), (vec![orphan], None));
+    assert_eq!((found.garbage, found.loss.damage), (vec![orphan], None));
 
     place.bucket.objects.lock().remove(&place.folder.object(&current.manifest().entries[1]));
-    let damage = run(inventory(&current, 0, place.pages())).unwrap().damage.unwrap();
+    let damage = run(inventory(&current, 0, place.pages())).unwrap().loss.damage.unwrap();
     assert!(damage.to_string().starts_with("offsets 10 to 19 cannot be read"), "{damage}");
 }

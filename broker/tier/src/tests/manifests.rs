@@ -1,6 +1,8 @@
 use super::*;
+use crate::collect::inventory;
 use crate::frame;
 use crate::manifest::Retention;
+use crate::writer::Writer;
 use proptest::prelude::*;
 use std::ops::RangeFrom;
 
@@ -98,6 +100,44 @@ fn an_object_is_replaced_at_any_depth() {
         assert!(manifest.is_consistent());
         assert_eq!(objects(&place, &manifest), model);
     }
+}
+
+#[test]
+fn a_lost_page_is_replaced_in_part_and_can_still_come_back() {
+    let place = Place::new();
+    let mut manifest = Manifest::default();
+    let mut ids = 0..;
+    let model = grow(&place, &mut manifest, &mut ids, 128);
+    let page = manifest.entries[64];
+    assert_eq!((page.level, page.base_offset, page.end_offset), (1, 640, 1_280));
+    let copy = Entry { id: 999, base_offset: 655, data_bytes: 6_250, level: 0, ..page };
+    run(manifest.replace(&page, vec![page.before(&[copy]), copy], place.pages())).unwrap();
+    assert_eq!(manifest.data_bytes(), 12_800);
+    assert_eq!(objects(&place, &manifest)[64..], [model[64], Entry { end_offset: 655, ..model[65] }, copy]);
+
+    let again = run(manifest.replace(&model[100], vec![model[100]], place.pages()));
+    assert!(matches!(again, Err(TierError::Unavailable(_))), "{again:?}");
+}
+
+#[test]
+fn an_inventory_looks_beyond_a_lost_page_and_takes_nothing_for_garbage() {
+    let place = Place::new();
+    let writer = run(Writer::claim(&place.folder, &Manifest::default(), Author::default(), || 0)).unwrap();
+    let mut manifest = Manifest::clone(writer.manifest());
+    let model = grow(&place, &mut manifest, &mut (0..), 140);
+    let page = manifest.entries[64];
+    let writer = run(writer.commit(manifest, || 0)).unwrap();
+    for entry in model.iter().filter(|entry| ![model[3], model[130]].contains(entry)) {
+        run(place.folder.create_object(entry, Vec::new())).unwrap();
+    }
+    place.bucket.objects.lock().remove(&place.folder.object(&page));
+
+    let pages = Pages { folder: &place.folder, cache: &PageCache::default() };
+    let found = run(inventory(&writer, 1_000, pages)).unwrap();
+    assert_eq!(found.garbage, [""; 0]);
+    assert_eq!((found.loss.end_offset, found.loss.repairable), (1_310, vec![page, model[130]]));
+    let damage = found.loss.damage.unwrap().to_string();
+    assert!(damage.starts_with("offsets 30 to 39 cannot be read"), "{damage}");
 }
 
 #[test]

@@ -34,6 +34,9 @@ impl ReplicaApplier {
         if state.tier.id != earlier_tier_id || !is_same_epoch {
             state.tier.rebuild = None;
         }
+        if state.tier.id != earlier_tier_id {
+            state.tier.lost_end_offset = None;
+        }
         let Ok(mut log) = lock_log(&state.log) else { return };
         let has_ended = log.tier_id().is_some_and(|tier_id| image.has_tier_ended(topic_id, tier_id));
         // The removal of a replica raises the leader epoch. Without one, this replica was part of the comparison. It

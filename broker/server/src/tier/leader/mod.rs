@@ -4,6 +4,7 @@
 //! log start offset, the manifest, and then the objects. A crash can thus leave an extra object, but no missing one.
 
 mod collection;
+mod repair;
 
 use super::remote_log::RemoteLog;
 use super::{Tier, blocking};
@@ -45,7 +46,12 @@ impl Tier {
         let owner = self.rights().owner();
         writer.take_if(|writer| Some(writer.manifest().author.owner) != owner);
         if writer.is_none() {
-            *writer = self.open(log, self.load_manifest(log).await?, owner).await?;
+            let opened = async { self.open(log, self.load_manifest(log).await?, owner).await }.await;
+            // Without a usable manifest, no record counts as uploaded, whatever earlier leaders have said.
+            if owner.is_some() && matches!(opened, Err(TierError::Damaged(_))) {
+                log.report_loss(Offset::MAX)?;
+            }
+            *writer = opened?;
         }
         if owner.is_none() {
             return Ok(());
@@ -59,8 +65,14 @@ impl Tier {
 /// Readers must know the manifest before any replica deletes local records because of it.
 pub(super) fn publish(log: &RemoteLog, manifest: &Arc<Manifest>) -> Result<(), TierError> {
     log.set_view(manifest.clone());
-    log.with_log(|_, local| local.set_tiered_end_offset(manifest.end_offset))?;
-    log.lock()?.followers.wake_all();
+    let mut state = log.lock()?;
+    state.log().map_err(TierError::unavailable)?.set_tiered_end_offset(manifest.end_offset);
+    let mut status = log.status.lock();
+    status.written = Some(manifest.clone());
+    state.tier.lost_end_offset =
+        Some(if status.is_in_doubt { Offset::MAX } else { manifest.lost_end_offset });
+    drop(status);
+    state.followers.wake_all();
     Ok(())
 }
 

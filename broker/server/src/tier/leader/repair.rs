@@ -1,0 +1,107 @@
+//! Writes again what the bucket has lost and the leader still has.
+//!
+//! The manifest records how far the loss reaches before anything is repaired. Every replica with such a record then
+//! keeps its log, under this leader and later ones, until a collection finds nothing lost there any more.
+
+use super::{Duties, Leader, publish};
+use ottla_tier::TierError;
+use ottla_tier::collect::Loss;
+use ottla_tier::manifest::{Entry, Manifest};
+use ottla_types::Offset;
+
+impl Leader<'_> {
+    /// Runs if the writer's manifest is not the latest in the bucket. Usually, a later leader is the cause.
+    pub(super) async fn repair_manifest(&mut self) -> Result<(), TierError> {
+        if !self.writer.as_ref().ok_or(TierError::Fenced)?.is_lost().await? {
+            return Err(TierError::Fenced);
+        }
+        // A later owner may have deleted the topic.
+        self.tier.check_ownership().await?;
+        self.commit(Manifest::clone(&*self.manifest()?)).await?;
+        tracing::warn!(replica = %self.log.replica, "the bucket had lost the latest manifest, which was written again");
+        self.collect_again();
+        Ok(())
+    }
+
+    /// Deals with the `loss` that a listing has found, and with the objects that exist but cannot be read.
+    pub(super) async fn repair(&mut self, mut loss: Loss, duties: Duties) -> Result<(), TierError> {
+        for damaged in self.damaged_objects(loss.end_offset).await? {
+            loss.end_offset = loss.end_offset.max(damaged.end_offset);
+            if !loss.repairable.contains(&damaged) {
+                loss.repairable.push(damaged);
+            }
+        }
+        self.record_loss(loss.end_offset).await?;
+        if duties.may_upload {
+            for lost in loss.repairable {
+                self.repair_entry(lost).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The object that a read has found damaged, and the last one of the recorded loss if that is still damaged.
+    async fn damaged_objects(&self, missing_end_offset: Offset) -> Result<Vec<Entry>, TierError> {
+        let mut damaged = Vec::new();
+        let lost_end_offset = self.manifest()?.lost_end_offset;
+        // An earlier leader may have met damage that no listing shows, and that this leader's readers never will.
+        if lost_end_offset > missing_end_offset
+            && let Some(last) = self.object_at(lost_end_offset - 1).await?
+        {
+            match self.log.folder.download(&last).finish().await {
+                Err(damage @ TierError::Damaged(_)) => {
+                    self.log.note_damage(lost_end_offset - 1, &damage);
+                    damaged.push(last);
+                }
+                verified => drop(verified?),
+            }
+        }
+        let unreadable_offset = self.log.status.lock().unreadable.as_ref().map(|(offset, _)| *offset);
+        if let Some(offset) = unreadable_offset {
+            damaged.extend(self.object_at(offset).await?);
+        }
+        Ok(damaged)
+    }
+
+    /// Returns `None` within a damaged page, which the listing reports.
+    async fn object_at(&self, offset: Offset) -> Result<Option<Entry>, TierError> {
+        match self.tier.pages(self.log).object_at(&*self.manifest()?, offset).await {
+            Err(TierError::Damaged(_)) => Ok(None),
+            found => found,
+        }
+    }
+
+    async fn record_loss(&mut self, end_offset: Offset) -> Result<(), TierError> {
+        let mut manifest = Manifest::clone(&*self.manifest()?);
+        if manifest.lost_end_offset != end_offset {
+            // The bucket may refuse the write.
+            self.log.report_loss(end_offset)?;
+            manifest.lost_end_offset = end_offset;
+            self.commit(manifest).await?;
+        }
+        self.log.status.lock().is_in_doubt = false;
+        publish(self.log, &self.manifest()?)
+    }
+
+    async fn repair_entry(&mut self, lost: Entry) -> Result<(), TierError> {
+        let mut manifest = Manifest::clone(&*self.manifest()?);
+        if !manifest.has_room_for_repairs() {
+            return Ok(());
+        }
+        let pages = self.tier.pages(self.log);
+        let copies = match pages.cached_children(&lost) {
+            Some(children) => Some(children.to_vec()),
+            None => self.tier.upload_again(self.log, &manifest, &lost).await?,
+        };
+        let Some(copies) = copies else { return Ok(()) };
+        // After a partial repair, the first entry is what remains lost.
+        let still_lost = copies.first().filter(|first| first.id == lost.id);
+        let offsets = still_lost.map_or(lost.base_offset, |first| first.end_offset)..lost.end_offset;
+        manifest.replace(&lost, copies, pages).await?;
+        self.commit(manifest).await?;
+        tracing::warn!(replica = %self.log.replica, ?offsets, "records that the bucket had lost were uploaded again");
+        self.log.status.lock().unreadable.take_if(|(offset, _)| offsets.contains(offset));
+        self.collect_again();
+        Ok(())
+    }
+}

@@ -1,0 +1,156 @@
+"""Replicas that have the last copy of what the bucket has lost."""
+
+import shutil
+
+import pytest
+
+from harness import partitions as at
+from harness.tiers import EARLIEST_LOCAL, KEEPING, MARKS, UPLOADING, numbered
+from harness.waiting import eventually
+from harness.wire import fetch
+
+pytestmark = MARKS
+
+
+def first_local_offsets(cluster, topic="t"):
+    return [int(broker.segments(topic)[0].stem) for broker in cluster.brokers.values()]
+
+
+def count_keepers(cluster, offset):
+    """A follower learns of a loss with its next fetch."""
+    return cluster.problems().count(f"this follower keeps its records from offset {offset} on")
+
+
+def run_local_retention(cluster):
+    """Ends when every broker has emptied another topic, after it has applied the same limit to `t`."""
+    at.configure(cluster, "t", {"local.retention.ms": 200})
+    cluster.topic("witness")
+    for end in (1, 2):
+        at.write(cluster, "witness", "a")
+        eventually(lambda end=end: first_local_offsets(cluster, "witness") == [end] * 3)
+
+
+def lose_folder(folder):
+    shutil.rmtree(folder)
+
+
+def lose_manifests(folder):
+    shutil.rmtree(folder / "manifests")
+
+
+def damage_latest_manifest(folder):
+    max((folder / "manifests").iterdir()).write_bytes(b"damaged")
+
+
+@pytest.mark.parametrize("lose", [lose_folder, lose_manifests, damage_latest_manifest])
+def test_no_replica_deletes_records_while_the_leader_has_no_manifest(start_tiered, bucket_dir, tmp_path, lose):
+    cluster = start_tiered(bucket_dir.settings() | UPLOADING, 3)
+    cluster.topic("t", on=[1, 2, 3])
+    at.write(cluster, "t", numbered(0, 3))
+    eventually(lambda: first_local_offsets(cluster) == [3, 3, 3])
+    at.configure(cluster, "t", KEEPING)
+    at.write(cluster, "t", numbered(3, 9))
+    cluster.wait_uploaded("t")
+    folder = bucket_dir.files("/manifests/")[0].parents[1]
+    shutil.copytree(folder, tmp_path / "saved")
+    lose(folder)
+    at.elect(cluster, "t", 2)
+    cluster.wait_problem("broker 2 has found damage")
+    eventually(lambda: count_keepers(cluster, 3) == 2, 60, pause=0.3)
+    run_local_retention(cluster)
+    assert first_local_offsets(cluster) == [3, 3, 3]
+
+    shutil.copytree(tmp_path / "saved", folder, dirs_exist_ok=True)
+    eventually(lambda: first_local_offsets(cluster) == [9, 9, 9])
+    assert cluster.values("t") == numbered(0, 9)
+    cluster.wait_healthy()
+
+
+def test_a_takeover_of_an_emptied_bucket_deletes_nothing_before_it_is_uploaded_again(
+    start_tiered, bucket, proxied, bucket_proxy
+):
+    cluster = start_tiered(proxied | UPLOADING, 3)
+    cluster.topic("t", KEEPING)
+    at.write(cluster, "t", numbered(0, 9))
+    cluster.wait_uploaded("t")
+    [folder] = {name.split("/objects/")[0] for name in bucket.names("/objects/")}
+    for name in bucket.names():
+        bucket.server.client.remove_object(bucket_name=bucket.name, object_name=name)
+    cluster.wait_problem("the bucket lacks this cluster's objects")
+    eventually(lambda: count_keepers(cluster, 0) == 2, 60, pause=0.3)
+    at.configure(cluster, "t", {"local.retention.ms": 200})
+    with bucket_proxy.holding(lambda request: request.command == "PUT" and f"{folder}/manifests" in request.path):
+        cluster.run("cluster take-over --execute --force")
+        run_local_retention(cluster)
+        assert first_local_offsets(cluster) == [0, 0, 0]
+    eventually(lambda: first_local_offsets(cluster) == [9, 9, 9], 60)
+    assert cluster.values("t") == numbered(0, 9)
+    cluster.wait_healthy()
+
+
+def remove(path):
+    path.unlink()
+
+
+def change_a_record(path):
+    path.write_bytes(path.read_bytes().replace(b"...", b"!!!", 1))
+
+
+@pytest.fixture(params=[remove, change_a_record])
+def damaged(request, start_tiered, bucket_dir):
+    """The bucket has lost the offsets 3 to 5. Brokers 1 and 2 have them, but broker 3 leads."""
+    cluster = start_tiered(bucket_dir.settings() | UPLOADING, 3)
+    cluster.topic("t", KEEPING | {"min.insync.replicas": 1, "remote.storage.enable": "false"}, on=[1, 2])
+    at.write(cluster, "t", numbered(0, 9))
+    at.configure(cluster, "t", {"remote.storage.enable": "true"})
+    cluster.wait_uploaded("t")
+    cluster.move("t", [1, 2, 3])
+    at.elect(cluster, "t", 3)
+    assert first_local_offsets(cluster) == [0, 0, 9]
+    request.param(bucket_dir.files("/objects/")[1])
+
+    def is_kept_by_both():
+        with cluster.brokers[3].wire() as wire:
+            fetch(wire, "t", 3)
+        return count_keepers(cluster, 0) == 2
+
+    eventually(is_kept_by_both, 60, pause=0.3)
+    return cluster
+
+
+def test_followers_keep_lost_records_until_one_of_them_leads(damaged):
+    run_local_retention(damaged)
+    assert first_local_offsets(damaged) == [0, 0, 9]
+    at.elect(damaged, "t", 1)
+    eventually(lambda: first_local_offsets(damaged) == [9, 9, 9])
+    assert damaged.values("t") == numbered(0, 9)
+    damaged.wait_healthy()
+
+
+def test_a_restart_of_all_brokers_does_not_end_the_keeping(damaged):
+    # With this setting, a follower that leads for a moment cannot repair the bucket.
+    at.configure(damaged, "t", {"remote.log.copy.disable": "true"})
+    for broker in damaged.brokers.values():
+        broker.kill()
+    damaged.start()
+    at.elect(damaged, "t", 3)
+    at.configure(damaged, "t", {"remote.log.copy.disable": "false"})
+    run_local_retention(damaged)
+    assert first_local_offsets(damaged) == [0, 0, 9]
+
+
+def test_deleting_the_lost_records_ends_the_keeping(damaged):
+    at.configure(damaged, "t", {"local.retention.ms": 200})
+    assert at.delete_records(damaged, "t", 6) == "NONE"
+    eventually(lambda: first_local_offsets(damaged) == [9, 9, 9])
+    assert damaged.values("t") == numbered(6, 9)
+    damaged.wait_healthy()
+
+
+def test_a_move_sets_the_last_copies_aside(damaged):
+    data_dir = damaged.brokers[1].partition_dir("t").parent
+    kept_bytes = damaged.local_bytes(1, "t")
+    damaged.move("t", [3])
+    [stray] = eventually(lambda: list(data_dir.glob("t-0.*-stray")))
+    assert sum(path.stat().st_size for path in stray.glob("*.log")) == kept_bytes
+    assert damaged.offset("t", EARLIEST_LOCAL) == 9
