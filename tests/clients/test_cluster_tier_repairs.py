@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from harness import partitions as at
-from harness.tiers import EARLIEST_LOCAL, EARLIEST_PENDING, KEEPING, MARKS, UPLOADING, numbered
+from harness.tiers import EARLIEST_LOCAL, EARLIEST_PENDING, KEEPING, MARKS, UPLOADING, numbered, wait_for_backups
 from harness.transactions import ABORT, COMMIT, Client
 from harness.waiting import eventually
 from harness.wire import fetch
@@ -170,6 +170,22 @@ def test_manifests_that_come_back_after_a_repair_hide_no_later_record(start_tier
     restart(cluster)
     assert cluster.values("t") == numbered(0, 11)
     cluster.wait_healthy()
+
+
+def test_lost_backups_are_written_again(start_tiered, bucket_dir):
+    def subjects():
+        return {path.parent.name for path in bucket_dir.files("/backups/")}
+
+    cluster = start_tiered(bucket_dir.settings() | COLLECTING)
+    cluster.topic("t")
+    cluster.write_remote("t", "a")
+    at.commit(cluster, "g", "t", 1)
+    eventually(lambda: any(name.startswith("__consumer_offsets") for name in subjects()))
+    wait_for_backups(bucket_dir.files)
+    before = subjects()
+    for path in bucket_dir.files("/backups/metadata/") + bucket_dir.files("/backups/__consumer_offsets"):
+        path.unlink()
+    eventually(lambda: subjects() == before)
 
 
 def test_a_forced_takeover_does_not_give_up_a_folder_that_is_lost_later(start_tiered, bucket_dir, tmp_path):

@@ -167,6 +167,13 @@ impl Subject {
     }
 }
 
+/// True if the bucket has neither the version `name` nor a later one.
+pub async fn is_lost(bucket: &dyn Bucket, name: &str) -> Result<bool, TierError> {
+    let (folder, _) = name.rsplit_once('/').expect("a version is in the folder of its subject");
+    let latest = Subject(folder.to_owned()).latest(bucket).await?;
+    Ok(latest.as_deref() < Some(name))
+}
+
 pub async fn load<M: Message + Default>(
     bucket: &dyn Bucket,
     name: &str,

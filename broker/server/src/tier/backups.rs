@@ -6,7 +6,7 @@ use crate::network::LogLimit;
 use ottla_core::metadata::record::RestoreStage;
 use ottla_core::restore;
 use ottla_tier::TierError;
-use ottla_tier::backup::{MetadataBackup, PartitionProgress, Progress, Subject};
+use ottla_tier::backup::{self, MetadataBackup, PartitionProgress, Progress, Subject};
 use ottla_tier::manifest::Author;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
@@ -24,6 +24,9 @@ struct Written {
     metadata: Option<u64>,
     progress: Option<u64>,
     progress_ms: u64,
+    metadata_name: Option<String>,
+    /// When the bucket was last seen to have these backups.
+    listed_ms: u64,
     coordinators: Cursors,
     checkpoint_ms: u64,
     puts_at_checkpoint: u64,
@@ -48,9 +51,10 @@ impl Tier {
                 continue;
             };
             if owner != written.owner {
-                written = Written { owner, ..Written::default() };
+                written = Written { owner, listed_ms: clock.now_ms(), ..Written::default() };
             }
             let results = [
+                self.forget_lost_backups(&mut written).await,
                 self.back_up_metadata(&mut written).await,
                 self.back_up_progress(&mut written).await,
                 self.back_up_coordinators(owner, &mut written.coordinators).await,
@@ -75,6 +79,28 @@ impl Tier {
 
     pub(super) async fn delete_outdated(&self, subject: &Subject) -> Result<(), TierError> {
         self.delete_as_owner(subject.outdated(&*self.bucket).await?).await
+    }
+
+    /// A backup whose content never changes would otherwise stay lost. The others are written often enough.
+    async fn forget_lost_backups(&self, written: &mut Written) -> Result<(), TierError> {
+        let now_ms = self.broker.clock.now_ms();
+        if now_ms - written.listed_ms < self.settings.collection_interval_ms {
+            return Ok(());
+        }
+        let of_coordinators = written.coordinators.values().map(|cursor| &cursor.name);
+        let mut lost = Vec::new();
+        for name in written.metadata_name.iter().chain(of_coordinators) {
+            if backup::is_lost(&*self.bucket, name).await? {
+                tracing::warn!(name, "the bucket has lost a backup, which is written again");
+                lost.push(name.clone());
+            }
+        }
+        if written.metadata_name.take_if(|name| lost.contains(name)).is_some() {
+            written.metadata = None;
+        }
+        written.coordinators.retain(|_, cursor| !lost.contains(&cursor.name));
+        written.listed_ms = now_ms;
+        Ok(())
     }
 
     async fn raise_checkpoint_if_due(&self, written: &mut Written) -> Result<(), TierError> {
@@ -115,9 +141,8 @@ impl Tier {
         }
         // A request that fails may still take effect.
         written.metadata = None;
-        subject
-            .store(&*self.bucket, Author { owner: written.owner, leader_epoch: 0 }, sequence, &backup)
-            .await?;
+        let author = Author { owner: written.owner, leader_epoch: 0 };
+        written.metadata_name = Some(subject.store(&*self.bucket, author, sequence, &backup).await?);
         written.metadata = hash;
         self.delete_outdated(&subject).await
     }

@@ -28,7 +28,7 @@ pub(super) type Cursors = BTreeMap<TopicIdPartition, Cursor>;
 pub(super) struct Cursor {
     leader_epoch: LeaderEpoch,
     end_offset: Offset,
-    name: String,
+    pub name: String,
 }
 
 /// The latest value of each key, with its position among all values.
