@@ -1,6 +1,9 @@
 """Replicas that have the last copy of what the bucket has lost."""
 
 import shutil
+import signal
+import time
+from urllib.parse import unquote
 
 import pytest
 
@@ -66,6 +69,25 @@ def test_no_replica_deletes_records_while_the_leader_has_no_manifest(start_tiere
     cluster.wait_healthy()
 
 
+def test_no_replica_deletes_records_before_a_new_leader_has_read_the_manifest(
+    start_tiered, bucket, proxied, bucket_proxy
+):
+    cluster = start_tiered(proxied | UPLOADING, 3)
+    cluster.topic("t", KEEPING, on=[1, 2, 3])
+    at.write(cluster, "t", numbered(0, 9))
+    cluster.wait_uploaded("t")
+    latest = max(bucket.names("/manifests/"))
+    folder = latest.split("/manifests/")[0]
+    bucket.server.client.remove_object(bucket_name=bucket.name, object_name=latest)
+    with bucket_proxy.holding(lambda request: folder in unquote(request.path)):
+        at.elect(cluster, "t", 2)
+        run_local_retention(cluster)
+        assert first_local_offsets(cluster) == [0, 0, 0]
+    eventually(lambda: first_local_offsets(cluster) == [9, 9, 9], 60)
+    assert cluster.values("t") == numbered(0, 9)
+    cluster.wait_healthy()
+
+
 def test_a_takeover_of_an_emptied_bucket_deletes_nothing_before_it_is_uploaded_again(
     start_tiered, bucket, proxied, bucket_proxy
 ):
@@ -96,9 +118,9 @@ def change_a_record(path):
     path.write_bytes(path.read_bytes().replace(b"...", b"!!!", 1))
 
 
-@pytest.fixture(params=[remove, change_a_record])
-def damaged(request, start_tiered, bucket_dir):
-    """The bucket has lost the offsets 3 to 5. Brokers 1 and 2 have them, but broker 3 leads."""
+@pytest.fixture
+def kept(start_tiered, bucket_dir):
+    """Brokers 1 and 2 have all nine records on their disks. Broker 3 has none, and leads."""
     cluster = start_tiered(bucket_dir.settings() | UPLOADING, 3)
     cluster.topic("t", KEEPING | {"min.insync.replicas": 1, "remote.storage.enable": "false"}, on=[1, 2])
     at.write(cluster, "t", numbered(0, 9))
@@ -107,15 +129,24 @@ def damaged(request, start_tiered, bucket_dir):
     cluster.move("t", [1, 2, 3])
     at.elect(cluster, "t", 3)
     assert first_local_offsets(cluster) == [0, 0, 9]
-    request.param(bucket_dir.files("/objects/")[1])
-
-    def is_kept_by_both():
-        with cluster.brokers[3].wire() as wire:
-            fetch(wire, "t", 3)
-        return count_keepers(cluster, 0) == 2
-
-    eventually(is_kept_by_both, 60, pause=0.3)
     return cluster
+
+
+def find_damage(cluster, offset, keeper_count):
+    def is_known():
+        with cluster.brokers[3].wire() as wire:
+            fetch(wire, "t", offset)
+        return count_keepers(cluster, 0) == keeper_count
+
+    eventually(is_known, 60, pause=0.3)
+
+
+@pytest.fixture(params=[remove, change_a_record])
+def damaged(request, kept, bucket_dir):
+    """The bucket has lost the offsets 3 to 5."""
+    request.param(bucket_dir.files("/objects/")[1])
+    find_damage(kept, 3, keeper_count=2)
+    return kept
 
 
 def test_followers_keep_lost_records_until_one_of_them_leads(damaged):
@@ -147,10 +178,102 @@ def test_deleting_the_lost_records_ends_the_keeping(damaged):
     damaged.wait_healthy()
 
 
-def test_a_move_sets_the_last_copies_aside(damaged):
-    data_dir = damaged.brokers[1].partition_dir("t").parent
-    kept_bytes = damaged.local_bytes(1, "t")
+def read_segments(folder):
+    return b"".join(path.read_bytes() for path in sorted(folder.glob("*.log")))
+
+
+@pytest.mark.parametrize("is_down", [False, True], ids=["running", "down"])
+def test_a_move_sets_the_last_copies_aside(damaged, is_down):
+    keeper = damaged.brokers[1]
+    folder = keeper.partition_dir("t")
+    kept_bytes = read_segments(folder)
+    if is_down:
+        keeper.kill()
     damaged.move("t", [3])
-    [stray] = eventually(lambda: list(data_dir.glob("t-0.*-stray")))
-    assert sum(path.stat().st_size for path in stray.glob("*.log")) == kept_bytes
+    if is_down:
+        keeper.start()
+    [stray] = eventually(lambda: list(folder.parent.glob("t-0.*-stray")))
+    assert read_segments(stray) == kept_bytes
     assert damaged.offset("t", EARLIEST_LOCAL) == 9
+
+
+def test_a_move_after_the_repair_leaves_no_stray_log(damaged):
+    keeper = damaged.brokers[1]
+    folder = keeper.partition_dir("t")
+    at.elect(damaged, "t", 2)
+    damaged.wait_healthy()
+    keeper.stop()
+    damaged.move("t", [3])
+    keeper.start()
+    eventually(lambda: not folder.exists())
+    assert list(folder.parent.glob("*-stray")) == []
+
+
+def leave_behind(cluster, number):
+    """Stops a follower, and writes the records 9 to 17, which leave the disk of the leader."""
+    cluster.brokers[number].stop()
+    at.configure(cluster, "t", {"local.retention.ms": 200})
+    cluster.write_remote("t", numbered(9, 18))
+
+
+def test_a_follower_that_falls_behind_the_disk_of_its_leader_keeps_lost_records(damaged):
+    leave_behind(damaged, 1)
+    damaged.brokers[1].start()
+    eventually(lambda: damaged.is_whole("t"), 60)
+    assert first_local_offsets(damaged) == [0, 0, 18]
+    assert read_segments(damaged.brokers[1].partition_dir("t")) == read_segments(damaged.brokers[2].partition_dir("t"))
+    at.elect(damaged, "t", 1)
+    eventually(lambda: first_local_offsets(damaged) == [18, 18, 18])
+    assert damaged.values("t") == numbered(0, 18)
+    damaged.wait_healthy()
+
+
+def test_a_follower_that_cannot_catch_up_across_a_loss_sets_its_log_aside(kept, bucket_dir):
+    folder = kept.brokers[1].partition_dir("t")
+    kept_bytes = read_segments(folder)
+    leave_behind(kept, 1)
+    manifests = set(bucket_dir.files("/manifests/"))
+    objects = bucket_dir.files("/objects/")
+    remove(objects[1])
+    remove(objects[3])
+
+    def is_recorded():
+        with kept.brokers[3].wire() as wire:
+            fetch(wire, "t", 9)
+        return set(bucket_dir.files("/manifests/")) - manifests
+
+    eventually(is_recorded, 60, pause=0.3)
+    kept.brokers[1].start()
+    eventually(lambda: kept.is_whole("t"), 60)
+    [stray] = folder.parent.glob("t-0.*-stray")
+    assert read_segments(stray) == kept_bytes
+
+
+def local_retention_on(broker):
+    with broker.wire() as wire:
+        resource = {"ResourceType": at.TOPIC, "ResourceName": "t", "ConfigurationKeys": ["local.retention.ms"]}
+        return wire.call("DescribeConfigs", Resources=[resource])["Results"][0]["Configs"][0]["Value"]
+
+
+def test_a_paused_follower_asks_its_leader_before_it_deletes_records(kept, bucket_dir):
+    retention_seconds = 20
+    paused = kept.brokers[1]
+    due = time.monotonic() + retention_seconds
+    at.configure(kept, "t", {"local.retention.ms": retention_seconds * 1000})
+    eventually(lambda: local_retention_on(paused) == str(retention_seconds * 1000))
+    paused.signal(signal.SIGSTOP)
+    kept.wait_unlisted(1)
+    remove(bucket_dir.files("/objects/")[1])
+    find_damage(kept, 3, keeper_count=1)
+    time.sleep(max(0, due - time.monotonic()))
+    # The answer of the leader comes twenty rounds of local retention later.
+    kept.brokers[3].signal(signal.SIGSTOP)
+    paused.signal(signal.SIGCONT)
+    time.sleep(2)
+    kept.brokers[3].signal(signal.SIGCONT)
+    assert first_local_offsets(kept) == [0, 0, 9]
+    at.elect(kept, "t", 3)
+    find_damage(kept, 3, keeper_count=2)
+    at.elect(kept, "t", 1)
+    eventually(lambda: first_local_offsets(kept) == [9, 9, 9])
+    assert kept.values("t") == numbered(0, 9)

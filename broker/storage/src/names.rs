@@ -35,6 +35,8 @@ pub const CUT_DIR: &str = "-cut";
 pub(crate) const BOUNDS: &str = ".ottla_bounds.";
 /// The prefix of the empty file whose name records the tier id and the log start offset of a tiered log.
 pub(crate) const TIER: &str = ".ottla_tier.";
+/// An empty file in a tiered log that may have the last copies of records that the bucket has lost.
+pub(crate) const LAST_COPIES: &str = ".ottla_last_copies";
 /// The directory, within a log directory, for objects that were read from the bucket.
 pub const TIER_CACHE_DIR: &str = ".ottla_tier_cache";
 /// The prefix of an empty file that is named after the base offset of a damaged segment.

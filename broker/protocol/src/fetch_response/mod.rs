@@ -159,6 +159,8 @@ pub struct Tiered {
     pub offset: i64,
     /// The bucket has lost records below this offset, and none from here on. `None` if the leader does not know yet.
     pub lost_end_offset: Option<i64>,
+    /// The last leader epoch in which the leader has found its uploads in the manifest, or -1.
+    pub confirmed_epoch: i32,
 }
 
 impl Tiered {
@@ -170,6 +172,7 @@ impl Tiered {
             tier_id: field.i64()?.cast_unsigned(),
             offset: field.i64()?,
             lost_end_offset: Some(field.i64()?).filter(|offset| *offset >= 0),
+            confirmed_epoch: field.i32()?,
         })
     }
 }
@@ -410,10 +413,11 @@ fn put_partition_tags(out: &mut impl Sink, partition: &PartitionData) {
     }
     if let Some(tiered) = partition.tiered {
         out.varint(Tiered::TAG as usize);
-        out.varint(8 + 8 + 8);
+        out.varint(8 + 8 + 8 + 4);
         out.i64(tiered.tier_id.cast_signed());
         out.i64(tiered.offset);
         out.i64(tiered.lost_end_offset.unwrap_or(-1));
+        out.i32(tiered.confirmed_epoch);
     }
 }
 

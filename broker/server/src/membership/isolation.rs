@@ -43,6 +43,11 @@ impl Isolation {
         }
     }
 
+    /// Unlike [`Self::is_isolated`], this is right at once when a paused process continues.
+    pub fn has_session(&self, now: Instant, session: Duration) -> bool {
+        now.saturating_duration_since(*self.renewed_at.lock()) < session
+    }
+
     /// Marks the broker as isolated and returns true if the session has expired.
     pub fn check(&self, now: Instant, session: Duration) -> bool {
         let silence = now.saturating_duration_since(*self.renewed_at.lock());

@@ -11,6 +11,7 @@ use ottla_storage::{AbortedTransaction, Log, LogSlice, RemoteBase, TimestampOffs
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 #[derive(Debug, Default)]
 pub struct TierState {
@@ -29,8 +30,17 @@ pub struct TierState {
     /// The bucket has lost records below this offset, and none from here on. It outlasts a change of leader. After a
     /// start it is `None`, until a leader has read the manifest.
     pub lost_end_offset: Option<Offset>,
+    pub confirmation: Option<Confirmation>,
     /// The steps by which a follower skips the records in the bucket.
     pub rebuild: Option<Box<Rebuild>>,
+}
+
+/// A leader has found its uploads in the manifest, and reports each loss that it learns of.
+#[derive(Debug)]
+pub struct Confirmation {
+    pub leader_epoch: LeaderEpoch,
+    /// The time until which a follower's stream counts as having brought all such reports. A leader has `None`.
+    pub informed_until_ms: Option<Arc<AtomicU64>>,
 }
 
 #[derive(Debug)]
@@ -108,7 +118,8 @@ pub trait RemoteTier: std::fmt::Debug + Send + Sync {
 impl TierState {
     /// True if `log` may have the last copy of records that the bucket has lost.
     pub fn has_lost_records(&self, log: &Log) -> bool {
-        self.lost_end_offset.is_some_and(|lost_end| log.local_start_offset() < lost_end)
+        self.lost_end_offset
+            .map_or_else(|| log.has_last_copies(), |lost_end| has_records_below(log, lost_end))
     }
 
     /// True if the bucket's copies can stand in for the uploaded records of `log`. A log shrinks only from its front,
@@ -117,8 +128,9 @@ impl TierState {
         self.lost_end_offset.is_some() && !self.has_lost_records(log)
     }
 
-    pub(super) const fn describe(&self, tier_id: u64, offset: Offset) -> Tiered {
-        Tiered { tier_id, offset, lost_end_offset: self.lost_end_offset }
+    pub(super) fn describe(&self, tier_id: u64, offset: Offset) -> Tiered {
+        let confirmed_epoch = self.confirmation.as_ref().map_or(LeaderEpoch::NONE, |it| it.leader_epoch);
+        Tiered { tier_id, offset, lost_end_offset: self.lost_end_offset, confirmed_epoch: confirmed_epoch.0 }
     }
 
     /// The offset at which a follower must restart its log instead of fetching.
@@ -127,12 +139,29 @@ impl TierState {
         let skips_uploaded = self.relies_on_bucket && self.has_working_bucket && self.may_offload(log);
         let offset = if skips_uploaded { log.tiered_end_offset() } else { log.local_start_offset() };
         let is_new = request.last_fetched_epoch.is_none();
+        // Such a follower may have the lost records. It keeps them, and copies the later ones through this leader.
+        let is_past_loss = |lost_end| log.log_start_offset() < lost_end && lost_end <= request.fetch_offset;
+        if !is_new && self.lost_end_offset.is_some_and(is_past_loss) {
+            return None;
+        }
         let skipped = log.log_start_offset()..if is_new { offset } else { log.local_start_offset() };
         skipped.contains(&request.fetch_offset).then_some(self.describe(tier_id, offset))
     }
 }
 
+pub fn has_records_below(log: &Log, offset: Offset) -> bool {
+    log.local_start_offset() < offset.min(log.log_end_offset())
+}
+
 impl ReplicaState {
+    /// True if this replica would have heard of any loss in the bucket that the present leader knows of.
+    pub fn is_informed_of_losses(&self, now_ms: u64) -> bool {
+        let Some(confirmation) = &self.tier.confirmation else { return false };
+        let informed_until_ms = confirmation.informed_until_ms.as_ref();
+        confirmation.leader_epoch == self.leader_epoch()
+            && informed_until_ms.is_none_or(|until_ms| now_ms < until_ms.load(Ordering::Acquire))
+    }
+
     /// `log` must be this replica's. Returns `None` unless the replica is tiered.
     pub fn stamp(&self, log: &Log) -> Option<Stamp> {
         let tier_id = log.tier_id().max(self.tier.id)?;

@@ -226,7 +226,10 @@ impl Tier {
     /// False if the broker may have missed an election or a change of the settings.
     fn has_current_metadata(&self) -> bool {
         let registration = &self.broker.registration;
-        !registration.isolation.is_isolated() && !registration.is_stale(&self.broker.metadata.image())
+        let now = tokio::time::Instant::now().into_std();
+        registration.isolation.has_session(now, self.broker.config.broker_session_timeout)
+            && !registration.isolation.is_isolated()
+            && !registration.is_stale(&self.broker.metadata.image())
     }
 
     /// The active broker with the lowest id does the work that concerns the whole cluster. Two at a time do no harm.

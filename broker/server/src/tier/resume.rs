@@ -4,7 +4,7 @@ use super::remote_log::RemoteLog;
 use super::{Tier, blocking};
 use crate::replicas::Role;
 use crate::replicas::read::CachePriority;
-use crate::replicas::remote::Rebuild;
+use crate::replicas::remote::{Rebuild, has_records_below};
 use ottla_core::controller::TierCommand;
 use ottla_records::control::{Marker, MarkerOptions, marker_batch};
 use ottla_records::split;
@@ -16,6 +16,7 @@ use ottla_tier::object::Aborted;
 use ottla_tier::reconcile::LocalLog;
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 const REPLAY_STEP_BYTES: u64 = 256 << 10;
 
@@ -95,10 +96,38 @@ impl Tier {
     /// Prepares the restart of a follower's log, which its fetcher then performs.
     pub(super) async fn prepare_follower(&self, log: &Arc<RemoteLog>) -> Result<(), TierError> {
         let Some(&Rebuild::Wanted(offset)) = log.lock()?.tier.rebuild.as_deref() else { return Ok(()) };
-        let base = self.base_at(log, &self.load_manifest(log).await?, offset).await?;
-        if let Some(rebuild) = &mut log.lock()?.tier.rebuild {
+        let manifest = self.load_manifest(log).await?;
+        let base = self.base_at(log, &manifest, offset).await?;
+        let lost_end_offset = manifest.lost_end_offset.max(log.lock()?.tier.lost_end_offset.unwrap_or(0));
+        self.set_aside_last_copies(log.clone(), lost_end_offset).await?;
+        let mut state = log.lock()?;
+        let is_covered = state.tier.lost_end_offset.unwrap_or(0) <= lost_end_offset;
+        if let Some(rebuild) = state.tier.rebuild.as_mut().filter(|_| is_covered) {
             **rebuild = Rebuild::Ready(base);
         }
+        Ok(())
+    }
+
+    /// Keeps a log that is about to be discarded as a stray log, if it has records below `lost_end_offset`.
+    async fn set_aside_last_copies(
+        &self,
+        log: Arc<RemoteLog>,
+        lost_end_offset: Offset,
+    ) -> Result<(), TierError> {
+        if !log.with_log(|_, local| has_records_below(local, lost_end_offset))? {
+            return Ok(());
+        }
+        let offsets = log.with_log(|_, local| local.local_start_offset()..local.log_end_offset())?;
+        let record_count = offsets.start.abs_diff(offsets.end);
+        blocking(move || {
+            let plan = log.with_log(|_, local| local.set_aside_plan(offsets.start))?.map_err(TierError::unavailable)?;
+            plan.run().map_err(TierError::unavailable)?;
+            let reason = "the bucket may lack them";
+            tracing::error!(replica = %log.replica, ?offsets, reason, path = %plan.path().display(), "committed records were set aside as a stray log");
+            Ok(())
+        })
+        .await?;
+        self.broker.replicas.records_set_aside.fetch_add(record_count, Relaxed);
         Ok(())
     }
 

@@ -207,6 +207,8 @@ impl Tier {
             state.followers.wake_all();
         }
         let has_lost_records = state.tier.has_lost_records(&local);
+        // The log reports an error of its disk, and the next visit tries again.
+        let _ = local.mark_last_copies(has_lost_records);
         volume.count_log(grown_bytes, if has_lost_records { 0 } else { local_bytes - pending_bytes });
         let stable_offset = local.last_stable_offset(state.high_watermark());
         let ready_bytes = pending_bytes.saturating_sub(local.estimated_bytes_from(stable_offset));
@@ -287,14 +289,18 @@ impl Tier {
         {
             tracing::warn!(replica = %log.replica, %error, suppressed, "cannot sync a producer snapshot");
         }
+        let has_current_metadata = self.has_current_metadata();
         let (offloaded, local_bytes) = {
             // The hold is checked under the lock of the deletion, so that no comparison can come between them.
             let Ok(mut state) = log.lock() else { return };
             if volume.is_tight() && !state.tier.hold.ask_for_room() {
                 return;
             }
+            let is_informed = has_current_metadata && state.is_informed_of_losses(self.broker.clock.now_ms());
             let Ok(mut local) = state.log() else { return };
-            let end_offset = if state.tier.may_offload(&local) { end_offset } else { 0 };
+            // A volume that is about to fill cannot wait for the leader or the bucket, so the last report counts.
+            let may_offload = (is_informed || volume.is_tight()) && state.tier.may_offload(&local);
+            let end_offset = if may_offload { end_offset } else { 0 };
             (local.offload(retention, end_offset, now.wall_ms), local.size_bytes())
         };
         if let Err(error) = offloaded

@@ -36,6 +36,7 @@ impl ReplicaApplier {
         }
         if state.tier.id != earlier_tier_id {
             state.tier.lost_end_offset = None;
+            state.tier.confirmation = None;
         }
         let Ok(mut log) = lock_log(&state.log) else { return };
         let has_ended = log.tier_id().is_some_and(|tier_id| image.has_tier_ended(topic_id, tier_id));
