@@ -42,7 +42,11 @@ pub async fn fetch(
         let start = history.partition(target.id).log_start_offset;
         assert!(*position < start, "a leader lacks offset {position} of {target:?}");
         history.coverage.count(Path::ConsumerOvertaken);
+        drop(history);
+        tracing::debug!(?target, position, start, "the log start offset has overtaken a consumer");
         *position = start;
+        // The history has this offset from the latest leader, and a deposed one may end before it.
+        session.resume_at(target, start);
         return;
     }
     match response.filter(|response| response.error_code == 0) {

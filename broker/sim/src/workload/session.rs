@@ -221,6 +221,7 @@ impl Session {
         let (needed, known) =
             (consumed.map_or(0, |(last, _)| last.epoch.0), self.epochs.entry(target.id).or_default());
         if *known < needed {
+            tracing::debug!(?target, offset, known, needed, "the known leader is too old for this offset");
             *known = needed;
             self.leaders.remove(&target.id);
         }
