@@ -44,7 +44,7 @@ async fn read_all(session: &mut Session, target: &Target) {
     }
 }
 
-fn is_only_in_bucket(session: &Session, target: &Target, offset: Offset) -> Option<bool> {
+pub(super) fn is_only_in_bucket(session: &Session, target: &Target, offset: Offset) -> Option<bool> {
     let history = session.history.lock();
     let log = history.log(history.image.partition(target.id)?.leader, target.id)?.lock();
     Some((log.log_start_offset()..log.local_start_offset()).contains(&offset))

@@ -1,7 +1,9 @@
 //! How a member fetches and commits the offsets of its partitions.
 
 use super::{Member, check, disconnected, is_refusal, targets};
+use crate::scenario::is_before_recovery;
 use crate::system::now_ms;
+use crate::workload::backfill::is_only_in_bucket;
 use crate::workload::consumer::{Isolation, fetch};
 use crate::workload::session::Target;
 use kafka_protocol::messages::OffsetCommitRequest;
@@ -13,6 +15,9 @@ use ottla_types::{ErrorCode, Offset};
 use rand::random_bool;
 use rand::seq::IteratorRandom;
 
+/// A fetch returns one small object of the bucket, so one fetch in each turn would not catch up in time.
+const FURTHER_REMOTE_FETCHES: usize = 3;
+
 impl Member {
     pub(super) async fn consume_and_commit(&mut self, coordinator: &Connection) -> Result<(), ErrorCode> {
         let Some((&index, &position)) = self.owned.iter().choose(&mut rand::rng()) else { return Ok(()) };
@@ -22,6 +27,12 @@ impl Member {
         let mut position = position.unwrap_or(committed.max(0));
         self.session.resume_at(&target, position);
         fetch(&mut self.session, &target, &mut position, Isolation::ReadUncommitted, 0).await;
+        for _ in 0..FURTHER_REMOTE_FETCHES {
+            if is_before_recovery() || is_only_in_bucket(&self.session, &target, position) != Some(true) {
+                break;
+            }
+            fetch(&mut self.session, &target, &mut position, Isolation::ReadUncommitted, 0).await;
+        }
         self.owned.insert(index, Some(position));
 
         // A delayed thread commits in the previous generation. In a KIP-848 group that can be valid.
