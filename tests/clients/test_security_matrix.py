@@ -202,7 +202,10 @@ def test_client_is_refused(matrix, client, case):
 def test_client_reauthenticates_while_it_produces(matrix, client):
     listener = f"REAUTH{CLIENTS.index(client)}"
     assert sasl.authentications(matrix.broker, listener=listener, result="reauthentication_success") > 0
-    assert sasl.authentications(matrix.broker, listener=listener, result="reauthentication_failure") == 0
+    # A client may exit in the middle of its last renewal.
+    abandoned = f'listener="{listener}" mechanism="SCRAM-SHA-256" reason="the login was not completed: peer closed'
+    allowed_failures = min(1, matrix.broker.log_path.read_text().count(abandoned))
+    assert sasl.authentications(matrix.broker, listener=listener, result="reauthentication_failure") <= allowed_failures
 
 
 def test_no_secret_is_logged(matrix):
