@@ -1,6 +1,7 @@
 """Buckets that lose what a leader still has."""
 
 import shutil
+import time
 
 import pytest
 
@@ -115,7 +116,10 @@ def test_an_idle_leader_writes_its_lost_manifest_again(start_tiered, bucket, pro
 def test_the_part_of_a_lost_object_that_is_still_on_the_disk_is_saved(start_tiered, bucket_dir):
     cluster = start_tiered(bucket_dir.settings() | COLLECTING)
     cluster.topic("t", KEEPING | {"remote.storage.enable": "false", "segment.ms": 1})
-    at.write(cluster, "t", numbered(0, 9))
+    first_timestamp = int(time.time() * 1000) - 1000
+    # Each record gets a segment of its own, however fast the writes are.
+    for index, record in enumerate(numbered(0, 9)):
+        at.write(cluster, "t", [record], timestamps=[first_timestamp + 10 * index])
     at.configure(cluster, "t", {"remote.storage.enable": "true", "local.retention.bytes": 1500})
     eventually(lambda: cluster.offset("t", EARLIEST_LOCAL) == 7)
     cluster.wait_uploaded("t")
