@@ -27,4 +27,4 @@ pub use task::{
     spawn_connection, until_cancelled_tasks_end, watch_closely,
 };
 pub use thread::{Thread, spawn_blocking, spawn_thread};
-pub use time_slice::with_long_slices;
+pub use time_slice::{Pauses, with_long_slices};

@@ -3,6 +3,9 @@
 //! Since Linux 6.12, a thread that wakes up preempts one with a longer time slice. Unlike a priority, a slice does
 //! not change a thread's share of the CPU, and can be set back without privileges.
 
+use crate::simulated::platform;
+use std::time::Duration;
+
 /// Twice the longest default.
 #[cfg(target_os = "linux")]
 const LONG_SLICE_NS: u64 = 6_000_000;
@@ -12,6 +15,30 @@ pub fn with_long_slices<R>(work: impl FnOnce() -> R) -> R {
     #[cfg(target_os = "linux")]
     let _restore = linux::SliceChange::to(LONG_SLICE_NS);
     work()
+}
+
+/// Makes long work give up its core after each step.
+///
+/// Long slices are not enough for that. A thread that has just had its share preempts nothing before the next timer
+/// tick, and many kernels interrupt no system call. A yield returns at once in the first case, so this sleeps.
+#[derive(Debug, Default)]
+pub struct Pauses {
+    bytes_since_pause: usize,
+}
+
+impl Pauses {
+    /// Copying this much takes about a tenth of a millisecond.
+    pub const STEP_BYTES: usize = 256 << 10;
+    const PAUSE: Duration = Duration::from_micros(20);
+
+    /// Follows the work on `bytes`. It may block, so the caller must hold no lock.
+    pub fn count(&mut self, bytes: usize) {
+        self.bytes_since_pause += bytes;
+        if self.bytes_since_pause >= Self::STEP_BYTES && platform().is_none() {
+            self.bytes_since_pause = 0;
+            std::thread::sleep(Self::PAUSE);
+        }
+    }
 }
 
 #[cfg(target_os = "linux")]

@@ -7,7 +7,7 @@ use super::{Tier, blocking, pace};
 use bytes::Bytes;
 use ottla_core::fail_point;
 use ottla_records::split;
-use ottla_runtime::pooled;
+use ottla_runtime::{Pauses, pooled};
 use ottla_storage::producer_state::ProducerStates;
 use ottla_storage::{Log, LogSlice, ReadError, cache_only};
 use ottla_tier::TierError;
@@ -217,8 +217,10 @@ impl Source {
     ) -> Result<(NewObject, ProducerStates), TierError> {
         let mut builder = Builder::new(self.base_offset);
         let mut epoch = i32::MIN;
+        let mut pauses = Pauses::default();
         for slice in &self.slices {
-            let bytes = Bytes::from(slice.read().map_err(TierError::unavailable)?);
+            let read = slice.read_in_steps(Pauses::STEP_BYTES, |step_bytes| pauses.count(step_bytes));
+            let bytes = Bytes::from(read.map_err(TierError::unavailable)?);
             for batch in split(bytes.clone()) {
                 let intact = batch.ok().filter(|batch| {
                     builder.is_continued_by(&batch.header)
@@ -236,6 +238,7 @@ impl Source {
                 epoch = batch.header.leader_epoch;
                 producers.replay(&batch, self.writable_epoch);
                 builder.add_header(&batch.header);
+                pauses.count(batch.bytes.len());
             }
             builder.add_bytes(bytes);
         }

@@ -46,11 +46,21 @@ impl LogSlice {
 
     /// Copies the batches into memory. Fails with `UnexpectedEof` if the log has since been truncated.
     pub fn read(&self) -> io::Result<Vec<u8>> {
+        self.read_in_steps(usize::MAX, |_| {})
+    }
+
+    /// Like [`Self::read`], with at most `step_bytes` in one system call. `after_step` gets the size of each step.
+    pub fn read_in_steps(&self, step_bytes: usize, mut after_step: impl FnMut(usize)) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; usize::try_from(self.bytes).map_err(io::Error::other)?];
-        let read = read_full_at(&*self.file, &mut bytes, self.position);
-        if read.inspect_err(|error| self.suspect(Some(error)))? < bytes.len() {
-            self.suspect(None);
-            return Err(io::ErrorKind::UnexpectedEof.into());
+        let mut position = self.position;
+        for step in bytes.chunks_mut(step_bytes) {
+            let read = read_full_at(&*self.file, step, position);
+            if read.inspect_err(|error| self.suspect(Some(error)))? < step.len() {
+                self.suspect(None);
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            position += step.len() as u64;
+            after_step(step.len());
         }
         Ok(bytes)
     }
