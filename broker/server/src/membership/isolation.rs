@@ -45,18 +45,21 @@ impl Isolation {
 
     /// Unlike [`Self::is_isolated`], this is right at once when a paused process continues.
     pub fn has_session(&self, now: Instant, session: Duration) -> bool {
-        now.saturating_duration_since(*self.renewed_at.lock()) < session
+        self.silence(now) < session
+    }
+
+    fn silence(&self, now: Instant) -> Duration {
+        now.saturating_duration_since(*self.renewed_at.lock())
     }
 
     /// Marks the broker as isolated and returns true if the session has expired.
     pub fn check(&self, now: Instant, session: Duration) -> bool {
-        let silence = now.saturating_duration_since(*self.renewed_at.lock());
-        if silence < session {
+        if self.has_session(now, session) {
             return false;
         }
         if !self.isolated.swap(true, Ordering::AcqRel) {
             tracing::warn!(
-                ms = silence.as_millis() as u64,
+                ms = self.silence(now).as_millis() as u64,
                 "controller session expired: rejecting writes to partitions that may have a new leader, \
                  and the requests of groups and transactions"
             );

@@ -15,6 +15,7 @@ use ottla_tier::manifest::Manifest;
 use ottla_tier::object::Aborted;
 use ottla_tier::reconcile::LocalLog;
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -120,10 +121,9 @@ impl Tier {
         let offsets = log.with_log(|_, local| local.local_start_offset()..local.log_end_offset())?;
         let record_count = offsets.start.abs_diff(offsets.end);
         blocking(move || {
-            let plan = log.with_log(|_, local| local.set_aside_plan(offsets.start))?.map_err(TierError::unavailable)?;
-            plan.run().map_err(TierError::unavailable)?;
+            let path = set_aside(&log, offsets.start)?;
             let reason = "the bucket may lack them";
-            tracing::error!(replica = %log.replica, ?offsets, reason, path = %plan.path().display(), "committed records were set aside as a stray log");
+            tracing::error!(replica = %log.replica, ?offsets, reason, path = %path.display(), "committed records were set aside as a stray log");
             Ok(())
         })
         .await?;
@@ -181,11 +181,8 @@ impl Tier {
         let stamp = blocking(move || {
             let replica = &restarted.replica;
             if !own.is_empty() {
-                let plan = restarted
-                    .with_log(|_, local| local.set_aside_plan(own.start))?
-                    .map_err(TierError::unavailable)?;
-                plan.run().map_err(TierError::unavailable)?;
-                tracing::warn!(%replica, offsets = ?own, path = %plan.path().display(), "records that the bucket lacks were set aside as a stray log");
+                let path = set_aside(&restarted, own.start)?;
+                tracing::warn!(%replica, offsets = ?own, path = %path.display(), "records that the bucket lacks were set aside as a stray log");
             }
             let mut state = restarted.lock()?;
             let offset = base.local_start_offset;
@@ -235,6 +232,13 @@ impl Tier {
         })
         .await
     }
+}
+
+/// Copies the records from `offset` on into a new stray log, and returns its path. Blocks.
+fn set_aside(log: &RemoteLog, offset: Offset) -> Result<PathBuf, TierError> {
+    let plan = log.with_log(|_, local| local.set_aside_plan(offset))?.map_err(TierError::unavailable)?;
+    plan.run().map_err(TierError::unavailable)?;
+    Ok(plan.path().to_owned())
 }
 
 fn append_markers(
