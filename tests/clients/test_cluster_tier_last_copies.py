@@ -182,6 +182,16 @@ def read_segments(folder):
     return b"".join(path.read_bytes() for path in sorted(folder.glob("*.log")))
 
 
+def wait_set_aside(folder):
+    [stray] = eventually(lambda: list(folder.parent.glob("t-0.*-stray")))
+    return read_segments(stray)
+
+
+def wait_deleted(folder):
+    eventually(lambda: not folder.exists() and not list(folder.parent.glob("t-0.*-moved")))
+    assert list(folder.parent.glob("*-stray")) == []
+
+
 @pytest.mark.parametrize("is_down", [False, True], ids=["running", "down"])
 def test_a_move_sets_the_last_copies_aside(damaged, is_down):
     keeper = damaged.brokers[1]
@@ -192,21 +202,85 @@ def test_a_move_sets_the_last_copies_aside(damaged, is_down):
     damaged.move("t", [3])
     if is_down:
         keeper.start()
-    [stray] = eventually(lambda: list(folder.parent.glob("t-0.*-stray")))
-    assert read_segments(stray) == kept_bytes
+    assert wait_set_aside(folder) == kept_bytes
     assert damaged.offset("t", EARLIEST_LOCAL) == 9
 
 
-def test_a_move_after_the_repair_leaves_no_stray_log(damaged):
+@pytest.mark.parametrize("is_paused", [False, True], ids=["down", "paused"])
+def test_a_broker_that_has_missed_both_a_loss_and_a_move_sets_its_log_aside(kept, bucket_dir, is_paused):
+    absent = kept.brokers[2]
+    folder = absent.partition_dir("t")
+    kept_bytes = read_segments(folder)
+    if is_paused:
+        absent.signal(signal.SIGSTOP)
+    else:
+        absent.kill()
+    kept.wait_unlisted(2)
+    remove(bucket_dir.files("/objects/")[1])
+    find_damage(kept, 3, keeper_count=1)
+    kept.move("t", [1, 3])
+    if is_paused:
+        absent.signal(signal.SIGCONT)
+    else:
+        absent.start()
+    assert wait_set_aside(folder) == kept_bytes
+
+
+def test_a_broker_that_has_missed_the_start_of_the_tiering_sets_its_log_aside(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings() | UPLOADING, 3)
+    cluster.topic("t", {"remote.storage.enable": "false"}, on=[3, 2, 1])
+    at.write(cluster, "t", numbered(0, 9))
+    absent = cluster.brokers[1]
+    folder = absent.partition_dir("t")
+    kept_bytes = read_segments(folder)
+    absent.stop()
+    at.configure(cluster, "t", {"remote.storage.enable": "true"})
+    eventually(lambda: first_local_offsets(cluster) == [0, 9, 9])
+    remove(bucket_dir.files("/objects/")[1])
+    manifests = bucket_dir.files("/manifests/")
+    with cluster.brokers[3].wire() as wire:
+        fetch(wire, "t", 3)
+    eventually(lambda: bucket_dir.files("/manifests/") != manifests)
+    cluster.move("t", [3, 2])
+    absent.start()
+    assert wait_set_aside(folder) == kept_bytes
+
+
+def test_a_broker_that_has_missed_a_repair_and_a_move_leaves_no_stray_log(damaged):
     keeper = damaged.brokers[1]
     folder = keeper.partition_dir("t")
-    at.elect(damaged, "t", 2)
-    damaged.wait_healthy()
     keeper.stop()
-    damaged.move("t", [3])
+    at.elect(damaged, "t", 2)
+    damaged.move("t", [2, 3])
+    eventually(lambda: "damage" not in damaged.problems(), 60, pause=0.3)
     keeper.start()
-    eventually(lambda: not folder.exists())
-    assert list(folder.parent.glob("*-stray")) == []
+    wait_deleted(folder)
+
+
+@pytest.mark.parametrize("ending", ["confirmation", "deletion"])
+def test_a_moved_log_outlasts_an_outage_of_the_bucket_and_a_restart(
+    start_tiered, proxied, bucket_proxy, ending
+):
+    cluster = start_tiered(proxied | UPLOADING, 3)
+    cluster.topic("t", KEEPING | {"min.insync.replicas": 1}, on=[1])
+    at.write(cluster, "t", numbered(0, 9))
+    cluster.wait_uploaded("t")
+    cluster.move("t", [1, 2])
+    keeper = cluster.brokers[1]
+    folder = keeper.partition_dir("t")
+    kept_bytes = read_segments(folder)
+    with bucket_proxy.holding(lambda request: "/topics/" in unquote(request.path)):
+        cluster.move("t", [2])
+        eventually(lambda: not folder.exists())
+        keeper.kill()
+        keeper.start()
+        eventually(lambda: "no leader of t-0 has confirmed" in keeper.output(10_000), 60)
+        [moved] = folder.parent.glob("t-0.*-moved")
+        assert read_segments(moved) == kept_bytes
+        if ending == "deletion":
+            cluster.run("topic delete t --yes")
+            wait_deleted(folder)
+    wait_deleted(folder)
 
 
 def leave_behind(cluster, number):

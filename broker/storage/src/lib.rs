@@ -28,8 +28,8 @@ pub use checkpoint::{Durability, replace_file};
 pub use config::LogConfig;
 pub use dirs::{
     CopyProgress, CreateError, DirsError, DirsOptions, FailedLog, FutureLogDescription, HostedLog,
-    LoadReport, LogDirDescription, LogDirs, LogHandle, MetaProperties, MoveError, PreviousRun,
-    ProducerTotals, find_metadata_dir, refuse_kafka_dirs, refuse_unmounted_dirs,
+    LoadReport, LogDirDescription, LogDirs, LogHandle, MetaProperties, MoveError, MovedLog, MovedRecords,
+    PreviousRun, ProducerTotals, find_metadata_dir, refuse_kafka_dirs, refuse_unmounted_dirs,
 };
 pub use disk::{
     CacheTest, Capabilities, Completed, Descriptors, DeviceCounters, DeviceWork, DirEntry, Disk, DiskFile,

@@ -27,6 +27,8 @@ pub const SWAP: &str = ".swap";
 pub const DELETE_DIR: &str = "-delete";
 /// Marks a partition directory that is being copied from another log directory.
 pub const FUTURE_DIR: &str = "-future";
+/// Marks the directory of a tiered replica that was reassigned. It becomes a deleted or a stray one.
+pub const MOVED_DIR: &str = "-moved";
 /// Marks a partition directory that was set aside for an administrator.
 pub const STRAY_DIR: &str = "-stray";
 /// Marks a directory with the part of a damaged log that followed its intact prefix.
@@ -35,8 +37,6 @@ pub const CUT_DIR: &str = "-cut";
 pub(crate) const BOUNDS: &str = ".ottla_bounds.";
 /// The prefix of the empty file whose name records the tier id and the log start offset of a tiered log.
 pub(crate) const TIER: &str = ".ottla_tier.";
-/// An empty file in a tiered log that may have the last copies of records that the bucket has lost.
-pub(crate) const LAST_COPIES: &str = ".ottla_last_copies";
 /// The directory, within a log directory, for objects that were read from the bucket.
 pub const TIER_CACHE_DIR: &str = ".ottla_tier_cache";
 /// The prefix of an empty file that is named after the base offset of a damaged segment.

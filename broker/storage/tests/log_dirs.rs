@@ -3,6 +3,7 @@
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_storage::{
     CopyProgress, CreateError, DirsError, DirsOptions, FsDisk, LoadReport, LogConfig, LogDirs, MoveError,
+    MovedRecords,
 };
 use ottla_types::{BrokerId, LeaderEpoch, TopicId, TopicPartition, Uuid};
 use std::collections::BTreeMap;
@@ -111,6 +112,52 @@ fn a_log_that_lost_synced_records_stays_offline_across_restarts() {
         append(&dirs, 1);
         dirs.flush_all();
     }
+}
+
+#[test]
+fn a_moved_log_outlasts_a_restart_until_it_is_deleted_or_kept() {
+    let (_root, paths, dirs) = fresh("boot");
+    create(&dirs, 2);
+    for index in 0..2 {
+        append_many(&dirs, index, 3);
+        assert!(dirs.move_out(&partition(index), 1_000).unwrap());
+    }
+    // The replica may come back meanwhile.
+    create(&dirs, 1);
+    dirs.maintain(i64::MAX / 2);
+    drop(dirs);
+
+    let (dirs, report) = open(&paths, "boot");
+    assert_eq!(report.logs, 1);
+    assert_eq!(dirs.stray_logs().unwrap(), []);
+    let mut moved = dirs.moved_logs();
+    moved.sort_by_key(|log| log.partition.partition);
+    let records = MovedRecords { topic_id: topic(1), first_offset: 0 };
+    assert_eq!(Vec::from_iter(moved.iter().map(|log| dirs.read_moved(log).unwrap())), [Some(records); 2]);
+    dirs.delete_moved(&moved[0]).unwrap();
+    dirs.keep_moved(&moved[1]).unwrap();
+    dirs.maintain(1_000);
+    assert_eq!(dirs.moved_logs(), []);
+    let [(stray, _)] = &dirs.stray_logs().unwrap()[..] else { panic!("one log is kept") };
+    assert_eq!(*stray, partition(1));
+    let entries = std::fs::read_dir(&paths[0]).unwrap().map(|entry| entry.unwrap().file_name());
+    assert_eq!(entries.filter(|name| name.to_string_lossy().starts_with("topic-0")).count(), 1);
+}
+
+#[test]
+fn a_moved_log_that_an_administrator_has_removed_is_forgotten() {
+    let (_root, paths, dirs) = fresh("boot");
+    create(&dirs, 1);
+    dirs.move_out(&partition(0), 1_000).unwrap();
+    let entries = std::fs::read_dir(&paths[0]).unwrap().map(|entry| entry.unwrap().path());
+    for path in entries.filter(|path| path.to_string_lossy().ends_with("-moved")) {
+        std::fs::remove_dir_all(path).unwrap();
+    }
+    let moved = dirs.moved_logs().remove(0);
+    assert_eq!(dirs.read_moved(&moved).unwrap(), None);
+    dirs.keep_moved(&moved).unwrap();
+    assert_eq!(dirs.moved_logs(), []);
+    assert_eq!(dirs.stray_logs().unwrap(), []);
 }
 
 #[test]

@@ -12,6 +12,7 @@ pub mod history;
 pub mod locate;
 pub mod manifest;
 mod memory;
+pub mod moved;
 pub mod names;
 pub mod object;
 pub mod owner;

@@ -105,6 +105,10 @@ pub enum TierRequest {
     DescribeReplicas {
         topic: String,
     },
+    /// Asks what the bucket has lost of a topic's partitions that the receiving broker leads.
+    DescribeLosses {
+        topic: String,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,6 +142,7 @@ pub enum RestoreMode {
 pub enum TierResponse {
     Partitions(Vec<TieredPartition>),
     Replicas(Vec<TieredReplica>),
+    Losses(Vec<LossReport>),
     Restore(RestoreState),
     TakeOverPreview(TakeOverPreview),
     Compared { loss: Option<String> },
@@ -210,6 +215,18 @@ pub struct TieredReplica {
     pub local_start_offset: Offset,
     /// The first local offset that is within the local retention.
     pub retained_offset: Offset,
+}
+
+/// What the leader of a partition knows of records that the bucket has lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LossReport {
+    pub partition: i32,
+    pub log_start_offset: Offset,
+    pub local_start_offset: Offset,
+    /// No record from this offset on was last known to be lost. `None` if the leader has not heard from the bucket.
+    pub lost_end_offset: Option<Offset>,
+    /// The leader has read the manifest since its election.
+    pub is_confirmed: bool,
 }
 
 /// A broker's part of the health check.

@@ -6,7 +6,8 @@ use crate::error::ClientError;
 use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
 use ottla_types::ErrorCode;
 use ottla_types::tier::{
-    Restore, RestoreState, TakeOverPreview, TierRequest, TierResponse, TieredPartition, TieredReplica,
+    LossReport, Restore, RestoreState, TakeOverPreview, TierRequest, TierResponse, TieredPartition,
+    TieredReplica,
 };
 
 impl Admin {
@@ -32,6 +33,17 @@ impl Admin {
         let request = TierRequest::DescribeReplicas { topic: topic.to_owned() };
         match self.ask_broker(broker, &what, AdminRequest::Tier(request)).await? {
             AdminResponse::Tier(TierResponse::Replicas(replicas)) => Ok(replicas),
+            other => Err(unexpected(&what, &other)),
+        }
+    }
+
+    /// What the bucket has lost of a topic's partitions that one broker leads. This needs the permission
+    /// ClusterAction.
+    pub async fn bucket_losses(&self, broker: i32, topic: &str) -> Result<Vec<LossReport>, ClientError> {
+        let what = format!("the tiered partitions of broker {broker}");
+        let request = TierRequest::DescribeLosses { topic: topic.to_owned() };
+        match self.ask_broker(broker, &what, AdminRequest::Tier(request)).await? {
+            AdminResponse::Tier(TierResponse::Losses(reports)) => Ok(reports),
             other => Err(unexpected(&what, &other)),
         }
     }

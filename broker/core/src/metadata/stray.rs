@@ -21,8 +21,6 @@ pub struct LocalLog<'a> {
     pub latest_epoch: Option<LeaderEpoch>,
     /// The log exists but failed to load, so nothing is known about its records.
     pub is_unreadable: bool,
-    /// The bucket was last known to lack records of this tiered log.
-    pub has_last_copies: bool,
 }
 
 /// The action that a broker takes on a [`LocalLog`].
@@ -60,7 +58,6 @@ impl Image {
             Some(partition)
                 if log.topic_id.is_some()
                     && !log.is_unreadable
-                    && !log.has_last_copies
                     && !partition.may_have_lost_records_of(log.latest_epoch)
                     && partition.leader_epoch > log.latest_epoch.unwrap_or(LeaderEpoch(0)) =>
             {

@@ -319,15 +319,13 @@ impl Partition {
 }
 
 impl ReplicaState {
-    /// True if the log may have records that an unclean election or a recovery has left out of `partition`, or
-    /// that the bucket has lost.
+    /// True if the log may have records that an unclean election or a recovery has left out of `partition`.
     pub(super) fn may_be_sole_copy(&self, partition: &PartitionImage) -> bool {
         let has_own_records = match self.log() {
             Ok(log) => partition.may_have_lost_records_of(log.latest_epoch()),
             Err(_) => true,
         };
-        let has_lost_records = self.log().is_ok_and(|log| self.tier.has_lost_records(&log));
-        self.agreed_epoch < partition.unclean_epoch && has_own_records || has_lost_records
+        self.agreed_epoch < partition.unclean_epoch && has_own_records
     }
 
     /// Locks the log, or fails with `KAFKA_STORAGE_ERROR` if the replica is offline.

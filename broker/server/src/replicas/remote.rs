@@ -118,8 +118,7 @@ pub trait RemoteTier: std::fmt::Debug + Send + Sync {
 impl TierState {
     /// True if `log` may have the last copy of records that the bucket has lost.
     pub fn has_lost_records(&self, log: &Log) -> bool {
-        self.lost_end_offset
-            .map_or_else(|| log.has_last_copies(), |lost_end| has_records_below(log, lost_end))
+        self.lost_end_offset.is_some_and(|lost_end| has_records_below(log, lost_end))
     }
 
     /// True if the bucket's copies can stand in for the uploaded records of `log`. A log shrinks only from its front,

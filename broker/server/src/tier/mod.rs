@@ -14,6 +14,7 @@ mod leader;
 mod log_start;
 mod manifests;
 mod metered;
+mod moved;
 mod open;
 mod purge;
 mod reader;
@@ -51,6 +52,7 @@ use ottla_types::{TopicIdPartition, broker_key};
 use parking_lot::Mutex;
 use remote_log::RemoteLog;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -145,6 +147,8 @@ pub struct Tier {
     lookups: Semaphore,
     waiting_reads: Arc<Semaphore>,
     seconds_until_full: Mutex<Option<u64>>,
+    /// The log directories on nearly full volumes.
+    tight_dirs: Mutex<Vec<PathBuf>>,
     backup_failure: Mutex<Failure>,
     purge_failure: Mutex<Failure>,
     restore: Mutex<Option<restore::Job>>,
@@ -167,6 +171,7 @@ impl Tier {
             lookups: Semaphore::new(16),
             waiting_reads: Arc::new(Semaphore::new(reader::MAX_WAITING_READS)),
             seconds_until_full: Mutex::default(),
+            tight_dirs: Mutex::default(),
             backup_failure: Mutex::default(),
             purge_failure: Mutex::default(),
             restore: Mutex::default(),
@@ -179,6 +184,7 @@ impl Tier {
         tasks.spawn(pooled(self.clone().supervise()));
         tasks.spawn(pooled(self.clone().keep_backups()));
         tasks.spawn(pooled(self.clone().purge_retired()));
+        tasks.spawn(pooled(self.clone().settle_moved_logs()));
     }
 
     /// The state of a replica's remote log, which begins anew with each stamp.

@@ -167,6 +167,7 @@ impl Tier {
             }
         }
         *self.seconds_until_full.lock() = volumes.seconds_until_full();
+        *self.tight_dirs.lock() = volumes.tight_dirs();
 
         let mut memory_bytes = 0;
         for log in self.all_logs() {
@@ -207,8 +208,6 @@ impl Tier {
             state.followers.wake_all();
         }
         let has_lost_records = state.tier.has_lost_records(&local);
-        // The log reports an error of its disk, and the next visit tries again.
-        let _ = local.mark_last_copies(has_lost_records);
         volume.count_log(grown_bytes, if has_lost_records { 0 } else { local_bytes - pending_bytes });
         let stable_offset = local.last_stable_offset(state.high_watermark());
         let ready_bytes = pending_bytes.saturating_sub(local.estimated_bytes_from(stable_offset));

@@ -99,6 +99,10 @@ impl Volumes {
         Some((path, volume.cache_bytes(configured_bytes, used_bytes)))
     }
 
+    pub fn tight_dirs(&self) -> Vec<PathBuf> {
+        self.by_path.iter().filter(|(_, volume)| volume.is_tight()).map(|(path, _)| path.clone()).collect()
+    }
+
     pub fn seconds_until_full(&self) -> Option<u64> {
         self.by_path.values().filter_map(Volume::seconds_until_full).min()
     }

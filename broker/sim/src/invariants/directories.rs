@@ -31,9 +31,13 @@ pub fn log_is_unique(log: &Log, replica: &str) {
 /// # Errors
 /// Describes the first log that has not settled.
 pub fn check_settled(history: &History, broker: BrokerId, disk: &dyn Disk) -> Result<(), String> {
-    let mut entries = LOG_DIRS.iter().flat_map(|dir| disk.list(dir.as_ref()).unwrap_or_default());
-    if let Some(future) = entries.find(|entry| entry.name.ends_with(names::FUTURE_DIR)) {
-        return Err(format!("broker {broker} has not finished the move to {}", future.name));
+    for entry in LOG_DIRS.iter().flat_map(|dir| disk.list(dir.as_ref()).unwrap_or_default()) {
+        if entry.name.ends_with(names::FUTURE_DIR) {
+            return Err(format!("broker {broker} has not finished the move to {}", entry.name));
+        }
+        if entry.name.ends_with(names::MOVED_DIR) {
+            return Err(format!("broker {broker} has neither deleted nor set aside {}", entry.name));
+        }
     }
     for (&id, log) in &history.brokers[&broker].logs {
         let dir = log.lock().log_dir().path().to_owned();

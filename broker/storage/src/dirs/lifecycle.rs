@@ -143,9 +143,13 @@ impl LogDirs {
         }
         // Replay would not find the log under its new name. A failure here must not keep a damaged log in use.
         let _ = self.dirs[dir].log_dir.release_from_journal(&path);
-        let stray = root.join(unique_dir_name(partition, names::STRAY_DIR));
+        self.rename_to_stray(&path, partition)
+    }
+
+    pub(super) fn rename_to_stray(&self, path: &Path, partition: &TopicPartition) -> Result<(), DiskError> {
+        let stray = path.with_file_name(unique_dir_name(partition, names::STRAY_DIR));
         tracing::warn!(path = %path.display(), to = %stray.display(), "renaming a stray log; it is kept until an administrator removes it");
-        self.disk.rename(&path, &stray).during("rename", &path)
+        self.disk.rename(path, &stray).during("rename", path)
     }
 
     fn create_in(
@@ -176,6 +180,20 @@ impl LogDirs {
     /// Deletes a log; its files are removed after `file.delete.delay.ms`, or sooner on a full volume. Needs no
     /// free space. Returns false if there is no such log.
     pub fn delete(&self, partition: &TopicPartition, now: TimestampMs) -> Result<bool, DiskError> {
+        self.unregister(partition, now, names::DELETE_DIR, |_, path, removable_at| {
+            self.removals.lock().push((path, removable_at));
+        })
+    }
+
+    /// Takes a log out of use, and gives its directory the `suffix`. `on_renamed` gets the log directory, the new
+    /// path, and the time from which no reader needs the files.
+    pub(super) fn unregister(
+        &self,
+        partition: &TopicPartition,
+        now: TimestampMs,
+        suffix: &str,
+        on_renamed: impl FnOnce(usize, PathBuf, TimestampMs),
+    ) -> Result<bool, DiskError> {
         self.cancel_move(partition);
         let mut hosted = self.hosted.write();
         let (dir, topic_id, delay_ms) = match hosted.get(partition) {
@@ -185,23 +203,15 @@ impl LogDirs {
                 None => return Ok(false),
             },
         };
-        let dir = &self.dirs[dir];
-        let from = dir.log_dir.path().join(partition.to_string());
-        let to = dir.log_dir.path().join(unique_dir_name(partition, names::DELETE_DIR));
-        let report = |error: &DiskError| dir.log_dir.handle_error(error);
-        match dir.log_dir.lower_cleaned_to(partition, 0).inspect_err(report) {
+        let log_dir = &self.dirs[dir].log_dir;
+        match log_dir.lower_cleaned_to(partition, 0).inspect_err(|error| log_dir.handle_error(error)) {
             Err(error) if !error.is_full() => return Err(error),
             // An entry that remains is cleared before the name is used again.
             _ => {}
         }
-        match self.disk.rename(&from, &to).during("rename", &from) {
-            Ok(()) => self.removals.lock().push((to, now + delay_ms)),
-            Err(error) if error.is_full() => {
-                remove_log_dir(&*self.disk, &from).during("remove", &from).inspect_err(report)?;
-            }
-            Err(error)
-                if dir.log_dir.is_confined_to(&from, &error) && !stored::exists(&*self.disk, &from)? => {}
-            Err(error) => return Err(error).inspect_err(report),
+        let from = log_dir.path().join(partition.to_string());
+        if let Some(to) = self.rename_or_remove(dir, &from, partition, suffix)? {
+            on_renamed(dir, to, now + delay_ms);
         }
         if let Some(removed) = hosted.remove(partition) {
             removed.log.lock().detach("the partition was deleted");
@@ -211,6 +221,31 @@ impl LogDirs {
             self.journal.lock().remove(&*self.disk, (topic_id, partition.partition))?;
         }
         Ok(true)
+    }
+
+    /// Returns the new path, or `None` if the directory was missing. If there is no room for the name of a deleted
+    /// directory, the directory is removed at once.
+    pub(super) fn rename_or_remove(
+        &self,
+        dir: usize,
+        from: &Path,
+        partition: &TopicPartition,
+        suffix: &str,
+    ) -> Result<Option<PathBuf>, DiskError> {
+        let log_dir = &self.dirs[dir].log_dir;
+        let to = log_dir.path().join(unique_dir_name(partition, suffix));
+        let report = |error: &DiskError| log_dir.handle_error(error);
+        match self.disk.rename(from, &to).during("rename", from) {
+            Ok(()) => Ok(Some(to)),
+            Err(error) if error.is_full() && suffix == names::DELETE_DIR => {
+                remove_log_dir(&*self.disk, from).during("remove", from).inspect_err(report)?;
+                Ok(None)
+            }
+            Err(error) if log_dir.is_confined_to(from, &error) && !stored::exists(&*self.disk, from)? => {
+                Ok(None)
+            }
+            Err(error) => Err(error).inspect_err(report),
+        }
     }
 
     /// Sets a damaged log aside, or forgets a missing one, so that it can be recreated empty. The caller must

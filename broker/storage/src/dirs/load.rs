@@ -3,7 +3,7 @@
 use super::duplicates::Loaded;
 use super::ownership::any_log_in;
 use super::replica_journal::ReplicaKey;
-use super::{Dir, HostedLog, LogDirs};
+use super::{Dir, HostedLog, LogDirs, MovedLog};
 use crate::config::LogConfig;
 use crate::error::{DiskError, IoContext, OpenError};
 use crate::log::{Log, Recovery, RecoveryReport};
@@ -137,7 +137,7 @@ impl LogDirs {
                 }
             };
             for entry in entries.into_iter().filter(|entry| entry.is_dir) {
-                if let Some(partition) = self.classify(dir, &entry.name, now) {
+                if let Some(partition) = self.classify(index, &entry.name, now) {
                     candidates.push(Candidate { dir: index, path: path.join(&entry.name), partition });
                 }
             }
@@ -147,11 +147,14 @@ impl LogDirs {
     }
 
     /// Returns the partition if the subdirectory `name` is a log to open, and schedules obsolete ones for removal.
-    fn classify(&self, dir: &Dir, name: &str, now: TimestampMs) -> Option<TopicPartition> {
+    fn classify(&self, index: usize, name: &str, now: TimestampMs) -> Option<TopicPartition> {
+        let dir = &self.dirs[index];
         let path = dir.log_dir.path().join(name);
         let marked = |suffix| names::parse_marked_dir(name, suffix);
         if marked(names::DELETE_DIR).is_some() {
             self.removals.lock().push((path, now));
+        } else if let Some(partition) = marked(names::MOVED_DIR) {
+            self.moved.lock().push(MovedLog { partition, path, dir: index, removable_at: now });
         } else if names::parse_set_aside_dir(name).is_some() {
             tracing::warn!(path = %path.display(), "a stray log takes up space; remove it if it is not needed");
         } else if let Some(partition) = marked(names::FUTURE_DIR) {

@@ -14,6 +14,7 @@ mod lifecycle;
 mod load;
 mod meta_properties;
 mod metadata_dir;
+mod moved;
 mod of_kafka;
 mod open;
 mod ownership;
@@ -29,6 +30,7 @@ pub(crate) use lifecycle::unique_dir_name;
 pub use load::{FailedLog, LoadReport};
 pub use meta_properties::MetaProperties;
 pub use metadata_dir::find_metadata_dir;
+pub use moved::{MovedLog, MovedRecords};
 pub use of_kafka::refuse_kafka_dirs;
 pub use open::{DirsError, DirsOptions};
 pub(crate) use open::{read_checkpoint, read_checkpoints};
@@ -98,6 +100,7 @@ pub struct LogDirs {
     interrupted: Mutex<Vec<(TopicPartition, PathBuf)>>,
     /// Deleted partition directories and the time at which each may be removed.
     removals: Mutex<Vec<(PathBuf, TimestampMs)>>,
+    moved: Mutex<Vec<MovedLog>>,
 }
 
 impl LogDirs {

@@ -141,6 +141,7 @@ impl LogDirs {
             future: Mutex::default(),
             interrupted: Mutex::default(),
             removals: Mutex::default(),
+            moved: Mutex::default(),
         })
     }
 }

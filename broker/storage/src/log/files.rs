@@ -42,8 +42,6 @@ impl Log {
                 bounds.push(found);
             } else if let Some(found) = Remote::parse(name) {
                 remotes.insert(found);
-            } else if name == names::LAST_COPIES {
-                self.has_last_copies = true;
             } else if let Some(offset) = name.strip_prefix(names::DAMAGED) {
                 left.suspects.extend(offset.parse::<Offset>().ok());
                 left.evidence.push(name.clone());

@@ -87,8 +87,6 @@ pub struct Log {
     offsets: Offsets,
     /// `None` unless the log is tiered.
     remote: Option<Box<remote::Remote>>,
-    /// The directory has the file [`names::LAST_COPIES`](crate::names::LAST_COPIES).
-    has_last_copies: bool,
     purged_offset: Offset,
     bounds: BoundsState,
     suspicion: Suspicion,

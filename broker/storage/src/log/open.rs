@@ -170,7 +170,6 @@ impl Log {
             segments: Segments::default(),
             offsets: Offsets::default(),
             remote: None,
-            has_last_copies: false,
             purged_offset: 0,
             bounds: BoundsState::default(),
             suspicion: Suspicion::default(),

@@ -110,34 +110,8 @@ impl Log {
         self.remote.as_ref().is_some_and(|remote| remote.has_ended) && self.has_remote_records()
     }
 
-    /// True if the bucket was last known to lack records that this log has.
-    #[must_use]
-    pub const fn has_last_copies(&self) -> bool {
-        self.has_last_copies
-    }
-
-    /// Stores the value of [`Self::has_last_copies`], so that it outlasts a restart.
-    pub fn mark_last_copies(&mut self, has_last_copies: bool) -> Result<(), LogError> {
-        if self.has_last_copies == has_last_copies {
-            return Ok(());
-        }
-        self.check_online()?;
-        let disk = self.log_dir.disk();
-        let path = self.dir.join(names::LAST_COPIES);
-        let stored = if has_last_copies {
-            disk.create(&path).during("create", &path).map(drop)
-        } else {
-            remove_if_exists(&**disk, &path).map(drop)
-        };
-        self.report_disk_error(stored)?;
-        self.has_last_copies = has_last_copies;
-        self.sync.record_dir_change();
-        Ok(())
-    }
-
     /// Gives up the records that are only in the bucket.
     pub fn detach_tier(&mut self) -> Result<(), LogError> {
-        self.mark_last_copies(false)?;
         let Some(remote) = &self.remote else { return Ok(()) };
         self.check_online()?;
         let removed = remove_if_exists(&**self.log_dir.disk(), &self.dir.join(remote.file_name()));
@@ -214,7 +188,6 @@ impl Log {
         let Some(tier_id) = original.tier_id() else { return self.detach_tier() };
         self.attach_tier(tier_id, original.log_start_offset())?;
         self.set_tiered_end_offset(original.tiered_end_offset());
-        self.mark_last_copies(original.has_last_copies)?;
         if original.is_short() {
             self.mark_tier_ended();
         }

@@ -110,7 +110,6 @@ fn a_log_is_deleted_only_if_the_metadata_shows_that_it_is_obsolete() {
             topic_id,
             latest_epoch: Some(LeaderEpoch(epoch)),
             is_unreadable: false,
-            has_last_copies: false,
         };
         assert_eq!(image.disposition_of(BrokerId(1), log), expected, "{log:?}");
     }

@@ -21,7 +21,7 @@ use ottla_core::fail_point;
 use ottla_core::metadata::{ConfigResourceKind, Image, ImageDelta, PartitionImage, TopicImage};
 use ottla_core::replication::{InitialFetchState, Leader, LogPosition, UpdateResult};
 use ottla_protocol::fetch_response::Replicated;
-use ottla_storage::LogDirs;
+use ottla_storage::{DiskError, LogDirs};
 use ottla_types::{
     BrokerEpoch, BrokerId, ErrorCode, Offset, TopicId, TopicIdPartition, TopicPartition, Uuid, broker_key,
 };
@@ -159,7 +159,7 @@ impl ReplicaApplier {
             self.replicas.quotas.moves.apply(image, self.me);
         }
         for topic in delta.topics_deleted.values() {
-            self.delete_topic(topic);
+            self.delete_topic(image, topic);
         }
         // Resolve settings first, so that a changed partition applies its new settings and state in one step.
         let reconfigured = self.resolve_settings(image, delta);
@@ -186,46 +186,59 @@ impl ReplicaApplier {
         image.partitions_of(self.me).filter(is_shared).filter_map(|id| self.replicas.get(id)).collect()
     }
 
-    fn delete_topic(&mut self, topic: &TopicImage) {
+    fn delete_topic(&mut self, image: &Image, topic: &TopicImage) {
         for index in 0..topic.partitions.len() {
             let partition = i32::try_from(index).unwrap_or(i32::MAX);
-            self.remove(TopicIdPartition { topic_id: topic.id, partition }, None);
+            self.remove(image, TopicIdPartition { topic_id: topic.id, partition });
         }
         self.metrics.remove_topic(&topic.name);
     }
 
-    /// `remaining` is the partition if only this replica was removed, and `None` if its topic was deleted.
-    fn remove(&mut self, id: TopicIdPartition, remaining: Option<&PartitionImage>) {
+    fn remove(&mut self, image: &Image, id: TopicIdPartition) {
         self.retries.remove(&id);
         self.fetchers.unfollow(&id);
         let Some(replica) = self.replicas.remove(id) else { return };
         probe!(ReplicaLog { id, log: None });
-        let may_be_sole_copy = {
-            let mut state = replica.lock();
-            let may_be_sole_copy = remaining.is_some_and(|partition| state.may_be_sole_copy(partition));
-            state.role = Role::Follower {
-                leader: BrokerId::NONE,
-                leader_epoch: state.leader_epoch(),
-                high_watermark: state.high_watermark(),
-            };
-            state.log = Err("the replica was removed".to_owned());
-            state.fail_waiters(ErrorCode::UnknownTopicOrPartition);
-            may_be_sole_copy
+        let mut state = replica.lock();
+        let may_be_sole_copy = image.partition(id).is_some_and(|partition| state.may_be_sole_copy(partition));
+        // A full volume may have no room for a new name, so the last report of the bucket counts.
+        let must_make_room =
+            state.log().is_ok_and(|log| log.log_dir().is_full() && state.tier.may_offload(&log));
+        state.role = Role::Follower {
+            leader: BrokerId::NONE,
+            leader_epoch: state.leader_epoch(),
+            high_watermark: state.high_watermark(),
         };
+        state.log = Err("the replica was removed".to_owned());
+        state.fail_waiters(ErrorCode::UnknownTopicOrPartition);
+        drop(state);
         let name = TopicPartition::new(&*replica.topic, id.partition);
-        if !may_be_sole_copy {
-            self.delete_log(&name, id.topic_id);
-        } else if let Err(error) = self.dirs.forget_replica(&name, id.topic_id) {
-            tracing::error!(%error, %name, "cannot rename a stray log");
+        if may_be_sole_copy {
+            if let Err(error) = self.dirs.forget_replica(&name, id.topic_id) {
+                tracing::error!(%error, %name, "cannot rename a stray log");
+            }
+        } else if must_make_room {
+            self.finish_removal(&name, id.topic_id, self.dirs.delete(&name, self.clock.wall_ms()));
+        } else {
+            self.give_up_log(image, &name, id.topic_id);
         }
     }
 
-    fn delete_log(&self, name: &TopicPartition, topic_id: TopicId) {
-        let deleted = self
-            .dirs
-            .delete(name, self.clock.wall_ms())
-            .and_then(|_| self.dirs.forget_replica(name, topic_id));
-        match deleted {
+    /// Deletes a log, unless the other replicas may have its records only in the bucket. The partition's leader then
+    /// decides about it.
+    fn give_up_log(&self, image: &Image, name: &TopicPartition, topic_id: TopicId) {
+        let now = self.clock.wall_ms();
+        let is_empty = || self.dirs.get(name).is_some_and(|log| log.lock().size_bytes() == 0);
+        let removed = if image.tier_id(topic_id).is_none() || is_empty() {
+            self.dirs.delete(name, now)
+        } else {
+            self.dirs.move_out(name, now)
+        };
+        self.finish_removal(name, topic_id, removed);
+    }
+
+    fn finish_removal(&self, name: &TopicPartition, topic_id: TopicId, removed: Result<bool, DiskError>) {
+        match removed.and_then(|_| self.dirs.forget_replica(name, topic_id)) {
             Ok(()) => tracing::debug!(%name, "replica removed"),
             Err(error) => tracing::error!(%error, %name, "cannot delete the replica's log"),
         }
@@ -234,7 +247,7 @@ impl ReplicaApplier {
     fn apply_partition(&mut self, image: &Image, id: TopicIdPartition) {
         let (Some(topic), Some(partition)) = (image.topic(id.topic_id), image.partition(id)) else { return };
         if !partition.replicas.contains(&self.me) {
-            self.remove(id, Some(partition));
+            self.remove(image, id);
             return;
         }
         let hosted = self.host_topic(image, topic);

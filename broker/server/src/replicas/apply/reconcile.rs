@@ -18,15 +18,13 @@ impl ReplicaApplier {
         for (partition, topic_id) in self.dirs.inventory() {
             let latest_epoch = self.dirs.get(&partition).and_then(|log| log.lock().latest_epoch());
             let is_unreadable = self.dirs.failure(&partition).is_some();
-            let has_last_copies = self.dirs.get(&partition).is_some_and(|log| log.lock().has_last_copies());
-            let log =
-                LocalLog { partition: &partition, topic_id, latest_epoch, is_unreadable, has_last_copies };
+            let log = LocalLog { partition: &partition, topic_id, latest_epoch, is_unreadable };
             let topic_id = topic_id.unwrap_or(TopicId::ZERO);
             match image.disposition_of(self.me, log) {
                 LogDisposition::Keep => continue,
                 LogDisposition::Delete => {
                     deleted += 1;
-                    self.delete_log(&partition, topic_id);
+                    self.give_up_log(image, &partition, topic_id);
                 }
                 LogDisposition::Stray => {
                     tracing::warn!(

@@ -113,9 +113,11 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         )
         | AdminRequest::Unregister { .. } => &[Operation::Alter],
         // Brokers ask each other.
-        AdminRequest::Tier(TierRequest::Compare {} | TierRequest::DescribeReplicas { .. }) => {
-            &[Operation::ClusterAction]
-        }
+        AdminRequest::Tier(
+            TierRequest::Compare {}
+            | TierRequest::DescribeReplicas { .. }
+            | TierRequest::DescribeLosses { .. },
+        ) => &[Operation::ClusterAction],
     };
     let is_allowed = |operation| match request {
         // The CLI sends this before every listing and continues without it, so a denial is not an incident.

@@ -36,6 +36,9 @@ pub(super) async fn handle(context: &Context, request: TierRequest) -> AdminResp
         (TierRequest::DescribeReplicas { topic }, Some(tier)) => {
             tier.describe_replicas(&topic).await.map(TierResponse::Replicas)
         }
+        (TierRequest::DescribeLosses { topic }, Some(tier)) => {
+            tier.describe_losses(&topic).await.map(TierResponse::Losses)
+        }
         (TierRequest::TakeOver { force }, Some(tier)) => {
             context.audit_change(
                 "request take-over",

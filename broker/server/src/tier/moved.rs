@@ -1,0 +1,152 @@
+//! Deletes the log of a replica that was reassigned, or keeps it as a stray log, once the partition's leader has said
+//! what the bucket has lost. See [`ottla_tier::moved`] for the rule.
+
+use super::{Failure, Tier, blocking};
+use crate::network::LogLimit;
+use crate::replicas::Partition;
+use futures::future;
+use ottla_client::ClientError;
+use ottla_core::metadata::Image;
+use ottla_storage::{MovedLog, MovedRecords};
+use ottla_tier::TierError;
+use ottla_tier::moved::{Fate, fate};
+use ottla_types::tier::LossReport;
+use ottla_types::{BrokerId, TopicIdPartition};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The moved logs of one leader, by the name of their topic.
+type Questions = BTreeMap<Arc<str>, Vec<(MovedLog, MovedRecords)>>;
+
+enum Step {
+    Apply(Fate),
+    Ask { leader: BrokerId, topic: Arc<str>, records: MovedRecords },
+}
+
+impl Tier {
+    pub(super) async fn settle_moved_logs(self: Arc<Self>) {
+        static LIMIT: LogLimit = LogLimit::new();
+        let clock = self.broker.clock;
+        let mut failure = Failure::default();
+        loop {
+            let pause = Duration::from_millis(failure.pause_ms(clock.now_ms()));
+            tokio::time::sleep(self.settings.tick() + pause).await;
+            // The metadata with which a broker starts can be older than its logs.
+            let is_registered = self.broker.registration.is_active_in(&self.broker.metadata.image());
+            if !(is_registered && self.has_current_metadata()) {
+                continue;
+            }
+            let settled = Box::pin(self.settle(self.broker.dirs.moved_logs())).await;
+            failure.record(clock.now_ms(), &settled);
+            if let Some(error) = failure.lasting(clock.now_ms())
+                && let Some(suppressed) = LIMIT.pass()
+            {
+                tracing::warn!(%error, suppressed, "the log of a reassigned replica cannot be deleted yet; retrying");
+            }
+        }
+    }
+
+    /// Tries all logs, and returns the first reason for which one remains.
+    async fn settle(&self, logs: Vec<MovedLog>) -> Result<(), TierError> {
+        let mut outcome = Ok(());
+        let mut by_leader: BTreeMap<BrokerId, Questions> = BTreeMap::new();
+        for log in logs {
+            match self.next_step(&log).await {
+                Ok(Step::Ask { leader, topic, records }) => {
+                    by_leader.entry(leader).or_default().entry(topic).or_default().push((log, records));
+                }
+                Ok(Step::Apply(fate)) => outcome = outcome.and(self.apply_fate(log, fate).await),
+                Err(error) => outcome = outcome.and(Err(error)),
+            }
+        }
+        let asked = by_leader.into_iter().map(|(leader, questions)| self.ask_leader(leader, questions));
+        future::join_all(asked).await.into_iter().fold(outcome, Result::and)
+    }
+
+    async fn next_step(&self, log: &MovedLog) -> Result<Step, TierError> {
+        let dirs = self.broker.dirs.clone();
+        let wanted = log.clone();
+        let records = blocking(move || dirs.read_moved(&wanted).map_err(TierError::unavailable)).await?;
+        let Some(records) = records else { return Ok(Step::Apply(Fate::Keep)) };
+        Ok(step_by_metadata(&self.broker.metadata.image(), log.partition.partition, records))
+    }
+
+    async fn ask_leader(&self, leader: BrokerId, questions: Questions) -> Result<(), TierError> {
+        let admin = within_timeout(self.own_cluster()).await?;
+        let mut outcome = Ok(());
+        for (topic, logs) in questions {
+            let reports = within_timeout(admin.bucket_losses(leader.0, &topic)).await?;
+            for (log, records) in logs {
+                let lacks_room = self.tight_dirs.lock().iter().any(|dir| dir == log.log_dir());
+                let report = reports.iter().find(|report| report.partition == log.partition.partition);
+                let fate = report.map_or(Fate::Wait, |report| fate(records.first_offset, lacks_room, report));
+                outcome = outcome.and(self.apply_fate(log, fate).await);
+            }
+        }
+        outcome
+    }
+
+    async fn apply_fate(&self, log: MovedLog, fate: Fate) -> Result<(), TierError> {
+        let dirs = self.broker.dirs.clone();
+        match fate {
+            Fate::Delete => blocking(move || dirs.delete_moved(&log).map_err(TierError::unavailable)).await,
+            Fate::Keep => blocking(move || dirs.keep_moved(&log).map_err(TierError::unavailable)).await,
+            Fate::Wait => Err(TierError::Unavailable(format!(
+                "no leader of {} has confirmed that the bucket has its records",
+                log.partition
+            ))),
+        }
+    }
+
+    /// Leaves out the partitions that this broker does not lead, or whose disk hangs or has failed.
+    pub async fn describe_losses(&self, topic: &str) -> Result<Vec<LossReport>, TierError> {
+        if !self.has_current_metadata() {
+            return Err(TierError::unavailable("the broker may have missed an election"));
+        }
+        let Some(topic) = self.broker.replicas.topic(topic) else { return Ok(Vec::new()) };
+        let now_ms = self.broker.clock.now_ms();
+        blocking(move || Ok(topic.partitions().iter().filter_map(|it| report_loss(it, now_ms)).collect()))
+            .await
+    }
+}
+
+fn step_by_metadata(image: &Image, partition: i32, records: MovedRecords) -> Step {
+    let topic_id = records.topic_id;
+    let Some((topic, state)) =
+        image.topic(topic_id).zip(image.partition(TopicIdPartition { topic_id, partition }))
+    else {
+        // The metadata may have been restored from an older copy.
+        return Step::Apply(if image.was_deleted(topic_id) { Fate::Delete } else { Fate::Keep });
+    };
+    if image.tier_id(topic_id).is_none() {
+        // The end of the tiering has given up the records that only the bucket had.
+        let has_ended = image.latest_tier(topic_id).is_some();
+        return Step::Apply(if has_ended { Fate::Delete } else { Fate::Keep });
+    }
+    if state.leader.is_none() {
+        return Step::Apply(Fate::Wait);
+    }
+    Step::Ask { leader: state.leader, topic: topic.name.clone(), records }
+}
+
+fn report_loss(replica: &Partition, now_ms: u64) -> Option<LossReport> {
+    let state = replica.lock_unless_hung().filter(|state| state.leader().is_ok())?;
+    let log = state.log().ok()?;
+    Some(LossReport {
+        partition: replica.id.partition,
+        log_start_offset: log.log_start_offset(),
+        local_start_offset: log.local_start_offset(),
+        lost_end_offset: state.tier.lost_end_offset,
+        is_confirmed: state.is_informed_of_losses(now_ms),
+    })
+}
+
+async fn within_timeout<T>(call: impl Future<Output = Result<T, ClientError>>) -> Result<T, TierError> {
+    match tokio::time::timeout(ANSWER_TIMEOUT, call).await {
+        Ok(answer) => answer.map_err(TierError::unavailable),
+        Err(_) => Err(TierError::unavailable("the leader has not answered")),
+    }
+}

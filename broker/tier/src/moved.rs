@@ -1,0 +1,73 @@
+//! Decides about the log of a replica that was reassigned. The remaining replicas may have its records only in the
+//! bucket, and the broker of that log may have been away while the bucket lost them.
+
+use ottla_types::Offset;
+use ottla_types::tier::LossReport;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fate {
+    Delete,
+    /// The log becomes a stray log.
+    Keep,
+    /// The leader does not know enough yet.
+    Wait,
+}
+
+/// The fate of a log that begins at `first_offset`. A log that `lacks_room` is on a nearly full volume.
+#[must_use]
+pub fn fate(first_offset: Offset, lacks_room: bool, leader: &LossReport) -> Fate {
+    let first_offset = first_offset.max(leader.log_start_offset);
+    if leader.lost_end_offset.is_some_and(|lost_end| first_offset < lost_end) {
+        return Fate::Keep;
+    }
+    let is_on_leader = first_offset >= leader.local_start_offset;
+    // As with local retention, such a volume cannot wait for the bucket, so the last report counts.
+    let is_in_bucket = leader.lost_end_offset.is_some() && (leader.is_confirmed || lacks_room);
+    if is_on_leader || is_in_bucket { Fate::Delete } else { Fate::Wait }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CONFIRMED: LossReport = LossReport {
+        partition: 0,
+        log_start_offset: 0,
+        local_start_offset: 90,
+        lost_end_offset: Some(0),
+        is_confirmed: true,
+    };
+    const UNCONFIRMED: LossReport = LossReport { is_confirmed: false, ..CONFIRMED };
+    const UNINFORMED: LossReport = LossReport { lost_end_offset: None, ..UNCONFIRMED };
+
+    #[test]
+    fn a_log_that_begins_before_the_end_of_a_loss_is_kept() {
+        for leader in [CONFIRMED, UNCONFIRMED] {
+            let leader = LossReport { lost_end_offset: Some(30), ..leader };
+            assert_eq!([false, true].map(|lacks_room| fate(29, lacks_room, &leader)), [Fate::Keep; 2]);
+        }
+        assert_eq!(fate(30, false, &LossReport { lost_end_offset: Some(30), ..CONFIRMED }), Fate::Delete);
+    }
+
+    #[test]
+    fn a_loss_of_deleted_records_keeps_nothing() {
+        let leader = LossReport { log_start_offset: 30, lost_end_offset: Some(30), ..CONFIRMED };
+        assert_eq!(fate(0, false, &leader), Fate::Delete);
+    }
+
+    #[test]
+    fn only_a_nearly_full_volume_acts_on_the_word_of_an_earlier_leader() {
+        let fates = |leader| [false, true].map(|lacks_room| fate(0, lacks_room, &leader));
+        assert_eq!(fates(CONFIRMED), [Fate::Delete, Fate::Delete]);
+        assert_eq!(fates(UNCONFIRMED), [Fate::Wait, Fate::Delete]);
+        assert_eq!(fates(UNINFORMED), [Fate::Wait, Fate::Wait]);
+    }
+
+    #[test]
+    fn records_on_the_disk_of_the_leader_need_no_bucket() {
+        assert_eq!(
+            [89, 90].map(|first_offset| fate(first_offset, false, &UNINFORMED)),
+            [Fate::Wait, Fate::Delete]
+        );
+    }
+}
