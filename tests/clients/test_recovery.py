@@ -24,6 +24,13 @@ def create(broker, topic, *records, partitions=1):
         write(broker, topic, record)
 
 
+@pytest.mark.parametrize("flag", ["--adopt-stray", "--export-metadata"])
+def test_a_missing_directory_is_not_taken_for_lost_metadata(tmp_path, flag):
+    missing = tmp_path / "missing"
+    error = ottla("recover", "--data-dir", missing, flag, tmp_path / "t-0", status=1)
+    assert f"{missing} does not exist" in error
+
+
 def test_a_plan_changes_nothing_and_a_token_is_executed_once(start_broker):
     broker = start_broker(node_id=7)
     create(broker, "t", "a")

@@ -19,6 +19,8 @@ pub enum RecoverError {
         "no other broker is configured, so there is no cluster to rejoin; pass the broker's configuration"
     )]
     NoPeers,
+    #[error("{} does not exist; pass the broker's configuration file or --data-dir", .0.display())]
+    NoDirectory(PathBuf),
     #[error("this broker has no usable metadata log; recover it or rejoin the cluster before repairing logs")]
     NoMetadata,
     #[error("this broker has no usable metadata log; export that of another broker")]

@@ -52,6 +52,9 @@ pub fn run(
     if options.token.as_ref().is_some_and(|token| survey.notes.tokens.contains(token)) {
         return Ok(Report { outcome: Outcome::AlreadyDone, ..report });
     }
+    if matches!(options.mode, Mode::Repair | Mode::Export) && survey.dirs.is_empty() {
+        return Err(RecoverError::NoDirectory(survey.root));
+    }
     if options.mode == Mode::NewQuorum && report.source == Source::None && options.backup.is_none() {
         if options.execute {
             return Err(RecoverError::Empty(survey.root));
