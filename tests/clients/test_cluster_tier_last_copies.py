@@ -218,7 +218,8 @@ def test_a_broker_that_has_missed_both_a_loss_and_a_move_sets_its_log_aside(kept
     kept.wait_unlisted(2)
     remove(bucket_dir.files("/objects/")[1])
     find_damage(kept, 3, keeper_count=1)
-    kept.move("t", [1, 3])
+    kept.begin_move("t", [1, 3])
+    eventually(lambda: kept.partitions("t", 3)[0]["ReplicaNodes"] == [1, 3], 60)
     if is_paused:
         absent.signal(signal.SIGCONT)
     else:
