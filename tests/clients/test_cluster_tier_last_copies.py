@@ -120,8 +120,12 @@ def change_a_record(path):
 
 @pytest.fixture
 def kept(start_tiered, bucket_dir):
+    return start_kept(start_tiered, bucket_dir.settings())
+
+
+def start_kept(start_tiered, settings):
     """Brokers 1 and 2 have all nine records on their disks. Broker 3 has none, and leads."""
-    cluster = start_tiered(bucket_dir.settings() | UPLOADING, 3)
+    cluster = start_tiered(settings | UPLOADING, 3)
     cluster.topic("t", KEEPING | {"min.insync.replicas": 1, "remote.storage.enable": "false"}, on=[1, 2])
     at.write(cluster, "t", numbered(0, 9))
     at.configure(cluster, "t", {"remote.storage.enable": "true"})
@@ -322,6 +326,62 @@ def test_a_follower_that_cannot_catch_up_across_a_loss_sets_its_log_aside(kept, 
     eventually(lambda: kept.is_whole("t"), 60)
     [stray] = folder.parent.glob("t-0.*-stray")
     assert read_segments(stray) == kept_bytes
+
+
+def remove_object(bucket, index):
+    name = sorted(bucket.names("/objects/"))[index]
+    bucket.server.client.remove_object(bucket_name=bucket.name, object_name=name)
+
+
+def is_for_manifest(request):
+    return "/manifests" in unquote(request.path)
+
+
+def test_a_leader_that_has_just_started_tells_no_follower_to_give_up_its_log(
+    start_tiered, bucket, proxied, bucket_proxy
+):
+    cluster = start_kept(start_tiered, proxied | {"ottla.shutdown.permit.timeout.ms": 500})
+    remove_object(bucket, 1)
+    find_damage(cluster, 3, keeper_count=2)
+    cluster.move("t", [3, 1])
+    leave_behind(cluster, 1)
+    cluster.brokers[3].stop()
+    keeper = cluster.brokers[1]
+    keeper.start()
+    # The leader cannot write its first manifest, while the follower can read the last one.
+    with bucket_proxy.holding(lambda request: request.command == "PUT" and is_for_manifest(request)):
+        cluster.brokers[3].start()
+        eventually(lambda: cluster.is_whole("t"), 60)
+    assert int(keeper.segments("t")[0].stem) == 0
+    assert list(keeper.partition_dir("t").parent.glob("*-stray")) == []
+
+
+def test_a_follower_whose_leader_changes_meanwhile_sets_its_log_aside_once(
+    start_tiered, bucket, proxied, bucket_proxy
+):
+    cluster = start_kept(start_tiered, proxied)
+    folder = cluster.brokers[1].partition_dir("t")
+    kept_bytes = read_segments(folder)
+    cluster.move("t", [3, 1])
+    leave_behind(cluster, 1)
+    remove_object(bucket, 3)
+    leader = cluster.brokers[3]
+
+    def is_recorded():
+        with leader.wire() as wire:
+            fetch(wire, "t", 9)
+        return "the bucket has lost records" in leader.output(10_000)
+
+    eventually(is_recorded, 60, pause=0.3)
+    with bucket_proxy.holding(lambda request: request.command == "GET" and "/manifests/" in request.path) as held:
+        cluster.brokers[1].start()
+        eventually(lambda: held)
+        leader.signal(signal.SIGSTOP)
+    eventually(lambda: list(folder.parent.glob("t-0.*-stray")))
+    leader.kill()
+    leader.start()
+    eventually(lambda: cluster.is_whole("t"), 60)
+    assert wait_set_aside(folder) == kept_bytes
 
 
 def local_retention_on(broker):

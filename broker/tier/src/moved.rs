@@ -21,28 +21,29 @@ pub fn fate(first_offset: Offset, lacks_room: bool, leader: &LossReport) -> Fate
         return Fate::Keep;
     }
     let is_on_leader = first_offset >= leader.local_start_offset;
-    // As with local retention, such a volume cannot wait for the bucket, so the last report counts.
-    let is_in_bucket = leader.lost_end_offset.is_some() && (leader.is_confirmed || lacks_room);
+    let is_in_bucket = leader.lost_end_offset.is_some() && leader.assurance.allows_deletion(lacks_room);
     if is_on_leader || is_in_bucket { Fate::Delete } else { Fate::Wait }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ottla_types::tier::Assurance;
 
     const CONFIRMED: LossReport = LossReport {
         partition: 0,
         log_start_offset: 0,
         local_start_offset: 90,
         lost_end_offset: Some(0),
-        is_confirmed: true,
+        assurance: Assurance::Confirmed,
     };
-    const UNCONFIRMED: LossReport = LossReport { is_confirmed: false, ..CONFIRMED };
-    const UNINFORMED: LossReport = LossReport { lost_end_offset: None, ..UNCONFIRMED };
+    const PENDING: LossReport = LossReport { assurance: Assurance::Pending, ..CONFIRMED };
+    const OVERDUE: LossReport = LossReport { assurance: Assurance::Overdue, ..CONFIRMED };
+    const UNINFORMED: LossReport = LossReport { lost_end_offset: None, ..OVERDUE };
 
     #[test]
     fn a_log_that_begins_before_the_end_of_a_loss_is_kept() {
-        for leader in [CONFIRMED, UNCONFIRMED] {
+        for leader in [CONFIRMED, PENDING, OVERDUE] {
             let leader = LossReport { lost_end_offset: Some(30), ..leader };
             assert_eq!([false, true].map(|lacks_room| fate(29, lacks_room, &leader)), [Fate::Keep; 2]);
         }
@@ -59,7 +60,8 @@ mod tests {
     fn only_a_nearly_full_volume_acts_on_the_word_of_an_earlier_leader() {
         let fates = |leader| [false, true].map(|lacks_room| fate(0, lacks_room, &leader));
         assert_eq!(fates(CONFIRMED), [Fate::Delete, Fate::Delete]);
-        assert_eq!(fates(UNCONFIRMED), [Fate::Wait, Fate::Delete]);
+        assert_eq!(fates(PENDING), [Fate::Wait, Fate::Wait]);
+        assert_eq!(fates(OVERDUE), [Fate::Wait, Fate::Delete]);
         assert_eq!(fates(UNINFORMED), [Fate::Wait, Fate::Wait]);
     }
 

@@ -225,8 +225,32 @@ pub struct LossReport {
     pub local_start_offset: Offset,
     /// No record from this offset on was last known to be lost. `None` if the leader has not heard from the bucket.
     pub lost_end_offset: Option<Offset>,
-    /// The leader has read the manifest since its election.
-    pub is_confirmed: bool,
+    pub assurance: Assurance,
+}
+
+/// How far the last report of the bucket's losses can be trusted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Assurance {
+    /// The present leader is silent, or is about to read the manifest.
+    Pending,
+    /// The present leader has long failed to read the manifest, and knows of no later loss.
+    Overdue,
+    /// The present leader has read the manifest.
+    Confirmed,
+}
+
+impl Assurance {
+    /// True if local records may be deleted because of the report. A volume that `lacks_room` cannot wait for the end
+    /// of an outage.
+    #[must_use]
+    pub const fn allows_deletion(self, lacks_room: bool) -> bool {
+        match self {
+            Self::Pending => false,
+            Self::Overdue => lacks_room,
+            Self::Confirmed => true,
+        }
+    }
 }
 
 /// A broker's part of the health check.

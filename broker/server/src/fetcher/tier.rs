@@ -5,7 +5,7 @@ use super::replica_fetcher::ReplicaFetcher;
 use crate::replicas::Partition;
 use crate::replicas::following::follower_log;
 use crate::replicas::partition::ReplicaState;
-use crate::replicas::remote::{Confirmation, Rebuild};
+use crate::replicas::remote::Rebuild;
 use ottla_core::replication::FetchResult;
 use ottla_protocol::fetch_response::Tiered;
 use ottla_storage::{Log, RemoteBase};
@@ -35,11 +35,12 @@ impl ReplicaFetcher {
             state.tier.rebuild = None;
         }
         let epoch = state.leader_epoch();
+        let stream = Some(self.informed_until_ms.clone());
         if tiered.confirmed_epoch == epoch.0 {
-            let informed_until_ms = Some(self.informed_until_ms.clone());
-            state.tier.confirmation = Some(Confirmation { leader_epoch: epoch, informed_until_ms });
+            state.tier.word.confirm(epoch, stream);
             state.tier.lost_end_offset = tiered.lost_end_offset;
         } else {
+            state.tier.word.await_manifest(epoch, stream, self.context.clock.now_ms());
             // A leader that has not read the manifest may know less than this follower.
             state.tier.lost_end_offset = state.tier.lost_end_offset.max(tiered.lost_end_offset);
         }
@@ -67,8 +68,10 @@ impl ReplicaFetcher {
         fetched: &FetchResult,
         tiered: Tiered,
     ) -> bool {
-        let base = match state.tier.rebuild.take().map(|rebuild| *rebuild) {
-            Some(Rebuild::Ready(base)) if base.local_start_offset >= fetched.log_start_offset => base,
+        let (base, stray) = match state.tier.rebuild.take().map(|rebuild| *rebuild) {
+            Some(Rebuild::Ready(base, stray)) if base.local_start_offset >= fetched.log_start_offset => {
+                (base, stray)
+            }
             earlier => {
                 state.tier.rebuild = Some(Box::new(Rebuild::Wanted(tiered.offset)));
                 if earlier.is_none() {
@@ -84,6 +87,9 @@ impl ReplicaFetcher {
                 return false;
             }
             tracing::debug!(target: EFFECTS_TARGET, %replica, offset, "skipping the records that are in the bucket");
+            if let Some(stray) = stray {
+                stray.keep(replica, &self.context.replicas);
+            }
             let base = RemoteBase { log_start_offset: fetched.log_start_offset, ..base };
             warn_on_error(replica, log.restart_from(base, self.context.clock.wall_ms()));
             *high_watermark = (*high_watermark).clamp(log.local_start_offset(), log.log_end_offset());

@@ -8,6 +8,7 @@ pub(crate) mod comparison_hold;
 pub mod fetch;
 pub mod flush;
 pub mod following;
+pub(crate) mod leader_word;
 mod load;
 pub mod locking;
 pub mod maintenance;
@@ -25,6 +26,7 @@ pub mod reporter;
 pub mod residency;
 pub mod scrub;
 mod scrub_position;
+pub(crate) mod staged_stray;
 pub mod tasks;
 #[cfg(test)]
 pub mod test_leader;

@@ -216,7 +216,7 @@ impl ReplicaState {
         }
         let mut tiered = None;
         if let Reader::Follower { broker, epoch } = request.reader {
-            if let Some(restart) = self.tier.restart_offset(log, request) {
+            if let Some(restart) = self.tier.restart_offset(log, leader.leader_epoch(), request) {
                 let offsets = read_result(log, leader.high_watermark(), None, None);
                 return Ok(ReadResult {
                     error: ErrorCode::OffsetMovedToTieredStorage,

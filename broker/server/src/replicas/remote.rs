@@ -1,17 +1,19 @@
 //! What a replica knows of tiered storage, and the interface through which it reads from the bucket.
 
 use super::comparison_hold::ComparisonHold;
+use super::leader_word::LeaderWord;
 use super::partition::{Partition, ReplicaState, Role, lock_log};
 use super::read::{CachePriority, ReadRequest, ReadResult, Reader};
 use super::residency::Source;
+use super::staged_stray::StagedStray;
 use ottla_protocol::fetch_response::Tiered;
 use ottla_records::BatchHeader;
 use ottla_runtime::simulated::BoxFuture;
 use ottla_storage::{AbortedTransaction, Log, LogSlice, RemoteBase, TimestampOffset};
+use ottla_types::tier::Assurance;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 #[derive(Debug, Default)]
 pub struct TierState {
@@ -30,25 +32,17 @@ pub struct TierState {
     /// The bucket has lost records below this offset, and none from here on. It outlasts a change of leader. After a
     /// start it is `None`, until a leader has read the manifest.
     pub lost_end_offset: Option<Offset>,
-    pub confirmation: Option<Confirmation>,
+    pub word: LeaderWord,
     /// The steps by which a follower skips the records in the bucket.
     pub rebuild: Option<Box<Rebuild>>,
-}
-
-/// A leader has found its uploads in the manifest, and reports each loss that it learns of.
-#[derive(Debug)]
-pub struct Confirmation {
-    pub leader_epoch: LeaderEpoch,
-    /// The time until which a follower's stream counts as having brought all such reports. A leader has `None`.
-    pub informed_until_ms: Option<Arc<AtomicU64>>,
 }
 
 #[derive(Debug)]
 pub enum Rebuild {
     /// The leader has told the follower to start at this offset.
     Wanted(Offset),
-    /// The fetcher applies this when the leader next says so.
-    Ready(RemoteBase),
+    /// The fetcher applies this when the leader next says so. The stray log has records that the bucket may lack.
+    Ready(RemoteBase, Option<Box<StagedStray>>),
 }
 
 /// For as long as a replica keeps its stamp, each of its committed offsets stands for the same record.
@@ -128,19 +122,25 @@ impl TierState {
     }
 
     pub(super) fn describe(&self, tier_id: u64, offset: Offset) -> Tiered {
-        let confirmed_epoch = self.confirmation.as_ref().map_or(LeaderEpoch::NONE, |it| it.leader_epoch);
+        let confirmed_epoch = self.word.confirmed_epoch();
         Tiered { tier_id, offset, lost_end_offset: self.lost_end_offset, confirmed_epoch: confirmed_epoch.0 }
     }
 
     /// The offset at which a follower must restart its log instead of fetching.
-    pub(super) fn restart_offset(&self, log: &Log, request: &ReadRequest) -> Option<Tiered> {
+    pub(super) fn restart_offset(
+        &self,
+        log: &Log,
+        leader_epoch: LeaderEpoch,
+        request: &ReadRequest,
+    ) -> Option<Tiered> {
         let tier_id = log.tier_id()?;
         let skips_uploaded = self.relies_on_bucket && self.has_working_bucket && self.may_offload(log);
         let offset = if skips_uploaded { log.tiered_end_offset() } else { log.local_start_offset() };
         let is_new = request.last_fetched_epoch.is_none();
         // Such a follower may have the lost records. It keeps them, and copies the later ones through this leader.
         let is_past_loss = |lost_end| log.log_start_offset() < lost_end && lost_end <= request.fetch_offset;
-        if !is_new && self.lost_end_offset.is_some_and(is_past_loss) {
+        let may_learn_of_loss = self.word.is_awaited(leader_epoch);
+        if !is_new && (may_learn_of_loss || self.lost_end_offset.is_some_and(is_past_loss)) {
             return None;
         }
         let skipped = log.log_start_offset()..if is_new { offset } else { log.local_start_offset() };
@@ -153,12 +153,9 @@ pub fn has_records_below(log: &Log, offset: Offset) -> bool {
 }
 
 impl ReplicaState {
-    /// True if this replica would have heard of any loss in the bucket that the present leader knows of.
-    pub fn is_informed_of_losses(&self, now_ms: u64) -> bool {
-        let Some(confirmation) = &self.tier.confirmation else { return false };
-        let informed_until_ms = confirmation.informed_until_ms.as_ref();
-        confirmation.leader_epoch == self.leader_epoch()
-            && informed_until_ms.is_none_or(|until_ms| now_ms < until_ms.load(Ordering::Acquire))
+    /// How far [`TierState::lost_end_offset`] can be trusted, if the broker has current metadata.
+    pub fn assurance(&self, now_ms: u64) -> Assurance {
+        self.tier.word.assurance(self.leader_epoch(), now_ms)
     }
 
     /// `log` must be this replica's. Returns `None` unless the replica is tiered.

@@ -140,7 +140,7 @@ fn report_loss(replica: &Partition, now_ms: u64) -> Option<LossReport> {
         log_start_offset: log.log_start_offset(),
         local_start_offset: log.local_start_offset(),
         lost_end_offset: state.tier.lost_end_offset,
-        is_confirmed: state.is_informed_of_losses(now_ms),
+        assurance: state.assurance(now_ms),
     })
 }
 

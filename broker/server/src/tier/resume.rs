@@ -5,19 +5,18 @@ use super::{Tier, blocking};
 use crate::replicas::Role;
 use crate::replicas::read::CachePriority;
 use crate::replicas::remote::{Rebuild, has_records_below};
+use crate::replicas::staged_stray::StagedStray;
 use ottla_core::controller::TierCommand;
 use ottla_records::control::{Marker, MarkerOptions, marker_batch};
 use ottla_records::split;
 use ottla_storage::producer_state::ProducerStates;
-use ottla_storage::{Log, RemoteBase, sync_through};
+use ottla_storage::{Log, RemoteBase, SetAsidePlan, sync_through};
 use ottla_tier::TierError;
 use ottla_tier::manifest::Manifest;
 use ottla_tier::object::Aborted;
 use ottla_tier::reconcile::LocalLog;
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 
 const REPLAY_STEP_BYTES: u64 = 256 << 10;
 
@@ -100,34 +99,12 @@ impl Tier {
         let manifest = self.load_manifest(log).await?;
         let base = self.base_at(log, &manifest, offset).await?;
         let lost_end_offset = manifest.lost_end_offset.max(log.lock()?.tier.lost_end_offset.unwrap_or(0));
-        self.set_aside_last_copies(log.clone(), lost_end_offset).await?;
+        let stray = stage_last_copies(log.clone(), lost_end_offset).await?;
         let mut state = log.lock()?;
         let is_covered = state.tier.lost_end_offset.unwrap_or(0) <= lost_end_offset;
         if let Some(rebuild) = state.tier.rebuild.as_mut().filter(|_| is_covered) {
-            **rebuild = Rebuild::Ready(base);
+            **rebuild = Rebuild::Ready(base, stray.map(Box::new));
         }
-        Ok(())
-    }
-
-    /// Keeps a log that is about to be discarded as a stray log, if it has records below `lost_end_offset`.
-    async fn set_aside_last_copies(
-        &self,
-        log: Arc<RemoteLog>,
-        lost_end_offset: Offset,
-    ) -> Result<(), TierError> {
-        if !log.with_log(|_, local| has_records_below(local, lost_end_offset))? {
-            return Ok(());
-        }
-        let offsets = log.with_log(|_, local| local.local_start_offset()..local.log_end_offset())?;
-        let record_count = offsets.start.abs_diff(offsets.end);
-        blocking(move || {
-            let path = set_aside(&log, offsets.start)?;
-            let reason = "the bucket may lack them";
-            tracing::error!(replica = %log.replica, ?offsets, reason, path = %path.display(), "committed records were set aside as a stray log");
-            Ok(())
-        })
-        .await?;
-        self.broker.replicas.records_set_aside.fetch_add(record_count, Relaxed);
         Ok(())
     }
 
@@ -181,8 +158,8 @@ impl Tier {
         let stamp = blocking(move || {
             let replica = &restarted.replica;
             if !own.is_empty() {
-                let path = set_aside(&restarted, own.start)?;
-                tracing::warn!(%replica, offsets = ?own, path = %path.display(), "records that the bucket lacks were set aside as a stray log");
+                let plan = set_aside(&restarted, own.start)?;
+                tracing::warn!(%replica, offsets = ?own, path = %plan.path().display(), "records that the bucket lacks were set aside as a stray log");
             }
             let mut state = restarted.lock()?;
             let offset = base.local_start_offset;
@@ -234,11 +211,23 @@ impl Tier {
     }
 }
 
-/// Copies the records from `offset` on into a new stray log, and returns its path. Blocks.
-fn set_aside(log: &RemoteLog, offset: Offset) -> Result<PathBuf, TierError> {
+/// Copies a log that is about to be discarded, if it has records below `lost_end_offset`.
+async fn stage_last_copies(
+    log: Arc<RemoteLog>,
+    lost_end_offset: Offset,
+) -> Result<Option<StagedStray>, TierError> {
+    if !log.with_log(|_, local| has_records_below(local, lost_end_offset))? {
+        return Ok(None);
+    }
+    let offsets = log.with_log(|_, local| local.local_start_offset()..local.log_end_offset())?;
+    blocking(move || Ok(Some(StagedStray::new(set_aside(&log, offsets.start)?, offsets)))).await
+}
+
+/// Copies the records from `offset` on into a new stray log, and returns the finished plan. Blocks.
+fn set_aside(log: &RemoteLog, offset: Offset) -> Result<SetAsidePlan, TierError> {
     let plan = log.with_log(|_, local| local.set_aside_plan(offset))?.map_err(TierError::unavailable)?;
     plan.run().map_err(TierError::unavailable)?;
-    Ok(plan.path().to_owned())
+    Ok(plan)
 }
 
 fn append_markers(

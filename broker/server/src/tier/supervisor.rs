@@ -207,6 +207,10 @@ impl Tier {
             state.tier.lost_end_offset = Some(Offset::MAX);
             state.followers.wake_all();
         }
+        if state.leader().is_ok() {
+            state.tier.word.await_manifest(log.stamp.leader_epoch, None, now_ms);
+        }
+        state.tier.word.note_time(now_ms);
         let has_lost_records = state.tier.has_lost_records(&local);
         volume.count_log(grown_bytes, if has_lost_records { 0 } else { local_bytes - pending_bytes });
         let stable_offset = local.last_stable_offset(state.high_watermark());
@@ -295,10 +299,10 @@ impl Tier {
             if volume.is_tight() && !state.tier.hold.ask_for_room() {
                 return;
             }
-            let is_informed = has_current_metadata && state.is_informed_of_losses(self.broker.clock.now_ms());
+            let assurance = state.assurance(self.broker.clock.now_ms());
+            let is_informed = has_current_metadata && assurance.allows_deletion(volume.is_tight());
             let Ok(mut local) = state.log() else { return };
-            // A volume that is about to fill cannot wait for the leader or the bucket, so the last report counts.
-            let may_offload = (is_informed || volume.is_tight()) && state.tier.may_offload(&local);
+            let may_offload = is_informed && state.tier.may_offload(&local);
             let end_offset = if may_offload { end_offset } else { 0 };
             (local.offload(retention, end_offset, now.wall_ms), local.size_bytes())
         };

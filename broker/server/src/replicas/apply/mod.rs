@@ -21,7 +21,7 @@ use ottla_core::fail_point;
 use ottla_core::metadata::{ConfigResourceKind, Image, ImageDelta, PartitionImage, TopicImage};
 use ottla_core::replication::{InitialFetchState, Leader, LogPosition, UpdateResult};
 use ottla_protocol::fetch_response::Replicated;
-use ottla_storage::{DiskError, LogDirs};
+use ottla_storage::LogDirs;
 use ottla_types::{
     BrokerEpoch, BrokerId, ErrorCode, Offset, TopicId, TopicIdPartition, TopicPartition, Uuid, broker_key,
 };
@@ -201,9 +201,6 @@ impl ReplicaApplier {
         probe!(ReplicaLog { id, log: None });
         let mut state = replica.lock();
         let may_be_sole_copy = image.partition(id).is_some_and(|partition| state.may_be_sole_copy(partition));
-        // A full volume may have no room for a new name, so the last report of the bucket counts.
-        let must_make_room =
-            state.log().is_ok_and(|log| log.log_dir().is_full() && state.tier.may_offload(&log));
         state.role = Role::Follower {
             leader: BrokerId::NONE,
             leader_epoch: state.leader_epoch(),
@@ -213,14 +210,10 @@ impl ReplicaApplier {
         state.fail_waiters(ErrorCode::UnknownTopicOrPartition);
         drop(state);
         let name = TopicPartition::new(&*replica.topic, id.partition);
-        if may_be_sole_copy {
-            if let Err(error) = self.dirs.forget_replica(&name, id.topic_id) {
-                tracing::error!(%error, %name, "cannot rename a stray log");
-            }
-        } else if must_make_room {
-            self.finish_removal(&name, id.topic_id, self.dirs.delete(&name, self.clock.wall_ms()));
-        } else {
+        if !may_be_sole_copy {
             self.give_up_log(image, &name, id.topic_id);
+        } else if let Err(error) = self.dirs.forget_replica(&name, id.topic_id) {
+            tracing::error!(%error, %name, "cannot rename a stray log");
         }
     }
 
@@ -234,10 +227,6 @@ impl ReplicaApplier {
         } else {
             self.dirs.move_out(name, now)
         };
-        self.finish_removal(name, topic_id, removed);
-    }
-
-    fn finish_removal(&self, name: &TopicPartition, topic_id: TopicId, removed: Result<bool, DiskError>) {
         match removed.and_then(|_| self.dirs.forget_replica(name, topic_id)) {
             Ok(()) => tracing::debug!(%name, "replica removed"),
             Err(error) => tracing::error!(%error, %name, "cannot delete the replica's log"),

@@ -5,6 +5,7 @@
 //! log stays *short* until its leader has answered, and is then copied again.
 
 use super::ReplicaApplier;
+use crate::replicas::leader_word::LeaderWord;
 use crate::replicas::partition::ReplicaState;
 use crate::replicas::{Partition, lock_log};
 use ottla_core::fail_point;
@@ -36,7 +37,7 @@ impl ReplicaApplier {
         }
         if state.tier.id != earlier_tier_id {
             state.tier.lost_end_offset = None;
-            state.tier.confirmation = None;
+            state.tier.word = LeaderWord::default();
         }
         let Ok(mut log) = lock_log(&state.log) else { return };
         let has_ended = log.tier_id().is_some_and(|tier_id| image.has_tier_ended(topic_id, tier_id));

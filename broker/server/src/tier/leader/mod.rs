@@ -9,7 +9,6 @@ mod repair;
 use super::remote_log::RemoteLog;
 use super::{Tier, blocking};
 use crate::replicas::partition::ReplicaState;
-use crate::replicas::remote::Confirmation;
 use ottla_core::fail_point;
 use ottla_storage::Log;
 use ottla_tier::TierError;
@@ -72,8 +71,7 @@ pub(super) fn publish(log: &RemoteLog, manifest: &Arc<Manifest>) -> Result<(), T
     status.written = Some(manifest.clone());
     state.tier.lost_end_offset =
         Some(if status.is_in_doubt { Offset::MAX } else { manifest.lost_end_offset });
-    state.tier.confirmation =
-        Some(Confirmation { leader_epoch: log.stamp.leader_epoch, informed_until_ms: None });
+    state.tier.word.confirm(log.stamp.leader_epoch, None);
     drop(status);
     state.followers.wake_all();
     Ok(())
