@@ -24,7 +24,7 @@ def volume():
 
 @pytest.fixture
 def cluster(volume, start_tiered, proxied):
-    """Broker 2 has the volume. Of the brokers 2 and 3, which replicate `t`, only broker 2 has the records on its disk."""
+    """Brokers 2 and 3 replicate `t`. Only broker 2, which has the volume, has the records on its disk."""
 
     def make(settings, node_id):
         return Ottla(settings, data_dirs=[volume] if node_id == 2 else None, node_id=node_id)

@@ -263,9 +263,7 @@ def test_a_broker_that_has_missed_a_repair_and_a_move_leaves_no_stray_log(damage
 
 
 @pytest.mark.parametrize("ending", ["confirmation", "deletion"])
-def test_a_moved_log_outlasts_an_outage_of_the_bucket_and_a_restart(
-    start_tiered, proxied, bucket_proxy, ending
-):
+def test_a_moved_log_outlasts_an_outage_of_the_bucket_and_a_restart(start_tiered, proxied, bucket_proxy, ending):
     cluster = start_tiered(proxied | UPLOADING, 3)
     cluster.topic("t", KEEPING | {"min.insync.replicas": 1}, on=[1])
     at.write(cluster, "t", numbered(0, 9))
@@ -356,9 +354,7 @@ def test_a_leader_that_has_just_started_tells_no_follower_to_give_up_its_log(
     assert list(keeper.partition_dir("t").parent.glob("*-stray")) == []
 
 
-def test_a_follower_whose_leader_changes_meanwhile_sets_its_log_aside_once(
-    start_tiered, bucket, proxied, bucket_proxy
-):
+def test_a_follower_whose_leader_changes_meanwhile_sets_its_log_aside_once(start_tiered, bucket, proxied, bucket_proxy):
     cluster = start_kept(start_tiered, proxied)
     folder = cluster.brokers[1].partition_dir("t")
     kept_bytes = read_segments(folder)
