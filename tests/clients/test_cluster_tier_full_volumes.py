@@ -10,7 +10,6 @@ from harness import partitions as at
 from harness.brokers import Ottla
 from harness.tiers import KEEPING, MARKS, UPLOADING, numbered
 from harness.waiting import eventually
-from harness.wire import fetch
 
 pytestmark = [*MARKS, pytest.mark.root]
 SENT = numbered(0, 4, 500_000)
@@ -49,14 +48,8 @@ def test_a_broker_that_was_paused_during_a_loss_makes_no_room(cluster, volume, b
     paused.signal(signal.SIGSTOP)
     cluster.wait_unlisted(2)
     eventually(lambda: cluster.partitions("t", 3)[0]["LeaderId"] == 3)
-    bucket.server.client.remove_object(bucket_name=bucket.name, object_name=min(bucket.names("/objects/")))
-
-    def is_recorded():
-        with cluster.brokers[3].wire() as wire:
-            fetch(wire, "t", 0)
-        return "the bucket has lost records" in cluster.brokers[3].output(10_000)
-
-    eventually(is_recorded, 60, pause=0.3)
+    bucket.remove(bucket.names("/objects/")[0])
+    cluster.wait_loss_recorded(3, "t", 0)
     disks.leave_free(volume, 22)
     for number in absent:
         cluster.brokers[number].signal(signal.SIGSTOP)

@@ -106,7 +106,7 @@ def test_an_idle_leader_writes_its_lost_manifest_again(start_tiered, bucket, pro
     with bucket_proxy.holding(lambda request: "list-type" in request.path and "manifests" in request.path) as held:
         eventually(lambda: held)
         for name in bucket.names("/manifests/"):
-            bucket.server.client.remove_object(bucket_name=bucket.name, object_name=name)
+            bucket.remove(name)
     eventually(lambda: bucket.names("/manifests/"))
     restart(cluster)
     assert cluster.values("t") == numbered(0, 9)

@@ -141,6 +141,9 @@ class S3Bucket:
     def read(self, name):
         return self.server.client.get_object(bucket_name=self.name, object_name=name).data
 
+    def remove(self, name):
+        self.server.client.remove_object(bucket_name=self.name, object_name=name)
+
 
 class Proxy(http.server.ThreadingHTTPServer):
     """Forwards plain HTTP to a store, and records the method and the path of each request.

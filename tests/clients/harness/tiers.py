@@ -14,7 +14,7 @@ from .cluster import Cluster
 from .recovery import ottla
 from .transactions import Client, code
 from .waiting import eventually
-from .wire import list_offset
+from .wire import fetch, list_offset
 
 LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING = range(-1, -7, -1)
 FAST = {
@@ -119,6 +119,17 @@ class Tiered(Cluster):
             return problems
 
         return eventually(find, 60, pause=0.3)
+
+    def wait_loss_recorded(self, leader, topic, offset):
+        """Reads the lost `offset` until the leader has written the loss into its manifest."""
+        broker = self.brokers[leader]
+
+        def is_recorded():
+            with broker.wire() as wire:
+                fetch(wire, topic, offset)
+            return "the bucket has lost records" in broker.output(10_000)
+
+        eventually(is_recorded, 60, pause=0.3)
 
     def wait_healthy(self):
         eventually(lambda: self.run("cluster health"), 60, pause=0.3)
