@@ -78,7 +78,7 @@ def test_no_replica_deletes_records_before_a_new_leader_has_read_the_manifest(
     cluster.wait_uploaded("t")
     latest = max(bucket.names("/manifests/"))
     folder = latest.split("/manifests/")[0]
-    bucket.server.client.remove_object(bucket_name=bucket.name, object_name=latest)
+    bucket.remove(latest)
     with bucket_proxy.holding(lambda request: folder in unquote(request.path)):
         at.elect(cluster, "t", 2)
         run_local_retention(cluster)
@@ -97,7 +97,7 @@ def test_a_takeover_of_an_emptied_bucket_deletes_nothing_before_it_is_uploaded_a
     cluster.wait_uploaded("t")
     [folder] = {name.split("/objects/")[0] for name in bucket.names("/objects/")}
     for name in bucket.names():
-        bucket.server.client.remove_object(bucket_name=bucket.name, object_name=name)
+        bucket.remove(name)
     cluster.wait_problem("the bucket lacks this cluster's objects")
     eventually(lambda: count_keepers(cluster, 0) == 2, 60, pause=0.3)
     at.configure(cluster, "t", {"local.retention.ms": 200})
@@ -326,11 +326,6 @@ def test_a_follower_that_cannot_catch_up_across_a_loss_sets_its_log_aside(kept, 
     assert read_segments(stray) == kept_bytes
 
 
-def remove_object(bucket, index):
-    name = sorted(bucket.names("/objects/"))[index]
-    bucket.server.client.remove_object(bucket_name=bucket.name, object_name=name)
-
-
 def is_for_manifest(request):
     return "/manifests" in unquote(request.path)
 
@@ -339,7 +334,7 @@ def test_a_leader_that_has_just_started_tells_no_follower_to_give_up_its_log(
     start_tiered, bucket, proxied, bucket_proxy
 ):
     cluster = start_kept(start_tiered, proxied | {"ottla.shutdown.permit.timeout.ms": 500})
-    remove_object(bucket, 1)
+    bucket.remove(bucket.names("/objects/")[1])
     find_damage(cluster, 3, keeper_count=2)
     cluster.move("t", [3, 1])
     leave_behind(cluster, 1)
@@ -354,28 +349,26 @@ def test_a_leader_that_has_just_started_tells_no_follower_to_give_up_its_log(
     assert list(keeper.partition_dir("t").parent.glob("*-stray")) == []
 
 
-def test_a_follower_whose_leader_changes_meanwhile_sets_its_log_aside_once(start_tiered, bucket, proxied, bucket_proxy):
+@pytest.mark.parametrize("killed", [3, 1], ids=["leader", "follower"])
+def test_a_follower_that_is_interrupted_sets_its_log_aside_once(start_tiered, bucket, proxied, bucket_proxy, killed):
     cluster = start_kept(start_tiered, proxied)
     folder = cluster.brokers[1].partition_dir("t")
     kept_bytes = read_segments(folder)
     cluster.move("t", [3, 1])
     leave_behind(cluster, 1)
-    remove_object(bucket, 3)
+    bucket.remove(bucket.names("/objects/")[3])
+    cluster.wait_loss_recorded(3, "t", 9)
     leader = cluster.brokers[3]
-
-    def is_recorded():
-        with leader.wire() as wire:
-            fetch(wire, "t", 9)
-        return "the bucket has lost records" in leader.output(10_000)
-
-    eventually(is_recorded, 60, pause=0.3)
     with bucket_proxy.holding(lambda request: request.command == "GET" and "/manifests/" in request.path) as held:
         cluster.brokers[1].start()
         eventually(lambda: held)
         leader.signal(signal.SIGSTOP)
-    eventually(lambda: list(folder.parent.glob("t-0.*-stray")))
-    leader.kill()
-    leader.start()
+    # The follower has copied its log, and waits for the leader's next answer.
+    eventually(lambda: list(folder.parent.glob("t-0.*/*.log")))
+    cluster.brokers[killed].kill()
+    if killed == 1:
+        leader.signal(signal.SIGCONT)
+    cluster.brokers[killed].start()
     eventually(lambda: cluster.is_whole("t"), 60)
     assert wait_set_aside(folder) == kept_bytes
 

@@ -87,11 +87,13 @@ impl ReplicaFetcher {
                 return false;
             }
             tracing::debug!(target: EFFECTS_TARGET, %replica, offset, "skipping the records that are in the bucket");
-            if let Some(stray) = stray {
-                stray.keep(replica, &self.context.replicas);
-            }
             let base = RemoteBase { log_start_offset: fetched.log_start_offset, ..base };
-            warn_on_error(replica, log.restart_from(base, self.context.clock.wall_ms()));
+            let local_offsets = log.local_start_offset()..log.log_end_offset();
+            let outcome = log.truncate_beside(stray, |log| log.restart_from(base, self.context.clock.wall_ms()));
+            if let Some(path) = outcome.stray {
+                self.report_set_aside(replica, local_offsets, "the bucket may lack them", &path);
+            }
+            warn_on_error(replica, outcome.truncated);
             *high_watermark = (*high_watermark).clamp(log.local_start_offset(), log.log_end_offset());
             self.reset(replica, epoch, log)
         });

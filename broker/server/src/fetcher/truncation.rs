@@ -4,12 +4,14 @@
 use super::effects::{EFFECTS_TARGET, EffectTarget, warn_on_error};
 use super::replica_fetcher::ReplicaFetcher;
 use crate::network::LogLimit;
+use crate::replicas::Partition;
 use crate::replicas::following::follower_log;
 use ottla_core::recovery::Generation;
 use ottla_core::replication::{EpochEnd, Fetcher, FollowerLog, truncation_offset};
-use ottla_storage::{Log, LogError, SetAsidePlan};
+use ottla_storage::{Log, LogError, StagedStray};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 use std::ops::Range;
+use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// The `FollowerEffect` variants of the same names describe the causes.
@@ -30,6 +32,15 @@ impl Truncation {
             Self::Recopy { .. } if log.purged_offset() <= log.log_end_offset() => start..end,
             Self::Refill(offset) if lacks_records_from(log, offset) => start..log.log_end_offset(),
             Self::StartAt(_) | Self::Recopy { .. } | Self::Refill(_) => end..end,
+        }
+    }
+
+    /// Why committed records have to go.
+    const fn reason(self) -> &'static str {
+        match self {
+            Self::Recopy { .. } => "the leader has compacted beyond the end of this log",
+            Self::Refill(_) => "this log has missed the end of its tiering",
+            Self::To(_) | Self::StartAt(_) => "the leader does not have them",
         }
     }
 
@@ -89,28 +100,33 @@ impl ReplicaFetcher {
             truncation.committed(log, if may_be_committed { Offset::MAX } else { *high_watermark })
         })?;
         if committed.is_empty() {
-            return self.apply_truncation(target, truncation);
+            return self.apply_truncation(target, truncation, committed, None);
         }
         let plan = self.with_log(target, |log, _| {
             warn_on_error(&target.replica, log.set_aside_plan(committed.start))
         })??;
-        let copied = ottla_runtime::spawn_blocking(move || plan.run().map(|()| plan)).await.ok()?;
-        let plan = warn_on_error(&target.replica, copied)?;
-        let reset = self.apply_truncation(target, truncation);
-        match reset {
-            Some(_) => self.report_set_aside(target, truncation, committed, &plan),
-            None => plan.discard(),
-        }
-        reset
+        let copied = ottla_runtime::spawn_blocking(move || plan.run()).await.ok()?;
+        let copy = warn_on_error(&target.replica, copied)?;
+        self.apply_truncation(target, truncation, committed, Some(copy))
     }
 
     /// Returns `None` if the log still has all its records, because of an error or a new leader epoch.
-    fn apply_truncation(&self, target: &EffectTarget, truncation: Truncation) -> Option<FollowerLog> {
+    fn apply_truncation(
+        &self,
+        target: &EffectTarget,
+        truncation: Truncation,
+        committed: Range<Offset>,
+        copy: Option<StagedStray>,
+    ) -> Option<FollowerLog> {
         let wall_ms = self.context.clock.wall_ms();
         self.with_log(target, |log, high_watermark| {
             static LIMIT: LogLimit = LogLimit::new();
             let (replica, from, bytes) = (&target.replica, log.log_end_offset(), log.size_bytes());
-            let done = warn_on_error(&target.replica, truncation.apply(log, wall_ms));
+            let outcome = log.truncate_beside(copy, |log| truncation.apply(log, wall_ms));
+            if let Some(path) = outcome.stray {
+                self.report_set_aside(replica, committed, truncation.reason(), &path);
+            }
+            let done = warn_on_error(replica, outcome.truncated);
             let (to, fully) = (log.log_end_offset(), !matches!(truncation, Truncation::To(_)));
             if from != to
                 && let Some(suppressed) = LIMIT.pass()
@@ -122,20 +138,16 @@ impl ReplicaFetcher {
         })?
     }
 
-    fn report_set_aside(
+    pub(super) fn report_set_aside(
         &self,
-        target: &EffectTarget,
-        truncation: Truncation,
+        replica: &Partition,
         offsets: Range<Offset>,
-        plan: &SetAsidePlan,
+        reason: &str,
+        path: &Path,
     ) {
         self.context.replicas.records_set_aside.fetch_add(offsets.start.abs_diff(offsets.end), Relaxed);
-        let reason = match truncation {
-            Truncation::Recopy { .. } => "the leader has compacted beyond the end of this log",
-            Truncation::Refill(_) => "this log has missed the end of its tiering",
-            Truncation::To(_) | Truncation::StartAt(_) => "the leader does not have them",
-        };
-        let (replica, leader, path) = (&target.replica, self.leader, plan.path().display());
+        let leader = self.leader;
+        let path = path.display();
         tracing::error!(%replica, %leader, ?offsets, reason, %path, "committed records were set aside as a stray log");
     }
 }

@@ -26,7 +26,6 @@ pub mod reporter;
 pub mod residency;
 pub mod scrub;
 mod scrub_position;
-pub(crate) mod staged_stray;
 pub mod tasks;
 #[cfg(test)]
 pub mod test_leader;

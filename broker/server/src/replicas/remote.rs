@@ -5,11 +5,10 @@ use super::leader_word::LeaderWord;
 use super::partition::{Partition, ReplicaState, Role, lock_log};
 use super::read::{CachePriority, ReadRequest, ReadResult, Reader};
 use super::residency::Source;
-use super::staged_stray::StagedStray;
 use ottla_protocol::fetch_response::Tiered;
 use ottla_records::BatchHeader;
 use ottla_runtime::simulated::BoxFuture;
-use ottla_storage::{AbortedTransaction, Log, LogSlice, RemoteBase, TimestampOffset};
+use ottla_storage::{AbortedTransaction, Log, LogSlice, RemoteBase, StagedStray, TimestampOffset};
 use ottla_types::tier::Assurance;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use std::ops::Range;
@@ -42,7 +41,7 @@ pub enum Rebuild {
     /// The leader has told the follower to start at this offset.
     Wanted(Offset),
     /// The fetcher applies this when the leader next says so. The stray log has records that the bucket may lack.
-    Ready(RemoteBase, Option<Box<StagedStray>>),
+    Ready(RemoteBase, Option<StagedStray>),
 }
 
 /// For as long as a replica keeps its stamp, each of its committed offsets stands for the same record.

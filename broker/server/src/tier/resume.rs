@@ -5,12 +5,11 @@ use super::{Tier, blocking};
 use crate::replicas::Role;
 use crate::replicas::read::CachePriority;
 use crate::replicas::remote::{Rebuild, has_records_below};
-use crate::replicas::staged_stray::StagedStray;
 use ottla_core::controller::TierCommand;
 use ottla_records::control::{Marker, MarkerOptions, marker_batch};
 use ottla_records::split;
 use ottla_storage::producer_state::ProducerStates;
-use ottla_storage::{Log, RemoteBase, SetAsidePlan, sync_through};
+use ottla_storage::{Log, RemoteBase, StagedStray, sync_through};
 use ottla_tier::TierError;
 use ottla_tier::manifest::Manifest;
 use ottla_tier::object::Aborted;
@@ -103,7 +102,7 @@ impl Tier {
         let mut state = log.lock()?;
         let is_covered = state.tier.lost_end_offset.unwrap_or(0) <= lost_end_offset;
         if let Some(rebuild) = state.tier.rebuild.as_mut().filter(|_| is_covered) {
-            **rebuild = Rebuild::Ready(base, stray.map(Box::new));
+            **rebuild = Rebuild::Ready(base, stray);
         }
         Ok(())
     }
@@ -157,21 +156,21 @@ impl Tier {
         let restarted = log.clone();
         let stamp = blocking(move || {
             let replica = &restarted.replica;
-            if !own.is_empty() {
-                let plan = set_aside(&restarted, own.start)?;
-                tracing::warn!(%replica, offsets = ?own, path = %plan.path().display(), "records that the bucket lacks were set aside as a stray log");
-            }
+            let copy = (!own.is_empty()).then(|| stage_stray(&restarted, own.start)).transpose()?;
             let mut state = restarted.lock()?;
             let offset = base.local_start_offset;
             // A report that seemed to have failed may have made the replica a leader after all.
             if !state.tier.must_resume {
                 return Err(TierError::Fenced);
             }
-            state
+            let outcome = state
                 .log()
                 .map_err(TierError::unavailable)?
-                .restart_from(base, now)
-                .map_err(TierError::unavailable)?;
+                .truncate_beside(copy, |local| local.restart_from(base, now));
+            if let Some(path) = outcome.stray {
+                tracing::warn!(%replica, offsets = ?own, path = %path.display(), "records that the bucket lacks were set aside as a stray log");
+            }
+            outcome.truncated.map_err(TierError::unavailable)?;
             if let Role::Follower { high_watermark, .. } = &mut state.role {
                 *high_watermark = offset;
             }
@@ -219,15 +218,14 @@ async fn stage_last_copies(
     if !log.with_log(|_, local| has_records_below(local, lost_end_offset))? {
         return Ok(None);
     }
-    let offsets = log.with_log(|_, local| local.local_start_offset()..local.log_end_offset())?;
-    blocking(move || Ok(Some(StagedStray::new(set_aside(&log, offsets.start)?, offsets)))).await
+    let local_start_offset = log.with_log(|_, local| local.local_start_offset())?;
+    blocking(move || stage_stray(&log, local_start_offset).map(Some)).await
 }
 
-/// Copies the records from `offset` on into a new stray log, and returns the finished plan. Blocks.
-fn set_aside(log: &RemoteLog, offset: Offset) -> Result<SetAsidePlan, TierError> {
+/// Copies the records from `offset` on. Blocks.
+fn stage_stray(log: &RemoteLog, offset: Offset) -> Result<StagedStray, TierError> {
     let plan = log.with_log(|_, local| local.set_aside_plan(offset))?.map_err(TierError::unavailable)?;
-    plan.run().map_err(TierError::unavailable)?;
-    Ok(plan)
+    plan.run().map_err(TierError::unavailable)
 }
 
 fn append_markers(

@@ -54,7 +54,7 @@ pub(crate) use prefix::IntactPrefix;
 pub(crate) use producers::marker_of;
 pub use read::LogSlice;
 pub use remote::RemoteBase;
-pub use set_aside::SetAsidePlan;
+pub use set_aside::{SetAside, SetAsidePlan, StagedStray};
 pub use timestamps::TimestampOffset;
 pub use unread::FirstUnread;
 pub use verify::{Suspicion, Verified, VerifyPlan, verify_range};

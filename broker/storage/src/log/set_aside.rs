@@ -1,21 +1,22 @@
 //! Keeps the records that a truncation is about to remove, as a stray log.
 //!
 //! A truncation rewrites one segment and unlinks the later ones, so only a part of one has to be copied. The
-//! plan runs without the log's lock.
+//! plan runs without the log's lock. Its copy shares files with the log, so the copy has the name of a deleted
+//! directory until the truncation begins, and the start after a crash removes it.
 
 use super::Log;
 use crate::dirs::unique_dir_name;
 use crate::disk::{Disk, read_full_at, write_all_at};
-use crate::error::{DiskError, IoContext, ReadError};
+use crate::error::{DiskError, IoContext, LogError, ReadError};
 use crate::names;
 use ottla_types::Offset;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 const COPY_BYTES: usize = 256 << 10;
 
-/// The files to link or copy into a new stray directory.
+/// The files to link or copy into a new directory.
 #[derive(Debug)]
 pub struct SetAsidePlan {
     disk: Arc<dyn Disk>,
@@ -26,6 +27,23 @@ pub struct SetAsidePlan {
     /// The base offset and the position of the first batch to keep of that segment, if there is one.
     first_batch: Option<(Offset, u64)>,
     later_segments: Vec<Offset>,
+}
+
+/// The copy that a [`SetAsidePlan`] has made. Dropping it removes the copy, unless [`Log::truncate_beside`] has kept it.
+#[derive(Debug)]
+pub struct StagedStray {
+    disk: Arc<dyn Disk>,
+    path: PathBuf,
+    is_kept: bool,
+}
+
+/// The outcome of [`Log::truncate_beside`].
+#[derive(Debug)]
+#[must_use]
+pub struct SetAside {
+    /// `None` if the log has all of its records. A truncation that fails halfway also leaves a stray log.
+    pub stray: Option<PathBuf>,
+    pub truncated: Result<(), LogError>,
 }
 
 impl Log {
@@ -40,28 +58,52 @@ impl Log {
             first_batch: self.report_read_error(found)?.map(|it| (it.header.base_offset, it.position)),
             disk: Arc::clone(self.log_dir.disk()),
             from: self.dir.clone(),
-            to: self.log_dir.path().join(unique_dir_name(&self.partition, names::STRAY_DIR)),
+            to: self.log_dir.path().join(unique_dir_name(&self.partition, names::DELETE_DIR)),
             first_segment,
             later_segments: self.segments.iter().skip(index + 1).map(|it| it.base_offset).collect(),
         })
     }
+
+    /// Makes `copy`, if there is one, a stray log, and then calls `truncate`. If that leaves the log as it is, the
+    /// copy is removed.
+    pub fn truncate_beside(
+        &mut self,
+        copy: Option<StagedStray>,
+        truncate: impl FnOnce(&mut Self) -> Result<(), LogError>,
+    ) -> SetAside {
+        let Some(mut copy) = copy else { return SetAside { stray: None, truncated: truncate(self) } };
+        if let Err(error) = self.name_as_stray(&mut copy) {
+            return SetAside { stray: None, truncated: Err(error.into()) };
+        }
+        let earlier_truncations = self.truncations();
+        let truncated = truncate(self);
+        copy.is_kept = self.truncations() != earlier_truncations;
+        SetAside { stray: copy.is_kept.then(|| copy.path.clone()), truncated }
+    }
+
+    fn name_as_stray(&self, copy: &mut StagedStray) -> Result<(), DiskError> {
+        let stray = copy.path.with_file_name(unique_dir_name(&self.partition, names::STRAY_DIR));
+        copy.disk.rename(&copy.path, &stray).during("rename", &copy.path)?;
+        copy.path = stray;
+        let log_dir = copy.path.parent().expect("a copy lies in a log directory");
+        copy.disk.sync_dir(log_dir).during("sync", log_dir)
+    }
+}
+
+impl Drop for StagedStray {
+    fn drop(&mut self) {
+        if !self.is_kept {
+            let _ = self.disk.remove_dir_all(&self.path);
+        }
+    }
 }
 
 impl SetAsidePlan {
-    /// The directory that [`Self::run`] creates.
-    #[must_use]
-    pub fn path(&self) -> &Path {
-        &self.to
-    }
-
-    /// Creates the stray log durably, or leaves nothing behind. Blocks.
-    pub fn run(&self) -> Result<(), DiskError> {
-        self.create().inspect_err(|_| self.discard()).during("write", &self.to)
-    }
-
-    /// Removes the stray log, if the truncation did not begin.
-    pub fn discard(&self) {
-        let _ = self.disk.remove_dir_all(&self.to);
+    /// Creates the copy and syncs its files, or leaves nothing behind. Blocks.
+    pub fn run(self) -> Result<StagedStray, DiskError> {
+        let copy = StagedStray { disk: Arc::clone(&self.disk), path: self.to.clone(), is_kept: false };
+        self.create().during("write", &self.to)?;
+        Ok(copy)
     }
 
     fn create(&self) -> io::Result<()> {
@@ -77,7 +119,7 @@ impl SetAsidePlan {
                 Err(_) => self.copy(&name, 0, &name)?,
             }
         }
-        self.to.ancestors().take(2).try_for_each(|dir| self.disk.sync_dir(dir))
+        self.disk.sync_dir(&self.to)
     }
 
     fn copy(&self, name: &str, position: u64, new_name: &str) -> io::Result<()> {
