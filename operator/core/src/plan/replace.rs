@@ -10,7 +10,8 @@
 use super::comeback::{self, Comeback};
 use super::size::Size;
 use super::{
-    Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, claims, deleted_claims, roll,
+    Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, claims, deleted_claims, racks,
+    roll,
 };
 use crate::cluster::{ClusterSpec, PoolId, SingleReplica, UpdateStrategy};
 use crate::observed::{BrokersView, ClaimView, Observed};
@@ -62,8 +63,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         return;
     }
     let stopping = observed.pods.iter().find(|(id, pod)| pod.has_volume_finalizer && due.contains_key(id));
-    // Any other operation would wait for ever for a broker that cannot catch up.
-    let is_urgent = due.keys().any(|broker| needs_larger_volume(observed, *broker));
+    let is_urgent = due.keys().any(|broker| holds_up_others(observed, *broker, plan));
     let outcome = match stopping {
         Some((&broker, _)) => delete_stopped(observed, broker, plan),
         None if (plan.operation.is_some() && !is_urgent) || plan.disruption.is_some() => return,
@@ -78,6 +78,13 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         Err((wait, message)) => (None, Some(wait), message),
     };
     plan.report(Operation::new(OperationKind::VolumeReplacement, broker, wait, message, due.len()));
+}
+
+/// True if another operation could wait for ever for `broker`: it cannot catch up, or it gets its rack only by a
+/// restart that would cost its volume.
+fn holds_up_others(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> bool {
+    needs_larger_volume(observed, broker)
+        || racks::is_changing(observed, broker) && comeback::ask(observed, broker, plan) != Comeback::WithData
 }
 
 /// True if a running broker cannot catch up on its full volume, and the spec has a larger one for it.

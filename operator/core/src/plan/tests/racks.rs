@@ -106,3 +106,17 @@ fn a_drain_waits_for_the_rack_of_a_broker_that_already_has_replicas() {
     assert_eq!(plan.steps, []);
     assert!(matches!(plan.disruption, Some(Disruption::Restart(_))), "{:?}", plan.operation);
 }
+
+#[test]
+fn a_drain_does_not_hold_up_the_replacement_that_gives_a_broker_its_rack() {
+    let mut model = Model::new(spec(json!({"replicas": 5, "rack": {}})));
+    model.run(1);
+    (0..5).for_each(|_| model.tick());
+    assert_eq!(racks(&model), [""; 5]);
+    model.with_partitions(6, 3);
+    model.prune_claim(3);
+    model.cluster.spec.replicas = 4;
+    model.cluster.spec.storage.update_strategy = UpdateStrategy::Replace;
+    model.settle();
+    assert_eq!(racks(&model), ["z0", "z1", "z2", "z0"]);
+}
