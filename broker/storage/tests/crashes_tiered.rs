@@ -56,6 +56,20 @@ fn local_retention_keeps_the_log_start_and_all_that_is_not_uploaded() {
     });
 }
 
+#[test]
+fn only_what_local_retention_can_delete_counts_as_uploaded_segments() {
+    for tiered_end in [0, 2, 50, 78, 80] {
+        let (_machine, workload) = filled(0, false);
+        let handle = workload.log().unwrap();
+        let mut log = handle.lock();
+        log.attach_tier(TIER_ID, 0).unwrap();
+        log.set_tiered_end_offset(tiered_end);
+        let kept_bytes = log.size_bytes() - log.uploaded_segment_bytes();
+        log.offload(KEEP_NOTHING, i64::MAX, NOW).unwrap();
+        assert_eq!(log.size_bytes(), kept_bytes, "up to {tiered_end}");
+    }
+}
+
 fn idempotent_batch(base_offset: i64) -> bytes::Bytes {
     let options = BuilderOptions { base_offset, producer: Some((42, 0, 0)), ..BuilderOptions::default() };
     let mut builder = RecordBatchBuilder::new(options);

@@ -212,7 +212,7 @@ impl Tier {
         }
         state.tier.word.note_time(now_ms);
         let has_lost_records = state.tier.has_lost_records(&local);
-        volume.count_log(grown_bytes, if has_lost_records { 0 } else { local_bytes - pending_bytes });
+        volume.count_log(grown_bytes, if has_lost_records { 0 } else { local.uploaded_segment_bytes() });
         let stable_offset = local.last_stable_offset(state.high_watermark());
         let ready_bytes = pending_bytes.saturating_sub(local.estimated_bytes_from(stable_offset));
         if has_current_metadata {

@@ -18,7 +18,7 @@ pub(super) struct Volume {
     /// The growth of the tiered logs and the time that it took. Both fade at the same pace.
     grown_bytes: f64,
     elapsed_ms: f64,
-    /// The local records that are also in the bucket.
+    /// The closed segments whose records are all in the bucket.
     uploaded_bytes: u64,
 }
 

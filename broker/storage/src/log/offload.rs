@@ -137,6 +137,16 @@ impl Log {
             .sum()
     }
 
+    /// The size of the closed segments whose records are all in the bucket. Only those can make room without an upload.
+    #[must_use]
+    pub fn uploaded_segment_bytes(&self) -> u64 {
+        let closed = 0..self.segments.len() - 1;
+        closed
+            .take_while(|index| self.segment_end(*index) <= self.tiered_end_offset())
+            .map(|index| self.segments[index].size_bytes)
+            .sum()
+    }
+
     /// True if a closed segment has records that are not in the bucket.
     #[must_use]
     pub fn awaits_upload(&self) -> bool {
