@@ -65,8 +65,12 @@ impl Tier {
     pub(super) async fn plan_restore(&self, root: &str) -> Result<PlannedRestore, TierError> {
         let stored =
             Subject::metadata(root).load_latest(&*self.bucket, 2 * self.settings.backup_bytes).await?;
-        let stored: MetadataBackup = stored
-            .ok_or_else(|| TierError::Unavailable(format!("the bucket has no backup of cluster {root}")))?;
+        let stored: MetadataBackup = stored.ok_or_else(|| {
+            TierError::Unavailable(format!(
+                "the bucket has no backup of cluster {root}; leave out the source to search the bucket, because a \
+                 restored cluster keeps the folder of the first one"
+            ))
+        })?;
         let backup = blocking(move || {
             Image::from_snapshot(stored.image).map_err(|error| TierError::Damaged(error.to_string()))
         })
