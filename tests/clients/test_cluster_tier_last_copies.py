@@ -13,6 +13,7 @@ from harness.waiting import eventually
 from harness.wire import fetch
 
 pytestmark = MARKS
+NO_PERMITS = {"ottla.shutdown.permit.timeout.ms": 500}
 
 
 def first_local_offsets(cluster, topic="t"):
@@ -151,6 +152,56 @@ def damaged(request, kept, bucket_dir):
     request.param(bucket_dir.files("/objects/")[1])
     find_damage(kept, 3, keeper_count=2)
     return kept
+
+
+def stop_rounds(cluster):
+    """From now on, each replica does its periodic work only once for each leader."""
+    for broker in cluster.brokers.values():
+        broker.stop()
+        broker.settings["remote.log.manager.task.interval.ms"] = 3_600_000
+        broker.start()
+        eventually(lambda: cluster.is_whole("t"), 60)
+
+
+def elect_and_wait_for_round(cluster, leader, names):
+    manifests = set(names("/manifests/"))
+    at.elect(cluster, "t", leader)
+    eventually(lambda: set(names("/manifests/")) - manifests)
+
+
+def wait_repaired(broker):
+    eventually(lambda: "were uploaded again" in broker.output(10_000))
+
+
+@pytest.mark.parametrize("lose", [remove, change_a_record])
+@pytest.mark.parametrize("leader", [3, 1], ids=["by-leader", "by-follower"])
+def test_damage_that_a_read_finds_does_not_wait_for_a_round(start_tiered, bucket_dir, lose, leader):
+    cluster = start_kept(start_tiered, bucket_dir.settings() | NO_PERMITS)
+    stop_rounds(cluster)
+    at.elect(cluster, "t", 2)
+    elect_and_wait_for_round(cluster, leader, bucket_dir.files)
+    lose(bucket_dir.files("/objects/")[1])
+    if leader == 3:
+        find_damage(cluster, 3, keeper_count=2)
+    else:
+        with cluster.brokers[3].wire() as wire:
+            fetch(wire, "t", 3)
+        wait_repaired(cluster.brokers[leader])
+
+
+def test_a_new_leader_checks_a_loss_that_its_predecessor_has_not_recorded(start_tiered, bucket, proxied, bucket_proxy):
+    cluster = start_kept(start_tiered, proxied)
+    bucket.write(bucket.names("/objects/")[1], b"damaged")
+    manifests = bucket.names("/manifests/")
+    with bucket_proxy.holding(lambda request: "list-type" in request.path and "objects" in request.path):
+        find_damage(cluster, 3, keeper_count=2)
+        cluster.brokers[3].kill()
+        assert bucket.names("/manifests/") == manifests
+    leader = eventually(lambda: {cluster.partitions("t", 1)[0]["LeaderId"]} & {1, 2}, 60).pop()
+    wait_repaired(cluster.brokers[leader])
+    cluster.brokers[3].start()
+    at.elect(cluster, "t", 3)
+    assert cluster.values("t") == numbered(0, 9)
 
 
 def test_followers_keep_lost_records_until_one_of_them_leads(damaged):
@@ -333,7 +384,7 @@ def is_for_manifest(request):
 def test_a_leader_that_has_just_started_tells_no_follower_to_give_up_its_log(
     start_tiered, bucket, proxied, bucket_proxy
 ):
-    cluster = start_kept(start_tiered, proxied | {"ottla.shutdown.permit.timeout.ms": 500})
+    cluster = start_kept(start_tiered, proxied | NO_PERMITS)
     bucket.remove(bucket.names("/objects/")[1])
     find_damage(cluster, 3, keeper_count=2)
     cluster.move("t", [3, 1])

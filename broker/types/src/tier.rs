@@ -1,6 +1,6 @@
 //! Tiered storage as administrators see it: the URL of a bucket, and the bodies of the admin API.
 
-use crate::{Offset, TimestampMs};
+use crate::{Offset, TimestampMs, TopicIdPartition};
 use serde::{Deserialize, Serialize};
 
 /// The first `ottla.metadata.version` with tiered storage.
@@ -108,6 +108,11 @@ pub enum TierRequest {
     /// Asks what the bucket has lost of a topic's partitions that the receiving broker leads.
     DescribeLosses {
         topic: String,
+    },
+    /// Asks the leader of a partition to check the object that ends with `last_offset`.
+    ReportDamage {
+        partition: TopicIdPartition,
+        last_offset: Offset,
     },
 }
 

@@ -6,6 +6,7 @@ Every store has a local endpoint and static keys, so that no client looks for a 
 import contextlib
 import http.client
 import http.server
+import io
 import os
 import shutil
 import signal
@@ -140,6 +141,9 @@ class S3Bucket:
 
     def read(self, name):
         return self.server.client.get_object(bucket_name=self.name, object_name=name).data
+
+    def write(self, name, data):
+        self.server.client.put_object(bucket_name=self.name, object_name=name, data=io.BytesIO(data), length=len(data))
 
     def remove(self, name):
         self.server.client.remove_object(bucket_name=self.name, object_name=name)

@@ -4,11 +4,11 @@ use super::Admin;
 use super::control::unexpected;
 use crate::error::ClientError;
 use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
-use ottla_types::ErrorCode;
 use ottla_types::tier::{
     LossReport, Restore, RestoreState, TakeOverPreview, TierRequest, TierResponse, TieredPartition,
     TieredReplica,
 };
+use ottla_types::{ErrorCode, TopicIdPartition};
 
 impl Admin {
     /// The tiered partitions that one broker leads.
@@ -44,6 +44,22 @@ impl Admin {
         let request = TierRequest::DescribeLosses { topic: topic.to_owned() };
         match self.ask_broker(broker, &what, AdminRequest::Tier(request)).await? {
             AdminResponse::Tier(TierResponse::Losses(reports)) => Ok(reports),
+            other => Err(unexpected(&what, &other)),
+        }
+    }
+
+    /// Tells a partition's leader that the object which ends with `last_offset` seems damaged. This needs the
+    /// permission ClusterAction.
+    pub async fn report_bucket_damage(
+        &self,
+        leader: i32,
+        partition: TopicIdPartition,
+        last_offset: i64,
+    ) -> Result<(), ClientError> {
+        let what = format!("the report of damage to broker {leader}");
+        let request = TierRequest::ReportDamage { partition, last_offset };
+        match self.ask_broker(leader, &what, AdminRequest::Tier(request)).await? {
+            AdminResponse::Tier(TierResponse::Done {}) => Ok(()),
             other => Err(unexpected(&what, &other)),
         }
     }

@@ -8,6 +8,7 @@ mod backups;
 mod cache;
 mod checkpoints;
 mod coordinators;
+mod damage;
 mod describe;
 mod fork;
 mod leader;
@@ -63,6 +64,7 @@ use tokio::task::JoinSet;
 const UPLOADS: usize = 3;
 /// A failure that lasts this long is reported.
 const REPORT_AFTER_MS: u64 = 10_000;
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub struct Dependencies {
@@ -261,6 +263,14 @@ impl Tier {
             }),
             _ => Err(TierError::unavailable("no active controller has answered")),
         }
+    }
+}
+
+/// Limits a request to the leader of a partition.
+async fn within_timeout<T>(call: impl Future<Output = Result<T, ClientError>>) -> Result<T, TierError> {
+    match tokio::time::timeout(ANSWER_TIMEOUT, call).await {
+        Ok(answer) => answer.map_err(TierError::unavailable),
+        Err(_) => Err(TierError::unavailable("the leader has not answered")),
     }
 }
 

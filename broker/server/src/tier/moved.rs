@@ -1,11 +1,10 @@
 //! Deletes the log of a replica that was reassigned, or keeps it as a stray log, once the partition's leader has said
 //! what the bucket has lost. See [`ottla_tier::moved`] for the rule.
 
-use super::{Failure, Tier, blocking};
+use super::{Failure, Tier, blocking, within_timeout};
 use crate::network::LogLimit;
 use crate::replicas::Partition;
 use futures::future;
-use ottla_client::ClientError;
 use ottla_core::metadata::Image;
 use ottla_storage::{MovedLog, MovedRecords};
 use ottla_tier::TierError;
@@ -15,8 +14,6 @@ use ottla_types::{BrokerId, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The moved logs of one leader, by the name of their topic.
 type Questions = BTreeMap<Arc<str>, Vec<(MovedLog, MovedRecords)>>;
@@ -142,11 +139,4 @@ fn report_loss(replica: &Partition, now_ms: u64) -> Option<LossReport> {
         lost_end_offset: state.tier.lost_end_offset,
         assurance: state.assurance(now_ms),
     })
-}
-
-async fn within_timeout<T>(call: impl Future<Output = Result<T, ClientError>>) -> Result<T, TierError> {
-    match tokio::time::timeout(ANSWER_TIMEOUT, call).await {
-        Ok(answer) => answer.map_err(TierError::unavailable),
-        Err(_) => Err(TierError::unavailable("the leader has not answered")),
-    }
 }

@@ -36,17 +36,6 @@ pub(super) enum ReadStage {
 }
 
 impl RemoteLog {
-    pub fn note_damage(&self, offset: Offset, damage: &TierError) {
-        let mut status = self.status.lock();
-        // After a partial repair, the same offset has another description.
-        let is_news =
-            |(known, text): &(Offset, TierError)| offset < *known || offset == *known && damage != text;
-        if status.unreadable.as_ref().is_none_or(is_news) {
-            tracing::error!(replica = %self.replica, error = %damage, "the bucket has lost records");
-            status.unreadable = Some((offset, damage.clone()));
-        }
-    }
-
     pub fn warn(&self, error: &TierError) {
         static LIMIT: LogLimit = LogLimit::new();
         if *error != TierError::Fenced
@@ -223,7 +212,7 @@ impl Tier {
     }
 
     /// An old view may lack an object, or name one that has expired. Only the latest manifest can show damage.
-    async fn object_at(
+    pub(super) async fn object_at(
         &self,
         log: &Arc<RemoteLog>,
         offset: Offset,
@@ -247,7 +236,7 @@ impl Tier {
                 return Err(TierError::unavailable("the bucket is not known to be that of this cluster"));
             }
             if log.with_log(|_, local| local.log_start_offset())? <= offset {
-                log.note_damage(offset, damage);
+                self.report_damage(log, &view, offset, damage).await?;
             }
         }
         loaded
@@ -292,20 +281,6 @@ impl Tier {
             }
             found => Ok(found.copied()),
         }
-    }
-
-    /// Forgets damage that was repaired, or whose records were deleted.
-    pub(super) async fn check_damage(&self, log: &Arc<RemoteLog>) -> Result<(), TierError> {
-        let Some((offset, _)) = log.status.lock().unreadable.clone() else { return Ok(()) };
-        if log.with_log(|_, local| local.log_start_offset())? > offset
-            || self.object_at(log, offset, CachePriority::Normal).await.is_ok()
-        {
-            let mut status = log.status.lock();
-            status.unreadable.take_if(|(known, _)| *known == offset);
-            // The collection may have found the same damage.
-            status.next_collection_ms = 0;
-        }
-        Ok(())
     }
 
     async fn search(

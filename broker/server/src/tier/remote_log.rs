@@ -59,6 +59,8 @@ pub(super) struct Status {
     pub late_transaction: Option<String>,
     /// The lowest offset whose read has found damage.
     pub unreadable: Option<(Offset, TierError)>,
+    /// The last offset of the highest object that seems damaged, and that the leader has yet to check.
+    pub suspect_offset: Option<Offset>,
     /// The damage that the last garbage collection has found.
     pub missing: Option<TierError>,
     /// Describes the records that a follower keeps because the bucket may lack some of them.
@@ -80,6 +82,12 @@ impl Status {
             Rights::ReadOnly(_) => false,
             Rights::Owner(number) => number != written.author.owner,
         })
+    }
+
+    /// The offset below which the bucket may lack records, if the latest manifest is `written`.
+    pub fn lost_end_offset(&self, written: &Manifest) -> Offset {
+        let suspect_end = self.suspect_offset.map_or(0, |offset| offset + 1);
+        if self.is_in_doubt { Offset::MAX } else { written.lost_end_offset.max(suspect_end) }
     }
 
     pub fn damage(&self) -> Option<&TierError> {
@@ -213,22 +221,6 @@ impl Tier {
             mirrored.and_then(|copy| copy.partition.alignment_for(LeaderEpoch(manifest.author.leader_epoch)));
         manifest.truncate_to(void_from.unwrap_or(Offset::MAX), self.pages(log)).await?;
         Ok(manifest)
-    }
-
-    /// Reports damage in `manifest`, unless a leader may have removed the object since the manifest was read.
-    pub(super) async fn confirm_damage(
-        &self,
-        log: &RemoteLog,
-        manifest: &Manifest,
-        offset: Offset,
-        damage: &TierError,
-    ) -> Result<(), TierError> {
-        let latest = self.load_manifest(log).await?;
-        if latest.start_offset > manifest.start_offset || latest.author != manifest.author {
-            return Err(TierError::Fenced);
-        }
-        log.note_damage(offset, damage);
-        Ok(())
     }
 
     /// Replaces the view `outdated` by a later one. Concurrent callers share the requests.

@@ -139,7 +139,7 @@ impl Tier {
             Task::Lead(duties) => self.lead(&job.log, duties).await?,
             Task::PrepareFollower => return self.prepare_follower(&job.log).await,
             Task::Resume => return self.resume(job.log.clone()).await,
-            Task::CheckDamage => {}
+            Task::CheckDamage => self.tell_leader(&job.log).await?,
         }
         if job.is_round { self.check_damage(&job.log).await } else { Ok(()) }
     }
@@ -230,6 +230,7 @@ impl Tier {
             ))
         });
 
+        let has_suspicion = status.suspect_offset.is_some() && rights.owner().is_some();
         let is_round = now_ms >= status.next_round_ms;
         let task = if state.tier.must_resume {
             Some(Task::Resume)
@@ -245,15 +246,15 @@ impl Tier {
             let duties = Duties {
                 may_upload: settings.uploads,
                 due_offset: if is_due { stable_offset } else { 0 },
-                cleans: is_round,
+                cleans: is_round || has_suspicion,
             };
-            let has_work = is_round
+            let has_work = duties.cleans
                 || status.failure.0.is_some()
                 || settings.uploads && (is_urgent || ready_bytes > self.settings.object_bytes);
             has_work.then_some(Task::Lead(duties))
         } else {
             status.failure.0 = None;
-            (is_round && status.unreadable.is_some()).then_some(Task::CheckDamage)
+            (has_suspicion || is_round && status.unreadable.is_some()).then_some(Task::CheckDamage)
         };
         let task = task.filter(|_| now_ms >= status.retry_ms && rights != Rights::Unknown);
         let offloads = rights.owner().is_some() && (now_ms >= status.next_offload_ms || volume.is_tight());

@@ -16,15 +16,17 @@ impl Leader<'_> {
         let interval_ms = self.tier.settings.collection_interval_ms;
         let stored = self.manifest()?;
         let is_due = now.wall_ms.abs_diff(stored.collected_at) >= interval_ms;
-        {
+        let suspect_offset = {
             let mut status = self.log.status.lock();
             // If a read has met damage, the bucket may have lost more.
-            let is_suspect = status.unreadable.is_some() || status.is_in_doubt || stored.lost_end_offset > 0;
-            if !(is_due || is_suspect) || now.now_ms < status.next_collection_ms {
+            let has_damage = status.unreadable.is_some() || status.is_in_doubt || stored.lost_end_offset > 0;
+            let is_scheduled = (is_due || has_damage) && now.now_ms >= status.next_collection_ms;
+            if !is_scheduled && status.suspect_offset.is_none() {
                 return Ok(());
             }
             status.next_collection_ms = now.now_ms + interval_ms.min(RETRY_MS);
-        }
+            status.suspect_offset
+        };
         let Inventory { garbage, loss } = match self.take_inventory().await {
             Err(TierError::Fenced) => return self.repair_manifest().await,
             inventory => inventory?,
@@ -34,7 +36,7 @@ impl Leader<'_> {
             tracing::error!(replica = %self.log.replica, %error, "the bucket has lost records");
         }
         let is_complete = loss.damage.is_none();
-        self.repair(loss, duties).await.inspect_err(|_| self.collect_again())?;
+        self.repair(loss, suspect_offset, duties).await.inspect_err(|_| self.collect_again())?;
         if !is_complete {
             return Ok(());
         }

@@ -69,8 +69,7 @@ pub(super) fn publish(log: &RemoteLog, manifest: &Arc<Manifest>) -> Result<(), T
     state.log().map_err(TierError::unavailable)?.set_tiered_end_offset(manifest.end_offset);
     let mut status = log.status.lock();
     status.written = Some(manifest.clone());
-    state.tier.lost_end_offset =
-        Some(if status.is_in_doubt { Offset::MAX } else { manifest.lost_end_offset });
+    state.tier.lost_end_offset = Some(status.lost_end_offset(manifest));
     state.tier.word.confirm(log.stamp.leader_epoch, None);
     drop(status);
     state.followers.wake_all();

@@ -23,15 +23,21 @@ impl Leader<'_> {
         Ok(())
     }
 
-    /// Deals with the `loss` that a listing has found, and with the objects that exist but cannot be read.
-    pub(super) async fn repair(&mut self, mut loss: Loss, duties: Duties) -> Result<(), TierError> {
-        for damaged in self.damaged_objects(loss.end_offset).await? {
+    /// Deals with the `loss` that a listing has found, and with the objects that exist but cannot be read. The object
+    /// with `suspect_offset` may be one of those.
+    pub(super) async fn repair(
+        &mut self,
+        mut loss: Loss,
+        suspect_offset: Option<Offset>,
+        duties: Duties,
+    ) -> Result<(), TierError> {
+        for damaged in self.damaged_objects(loss.end_offset, suspect_offset).await? {
             loss.end_offset = loss.end_offset.max(damaged.end_offset);
             if !loss.repairable.contains(&damaged) {
                 loss.repairable.push(damaged);
             }
         }
-        self.record_loss(loss.end_offset).await?;
+        self.record_loss(loss.end_offset, suspect_offset).await?;
         if duties.may_upload {
             for lost in loss.repairable {
                 self.repair_entry(lost).await?;
@@ -40,18 +46,24 @@ impl Leader<'_> {
         Ok(())
     }
 
-    /// The object that a read has found damaged, and the last one of the recorded loss if that is still damaged.
-    async fn damaged_objects(&self, missing_end_offset: Offset) -> Result<Vec<Entry>, TierError> {
+    /// The object that a read has found damaged. Also the suspect one and the last one of the recorded loss, if a
+    /// download shows damage.
+    async fn damaged_objects(
+        &self,
+        missing_end_offset: Offset,
+        suspect_offset: Option<Offset>,
+    ) -> Result<Vec<Entry>, TierError> {
         let mut damaged = Vec::new();
-        let lost_end_offset = self.manifest()?.lost_end_offset;
+        let manifest = self.manifest()?;
         // An earlier leader may have met damage that no listing shows, and that this leader's readers never will.
-        if lost_end_offset > missing_end_offset
-            && let Some(last) = self.object_at(lost_end_offset - 1).await?
-        {
-            match self.log.folder.download(&last).finish().await {
+        let last_lost_offset =
+            (manifest.lost_end_offset > missing_end_offset).then(|| manifest.lost_end_offset - 1);
+        for offset in last_lost_offset.into_iter().chain(suspect_offset) {
+            let Some(object) = self.object_at(offset).await? else { continue };
+            match self.log.folder.download(&object).finish().await {
                 Err(damage @ TierError::Damaged(_)) => {
-                    self.log.note_damage(lost_end_offset - 1, &damage);
-                    damaged.push(last);
+                    self.log.note_damage(object.base_offset.max(manifest.start_offset), &damage);
+                    damaged.push(object);
                 }
                 verified => drop(verified?),
             }
@@ -71,7 +83,11 @@ impl Leader<'_> {
         }
     }
 
-    async fn record_loss(&mut self, end_offset: Offset) -> Result<(), TierError> {
+    async fn record_loss(
+        &mut self,
+        end_offset: Offset,
+        checked_offset: Option<Offset>,
+    ) -> Result<(), TierError> {
         let mut manifest = Manifest::clone(&*self.manifest()?);
         if manifest.lost_end_offset != end_offset {
             // The bucket may refuse the write.
@@ -79,7 +95,11 @@ impl Leader<'_> {
             manifest.lost_end_offset = end_offset;
             self.commit(manifest).await?;
         }
-        self.log.status.lock().is_in_doubt = false;
+        {
+            let mut status = self.log.status.lock();
+            status.is_in_doubt = false;
+            status.suspect_offset.take_if(|offset| Some(*offset) == checked_offset);
+        }
         publish(self.log, &self.manifest()?)
     }
 

@@ -116,7 +116,8 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         AdminRequest::Tier(
             TierRequest::Compare {}
             | TierRequest::DescribeReplicas { .. }
-            | TierRequest::DescribeLosses { .. },
+            | TierRequest::DescribeLosses { .. }
+            | TierRequest::ReportDamage { .. },
         ) => &[Operation::ClusterAction],
     };
     let is_allowed = |operation| match request {
