@@ -3,7 +3,7 @@
 use super::move_plans::{self, BALANCE, DRAIN, MovePlan, REBALANCE, SPREAD};
 use super::scale_down::Verdict;
 use super::size::Size;
-use super::{Move, Operation, OperationKind, Plan, Step, WaitReason, racks, room};
+use super::{Move, Operation, OperationKind, Plan, Step, WaitReason, racks, room, tiered_storage};
 use crate::cluster::Role;
 use crate::observed::{BrokersView, Observed, PartitionView, TopicRulesView};
 use ottla_core::placement::{self, AllowedRacks, Availability, Broker, PlacementError};
@@ -46,24 +46,36 @@ fn drain(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &mut Pl
         DRAIN.cancel(view, plan);
         operation.message = format!("brokers {:?} are drained and are being removed", size.leaving);
         operation.wait = Some(WaitReason::PodStopping);
-    } else if !is_reverting {
-        let reason = drain_reason(observed);
-        if !follow(observed, DRAIN, &reason, &mut operation, plan)
-            && let Some(rules) = plan.topic_rules(observed)
-        {
-            match drain_moves(observed, view, rules, &size.leaving) {
-                Ok(moves) => plan.steps.extend(start(observed, view, DRAIN, reason, moves)),
-                Err(error) => {
-                    operation.message += &format!("; {error}");
-                    operation.wait = Some(match error {
-                        PlacementError::BrokerDown { .. } => WaitReason::BrokerNotBack,
-                        _ => WaitReason::ReplicationFactor,
-                    });
-                }
-            }
-        }
+    } else if !is_reverting && !follow(observed, DRAIN, &drain_reason(observed), &mut operation, plan) {
+        begin_drain(observed, view, size, &mut operation, plan);
     }
     plan.report(operation);
+}
+
+/// Starts the moves, or says in `operation` why they cannot start.
+fn begin_drain(
+    observed: &Observed<'_>,
+    view: &BrokersView,
+    size: &Size,
+    operation: &mut Operation,
+    plan: &mut Plan,
+) {
+    if let Some(outage) = tiered_storage::outage(observed, plan) {
+        operation.message += &format!("; {outage}");
+        operation.wait = Some(WaitReason::Bucket);
+        return;
+    }
+    let Some(rules) = plan.topic_rules(observed) else { return };
+    match drain_moves(observed, view, rules, &size.leaving) {
+        Ok(moves) => plan.steps.extend(start(observed, view, DRAIN, drain_reason(observed), moves)),
+        Err(error) => {
+            operation.message += &format!("; {error}");
+            operation.wait = Some(match error {
+                PlacementError::BrokerDown { .. } => WaitReason::BrokerNotBack,
+                _ => WaitReason::ReplicationFactor,
+            });
+        }
+    }
 }
 
 fn cancel_balancing(view: &BrokersView, plan: &mut Plan) -> bool {
@@ -124,7 +136,9 @@ fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
     // A broker that clients cannot reach must not be given partitions.
     let is_reachable = plan.listener_faults.iter().all(|fault| fault.broker.is_none())
         && new.iter().all(|id| observed.pods.get(id).is_some_and(|pod| pod.is_running));
-    if recorded.is_empty() && new.is_empty() || !is_reachable || racks::is_any_changing(observed) {
+    let must_wait =
+        !is_reachable || racks::is_any_changing(observed) || tiered_storage::outage(observed, plan).is_some();
+    if recorded.is_empty() && new.is_empty() || must_wait {
         return;
     }
     let Some(rules) = plan.topic_rules(observed) else {

@@ -80,10 +80,12 @@ pub enum WaitReason {
     Space,
     /// Idle clients get time to learn of other brokers, before the last one of a pool stops.
     ClientRefresh,
+    /// A broker cannot use the bucket, so a new replica of a tiered partition might not catch up.
+    Bucket,
 }
 
 impl WaitReason {
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::Paused,
         Self::BrokersUnreachable,
         Self::PodStopping,
@@ -106,6 +108,7 @@ impl WaitReason {
         Self::Scheduling,
         Self::Space,
         Self::ClientRefresh,
+        Self::Bucket,
     ];
 
     /// The reason as it appears in `status.step.waitingFor` and in metric labels.
@@ -134,6 +137,7 @@ impl WaitReason {
             Self::Scheduling => "Scheduling",
             Self::Space => "Space",
             Self::ClientRefresh => "ClientRefresh",
+            Self::Bucket => "Bucket",
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::move_plans::{self, REBALANCE};
 use super::size::Size;
-use super::{Operation, OperationKind, Plan, Step, WaitReason, moves, racks};
+use super::{Operation, OperationKind, Plan, Step, WaitReason, moves, racks, tiered_storage};
 use crate::cluster::{BalanceStatus, RebalancePhase, RebalanceState, RebalanceStatus};
 use crate::observed::{BrokersView, Observed};
 use ottla_types::move_plan::{MAX_PLAN_MOVES, MovePlanAction, MovePlanState, MovePlanStatus, REPAIR_PLAN};
@@ -123,6 +123,8 @@ fn obstacle(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &Pla
         "the other reassignments have ended".to_owned()
     } else if racks::is_any_changing(observed) {
         "all brokers have their racks".to_owned()
+    } else if tiered_storage::outage(observed, plan).is_some() {
+        "all brokers can use the bucket".to_owned()
     } else if let Some(broker) = plan.listener_faults.iter().find_map(|fault| fault.broker) {
         format!("clients can reach broker {broker}")
     } else {

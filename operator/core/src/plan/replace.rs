@@ -11,7 +11,7 @@ use super::comeback::{self, Comeback};
 use super::size::Size;
 use super::{
     Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, claims, deleted_claims, racks,
-    roll,
+    roll, tiered_storage,
 };
 use crate::cluster::{ClusterSpec, PoolId, SingleReplica, UpdateStrategy};
 use crate::observed::{BrokersView, ClaimView, Observed};
@@ -125,7 +125,7 @@ fn stop_next(
     due: &BTreeMap<i32, String>,
     plan: &mut Plan,
 ) -> Result<i32, Blocker> {
-    let view = check_cluster(observed)?;
+    let view = check_cluster(observed, plan)?;
     if let Some(message) = infeasible_reason(observed, view, due) {
         plan.storage_blocked = Some(message.clone());
         return Err((WaitReason::Refused, message));
@@ -173,7 +173,7 @@ fn stop_next(
 }
 
 /// The conditions that must hold both before a broker stops and before its claim is deleted.
-fn check_cluster<'a>(observed: &'a Observed<'_>) -> Result<&'a BrokersView, Blocker> {
+fn check_cluster<'a>(observed: &'a Observed<'_>, plan: &Plan) -> Result<&'a BrokersView, Blocker> {
     let view = observed.brokers.as_ref().map_err(|error| (WaitReason::BrokersUnreachable, error.clone()))?;
     if observed.cluster.spec.rollout.paused {
         Err((WaitReason::Paused, "spec.rollout.paused is set".to_owned()))
@@ -181,6 +181,8 @@ fn check_cluster<'a>(observed: &'a Observed<'_>) -> Result<&'a BrokersView, Bloc
         Err((WaitReason::PodMissing, "the StatefulSet does not have the new claim template yet".to_owned()))
     } else if view.moving() > 0 {
         Err((WaitReason::Moving, format!("{} partitions are being reassigned", view.moving())))
+    } else if let Some(outage) = tiered_storage::outage(observed, plan) {
+        Err((WaitReason::Bucket, outage))
     } else {
         Ok(view)
     }
@@ -214,7 +216,7 @@ fn infeasible_reason(
 }
 
 fn delete_stopped(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Result<i32, Blocker> {
-    let view = check_cluster(observed)?;
+    let view = check_cluster(observed, plan)?;
     let has_stopped = observed.pods.get(&broker).is_some_and(|pod| pod.is_terminating && !pod.is_running);
     if let Some(claim) = observed.claims.get(&broker).filter(|claim| has_stopped && !claim.is_terminating) {
         check_redundant(view, broker).map_err(|message| (WaitReason::NotEnoughInSync, message))?;

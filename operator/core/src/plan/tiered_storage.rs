@@ -1,5 +1,5 @@
 //! Keeps a bucket's settings out of the StatefulSets if a broker would not start with them, or would lose sight of
-//! its records.
+//! its records. Also tells the other planners when a new replica could not catch up.
 
 use super::Plan;
 use crate::observed::Observed;
@@ -16,6 +16,22 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
         plan.holds_pods = true;
         plan.refusals.push(refusal);
     }
+}
+
+/// Describes a remaining broker that cannot use the bucket. A new replica of a tiered partition needs the bucket, so no
+/// planner begins to move replicas or gives up a volume meanwhile.
+pub(super) fn outage(observed: &Observed<'_>, plan: &Plan) -> Option<String> {
+    let mut reports: Vec<_> = observed.bucket.reports.iter().collect();
+    reports.retain(|(broker, _)| observed.member(**broker).is_wanted);
+    // An outdated broker may have the old settings of the bucket, and get the new ones only with a new volume.
+    let is_current = |broker: i32| plan.restarts.iter().all(|(outdated, _)| *outdated != broker);
+    if reports.iter().any(|(broker, _)| is_current(**broker)) {
+        reports.retain(|(broker, _)| is_current(**broker));
+    }
+    reports.into_iter().find_map(|(broker, report)| {
+        let cause = report.bucket_error.as_ref()?;
+        Some(format!("broker {broker} cannot use the bucket: {cause}"))
+    })
 }
 
 fn abandoned_bucket(observed: &Observed<'_>) -> Option<Refusal> {

@@ -65,6 +65,7 @@ const fn remedy(wait: WaitReason) -> Option<&'static str> {
         | WaitReason::Placement
         | WaitReason::ZoneTolerance
         | WaitReason::Space => "restore spec.replicas",
+        WaitReason::Bucket => "remove the cause of the condition BucketProblem",
         WaitReason::Refused => "remove the cause, or revert the change",
         WaitReason::AddressPending => "check the Events of the listener's Services and routes",
         WaitReason::CertificatePending => "provide the Secret, or check the Events of its Certificate",
