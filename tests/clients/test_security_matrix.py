@@ -160,9 +160,13 @@ def with_kafka_python(case):
         return repr(error)
     consumer = kafka.KafkaConsumer(case.topic, **settings, group_id=case.topic, auto_offset_reset="earliest")
     while missing > 0:
-        missing -= sum(map(len, consumer.poll(1000).values()))
+        # If a poll times out during a rejoin, this client never finishes that rejoin, also with Apache Kafka.
+        polled = consumer.poll(120_000)
+        if not polled:
+            break
+        missing -= sum(map(len, polled.values()))
     consumer.close()
-    return "OK"
+    return "OK" if missing <= 0 else f"{missing} records were not consumed"
 
 
 @pytest.fixture(scope="module")
