@@ -179,3 +179,25 @@ def test_mistakes_are_explained_and_restart_no_broker(tier, other_cluster, event
     events.wait_ready()
     cluster.wait_settled(1)
     assert "tieredStorage" not in cluster.status()
+
+
+def test_no_volume_is_replaced_while_the_bucket_is_unusable(tier, other_cluster, events):
+    cluster = other_cluster
+    storage = {"size": "1Gi", "updateStrategy": "Replace"}
+    spec = {**cluster.spec, "storage": storage, "config": CONFIG, "tieredStorage": tier}
+    cluster.create(**spec, replicas=3).wait_settled(3)
+    fill(cluster, events)
+    claims = cluster.claims().keys()
+
+    put_secret(cluster.namespace, tier["secretName"], {**KEYS, "AWS_SECRET_ACCESS_KEY": WRONG_KEY})
+    cluster.change(podAnnotations={"key": "wrong"})
+    eventually(lambda: cluster.condition("BucketProblem")[1] == "BucketUnusable", 150, what="the key is refused")
+    cluster.change(storage={"size": "2Gi"})
+    eventually(lambda: cluster.status()["step"]["waitingFor"] == "Bucket", what="the replacement waits")
+    assert cluster.claims().keys() == claims
+
+    put_secret(cluster.namespace, tier["secretName"], KEYS)
+    cluster.change(podAnnotations={"key": "right"})
+    eventually(lambda: cluster.claims().keys().isdisjoint(claims), 400, what="all volumes are new")
+    cluster.wait_settled(3)
+    assert cluster.read(events.name) == RECORDS
