@@ -121,7 +121,7 @@ class Tiered(Cluster):
         return eventually(find, 60, pause=0.3)
 
     def wait_loss_recorded(self, leader, topic, offset):
-        """Reads the lost `offset` until the leader has written the loss into its manifest."""
+        """Reads the lost `offset` until the leader has logged the loss. Its manifest may not have the loss yet."""
         broker = self.brokers[leader]
 
         def is_recorded():
