@@ -297,6 +297,19 @@ def test_two_brokers_swap_their_addresses_while_the_third_runs(cluster):
     assert_healed(cluster, ["a"])
 
 
+def test_a_broker_that_slept_through_a_swap_of_addresses_finds_the_controller(cluster):
+    eventually(lambda: cluster.voters() == {1, 2, 3})
+    sleeper = next(broker for broker in reversed(cluster.brokers.values()) if not is_controller(broker))
+    first, second = (broker for broker in cluster.brokers.values() if broker is not sleeper)
+    sleeper.signal(signal.SIGSTOP)
+    kill(first, second)
+    first.bootstrap, second.bootstrap = second.bootstrap, first.bootstrap
+    start(first, second)
+    # Both addresses that the sleeper knows accept its connections at once.
+    sleeper.signal(signal.SIGCONT)
+    assert_healed(cluster, ["a"])
+
+
 def test_two_brokers_that_swap_their_addresses_in_turn_form_a_quorum_without_the_third(cluster):
     one, two, three = cluster.brokers.values()
     kill(one, two)

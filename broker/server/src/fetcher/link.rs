@@ -5,7 +5,7 @@ use super::codec::{self, RequestFields};
 use super::known_replicas::KnownReplicas;
 use super::replica_fetcher::ReplicaFetcher;
 use crate::process::response_memory::response_memory;
-use crate::rpc::connector::SILENCE_TIMEOUT;
+use crate::rpc::connector::{SILENCE_TIMEOUT, Verified};
 use crate::rpc::versions::FETCH_VERSION;
 use bytes::Bytes;
 use ottla_client::{ClientError, ClientOptions, Connection};
@@ -67,12 +67,12 @@ impl Link {
         if attempt.as_ref().is_err_and(ottla_storage::is_out_of_descriptors) {
             report_starved_followers(stream);
         }
-        let (connection, process, round_trip) = attempt.map_err(|error| error.to_string())?;
+        let Verified { connection, process, round_trip } = attempt.map_err(|error| error.to_string())?;
         context.replicas.fetcher_connections.fetch_add(1, Relaxed);
         Ok(Self {
             context: context.clone(),
             connection,
-            serves_streams: process.serves_streams,
+            serves_streams: process.is_some_and(|process| process.serves_streams),
             distance: Distance::new(round_trip),
             known: KnownReplicas::default(),
             last_response_bytes: 0,

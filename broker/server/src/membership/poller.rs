@@ -63,7 +63,8 @@ impl Poller {
         let outage = Outage::default();
         loop {
             let started = Instant::now();
-            let mut attempt = self.peers.control.connector.connect(controller, &handshake, &options).await;
+            let verified = self.peers.control.connector.connect(controller, &handshake, &options).await;
+            let mut attempt = verified.map(|verified| verified.connection);
             let connect_time = started.elapsed();
             let (mut pieces, mut has_polled) = (Assembler::new(self.peers.assembly_bytes), false);
             while let Ok(connection) = attempt {

@@ -1,11 +1,13 @@
 //! Opens connections to other brokers, even while DNS is unavailable.
 //!
-//! If the lookup of a name fails or hangs, its last known address is used. Another broker may own that
-//! address by then, so such a connection is first verified with a handshake.
+//! If the lookup of a name fails or hangs, its last known address is used.
+//!
+//! Any address may be outdated, and belong to another broker by now. That broker would keep the connection open and
+//! discard its messages, so every connection begins with a handshake that shows who is at the other end.
 
 use super::address_book::AddressBook;
 use super::handshake;
-use super::wire::Handshake;
+use super::wire::{Handshake, Process};
 use ottla_client::{ClientOptions, ClientTls, Connection, Login};
 use ottla_runtime::TcpStream;
 use ottla_types::BrokerId;
@@ -29,13 +31,23 @@ pub(super) struct LastKnown {
     pub connect_time: Duration,
 }
 
+/// A connection to the broker that it was meant for.
+#[derive(Debug)]
+pub struct Verified {
+    pub connection: Connection,
+    /// The process at the other end, unless its version is too old to describe it.
+    pub process: Option<Process>,
+    /// The time that the handshake took.
+    pub round_trip: Duration,
+}
+
 /// Connects to brokers and caches the last known socket address of each `host:port`.
 #[derive(Debug)]
 pub struct Connector {
     pub book: AddressBook,
     last_known: Mutex<BTreeMap<String, LastKnown>>,
     head_start: Duration,
-    /// The limit for all steps of a connection together, from the lookup to the login.
+    /// The limit for all steps of a connection together, from the lookup to the handshake.
     setup_timeout: Duration,
     tls: Option<ClientTls>,
     login: Option<Login>,
@@ -65,19 +77,13 @@ impl Connector {
         peer: BrokerId,
         handshake: &Handshake,
         options: &ClientOptions,
-    ) -> io::Result<Connection> {
+    ) -> io::Result<Verified> {
         let address = &*self.book.address(peer).ok_or_else(|| io::Error::other("the address is unknown"))?;
         let options = &self.secure(options);
-        let connecting = async {
-            let lookup = async { Ok(tokio::net::lookup_host(address).await?.collect()) };
-            let connection = self.connect_with(peer, address, handshake, options, lookup).await?;
-            // In TLS 1.3, only a response shows that the peer has accepted this broker's certificate.
-            if options.tls.is_some() {
-                handshake::exchange(&connection, handshake, options.connect_timeout).await?;
-            }
-            Ok(connection)
-        };
-        timeout(self.setup_timeout.max(options.connect_timeout), connecting).await?
+        let time_limit = self.setup_timeout.max(options.connect_timeout);
+        let attempt = Attempt { peer, address, handshake, options, time_limit };
+        let lookup = async { Ok(tokio::net::lookup_host(address).await?.collect()) };
+        timeout(time_limit, self.connect_with(attempt, lookup)).await?
     }
 
     pub(super) fn last_known(&self, address: &str) -> Option<LastKnown> {
@@ -91,60 +97,69 @@ impl Connector {
 
     async fn connect_with(
         &self,
-        peer: BrokerId,
-        address: &str,
-        handshake: &Handshake,
-        options: &ClientOptions,
+        attempt: Attempt<'_>,
         lookup: impl Future<Output = io::Result<Vec<SocketAddr>>>,
-    ) -> io::Result<Connection> {
+    ) -> io::Result<Verified> {
         let mut lookup = std::pin::pin!(lookup);
-        let Some(LastKnown { at: last_known, .. }) = self.last_known(address) else {
-            return self.connect_resolved(address, options, &lookup.await?).await;
+        let Some(LastKnown { at: last_known, .. }) = self.last_known(attempt.address) else {
+            return self.connect_resolved(attempt, &lookup.await?).await;
         };
         match timeout(self.head_start, lookup.as_mut()).await {
-            Ok(Ok(found)) => self.connect_resolved(address, options, &found).await,
-            Ok(Err(_)) => connect_verified(peer, address, last_known, handshake, options).await,
+            Ok(Ok(found)) => self.connect_resolved(attempt, &found).await,
+            Ok(Err(_)) => attempt.connect_at(last_known).await,
             Err(_) => tokio::select! {
                 biased;
-                Ok(found) = lookup.as_mut() => self.connect_resolved(address, options, &found).await,
-                Ok(connection) = connect_verified(peer, address, last_known, handshake, options) => Ok(connection),
+                Ok(found) = lookup.as_mut() => self.connect_resolved(attempt, &found).await,
+                Ok(verified) = attempt.connect_at(last_known) => Ok(verified),
                 else => Err(io::ErrorKind::NotConnected.into()),
             },
         }
     }
 
-    async fn connect_resolved(
-        &self,
-        address: &str,
-        options: &ClientOptions,
-        found: &[SocketAddr],
-    ) -> io::Result<Connection> {
+    async fn connect_resolved(&self, attempt: Attempt<'_>, found: &[SocketAddr]) -> io::Result<Verified> {
         let started = Instant::now();
-        let stream = timeout(options.connect_timeout, TcpStream::connect(found)).await??;
+        let stream = timeout(attempt.options.connect_timeout, TcpStream::connect(found)).await??;
         let at = stream.peer_addr()?;
-        self.last_known.lock().insert(address.to_owned(), LastKnown { at, connect_time: started.elapsed() });
-        Connection::from_stream(stream, at.to_string(), address, options).await.map_err(io::Error::other)
+        let last_known = LastKnown { at, connect_time: started.elapsed() };
+        self.last_known.lock().insert(attempt.address.to_owned(), last_known);
+        attempt.verify(stream, at).await
     }
 }
 
-async fn connect_verified(
+/// One attempt to connect to `peer`, whose `host:port` is `address`.
+#[derive(Clone, Copy)]
+struct Attempt<'a> {
     peer: BrokerId,
-    address: &str,
-    at: SocketAddr,
-    handshake: &Handshake,
-    options: &ClientOptions,
-) -> io::Result<Connection> {
-    let stream = timeout(options.connect_timeout, TcpStream::connect(at)).await??;
-    let connection =
-        Connection::from_stream(stream, at.to_string(), address, options).await.map_err(io::Error::other)?;
-    let response = handshake::exchange(&connection, handshake, options.connect_timeout).await?;
-    if response.node != peer || response.cluster_id != handshake.cluster_id {
-        return Err(io::Error::other(format!(
-            "the last known address now belongs to broker {}",
-            response.node
-        )));
+    address: &'a str,
+    handshake: &'a Handshake,
+    options: &'a ClientOptions,
+    time_limit: Duration,
+}
+
+impl Attempt<'_> {
+    async fn connect_at(self, at: SocketAddr) -> io::Result<Verified> {
+        let stream = timeout(self.options.connect_timeout, TcpStream::connect(at)).await??;
+        self.verify(stream, at).await
     }
-    Ok(connection)
+
+    /// In TLS 1.3, the response is also the first proof that the peer has accepted this broker's certificate.
+    async fn verify(self, stream: TcpStream, at: SocketAddr) -> io::Result<Verified> {
+        let secured = Connection::from_stream(stream, at.to_string(), self.address, self.options).await;
+        let connection = secured.map_err(io::Error::other)?;
+        let sent_at = Instant::now();
+        let response = handshake::exchange(&connection, self.handshake, self.time_limit).await?;
+        let round_trip = sent_at.elapsed();
+        if response.node != self.peer {
+            return Err(io::Error::other(format!("the address belongs to broker {}", response.node)));
+        }
+        // A broker with an empty disk has no cluster id yet.
+        if let (Some(theirs), Some(ours)) = (&response.cluster_id, &self.handshake.cluster_id)
+            && theirs != ours
+        {
+            return Err(io::Error::other(format!("the address belongs to another cluster, {theirs}")));
+        }
+        Ok(Verified { connection, process: response.process, round_trip })
+    }
 }
 
 #[cfg(test)]
@@ -165,13 +180,23 @@ mod tests {
         connector: &Connector,
         lookup: impl Future<Output = io::Result<Vec<SocketAddr>>>,
     ) -> io::Result<SocketAddr> {
-        let (handshake, options) = (Handshake::new(BrokerId(2), Some("c")), ClientOptions::default());
-        let connection = connector.connect_with(BrokerId(1), ADDRESS, &handshake, &options, lookup).await?;
-        Ok(connection.address().parse().unwrap())
+        let attempt = Attempt {
+            peer: BrokerId(1),
+            address: ADDRESS,
+            handshake: &Handshake::new(BrokerId(2), Some("c")),
+            options: &ClientOptions::default(),
+            time_limit: Duration::from_secs(60),
+        };
+        let verified = connector.connect_with(attempt, lookup).await?;
+        Ok(verified.connection.address().parse().unwrap())
     }
 
-    /// Starts a fake broker that responds to handshakes with `id`.
     async fn broker(id: i32) -> SocketAddr {
+        broker_of(Some("c"), id).await
+    }
+
+    /// Starts a fake broker that responds to handshakes with `cluster_id` and `id`.
+    async fn broker_of(cluster_id: Option<&'static str>, id: i32) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
         tokio::spawn(async move {
@@ -182,7 +207,7 @@ mod tests {
                     stream.read_exact(&mut call).await.unwrap();
                     let response = wire::to_json(&HandshakeResponse {
                         node: BrokerId(id),
-                        cluster_id: Some("c".to_owned()),
+                        cluster_id: cluster_id.map(str::to_owned),
                         candidate: None,
                         granted: false,
                         leader: None,
@@ -222,22 +247,31 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn another_broker_at_the_last_known_address_is_rejected() {
-        let (connector, other) = (without_head_start(), broker(3).await);
-        let lookup = async move { Ok(vec![other]) };
-        connect(&connector, lookup).await.unwrap();
-        let error = connect(&connector, failed_lookup()).await.unwrap_err();
-        assert_eq!(error.to_string(), "the last known address now belongs to broker 3");
+    async fn another_broker_at_the_resolved_or_the_last_known_address_is_rejected() {
+        let cases = [
+            (broker(3).await, "the address belongs to broker 3"),
+            (broker_of(Some("d"), 1).await, "the address belongs to another cluster, d"),
+        ];
+        for (other, message) in cases {
+            let connector = without_head_start();
+            let resolved = connect(&connector, async move { Ok(vec![other]) }).await;
+            assert_eq!(resolved.unwrap_err().to_string(), message);
+            let last_known = connect(&connector, failed_lookup()).await;
+            assert_eq!(last_known.unwrap_err().to_string(), message);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_broker_with_an_empty_disk_is_accepted() {
+        let at = broker_of(None, 1).await;
+        assert_eq!(connect(&without_head_start(), async move { Ok(vec![at]) }).await.unwrap(), at);
     }
 
     #[tokio::test]
     async fn a_slow_lookup_still_finds_a_broker_that_has_moved() {
         let (connector, now) = (without_head_start(), broker(1).await);
-        let last_known = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let at = last_known.local_addr().unwrap();
-        let lookup = async move { Ok(vec![at]) };
-        connect(&connector, lookup).await.unwrap();
-        drop(last_known);
+        let former = broker(3).await;
+        connect(&connector, async move { Ok(vec![former]) }).await.unwrap_err();
         let slow = async move {
             tokio::task::yield_now().await;
             Ok(vec![now])

@@ -5,17 +5,16 @@
 //! - Every request completes once, with a response or with [`NoResponse`].
 //! - The loss of each established connection is reported once, and once more if the peer has exited.
 
-use super::connector::{Connector, SILENCE_TIMEOUT};
+use super::connector::{Connector, SILENCE_TIMEOUT, Verified};
 use super::outage::Outage;
 use super::wire::Handshake;
-use super::{PeerFailure, handshake, pieces};
+use super::{PeerFailure, pieces};
 use bytes::Bytes;
 use ottla_client::{ClientOptions, Connection, ResponseSender};
 use ottla_protocol::ApiKey;
 use ottla_runtime::pooled;
 use ottla_types::BrokerId;
 use ottla_types::backoff::Backoff;
-use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -59,7 +58,6 @@ pub struct Link {
 struct Status {
     is_down: AtomicBool,
     has_exited: AtomicBool,
-    address: Mutex<Option<String>>,
 }
 
 pub struct LinkOptions {
@@ -87,11 +85,6 @@ impl Link {
     /// True if the peer was connected, and nothing listens at its address any more.
     pub fn has_exited(&self) -> bool {
         self.status.has_exited.load(Ordering::Relaxed)
-    }
-
-    /// The address of the connection, or of the last attempt to connect.
-    pub fn address(&self) -> Option<String> {
-        self.status.address.lock().clone()
     }
 
     /// Sends a one-way message on a best-effort basis.
@@ -132,7 +125,6 @@ async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, status: Arc<
     let mut backoff = RECONNECT_BACKOFF;
     let mut lost_at: Option<tokio::time::Instant> = None;
     loop {
-        *status.address.lock() = link.connector.book.address(link.peer);
         let attempt = link.connector.connect(link.peer, &link.handshake, &options).await;
         if let Some(address) = link.connector.book.address(link.peer) {
             outage.record(link.peer, &address, &attempt);
@@ -144,12 +136,13 @@ async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, status: Arc<
         if !status.has_exited.swap(has_exited, Ordering::Relaxed) && has_exited {
             let _ = link.failures.send(PeerFailure::Disconnected(link.peer));
         }
-        if let Ok(connection) = attempt {
+        if let Ok(Verified { connection, process, .. }) = attempt {
             backoff.reset();
+            let piece_bytes = process.map(|process| process.piece_bytes);
             tokio::select! {
                 biased;
                 () = connection.closed() => {}
-                () = forward(&mut queue, &connection, &link.handshake) => return,
+                () = forward(&mut queue, &connection, piece_bytes) => return,
             }
             lost_at = Some(tokio::time::Instant::now());
             status.is_down.store(true, Ordering::Relaxed);
@@ -164,21 +157,18 @@ async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, status: Arc<
     }
 }
 
-/// Passes messages to the connection until all handles of the link are dropped.
-async fn forward(queue: &mut mpsc::Receiver<Message>, connection: &Connection, handshake: &Handshake) {
-    let mut peer = None;
+/// Passes messages to the connection until all handles of the link are dropped. Raft messages above the peer's
+/// `piece_bytes` are split.
+async fn forward(queue: &mut mpsc::Receiver<Message>, connection: &Connection, piece_bytes: Option<usize>) {
     while let Some(Message { key, version, body, response, _queue_bytes }) = queue.recv().await {
-        if key == ApiKey::PeerQuorum && body.len() > pieces::MIN_PIECE_BYTES {
-            if peer.is_none() {
-                peer = handshake::exchange(connection, handshake, WRITE_TIMEOUT).await.ok();
+        if key == ApiKey::PeerQuorum
+            && body.len() > pieces::MIN_PIECE_BYTES
+            && let Some(piece_bytes) = piece_bytes.filter(|limit| body.len() > *limit)
+        {
+            for piece in pieces::split(&body, piece_bytes) {
+                let _ = connection.enqueue_raw(key, version, &piece, None).await;
             }
-            let piece_bytes = peer.as_ref().and_then(|peer| Some(peer.process.as_ref()?.piece_bytes));
-            if let Some(piece_bytes) = piece_bytes.filter(|limit| body.len() > *limit) {
-                for piece in pieces::split(&body, piece_bytes) {
-                    let _ = connection.enqueue_raw(key, version, &piece, None).await;
-                }
-                continue;
-            }
+            continue;
         }
         // A failure reaches the requester through its channel.
         let _ = connection.enqueue_raw(key, version, &body, response).await;

@@ -34,10 +34,10 @@ use crate::config::{BrokerConfig, Endpoint};
 use crate::tls::Tls;
 use address_book::AddressBook;
 use bytes::{Bytes, BytesMut};
-use connector::Connector;
+use connector::{Connector, Verified};
 use link::{Link, LinkOptions, NoResponse};
 use mailboxes::Mailboxes;
-use ottla_client::{ClientOptions, Connection};
+use ottla_client::ClientOptions;
 use ottla_core::metadata::{Image, NodeId};
 use ottla_core::recovery::LogSummary;
 use ottla_protocol::{ApiKey, RequestBody, encode_request};
@@ -233,17 +233,8 @@ impl Peers {
     }
 
     /// Opens a dedicated connection for Kafka requests with fixed versions, which is not re-established when it breaks.
-    /// Also returns the process at the other end, and the time of one round trip.
-    pub async fn open(
-        &self,
-        peer: BrokerId,
-        options: &ClientOptions,
-    ) -> std::io::Result<(Connection, Process, Duration)> {
-        let request = Handshake::new(self.me, self.cluster_id());
-        let connection = self.data.connector.connect(peer, &request, options).await?;
-        let sent_at = std::time::Instant::now();
-        let response = handshake::exchange(&connection, &request, options.request_timeout).await?;
-        Ok((connection, response.process.unwrap_or_default(), sent_at.elapsed()))
+    pub async fn open(&self, peer: BrokerId, options: &ClientOptions) -> std::io::Result<Verified> {
+        self.data.connector.connect(peer, &Handshake::new(self.me, self.cluster_id()), options).await
     }
 
     /// True if the link for Raft messages has failed and is not restored yet.

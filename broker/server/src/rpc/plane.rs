@@ -72,15 +72,9 @@ impl Plane {
         let stays = |peer: &BrokerId| {
             known.get(peer).is_some_and(|now| before.get(peer).is_none_or(|old| old == now))
         };
-        // An address from hearsay may by now be that of another broker, or of this one. Such a connection stays
-        // open, but its messages never arrive. Another name of the same broker is no reason to close a link.
-        let is_misdirected = |peer: &BrokerId, link: &Link| {
-            let former = link.address().filter(|address| known.get(peer) != Some(address));
-            former.is_some_and(|former| known.values().chain(&self.own_address).any(|taken| *taken == former))
-        };
         self.connector.retain(|address| known.values().any(|known| known == address));
         let mut links = self.links.lock();
-        let closed = links.extract_if(.., |(_, peer), link| !stays(peer) || is_misdirected(peer, link));
+        let closed = links.extract_if(.., |(_, peer), _| !stays(peer));
         closed
             .filter_map(|((lane, peer), _)| {
                 (lane == Lane::Quorum && known.contains_key(&peer)).then_some(peer)
