@@ -90,10 +90,7 @@ impl ReplicaFetcher {
             let base = RemoteBase { log_start_offset: fetched.log_start_offset, ..base };
             let local_offsets = log.local_start_offset()..log.log_end_offset();
             let outcome = log.truncate_beside(stray, |log| log.restart_from(base, self.context.clock.wall_ms()));
-            if let Some(path) = outcome.stray {
-                self.report_set_aside(replica, local_offsets, "the bucket may lack them", &path);
-            }
-            warn_on_error(replica, outcome.truncated);
+            self.report_truncation(replica, outcome, local_offsets, "the bucket may lack them");
             *high_watermark = (*high_watermark).clamp(log.local_start_offset(), log.log_end_offset());
             self.reset(replica, epoch, log)
         });

@@ -8,10 +8,9 @@ use crate::replicas::Partition;
 use crate::replicas::following::follower_log;
 use ottla_core::recovery::Generation;
 use ottla_core::replication::{EpochEnd, Fetcher, FollowerLog, truncation_offset};
-use ottla_storage::{Log, LogError, StagedStray};
+use ottla_storage::{Log, LogError, SetAside, StagedStray};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 use std::ops::Range;
-use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// The `FollowerEffect` variants of the same names describe the causes.
@@ -123,10 +122,7 @@ impl ReplicaFetcher {
             static LIMIT: LogLimit = LogLimit::new();
             let (replica, from, bytes) = (&target.replica, log.log_end_offset(), log.size_bytes());
             let outcome = log.truncate_beside(copy, |log| truncation.apply(log, wall_ms));
-            if let Some(path) = outcome.stray {
-                self.report_set_aside(replica, committed, truncation.reason(), &path);
-            }
-            let done = warn_on_error(replica, outcome.truncated);
+            let done = self.report_truncation(replica, outcome, committed, truncation.reason());
             let (to, fully) = (log.log_end_offset(), !matches!(truncation, Truncation::To(_)));
             if from != to
                 && let Some(suppressed) = LIMIT.pass()
@@ -138,16 +134,20 @@ impl ReplicaFetcher {
         })?
     }
 
-    pub(super) fn report_set_aside(
+    /// Reports that `offsets` were set aside, if they were. Returns `None` if the truncation failed.
+    pub(super) fn report_truncation(
         &self,
         replica: &Partition,
+        outcome: SetAside,
         offsets: Range<Offset>,
         reason: &str,
-        path: &Path,
-    ) {
-        self.context.replicas.records_set_aside.fetch_add(offsets.start.abs_diff(offsets.end), Relaxed);
-        let leader = self.leader;
-        let path = path.display();
-        tracing::error!(%replica, %leader, ?offsets, reason, %path, "committed records were set aside as a stray log");
+    ) -> Option<()> {
+        if let Some(path) = outcome.stray {
+            self.context.replicas.records_set_aside.fetch_add(offsets.start.abs_diff(offsets.end), Relaxed);
+            let leader = self.leader;
+            let path = path.display();
+            tracing::error!(%replica, %leader, ?offsets, reason, %path, "committed records were set aside as a stray log");
+        }
+        warn_on_error(replica, outcome.truncated)
     }
 }
