@@ -58,8 +58,12 @@ impl Leader<'_> {
         // An earlier leader may have met damage that no listing shows, and that this leader's readers never will.
         let last_lost_offset =
             (manifest.lost_end_offset > missing_end_offset).then(|| manifest.lost_end_offset - 1);
+        let mut doubtful = Vec::new();
         for offset in last_lost_offset.into_iter().chain(suspect_offset) {
-            let Some(object) = self.object_at(offset).await? else { continue };
+            doubtful.extend(self.object_at(offset).await?);
+        }
+        doubtful.dedup();
+        for object in doubtful {
             match self.log.folder.download(&object).finish().await {
                 Err(damage @ TierError::Damaged(_)) => {
                     self.log.note_damage(object.base_offset.max(manifest.start_offset), &damage);
