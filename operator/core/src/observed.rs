@@ -11,7 +11,7 @@ use ottla_core::diagnostics::Replication;
 use ottla_types::move_plan::MovePlanStatus;
 use ottla_types::tier::TierReport;
 use ottla_types::tolerance::{Tolerance, TopicRules};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The input of [`crate::plan::next`] for one reconciliation.
 #[derive(Debug, Clone)]
@@ -53,7 +53,10 @@ pub struct BucketView {
     pub secret_faults: Vec<String>,
     /// The reports by broker id. A broker that did not answer, or has no bucket, is missing.
     pub reports: BTreeMap<i32, TierReport>,
-    /// These are read only for a [`Cluster::abandoned_bucket`]. `None` if they are unknown.
+    /// The active brokers that were asked for a report, and did not answer.
+    pub silent: BTreeSet<i32>,
+    /// These are read only for a [`Cluster::abandoned_bucket`], and while a broker cannot use the bucket. `None` if
+    /// they are unknown.
     pub tiered_topics: Option<Vec<String>>,
 }
 

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Secret;
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::validate::bucket_secrets::{ca_fault, credentials_fault};
 use ottla_types::tier::{ENABLE, TierReport};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -31,7 +31,16 @@ pub(super) async fn observe(
     if let Some(name) = &tier.ca_secret_name {
         observation.bucket.secret_faults.extend(check_secret(context, cluster, name, ca_fault).await?);
     }
-    observation.bucket.reports = reports(observation).await;
+    for (broker, answer) in ask_for_reports(observation).await {
+        match answer {
+            Ok(report) => observation.bucket.reports.extend(report.map(|report| (broker, report))),
+            Err(NoAnswer) => _ = observation.bucket.silent.insert(broker),
+        }
+    }
+    let is_failing = observation.bucket.reports.values().any(|report| report.bucket_error.is_some());
+    if is_failing && observation.bucket.tiered_topics.is_none() {
+        observation.bucket.tiered_topics = tiered_topics(observation).await;
+    }
     Ok(())
 }
 
@@ -60,12 +69,17 @@ async fn tiered_topics(observation: &Observation) -> Option<Vec<String>> {
     Some(configs.into_keys().collect())
 }
 
-async fn reports(observation: &Observation) -> BTreeMap<i32, TierReport> {
-    let (Some(admin), Ok(view)) = (&observation.admin, &observation.brokers) else { return BTreeMap::new() };
+struct NoAnswer;
+
+/// Asks each active broker. A broker without a bucket answers with `None`.
+async fn ask_for_reports(observation: &Observation) -> Vec<(i32, Result<Option<TierReport>, NoAnswer>)> {
+    let (Some(admin), Ok(view)) = (&observation.admin, &observation.brokers) else { return Vec::new() };
     let active = view.data_brokers().filter(|(_, broker)| broker.is_active);
     let requests = active.map(|(&id, _)| async move {
-        let report = timeout(REPORT_TIMEOUT, admin.tier_report(id)).await.ok()?.ok()?;
-        Some((id, report?))
+        match timeout(REPORT_TIMEOUT, admin.tier_report(id)).await {
+            Ok(Ok(report)) => (id, Ok(report)),
+            Ok(Err(_)) | Err(_) => (id, Err(NoAnswer)),
+        }
     });
-    futures::future::join_all(requests).await.into_iter().flatten().collect()
+    futures::future::join_all(requests).await
 }

@@ -18,19 +18,29 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     }
 }
 
-/// Describes a remaining broker that cannot use the bucket. A new replica of a tiered partition needs the bucket, so no
-/// planner begins to move replicas or gives up a volume meanwhile.
+/// Describes a remaining broker that cannot use the bucket, or has not said whether it can. A new replica of a tiered
+/// partition needs the bucket, so no drain, rebalancing or replacement of a volume begins meanwhile.
 pub(super) fn outage(observed: &Observed<'_>, plan: &Plan) -> Option<String> {
-    let mut reports: Vec<_> = observed.bucket.reports.iter().collect();
-    reports.retain(|(broker, _)| observed.member(**broker).is_wanted);
-    // An outdated broker may have the old settings of the bucket, and get the new ones only with a new volume.
+    let bucket = &observed.bucket;
+    if bucket.tiered_topics.as_ref().is_some_and(Vec::is_empty) {
+        return None;
+    }
+    let is_wanted = |broker: i32| observed.member(broker).is_wanted;
     let is_current = |broker: i32| plan.restarts.iter().all(|(outdated, _)| *outdated != broker);
+    let mut reports: Vec<_> = bucket.reports.iter().collect();
+    reports.retain(|(broker, _)| is_wanted(**broker));
+    // An outdated broker may have the old settings of the bucket, and get the new ones only with a new volume.
     if reports.iter().any(|(broker, _)| is_current(**broker)) {
         reports.retain(|(broker, _)| is_current(**broker));
     }
-    reports.into_iter().find_map(|(broker, report)| {
+    let failure = reports.into_iter().find_map(|(broker, report)| {
         let cause = report.bucket_error.as_ref()?;
         Some(format!("broker {broker} cannot use the bucket: {cause}"))
+    });
+    failure.or_else(|| {
+        // An outdated broker may be too old to report.
+        let silent = bucket.silent.iter().find(|broker| is_wanted(**broker) && is_current(**broker))?;
+        Some(format!("it is unknown whether broker {silent} can use the bucket"))
     })
 }
 

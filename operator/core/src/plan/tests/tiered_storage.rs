@@ -127,6 +127,35 @@ fn no_replica_begins_to_move_while_a_broker_cannot_use_the_bucket() {
 }
 
 #[test]
+fn a_drain_waits_for_a_remaining_broker_that_has_not_reported() {
+    let mut model = four_with_bucket();
+    model.cluster.spec.replicas = 3;
+    run_until_copying(&mut model);
+    let mut observed = model.observe();
+    observed.bucket.silent = [3].into();
+    assert!(begins_copying(&next(&observed)));
+    observed.bucket.silent = [1].into();
+    let plan = next(&observed);
+    assert!(!begins_copying(&plan));
+    let message = plan.operation.unwrap().message;
+    assert!(message.ends_with("it is unknown whether broker 1 can use the bucket"), "{message}");
+}
+
+#[test]
+fn a_drain_needs_no_bucket_if_no_topic_is_tiered() {
+    let mut model = four_with_bucket();
+    model.cluster.spec.replicas = 3;
+    run_until_copying(&mut model);
+    let mut observed = model.observe();
+    let report = TierReport { bucket_error: Some("timed out".to_owned()), ..TierReport::default() };
+    observed.bucket.reports.insert(1, report);
+    observed.bucket.tiered_topics = Some(vec!["events".to_owned()]);
+    assert!(!begins_copying(&next(&observed)));
+    observed.bucket.tiered_topics = Some(Vec::new());
+    assert!(begins_copying(&next(&observed)));
+}
+
+#[test]
 fn a_broker_that_cannot_use_the_bucket_can_still_be_drained() {
     let mut model = four_with_bucket();
     model.cluster.spec.replicas = 3;
