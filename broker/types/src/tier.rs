@@ -268,8 +268,12 @@ pub struct TierReport {
     pub read_only_reason: Option<String>,
     /// Some of the partitions whose work on the bucket keeps failing, each with the cause.
     pub blocked: Vec<(String, String)>,
+    /// The number of such partitions that `blocked` leaves out.
+    pub more_blocked: usize,
     /// Some of the partitions that have lost records in the bucket, each with the offsets.
     pub damaged: Vec<(String, String)>,
+    /// The number of such partitions that `damaged` leaves out.
+    pub more_damaged: usize,
     /// Why a backup, or the removal of a deleted topic's objects, keeps failing.
     pub upkeep_error: Option<String>,
     /// The time until a volume is full if nothing is uploaded. `None` while no tiered log grows.

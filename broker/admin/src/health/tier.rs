@@ -46,11 +46,20 @@ fn problems(id: i32, tier: &TierReport) -> Vec<Problem> {
     let forecast = forecast(tier.seconds_until_full);
     let mut problems = Vec::new();
     for (partition, damage) in &tier.damaged {
-        let next = format!("put back what the bucket has lost; without a copy, {GUIDE}");
+        let next = format!(
+            "let a follower that keeps the records lead, or put back what the bucket has lost; {GUIDE}"
+        );
         problems.push(problem(
             format!("broker {id} has found damage of {partition} in the bucket"),
             damage,
             next,
+        ));
+    }
+    if tier.more_damaged > 0 {
+        problems.push(problem(
+            format!("broker {id} has found damage of further partitions in the bucket"),
+            format!("{} more, which are named once those above are repaired", tier.more_damaged),
+            GUIDE,
         ));
     }
     if let Some(cause) = &tier.bucket_error {
@@ -66,9 +75,11 @@ fn problems(id: i32, tier: &TierReport) -> Vec<Problem> {
     if let Some((first, cause)) = tier.blocked.first() {
         let others: Vec<&str> = tier.blocked[1..].iter().map(|(partition, _)| partition.as_str()).collect();
         let also = if others.is_empty() { String::new() } else { format!("; also {}", others.join(", ")) };
+        let more =
+            if tier.more_blocked == 0 { String::new() } else { format!(" and {} more", tier.more_blocked) };
         problems.push(problem(
             format!("tiered storage is blocked on broker {id}"),
-            format!("{first}: {cause}{also}; {forecast}"),
+            format!("{first}: {cause}{also}{more}; {forecast}"),
             GUIDE,
         ));
     }

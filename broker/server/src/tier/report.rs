@@ -16,7 +16,9 @@ impl Tier {
             true => (replica.to_string(), cause),
             false => ("a hidden partition".to_owned(), "see the broker's log".to_owned()),
         });
+        report.more_blocked = report.blocked.len().saturating_sub(MAX_NAMED);
         report.blocked.truncate(MAX_NAMED);
+        report.more_damaged = report.damaged.len().saturating_sub(MAX_NAMED);
         report.damaged.truncate(MAX_NAMED);
         report
     }
