@@ -3,6 +3,7 @@
 //! [`store`] reaches real buckets. All other modules work on the [`Bucket`] trait and read no clock, so the
 //! simulation runs them unchanged.
 
+pub mod audit;
 pub mod backup;
 mod bucket;
 pub mod collect;

@@ -109,6 +109,10 @@ pub enum TierRequest {
     DescribeLosses {
         topic: String,
     },
+    /// Asks for the first record that the receiving broker has of a partition on its disk.
+    DescribeLocalStart {
+        partition: TopicIdPartition,
+    },
     /// Asks the leader of a partition to check the object that ends with `last_offset`.
     ReportDamage {
         partition: TopicIdPartition,
@@ -148,9 +152,15 @@ pub enum TierResponse {
     Partitions(Vec<TieredPartition>),
     Replicas(Vec<TieredReplica>),
     Losses(Vec<LossReport>),
+    LocalStart {
+        /// `None` if the replica has no record on its disk.
+        offset: Option<Offset>,
+    },
     Restore(RestoreState),
     TakeOverPreview(TakeOverPreview),
-    Compared { loss: Option<String> },
+    Compared {
+        loss: Option<String>,
+    },
     Done {},
 }
 

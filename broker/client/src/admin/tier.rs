@@ -48,6 +48,20 @@ impl Admin {
         }
     }
 
+    /// The offset of the first record on the disk of a replica, if it has any. This needs the permission ClusterAction.
+    pub async fn first_local_offset(
+        &self,
+        broker: i32,
+        partition: TopicIdPartition,
+    ) -> Result<Option<i64>, ClientError> {
+        let what = format!("the replica of broker {broker}");
+        let request = TierRequest::DescribeLocalStart { partition };
+        match self.ask_broker(broker, &what, AdminRequest::Tier(request)).await? {
+            AdminResponse::Tier(TierResponse::LocalStart { offset }) => Ok(offset),
+            other => Err(unexpected(&what, &other)),
+        }
+    }
+
     /// Tells a partition's leader that the object which ends with `last_offset` seems damaged. This needs the
     /// permission ClusterAction.
     pub async fn report_bucket_damage(

@@ -266,11 +266,11 @@ impl Tier {
     }
 }
 
-/// Limits a request to the leader of a partition.
+/// Limits a request to another replica of a partition.
 async fn within_timeout<T>(call: impl Future<Output = Result<T, ClientError>>) -> Result<T, TierError> {
     match tokio::time::timeout(ANSWER_TIMEOUT, call).await {
         Ok(answer) => answer.map_err(TierError::unavailable),
-        Err(_) => Err(TierError::unavailable("the leader has not answered")),
+        Err(_) => Err(TierError::unavailable("the other broker has not answered")),
     }
 }
 

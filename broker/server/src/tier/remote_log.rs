@@ -63,7 +63,8 @@ pub(super) struct Status {
     pub suspect_offset: Option<Offset>,
     /// The damage that the last garbage collection has found.
     pub missing: Option<TierError>,
-    /// Describes the records that a follower keeps because the bucket may lack some of them.
+    pub audit: Option<DueAudit>,
+    /// Describes why records stay on the disks, if this replica has found no damage itself.
     pub kept: Option<TierError>,
     pub next_collection_ms: u64,
     pub local_bytes: Option<u64>,
@@ -72,6 +73,13 @@ pub(super) struct Status {
     pub backlog: Backlog,
     /// The latest lookups of a time by offset.
     pub times: Vec<TimestampOffset>,
+}
+
+/// The last object of the recorded loss is intact again, so the leader has to [audit](ottla_tier::audit) the others.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct DueAudit {
+    /// The end of the objects that the last collection has found lost, or 0.
+    pub known_end_offset: Offset,
 }
 
 impl Status {
@@ -88,6 +96,22 @@ impl Status {
     pub fn lost_end_offset(&self, written: &Manifest) -> Offset {
         let suspect_end = self.suspect_offset.map_or(0, |offset| offset + 1);
         if self.is_in_doubt { Offset::MAX } else { written.lost_end_offset.max(suspect_end) }
+    }
+
+    /// Explains why a replica deletes no records. `kept_offset` is its first one, if the bucket may lack some.
+    pub fn explain_keeping(&self, kept_offset: Option<Offset>) -> Option<String> {
+        if self.led.is_none() {
+            return kept_offset.map(|offset| {
+                format!(
+                    "this follower keeps its records from offset {offset} on, because the bucket may lack some of them"
+                )
+            });
+        }
+        let written = self.written.as_ref().filter(|written| written.lost_end_offset > 0)?;
+        let unchecked_end = written.audited_offset.unwrap_or(written.end_offset);
+        Some(format!(
+            "the leader checks the objects below offset {unchecked_end} before replicas delete their copies"
+        ))
     }
 
     pub fn damage(&self) -> Option<&TierError> {

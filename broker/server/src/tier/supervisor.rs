@@ -223,12 +223,8 @@ impl Tier {
         state.tier.is_backlogged =
             volume.is_tight() && settings.uploads && ready_bytes > self.settings.object_bytes;
         status.led = self.describe_led(replica, state, &local, &mut status, remote_bytes);
-        status.kept = (has_lost_records && status.led.is_none()).then(|| {
-            TierError::Damaged(format!(
-                "this follower keeps its records from offset {} on, because the bucket may lack some of them",
-                local.local_start_offset()
-            ))
-        });
+        let kept_offset = has_lost_records.then(|| local.local_start_offset());
+        status.kept = status.explain_keeping(kept_offset).map(TierError::Damaged);
 
         let has_suspicion = status.suspect_offset.is_some() && rights.owner().is_some();
         let is_round = now_ms >= status.next_round_ms;
@@ -249,6 +245,7 @@ impl Tier {
                 cleans: is_round || has_suspicion,
             };
             let has_work = duties.cleans
+                || status.audit.is_some()
                 || status.failure.0.is_some()
                 || settings.uploads && (is_urgent || ready_bytes > self.settings.object_bytes);
             has_work.then_some(Task::Lead(duties))

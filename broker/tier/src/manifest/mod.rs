@@ -91,9 +91,12 @@ pub struct Manifest {
     /// The time of the last garbage collection that found every object.
     #[prost(int64, tag = "8")]
     pub collected_at: TimestampMs,
-    /// The end of the last object or page that is known to be missing or damaged, or 0.
+    /// Objects or pages below this offset are lost, or await an [audit](crate::audit) after a loss. Usually 0.
     #[prost(int64, tag = "9")]
     pub lost_end_offset: Offset,
+    /// The current audit has found all objects from this offset on intact.
+    #[prost(int64, optional, tag = "10")]
+    pub audited_offset: Option<Offset>,
 }
 
 impl Manifest {

@@ -1,3 +1,4 @@
+mod audit;
 mod fencing;
 mod manifests;
 mod objects;

@@ -3,6 +3,7 @@
 //! The order of writes: an object, the manifest, the tiered end offset, and only then local deletions. To delete: the
 //! log start offset, the manifest, and then the objects. A crash can thus leave an extra object, but no missing one.
 
+mod audit;
 mod collection;
 mod repair;
 
@@ -133,7 +134,9 @@ impl Leader<'_> {
         let uploaded = if duties.may_upload { self.upload(duties.due_offset).await } else { Ok(()) };
         let cleaned =
             if duties.cleans && self.tier.has_current_metadata() { self.clean(duties).await } else { Ok(()) };
-        uploaded.and(cleaned)
+        // A failed collection may have left a new loss out of the manifest.
+        let audited = if cleaned.is_ok() { self.audit(duties.may_upload).await } else { Ok(()) };
+        uploaded.and(cleaned).and(audited)
     }
 
     async fn upload(&mut self, due_offset: Offset) -> Result<(), TierError> {

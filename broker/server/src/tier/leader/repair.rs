@@ -1,9 +1,10 @@
 //! Writes again what the bucket has lost and the leader still has.
 //!
 //! The manifest records how far the loss reaches before anything is repaired. Every replica with such a record then
-//! keeps its log, under this leader and later ones, until a collection finds nothing lost there any more.
+//! keeps its log, under this leader and later ones, until an audit has found the objects of that log intact.
 
 use super::{Duties, Leader, publish};
+use crate::tier::remote_log::DueAudit;
 use ottla_tier::TierError;
 use ottla_tier::collect::Loss;
 use ottla_tier::manifest::{Entry, Manifest};
@@ -64,12 +65,8 @@ impl Leader<'_> {
         }
         doubtful.dedup();
         for object in doubtful {
-            match self.log.folder.download(&object).finish().await {
-                Err(damage @ TierError::Damaged(_)) => {
-                    self.log.note_damage(object.base_offset.max(manifest.start_offset), &damage);
-                    damaged.push(object);
-                }
-                verified => drop(verified?),
+            if self.is_damaged(&object).await? {
+                damaged.push(object);
             }
         }
         let unreadable_offset = self.log.status.lock().unreadable.as_ref().map(|(offset, _)| *offset);
@@ -79,45 +76,66 @@ impl Leader<'_> {
         Ok(damaged)
     }
 
+    /// Downloads `object`, and shows any damage in the health check.
+    pub(super) async fn is_damaged(&self, object: &Entry) -> Result<bool, TierError> {
+        let _verifying = self.tier.verifications.acquire().await;
+        match self.log.folder.download(object).finish().await {
+            Err(damage @ TierError::Damaged(_)) => {
+                self.log.note_damage(object.base_offset.max(self.manifest()?.start_offset), &damage);
+                Ok(true)
+            }
+            verified => verified.map(|_| false),
+        }
+    }
+
     /// Returns `None` within a damaged page, which the listing reports.
-    async fn object_at(&self, offset: Offset) -> Result<Option<Entry>, TierError> {
+    pub(super) async fn object_at(&self, offset: Offset) -> Result<Option<Entry>, TierError> {
         match self.tier.pages(self.log).object_at(&*self.manifest()?, offset).await {
             Err(TierError::Damaged(_)) => Ok(None),
             found => found,
         }
     }
 
+    /// The objects that are known to be lost end at `known_end_offset`. Only an audit clears the offsets after it.
     async fn record_loss(
         &mut self,
-        end_offset: Offset,
+        known_end_offset: Offset,
         checked_offset: Option<Offset>,
     ) -> Result<(), TierError> {
-        let mut manifest = Manifest::clone(&*self.manifest()?);
-        if manifest.lost_end_offset != end_offset {
+        let stored = self.manifest()?;
+        let mut manifest = Manifest::clone(&stored);
+        manifest.note_loss(known_end_offset);
+        // A suspicion stands for all lower ones too, so an intact object does not refute it.
+        if let Some(offset) = checked_offset.filter(|offset| *offset < manifest.end_offset) {
+            manifest.note_doubt(offset + 1);
+        }
+        let needs_audit = known_end_offset < manifest.lost_end_offset;
+        if manifest != *stored {
             // The bucket may refuse the write.
-            self.log.report_loss(end_offset)?;
-            manifest.lost_end_offset = end_offset;
+            self.log.report_loss(manifest.lost_end_offset)?;
             self.commit(manifest).await?;
         }
         {
             let mut status = self.log.status.lock();
             status.is_in_doubt = false;
             status.suspect_offset.take_if(|offset| Some(*offset) == checked_offset);
+            status.audit = needs_audit.then_some(DueAudit { known_end_offset });
         }
         publish(self.log, &self.manifest()?)
     }
 
-    async fn repair_entry(&mut self, lost: Entry) -> Result<(), TierError> {
+    /// Returns false if nothing of `lost` could be saved.
+    pub(super) async fn repair_entry(&mut self, lost: Entry) -> Result<bool, TierError> {
         let mut manifest = Manifest::clone(&*self.manifest()?);
         if !manifest.has_room_for_repairs() {
-            return Ok(());
+            return Ok(false);
         }
         let pages = self.tier.pages(self.log);
         let copies = match pages.cached_children(&lost) {
             Some(children) => Some(children.to_vec()),
             None => self.tier.upload_again(self.log, &manifest, &lost).await?,
         };
-        let Some(copies) = copies else { return Ok(()) };
+        let Some(copies) = copies else { return Ok(false) };
         // After a partial repair, the first entry is what remains lost.
         let still_lost = copies.first().filter(|first| first.id == lost.id);
         let offsets = still_lost.map_or(lost.base_offset, |first| first.end_offset)..lost.end_offset;
@@ -126,6 +144,6 @@ impl Leader<'_> {
         tracing::warn!(replica = %self.log.replica, ?offsets, "records that the bucket had lost were uploaded again");
         self.log.status.lock().unreadable.take_if(|(offset, _)| offsets.contains(offset));
         self.collect_again();
-        Ok(())
+        Ok(true)
     }
 }

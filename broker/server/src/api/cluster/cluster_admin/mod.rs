@@ -117,6 +117,7 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
             TierRequest::Compare {}
             | TierRequest::DescribeReplicas { .. }
             | TierRequest::DescribeLosses { .. }
+            | TierRequest::DescribeLocalStart { .. }
             | TierRequest::ReportDamage { .. },
         ) => &[Operation::ClusterAction],
     };

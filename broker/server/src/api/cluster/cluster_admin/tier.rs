@@ -39,6 +39,9 @@ pub(super) async fn handle(context: &Context, request: TierRequest) -> AdminResp
         (TierRequest::DescribeLosses { topic }, Some(tier)) => {
             tier.describe_losses(&topic).await.map(TierResponse::Losses)
         }
+        (TierRequest::DescribeLocalStart { partition }, Some(tier)) => {
+            tier.first_local_offset(partition).await.map(|offset| TierResponse::LocalStart { offset })
+        }
         (TierRequest::ReportDamage { partition, last_offset }, Some(tier)) => {
             tier.clone().accept_suspicion(partition, last_offset).await.map(|()| TierResponse::Done {})
         }

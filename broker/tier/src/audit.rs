@@ -1,0 +1,62 @@
+//! Decides how far a recorded loss may shrink.
+//!
+//! A listing shows no damaged object, and a reader stops at the first one. A bucket that has lost one object may thus
+//! have lost others, whose last copies are in the logs that were kept for the first. After a repair, the leader
+//! therefore downloads the objects from the newest to the oldest, until no replica has older records. The end of the
+//! loss follows this *audit* down, so a replica deletes again once the audit has passed the start of its log.
+
+use crate::TierError;
+use crate::manifest::{Entry, Manifest, Pages};
+use ottla_types::Offset;
+
+impl Manifest {
+    /// Records that the object which ends at `end_offset` is lost.
+    pub fn note_loss(&mut self, end_offset: Offset) {
+        self.note_doubt(end_offset);
+        // The bucket has changed behind the audit, which has to begin again.
+        self.audited_offset.take_if(|audited| *audited < end_offset);
+    }
+
+    /// Records that the bucket may lack records below `end_offset`.
+    pub fn note_doubt(&mut self, end_offset: Offset) {
+        // An audit that has cleared all offsets says nothing about a later doubt.
+        self.audited_offset.take_if(|audited| *audited <= self.start_offset);
+        self.lost_end_offset = self.lost_end_offset.max(end_offset);
+    }
+
+    /// An offset of the next object to download, or `None` if the audit is complete. No replica has a record below
+    /// `first_local_offset` on its disk.
+    #[must_use]
+    pub fn next_to_audit(&self, first_local_offset: Offset) -> Option<Offset> {
+        let audited = self.audited_offset.map_or(self.end_offset, |audited| audited.min(self.end_offset));
+        let is_any_log_kept = first_local_offset.max(self.start_offset) < audited.min(self.lost_end_offset);
+        is_any_log_kept.then(|| audited - 1)
+    }
+
+    /// Records that `object`, which [`Self::next_to_audit`] has named, is intact.
+    pub fn pass_audit(&mut self, object: &Entry) {
+        self.audited_offset = Some(object.base_offset);
+        self.lost_end_offset = self.lost_end_offset.min(object.base_offset);
+    }
+
+    /// Records that `object`, which [`Self::next_to_audit`] has named, is lost. The audit continues with its repair.
+    pub const fn fail_audit(&mut self, object: &Entry) {
+        self.audited_offset = Some(object.end_offset);
+        self.lost_end_offset = object.end_offset;
+    }
+
+    /// Ends a complete audit. The objects that are known to be lost end at `known_end_offset`.
+    pub fn end_audit(&mut self, known_end_offset: Offset) {
+        self.audited_offset = None;
+        self.lost_end_offset = self.lost_end_offset.min(known_end_offset);
+    }
+}
+
+/// Fails with [`TierError::Damaged`] if the last object of the recorded loss is still lost.
+pub async fn check_recorded_loss(manifest: &Manifest, pages: Pages<'_>) -> Result<(), TierError> {
+    if manifest.lost_end_offset <= manifest.start_offset {
+        return Ok(());
+    }
+    let Some(object) = pages.object_at(manifest, manifest.lost_end_offset - 1).await? else { return Ok(()) };
+    pages.folder.download(&object).finish().await.map(drop)
+}

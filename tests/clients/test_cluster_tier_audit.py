@@ -1,0 +1,116 @@
+"""Buckets that have lost more than the object that a reader has met."""
+
+from urllib.parse import unquote
+
+import pytest
+from test_cluster_tier_last_copies import (
+    change_a_record,
+    find_damage,
+    first_local_offsets,
+    remove,
+    run_local_retention,
+    start_kept,
+)
+
+from harness import partitions as at
+from harness.tiers import MARKS, numbered
+from harness.waiting import eventually
+from harness.wire import fetch
+
+pytestmark = MARKS
+
+
+def assert_whole_in_bucket(cluster):
+    at.configure(cluster, "t", {"local.retention.ms": 200})
+    eventually(lambda: first_local_offsets(cluster) == [9, 9, 9], 60)
+    cluster.wait_healthy()
+    assert cluster.values("t") == numbered(0, 9)
+
+
+@pytest.mark.parametrize("lose", [remove, change_a_record])
+@pytest.mark.parametrize(("met", "other"), [(2, 0), (0, 2), (0, 1)], ids=["earlier", "later", "next"])
+def test_a_repair_includes_a_damaged_object_that_the_new_leader_has_not_heard_of(
+    start_tiered, bucket_dir, lose, met, other
+):
+    cluster = start_kept(start_tiered, bucket_dir.settings())
+    objects = bucket_dir.files("/objects/")
+    lose(objects[met])
+    change_a_record(objects[other])
+    find_damage(cluster, 3 * met, keeper_count=2)
+    at.configure(cluster, "t", {"local.retention.ms": 200})
+    at.elect(cluster, "t", 1)
+    assert_whole_in_bucket(cluster)
+
+
+@pytest.mark.parametrize("are_keepers_down", [False, True], ids=["running", "down"])
+def test_followers_keep_their_records_if_only_one_of_two_objects_is_put_back(
+    start_tiered, bucket_dir, are_keepers_down
+):
+    cluster = start_kept(start_tiered, bucket_dir.settings())
+    first, _, last = bucket_dir.files("/objects/")
+    content = last.read_bytes()
+    change_a_record(first)
+    change_a_record(last)
+    find_damage(cluster, 6, keeper_count=2)
+    if are_keepers_down:
+        cluster.move("t", [3, 1])
+        cluster.brokers[1].stop()
+    last.write_bytes(content)
+    cluster.wait_problem("offsets 0 to 2 cannot be read")
+    if are_keepers_down:
+        cluster.brokers[1].start()
+        cluster.move("t", [3, 1, 2])
+    run_local_retention(cluster)
+    assert first_local_offsets(cluster)[0] == 0
+    at.elect(cluster, "t", 1)
+    assert_whole_in_bucket(cluster)
+
+
+def test_replicas_keep_their_records_until_a_later_leader_has_finished_the_audit(
+    start_tiered, bucket, proxied, bucket_proxy
+):
+    cluster = start_kept(start_tiered, proxied)
+    first, _, last = bucket.names("/objects/")
+    bucket.write(first, b"damaged")
+    bucket.remove(last)
+    find_damage(cluster, 6, keeper_count=2)
+    with bucket_proxy.holding(lambda request: first in unquote(request.path)) as held:
+        at.elect(cluster, "t", 1)
+        eventually(lambda: held)
+        cluster.wait_problem("the leader checks the objects below offset")
+        run_local_retention(cluster)
+        assert first_local_offsets(cluster) == [0, 0, 9]
+        at.elect(cluster, "t", 2)
+    assert_whole_in_bucket(cluster)
+
+
+def test_no_other_object_is_downloaded_if_no_replica_has_kept_records(start_tiered, bucket, proxied, bucket_proxy):
+    cluster = start_tiered(proxied, 3)
+    cluster.topic("t", on=[1, 2, 3])
+    at.write(cluster, "t", numbered(0, 9))
+    eventually(lambda: first_local_offsets(cluster) == [9, 9, 9])
+    first, *_, last = bucket.names("/objects/")
+    content = bucket.read(first)
+    bucket.remove(first)
+    bucket_proxy.requests.clear()
+    cluster.wait_loss_recorded(1, "t", 0)
+    cluster.wait_problem("is missing")
+    bucket.write(first, content)
+    cluster.wait_healthy()
+    assert [path for _, path in bucket_proxy.requests if last in unquote(path)] == []
+
+
+def test_the_health_check_counts_the_damaged_partitions_that_it_does_not_name(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings())
+    cluster.topic("t", partitions=12)
+    for partition in range(12):
+        at.write(cluster, "t", "a", partition)
+    for partition in range(12):
+        cluster.wait_remote("t", partition)
+    for path in bucket_dir.files("/objects/"):
+        path.unlink()
+    with cluster.anyone() as wire:
+        for partition in range(12):
+            fetch(wire, "t", 0, partition, max_wait_ms=0)
+    problems = cluster.wait_problem("damage of further partitions in the bucket: 2 more")
+    assert problems.count("has found damage of t-") == 10
