@@ -270,6 +270,23 @@ def test_a_restore_names_a_missing_object_and_does_not_vouch_for_its_topic(start
     assert first_object.name in warning
 
 
+def test_a_restore_names_a_damaged_object_that_the_lost_cluster_had_found(start_tiered, bucket_dir):
+    old = start_tiered(bucket_dir.settings())
+    old.topic("t")
+    old.write_remote("t", "a")
+    wait_for_backups(bucket_dir.files)
+    [damaged] = bucket_dir.files("/objects/")
+    damaged.write_bytes(damaged.read_bytes()[:-1])
+    manifests = bucket_dir.files("/manifests/")
+    old.wait_loss_recorded(1, "t", 0)
+    eventually(lambda: bucket_dir.files("/manifests/") != manifests)
+    old.brokers[1].kill()
+    plan = json.loads(start_tiered(bucket_dir.settings()).run("cluster restore -o json"))["plan"]
+    assert [(topic["complete_until"], topic["lost_offsets"]) for topic in plan["topics"]] == [(None, None)]
+    [warning] = plan["warnings"]
+    assert "The bucket has lost records: t-0: offsets 0 to 0 cannot be read" in warning
+
+
 def lose_cluster_and_files(start_tiered, bucket_dir, part, selected=slice(None)):
     """Returns an empty cluster, and the contents of the lost files, which have `part` in their paths."""
     old = start_tiered(bucket_dir.settings())

@@ -5,7 +5,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use ottla_core::metadata::Image;
 use ottla_tier::manifest::{Manifest, PageCache, Pages};
 use ottla_tier::names::{self, Folder};
-use ottla_tier::{Bucket, TierError, collect};
+use ottla_tier::{Bucket, TierError, audit, collect};
 use ottla_types::{TopicId, TopicIdPartition};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -55,7 +55,7 @@ impl TieredTopic {
     }
 }
 
-/// The latest manifest, and a description of the first of its objects that is missing.
+/// The latest manifest, and a description of the first of its objects that is missing or known to be damaged.
 async fn inspect(folder: &Folder) -> Result<(Manifest, Option<String>), TierError> {
     let cache = PageCache::default();
     let mut manifest = Manifest::load(folder).await?;
@@ -67,7 +67,7 @@ async fn inspect(folder: &Folder) -> Result<(Manifest, Option<String>), TierErro
     }
     let mut attempts = 1;
     loop {
-        let defect = match collect::check_presence(&manifest, Pages { folder, cache: &cache }).await {
+        let defect = match check_objects(&manifest, Pages { folder, cache: &cache }).await {
             Err(TierError::Damaged(defect)) => defect,
             checked => return checked.map(|()| (manifest, None)),
         };
@@ -79,6 +79,11 @@ async fn inspect(folder: &Folder) -> Result<(Manifest, Option<String>), TierErro
         manifest = latest;
         attempts += 1;
     }
+}
+
+async fn check_objects(manifest: &Manifest, pages: Pages<'_>) -> Result<(), TierError> {
+    collect::check_presence(manifest, pages).await?;
+    audit::check_recorded_loss(manifest, pages).await
 }
 
 /// The partitions of each topic come in order.
