@@ -9,6 +9,15 @@ use crate::TierError;
 use crate::manifest::{Entry, Manifest, Pages};
 use ottla_types::Offset;
 
+/// What limits an audit.
+#[derive(Debug, Clone, Copy)]
+pub struct Scope {
+    /// No replica has a record below this offset on its disk.
+    pub first_local_offset: Offset,
+    /// The end of the objects and pages that are known to be lost, or 0. The loss cannot shrink beyond it.
+    pub known_end_offset: Offset,
+}
+
 impl Manifest {
     /// Records that the object which ends at `end_offset` is lost.
     pub fn note_loss(&mut self, end_offset: Offset) {
@@ -24,13 +33,12 @@ impl Manifest {
         self.lost_end_offset = self.lost_end_offset.max(end_offset);
     }
 
-    /// An offset of the next object to download, or `None` if the audit is complete. No replica has a record below
-    /// `first_local_offset` on its disk.
+    /// An offset of the next object to download, or `None` if the audit is complete.
     #[must_use]
-    pub fn next_to_audit(&self, first_local_offset: Offset) -> Option<Offset> {
+    pub fn next_to_audit(&self, scope: Scope) -> Option<Offset> {
         let audited = self.audited_offset.map_or(self.end_offset, |audited| audited.min(self.end_offset));
-        let is_any_log_kept = first_local_offset.max(self.start_offset) < audited.min(self.lost_end_offset);
-        is_any_log_kept.then(|| audited - 1)
+        let lowest_offset = scope.first_local_offset.max(scope.known_end_offset).max(self.start_offset);
+        (lowest_offset < audited.min(self.lost_end_offset)).then(|| audited - 1)
     }
 
     /// Records that `object`, which [`Self::next_to_audit`] has named, is intact.
@@ -45,10 +53,10 @@ impl Manifest {
         self.lost_end_offset = object.end_offset;
     }
 
-    /// Ends a complete audit. The objects that are known to be lost end at `known_end_offset`.
-    pub fn end_audit(&mut self, known_end_offset: Offset) {
+    /// Ends a complete audit.
+    pub fn end_audit(&mut self, scope: Scope) {
         self.audited_offset = None;
-        self.lost_end_offset = self.lost_end_offset.min(known_end_offset);
+        self.lost_end_offset = self.lost_end_offset.min(scope.known_end_offset);
     }
 }
 

@@ -1,4 +1,9 @@
 use super::*;
+use crate::audit::Scope;
+
+const fn local_from(first_local_offset: Offset) -> Scope {
+    Scope { first_local_offset, known_end_offset: 0 }
+}
 
 /// Six objects with the offsets 0 to 59, of which the one that ends at `lost_end_offset` has been repaired.
 fn repaired(lost_end_offset: Offset) -> Manifest {
@@ -9,9 +14,9 @@ fn repaired(lost_end_offset: Offset) -> Manifest {
 }
 
 /// Audits until the object with the id `damaged`. Returns the end of the loss after each object.
-fn audit(manifest: &mut Manifest, first_local_offset: Offset, damaged: Option<u64>) -> Vec<Offset> {
+fn audit(manifest: &mut Manifest, scope: Scope, damaged: Option<u64>) -> Vec<Offset> {
     let mut lost_ends = Vec::new();
-    while let Some(offset) = manifest.next_to_audit(first_local_offset) {
+    while let Some(offset) = manifest.next_to_audit(scope) {
         let object = manifest.entries[offset as usize / 10];
         if Some(object.id) == damaged {
             manifest.fail_audit(&object);
@@ -27,54 +32,65 @@ fn audit(manifest: &mut Manifest, first_local_offset: Offset, damaged: Option<u6
 #[test]
 fn a_loss_shrinks_only_behind_the_audit() {
     let mut manifest = repaired(40);
-    assert_eq!(audit(&mut manifest, 15, None), [40, 40, 30, 20, 10]);
-    manifest.end_audit(0);
+    assert_eq!(audit(&mut manifest, local_from(15), None), [40, 40, 30, 20, 10]);
+    manifest.end_audit(local_from(15));
     assert_eq!((manifest.lost_end_offset, manifest.audited_offset), (0, None));
 }
 
 #[test]
 fn the_audit_stops_at_an_earlier_or_a_later_lost_object_and_continues_there() {
     let mut earlier = repaired(40);
-    assert_eq!(audit(&mut earlier, 0, Some(1)), [40, 40, 30, 20, 20]);
+    assert_eq!(audit(&mut earlier, local_from(0), Some(1)), [40, 40, 30, 20, 20]);
     earlier.note_loss(20);
-    assert_eq!(audit(&mut earlier, 0, None), [10, 0]);
+    assert_eq!(audit(&mut earlier, local_from(0), None), [10, 0]);
 
     let mut later = repaired(20);
-    assert_eq!(audit(&mut later, 0, Some(4)), [20, 50]);
-    assert_eq!(audit(&mut later, 0, None), [40, 30, 20, 10, 0]);
+    assert_eq!(audit(&mut later, local_from(0), Some(4)), [20, 50]);
+    assert_eq!(audit(&mut later, local_from(0), None), [40, 30, 20, 10, 0]);
 }
 
 #[test]
 fn a_loss_behind_the_audit_makes_it_begin_again_but_a_doubt_does_not() {
     let mut manifest = repaired(40);
-    audit(&mut manifest, 0, Some(1));
+    audit(&mut manifest, local_from(0), Some(1));
     manifest.note_doubt(40);
-    assert_eq!(manifest.next_to_audit(0), Some(19));
+    assert_eq!(manifest.next_to_audit(local_from(0)), Some(19));
     manifest.note_loss(40);
-    assert_eq!(manifest.next_to_audit(0), Some(59));
+    assert_eq!(manifest.next_to_audit(local_from(0)), Some(59));
 }
 
 #[test]
 fn a_doubt_after_the_last_object_of_an_audit_begins_another_one() {
     let mut manifest = repaired(40);
-    audit(&mut manifest, 0, None);
+    audit(&mut manifest, local_from(0), None);
     manifest.note_doubt(10);
-    assert_eq!(manifest.next_to_audit(0), Some(59));
+    assert_eq!(manifest.next_to_audit(local_from(0)), Some(59));
 }
 
 #[test]
 fn nothing_is_downloaded_if_no_replica_keeps_its_log() {
     let mut manifest = repaired(40);
-    assert_eq!(manifest.next_to_audit(40), None);
-    assert_eq!(manifest.next_to_audit(39), Some(59));
+    assert_eq!(manifest.next_to_audit(local_from(40)), None);
+    assert_eq!(manifest.next_to_audit(local_from(39)), Some(59));
     manifest.start_offset = 40;
-    assert_eq!(manifest.next_to_audit(0), None);
+    assert_eq!(manifest.next_to_audit(local_from(0)), None);
 }
 
 #[test]
 fn a_loss_that_no_replica_can_repair_outlasts_the_audit() {
     let mut manifest = repaired(50);
-    assert_eq!(audit(&mut manifest, 30, None), [50, 40, 30]);
-    manifest.end_audit(10);
+    let scope = Scope { first_local_offset: 30, known_end_offset: 10 };
+    assert_eq!(audit(&mut manifest, scope, None), [50, 40, 30]);
+    manifest.end_audit(scope);
     assert_eq!(manifest.lost_end_offset, 10);
+}
+
+/// The objects of a lost page can be intact, and a leader finds them for as long as it has the page in its cache.
+#[test]
+fn the_audit_does_not_pass_a_known_loss() {
+    let mut manifest = repaired(50);
+    let scope = Scope { first_local_offset: 0, known_end_offset: 30 };
+    assert_eq!(audit(&mut manifest, scope, None), [50, 40, 30]);
+    manifest.end_audit(scope);
+    assert_eq!(manifest.lost_end_offset, 30);
 }

@@ -4,6 +4,7 @@ use super::Leader;
 use crate::tier::{Tier, blocking, within_timeout};
 use ottla_storage::Log;
 use ottla_tier::TierError;
+use ottla_tier::audit::Scope;
 use ottla_tier::manifest::{Entry, Manifest};
 use ottla_types::{Offset, TopicIdPartition};
 
@@ -23,11 +24,11 @@ impl Leader<'_> {
     pub(super) async fn audit(&mut self, may_upload: bool) -> Result<(), TierError> {
         let Some(due) = self.log.status.lock().audit else { return Ok(()) };
         let stored = self.manifest()?;
+        // If it is unknown what a replica has, it may have every record.
+        let first_local_offset = self.first_local_offset().await.unwrap_or(stored.start_offset);
+        let scope = Scope { first_local_offset, known_end_offset: due.known_end_offset };
         let mut manifest = Manifest::clone(&stored);
-        let outcome = self.audit_objects(&mut manifest).await?;
-        if matches!(outcome, Outcome::Complete) {
-            manifest.end_audit(due.known_end_offset);
-        }
+        let outcome = self.audit_objects(&mut manifest, scope).await?;
         if manifest != *stored {
             self.commit(manifest).await?;
         }
@@ -42,11 +43,10 @@ impl Leader<'_> {
         Ok(())
     }
 
-    async fn audit_objects(&self, manifest: &mut Manifest) -> Result<Outcome, TierError> {
-        // If it is unknown what a replica has, it may have every record.
-        let first_local_offset = self.first_local_offset().await.unwrap_or(manifest.start_offset);
+    async fn audit_objects(&self, manifest: &mut Manifest, scope: Scope) -> Result<Outcome, TierError> {
         for _ in 0..OBJECTS_PER_STEP {
-            let Some(offset) = manifest.next_to_audit(first_local_offset) else {
+            let Some(offset) = manifest.next_to_audit(scope) else {
+                manifest.end_audit(scope);
                 return Ok(Outcome::Complete);
             };
             let Some(object) = self.object_at(offset).await? else { return Ok(Outcome::Blocked) };
