@@ -67,6 +67,8 @@ pub(super) struct Status {
     /// Describes why records stay on the disks, if this replica has found no damage itself.
     pub kept: Option<TierError>,
     pub next_collection_ms: u64,
+    /// The leader could not have repaired a loss in its last round, because uploads were disabled.
+    pub awaits_uploads: bool,
     pub local_bytes: Option<u64>,
     /// The log end offset at which the partition became under-replicated, or has stopped below its minimum ISR.
     pub shrank_at: Option<Offset>,

@@ -20,6 +20,10 @@ impl Leader<'_> {
             let mut status = self.log.status.lock();
             // If a read has met damage, the bucket may have lost more.
             let has_damage = status.unreadable.is_some() || status.is_in_doubt || stored.lost_end_offset > 0;
+            if status.awaits_uploads && duties.may_upload {
+                status.next_collection_ms = 0;
+            }
+            status.awaits_uploads = has_damage && !duties.may_upload;
             let is_scheduled = (is_due || has_damage) && now.now_ms >= status.next_collection_ms;
             if !is_scheduled && status.suspect_offset.is_none() {
                 return Ok(());
