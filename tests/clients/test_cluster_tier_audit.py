@@ -10,10 +10,11 @@ from test_cluster_tier_last_copies import (
     remove,
     run_local_retention,
     start_kept,
+    wait_repaired,
 )
 
 from harness import partitions as at
-from harness.tiers import MARKS, numbered
+from harness.tiers import KEEPING, MARKS, UPLOADING, numbered
 from harness.waiting import eventually
 from harness.wire import fetch
 
@@ -39,6 +40,58 @@ def test_a_repair_includes_a_damaged_object_that_the_new_leader_has_not_heard_of
     find_damage(cluster, 3 * met, keeper_count=2)
     at.configure(cluster, "t", {"local.retention.ms": 200})
     at.elect(cluster, "t", 1)
+    assert_whole_in_bucket(cluster)
+
+
+@pytest.mark.parametrize("lose", [remove, change_a_record])
+def test_a_loss_that_is_older_than_all_disks_has_the_objects_of_the_disks_checked(start_tiered, bucket_dir, lose):
+    cluster = start_tiered(bucket_dir.settings() | UPLOADING, 3)
+    cluster.topic("t", on=[1, 2, 3])
+    at.write(cluster, "t", numbered(0, 3))
+    eventually(lambda: first_local_offsets(cluster) == [3, 3, 3])
+    at.configure(cluster, "t", KEEPING)
+    at.write(cluster, "t", numbered(3, 9))
+    cluster.wait_uploaded("t")
+    oldest, *_, newest = bucket_dir.files("/objects/")
+    content = oldest.read_bytes()
+    lose(oldest)
+    change_a_record(newest)
+    cluster.wait_loss_recorded(1, "t", 0)
+    wait_repaired(cluster.brokers[1])
+    # The old loss does not stop the local retention for good.
+    at.configure(cluster, "t", {"local.retention.ms": 200})
+    eventually(lambda: first_local_offsets(cluster) == [9, 9, 9], 60)
+    cluster.wait_problem("offsets 0 to 2 cannot be read")
+    oldest.write_bytes(content)
+    assert_whole_in_bucket(cluster)
+
+
+def test_deleting_the_reported_records_does_not_give_up_a_later_damaged_object(start_tiered, bucket_dir):
+    cluster = start_kept(start_tiered, bucket_dir.settings())
+    first, _, last = bucket_dir.files("/objects/")
+    change_a_record(first)
+    change_a_record(last)
+    manifests = bucket_dir.files("/manifests/")
+    find_damage(cluster, 0, keeper_count=2)
+    eventually(lambda: bucket_dir.files("/manifests/") != manifests)
+    assert at.delete_records(cluster, "t", 3) == "NONE"
+    cluster.wait_problem("offsets 6 to 8 cannot be read")
+    run_local_retention(cluster)
+    assert max(first_local_offsets(cluster)[:2]) <= 3
+    at.elect(cluster, "t", 1)
+    eventually(lambda: first_local_offsets(cluster) == [9, 9, 9], 60)
+    assert cluster.values("t") == numbered(3, 9)
+    cluster.wait_healthy()
+
+
+def test_a_repair_begins_as_soon_as_uploads_are_enabled_again(start_tiered, bucket_dir):
+    cluster = start_kept(start_tiered, bucket_dir.settings())
+    at.configure(cluster, "t", {"remote.log.copy.disable": "true"})
+    remove(bucket_dir.files("/objects/")[1])
+    find_damage(cluster, 3, keeper_count=2)
+    at.elect(cluster, "t", 1)
+    cluster.wait_problem("broker 1 has found damage of t-0 in the bucket: offsets 3 to 5")
+    at.configure(cluster, "t", {"remote.log.copy.disable": "false"})
     assert_whole_in_bucket(cluster)
 
 

@@ -1,9 +1,9 @@
 //! Decides how far a recorded loss may shrink.
 //!
 //! A listing shows no damaged object, and a reader stops at the first one. A bucket that has lost one object may thus
-//! have lost others, whose last copies are in the logs that were kept for the first. After a repair, the leader
-//! therefore downloads the objects from the newest to the oldest, until no replica has older records. The end of the
-//! loss follows this *audit* down, so a replica deletes again once the audit has passed the start of its log.
+//! have lost others, whose last copies are on the disks. When it finds the first loss, and after each repair, the
+//! leader therefore downloads the objects from the newest to the oldest, until no replica has older records. The end of
+//! the loss follows this *audit* down, so a replica deletes again once the audit has passed the start of its log.
 
 use crate::TierError;
 use crate::manifest::{Entry, Manifest, Pages};
@@ -28,8 +28,13 @@ impl Manifest {
 
     /// Records that the bucket may lack records below `end_offset`.
     pub fn note_doubt(&mut self, end_offset: Offset) {
-        // An audit that has cleared all offsets says nothing about a later doubt.
-        self.audited_offset.take_if(|audited| *audited <= self.start_offset);
+        // Only the first loss casts doubt on all objects. A lifecycle rule that keeps removing old objects would
+        // otherwise stop the local retention for good.
+        let is_first_loss = self.lost_end_offset <= self.start_offset && self.start_offset < end_offset;
+        if is_first_loss {
+            self.lost_end_offset = self.end_offset;
+            self.audited_offset = None;
+        }
         self.lost_end_offset = self.lost_end_offset.max(end_offset);
     }
 

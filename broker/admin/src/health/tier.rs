@@ -47,7 +47,8 @@ fn problems(id: i32, tier: &TierReport) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (partition, damage) in &tier.damaged {
         let next = format!(
-            "let a follower that keeps the records lead, or put back what the bucket has lost; {GUIDE}"
+            "wait while the leader checks the objects; then let a follower that keeps the records lead, or put back \
+             what the bucket has lost; {GUIDE}"
         );
         problems.push(problem(
             format!("broker {id} has found damage of {partition} in the bucket"),

@@ -77,7 +77,7 @@ pub(super) struct Status {
     pub times: Vec<TimestampOffset>,
 }
 
-/// The last object of the recorded loss is intact again, so the leader has to [audit](ottla_tier::audit) the others.
+/// The recorded loss reaches beyond the known one, so the leader has to [audit](ottla_tier::audit) the objects.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct DueAudit {
     /// The end of the objects that the last collection has found lost, or 0.

@@ -9,7 +9,7 @@ const fn local_from(first_local_offset: Offset) -> Scope {
 fn repaired(lost_end_offset: Offset) -> Manifest {
     let mut manifest = Manifest::default();
     (0..6).for_each(|id| _ = extend(&mut manifest, id));
-    manifest.note_loss(lost_end_offset);
+    manifest.lost_end_offset = lost_end_offset;
     manifest
 }
 
@@ -27,6 +27,20 @@ fn audit(manifest: &mut Manifest, scope: Scope, damaged: Option<u64>) -> Vec<Off
         lost_ends.push(manifest.lost_end_offset);
     }
     lost_ends
+}
+
+#[test]
+fn only_the_first_loss_casts_doubt_on_the_later_objects() {
+    let mut manifest = repaired(0);
+    manifest.note_loss(0);
+    assert_eq!(manifest.lost_end_offset, 0);
+
+    manifest.note_loss(10);
+    let scope = Scope { first_local_offset: 30, known_end_offset: 10 };
+    assert_eq!(audit(&mut manifest, scope, None), [50, 40, 30]);
+    manifest.end_audit(scope);
+    manifest.note_loss(20);
+    assert_eq!(manifest.lost_end_offset, 20);
 }
 
 #[test]

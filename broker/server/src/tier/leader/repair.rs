@@ -41,7 +41,10 @@ impl Leader<'_> {
         self.record_loss(loss.end_offset, suspect_offset).await?;
         if duties.may_upload {
             for lost in loss.repairable {
-                self.repair_entry(lost).await?;
+                if self.repair_entry(lost).await? {
+                    // The next collection shows what is still lost, which limits the audit.
+                    self.log.status.lock().audit = None;
+                }
             }
         }
         Ok(())
