@@ -158,6 +158,9 @@ class Usage:
             producer.finish(result)
             self.outcomes[f"new {outcome}"] = outcome
             assert self.client.committed("idle-0", "orders") == 30
+        # A coordinator stores the completion of a transaction later, and repeats the markers if it is killed first.
+        # The response to this request waits for a newer record.
+        assert producer.init() == "NONE"
         with self.cluster.brokers[self.cluster.leader("orders")].wire() as wire:
             sasl.set_password(wire, "new", PASSWORD)
             assert acls.create(wire, [acls.Acl(acls.READ, acls.TOPIC, "orders", principal="User:new")]) == [0]
