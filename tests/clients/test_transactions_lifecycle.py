@@ -188,7 +188,10 @@ def test_kafkas_dump_tool_decodes_the_state_log(start_broker):
         producer = client.producer("dumped", timeout_ms=123_000)
         producer.write("t", "a", partition=1)
         producer.finish(COMMIT)
-    files = ",".join(map(str, broker.segments(STATE_TOPIC)))
+    segments = broker.segments(STATE_TOPIC)
+    # The record of the completion waits for another append.
+    eventually(lambda: sum(batch.count for path in segments for batch in batches.parse(path.read_bytes())) >= 4)
+    files = ",".join(map(str, segments))
     text = run(java_command("org.apache.kafka.tools.DumpLogSegments", "--transaction-log-decoder", "--files", files))
     keys, values = zip(*re.findall(r"key: (\{.*\}) payload: (\{.*\})", text))
     assert {json.loads(key)["data"]["transactionalId"] for key in keys} == {"dumped"}
