@@ -10,11 +10,12 @@ from test_cluster_tier_last_copies import (
     remove,
     run_local_retention,
     start_kept,
+    start_partly_local,
     wait_repaired,
 )
 
 from harness import partitions as at
-from harness.tiers import KEEPING, MARKS, UPLOADING, numbered
+from harness.tiers import MARKS, numbered
 from harness.waiting import eventually
 from harness.wire import fetch
 
@@ -45,13 +46,7 @@ def test_a_repair_includes_a_damaged_object_that_the_new_leader_has_not_heard_of
 
 @pytest.mark.parametrize("lose", [remove, change_a_record])
 def test_a_loss_that_is_older_than_all_disks_has_the_objects_of_the_disks_checked(start_tiered, bucket_dir, lose):
-    cluster = start_tiered(bucket_dir.settings() | UPLOADING, 3)
-    cluster.topic("t", on=[1, 2, 3])
-    at.write(cluster, "t", numbered(0, 3))
-    eventually(lambda: first_local_offsets(cluster) == [3, 3, 3])
-    at.configure(cluster, "t", KEEPING)
-    at.write(cluster, "t", numbered(3, 9))
-    cluster.wait_uploaded("t")
+    cluster = start_partly_local(start_tiered, bucket_dir.settings())
     oldest, *_, newest = bucket_dir.files("/objects/")
     content = oldest.read_bytes()
     lose(oldest)

@@ -34,6 +34,18 @@ def run_local_retention(cluster):
         eventually(lambda end=end: first_local_offsets(cluster, "witness") == [end] * 3)
 
 
+def start_partly_local(start_tiered, settings):
+    """The bucket has nine records, and every broker keeps the last six on its disk."""
+    cluster = start_tiered(settings | UPLOADING, 3)
+    cluster.topic("t", on=[1, 2, 3])
+    at.write(cluster, "t", numbered(0, 3))
+    eventually(lambda: first_local_offsets(cluster) == [3, 3, 3])
+    at.configure(cluster, "t", KEEPING)
+    at.write(cluster, "t", numbered(3, 9))
+    cluster.wait_uploaded("t")
+    return cluster
+
+
 def lose_folder(folder):
     shutil.rmtree(folder)
 
@@ -48,13 +60,7 @@ def damage_latest_manifest(folder):
 
 @pytest.mark.parametrize("lose", [lose_folder, lose_manifests, damage_latest_manifest])
 def test_no_replica_deletes_records_while_the_leader_has_no_manifest(start_tiered, bucket_dir, tmp_path, lose):
-    cluster = start_tiered(bucket_dir.settings() | UPLOADING, 3)
-    cluster.topic("t", on=[1, 2, 3])
-    at.write(cluster, "t", numbered(0, 3))
-    eventually(lambda: first_local_offsets(cluster) == [3, 3, 3])
-    at.configure(cluster, "t", KEEPING)
-    at.write(cluster, "t", numbered(3, 9))
-    cluster.wait_uploaded("t")
+    cluster = start_partly_local(start_tiered, bucket_dir.settings())
     folder = bucket_dir.files("/manifests/")[0].parents[1]
     shutil.copytree(folder, tmp_path / "saved")
     lose(folder)
