@@ -147,8 +147,13 @@ impl TierState {
     }
 }
 
+/// Returns `None` if the disk has no record of `log`.
+pub fn first_record_offset(log: &Log) -> Option<Offset> {
+    (log.local_start_offset() < log.log_end_offset()).then(|| log.local_start_offset())
+}
+
 pub fn has_records_below(log: &Log, offset: Offset) -> bool {
-    log.local_start_offset() < offset.min(log.log_end_offset())
+    first_record_offset(log).is_some_and(|first_offset| first_offset < offset)
 }
 
 impl ReplicaState {

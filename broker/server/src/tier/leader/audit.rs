@@ -1,8 +1,8 @@
 //! Runs the [audit](ottla_tier::audit) of the objects whose records some replica has kept.
 
 use super::Leader;
+use crate::replicas::remote::first_record_offset;
 use crate::tier::{Tier, blocking, within_timeout};
-use ottla_storage::Log;
 use ottla_tier::TierError;
 use ottla_tier::audit::Scope;
 use ottla_tier::manifest::{Entry, Manifest};
@@ -98,8 +98,4 @@ impl Tier {
         })
         .await
     }
-}
-
-fn first_record_offset(log: &Log) -> Option<Offset> {
-    (log.local_start_offset() < log.log_end_offset()).then(|| log.local_start_offset())
 }
