@@ -5,6 +5,7 @@ from urllib.parse import unquote
 import pytest
 from test_cluster_tier_last_copies import (
     change_a_record,
+    count_keepers,
     find_damage,
     first_local_offsets,
     remove,
@@ -16,6 +17,7 @@ from test_cluster_tier_last_copies import (
 
 from harness import partitions as at
 from harness.tiers import MARKS, numbered
+from harness.transactions import code
 from harness.waiting import eventually
 from harness.wire import fetch
 
@@ -130,6 +132,77 @@ def test_replicas_keep_their_records_until_a_later_leader_has_finished_the_audit
         assert first_local_offsets(cluster) == [0, 0, 9]
         at.elect(cluster, "t", 2)
     assert_whole_in_bucket(cluster)
+
+
+def wait_reported_by(cluster, leader, offsets):
+    cluster.wait_problem(f"broker {leader} has found damage of t-0 in the bucket: offsets {offsets} cannot be read")
+
+
+@pytest.mark.parametrize("held_step", ["audit", "manifest"])
+def test_a_later_leader_reports_a_damaged_object_that_is_older_than_all_disks(
+    start_tiered, bucket, proxied, bucket_proxy, held_step
+):
+    cluster = start_partly_local(start_tiered, proxied)
+    oldest, *_, newest = bucket.names("/objects/")
+    content = bucket.read(oldest)
+    bucket.write(oldest, b"damaged")
+
+    def is_held(request):
+        if held_step == "audit":
+            return newest in unquote(request.path)
+        return request.command == "PUT" and "/manifests/" in request.path
+
+    with bucket_proxy.holding(is_held) as held:
+        cluster.wait_loss_recorded(1, "t", 0)
+        eventually(lambda: held and count_keepers(cluster, 3) == 2, 60, pause=0.3)
+        at.elect(cluster, "t", 2)
+    at.configure(cluster, "t", {"local.retention.ms": 200})
+    eventually(lambda: first_local_offsets(cluster) == [9, 9, 9], 60)
+    wait_reported_by(cluster, 2, "0 to 2")
+    bucket.write(oldest, content)
+    assert_whole_in_bucket(cluster)
+
+
+def meet_damage(cluster, bucket_dir, offset):
+    """Reads from broker 1, until it reports the damage and has written a manifest."""
+    manifests = set(bucket_dir.files("/manifests/"))
+    with cluster.brokers[1].wire() as wire:
+        eventually(lambda: code(fetch(wire, "t", offset)) == "KAFKA_STORAGE_ERROR")
+    wait_reported_by(cluster, 1, f"{offset} to {offset}")
+    eventually(lambda: set(bucket_dir.files("/manifests/")) - manifests)
+
+
+def test_a_missing_object_that_is_put_back_damaged_is_still_reported(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings() | {"ottla.tier.collection.interval.ms": 500})
+    cluster.topic("t")
+    cluster.write_remote("t", "a")
+    [path] = bucket_dir.files("/objects/")
+    content = path.read_bytes()
+    path.unlink()
+    cluster.wait_problem("is missing")
+    path.write_bytes(content[:-1])
+    eventually(lambda: "is missing" not in cluster.problems())
+    wait_reported_by(cluster, 1, "0 to 0")
+    path.write_bytes(content)
+    cluster.wait_healthy()
+
+
+def test_a_later_leader_reports_each_damaged_object_that_a_reader_has_met(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings(), 3)
+    cluster.topic("t", on=[1, 2, 3])
+    for record in "abc":
+        cluster.write_remote("t", record)
+    eventually(lambda: first_local_offsets(cluster) == [3, 3, 3])
+    contents = {path: path.read_bytes() for path in bucket_dir.files("/objects/")}
+    for path, content in contents.items():
+        path.write_bytes(content[:-1])
+    for offset in (2, 1, 0):
+        meet_damage(cluster, bucket_dir, offset)
+    for offset, path in reversed(list(enumerate(contents))):
+        at.elect(cluster, "t", 2 + offset % 2)
+        wait_reported_by(cluster, 2 + offset % 2, f"{offset} to {offset}")
+        path.write_bytes(contents[path])
+    cluster.wait_healthy()
 
 
 def test_no_other_object_is_downloaded_if_no_replica_has_kept_records(start_tiered, bucket, proxied, bucket_proxy):

@@ -9,6 +9,9 @@ use crate::TierError;
 use crate::manifest::{Entry, Manifest, Pages};
 use ottla_types::Offset;
 
+/// A manifest remembers this many damaged objects: the last one, which limits the audit, and the first ones.
+pub const MAX_DAMAGED: usize = 16;
+
 /// What limits an audit.
 #[derive(Debug, Clone, Copy)]
 pub struct Scope {
@@ -38,6 +41,28 @@ impl Manifest {
         self.lost_end_offset = self.lost_end_offset.max(end_offset);
     }
 
+    /// Remembers that `object` cannot be read, so that every later leader checks it.
+    pub fn note_damaged(&mut self, object: &Entry) {
+        let Err(index) = self.damaged_offsets.binary_search(&object.base_offset) else { return };
+        self.damaged_offsets.insert(index, object.base_offset);
+        if self.damaged_offsets.len() > MAX_DAMAGED {
+            self.damaged_offsets.remove(MAX_DAMAGED - 1);
+        }
+    }
+
+    /// An offset in the last object that was damaged, or in the first object if those records have been deleted.
+    #[must_use]
+    pub fn last_damaged_offset(&self) -> Option<Offset> {
+        self.damaged_offsets.last().map(|offset| self.start_offset.max(*offset))
+    }
+
+    /// Records that the object with the [`Self::last_damaged_offset`] is intact, or no longer part of the log.
+    pub fn forget_last_damaged(&mut self) {
+        let Some(last_offset) = self.last_damaged_offset() else { return };
+        let start_offset = self.start_offset;
+        self.damaged_offsets.retain(|offset| start_offset.max(*offset) < last_offset);
+    }
+
     /// An offset of the next object to download, or `None` if the audit is complete.
     #[must_use]
     pub fn next_to_audit(&self, scope: Scope) -> Option<Offset> {
@@ -53,7 +78,8 @@ impl Manifest {
     }
 
     /// Records that `object`, which [`Self::next_to_audit`] has named, is lost. The audit continues with its repair.
-    pub const fn fail_audit(&mut self, object: &Entry) {
+    pub fn fail_audit(&mut self, object: &Entry) {
+        self.note_damaged(object);
         self.audited_offset = Some(object.end_offset);
         self.lost_end_offset = object.end_offset;
     }
@@ -65,11 +91,12 @@ impl Manifest {
     }
 }
 
-/// Fails with [`TierError::Damaged`] if the last object of the recorded loss is still lost.
-pub async fn check_recorded_loss(manifest: &Manifest, pages: Pages<'_>) -> Result<(), TierError> {
-    if manifest.lost_end_offset <= manifest.start_offset {
-        return Ok(());
+/// Fails with [`TierError::Damaged`] if one of the damaged objects that `manifest` remembers is still damaged.
+pub async fn check_recorded_damage(manifest: &Manifest, pages: Pages<'_>) -> Result<(), TierError> {
+    for offset in &manifest.damaged_offsets {
+        if let Some(object) = pages.object_at(manifest, manifest.start_offset.max(*offset)).await? {
+            pages.folder.download(&object).finish().await?;
+        }
     }
-    let Some(object) = pages.object_at(manifest, manifest.lost_end_offset - 1).await? else { return Ok(()) };
-    pages.folder.download(&object).finish().await.map(drop)
+    Ok(())
 }

@@ -83,7 +83,7 @@ async fn inspect(folder: &Folder) -> Result<(Manifest, Option<String>), TierErro
 
 async fn check_objects(manifest: &Manifest, pages: Pages<'_>) -> Result<(), TierError> {
     collect::check_presence(manifest, pages).await?;
-    audit::check_recorded_loss(manifest, pages).await
+    audit::check_recorded_damage(manifest, pages).await
 }
 
 /// The partitions of each topic come in order.

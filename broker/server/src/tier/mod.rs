@@ -202,7 +202,13 @@ impl Tier {
         let first_claim = image.bucket_claim().map_or(0, |claim| claim.number);
         let serial = self.next_serial.fetch_add(1, Relaxed);
         let log = Arc::new(RemoteLog::new(replica.clone(), stamp, serial, folder, first_claim));
-        logs.insert(replica.id, log.clone());
+        if let Some(earlier) = logs.insert(replica.id, log.clone())
+            && earlier.stamp.tier_id == stamp.tier_id
+        {
+            // The earlier leader may have been unable to record this damage, and no reader may meet it again.
+            let suspect_offset = earlier.status.lock().suspect_offset;
+            log.status.lock().suspect_offset = suspect_offset;
+        }
         log
     }
 

@@ -97,6 +97,9 @@ pub struct Manifest {
     /// The current audit has found all objects from this offset on intact.
     #[prost(int64, optional, tag = "10")]
     pub audited_offset: Option<Offset>,
+    /// The first offsets of objects that could not be read, in order. Only a download shows that one is repaired.
+    #[prost(int64, repeated, tag = "11")]
+    pub damaged_offsets: Vec<Offset>,
 }
 
 impl Manifest {

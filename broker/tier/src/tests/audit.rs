@@ -1,5 +1,5 @@
 use super::*;
-use crate::audit::Scope;
+use crate::audit::{MAX_DAMAGED, Scope};
 
 const fn local_from(first_local_offset: Offset) -> Scope {
     Scope { first_local_offset, known_end_offset: 0 }
@@ -107,4 +107,49 @@ fn the_audit_does_not_pass_a_known_loss() {
     assert_eq!(audit(&mut manifest, scope, None), [50, 40, 30]);
     manifest.end_audit(scope);
     assert_eq!(manifest.lost_end_offset, 30);
+}
+
+/// The offsets that a leader checks, if it finds each object repaired.
+fn checked_offsets(mut manifest: Manifest) -> Vec<Offset> {
+    let mut offsets = Vec::new();
+    while let Some(offset) = manifest.last_damaged_offset() {
+        offsets.push(offset);
+        manifest.forget_last_damaged();
+    }
+    offsets
+}
+
+#[test]
+fn a_damaged_object_outlasts_an_audit_that_finds_a_later_one() {
+    let mut manifest = repaired(0);
+    let met = manifest.entries[1];
+    manifest.note_damaged(&met);
+    manifest.note_loss(met.end_offset);
+    manifest.note_damaged(&met);
+    audit(&mut manifest, local_from(30), Some(4));
+    audit(&mut manifest, local_from(30), None);
+    manifest.end_audit(local_from(30));
+    assert_eq!(checked_offsets(manifest), [40, 10]);
+}
+
+#[test]
+fn a_damaged_object_is_checked_for_as_long_as_the_log_has_a_part_of_it() {
+    let mut manifest = repaired(0);
+    for object in manifest.entries.clone().iter().take(4) {
+        manifest.note_damaged(object);
+    }
+    manifest.start_offset = 25;
+    assert_eq!(checked_offsets(manifest), [30, 25]);
+}
+
+#[test]
+fn a_manifest_remembers_the_first_damaged_objects_and_the_last_one() {
+    let mut manifest = Manifest::default();
+    (0..40).for_each(|id| _ = extend(&mut manifest, id));
+    let objects = manifest.entries.clone();
+    for object in objects[20..].iter().chain(objects[..20].iter().rev()) {
+        manifest.note_damaged(object);
+    }
+    let first_ones = (0..).step_by(10).take(MAX_DAMAGED - 1);
+    assert_eq!(manifest.damaged_offsets, first_ones.chain([390]).collect::<Vec<Offset>>());
 }

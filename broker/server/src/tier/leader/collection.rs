@@ -16,10 +16,11 @@ impl Leader<'_> {
         let interval_ms = self.tier.settings.collection_interval_ms;
         let stored = self.manifest()?;
         let is_due = now.wall_ms.abs_diff(stored.collected_at) >= interval_ms;
+        let has_recorded_damage = stored.lost_end_offset > 0 || !stored.damaged_offsets.is_empty();
         let suspect_offset = {
             let mut status = self.log.status.lock();
             // If a read has met damage, the bucket may have lost more.
-            let has_damage = status.unreadable.is_some() || status.is_in_doubt || stored.lost_end_offset > 0;
+            let has_damage = status.unreadable.is_some() || status.is_in_doubt || has_recorded_damage;
             if status.awaits_uploads && duties.may_upload {
                 status.next_collection_ms = 0;
             }

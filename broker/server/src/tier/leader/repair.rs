@@ -32,13 +32,21 @@ impl Leader<'_> {
         suspect_offset: Option<Offset>,
         duties: Duties,
     ) -> Result<(), TierError> {
-        for damaged in self.damaged_objects(loss.end_offset, suspect_offset).await? {
+        let mut manifest = Manifest::clone(&*self.manifest()?);
+        let recorded = self.check_recorded_damage(&mut manifest, loss.end_offset).await?;
+        // What is put back in the place of a missing object may be damaged.
+        if let Some(last_missing) = self.object_at(loss.end_offset - 1).await? {
+            manifest.note_damaged(&last_missing);
+        }
+        let met = self.met_damage(suspect_offset, recorded).await?;
+        for damaged in recorded.into_iter().chain(met) {
+            manifest.note_damaged(&damaged);
             loss.end_offset = loss.end_offset.max(damaged.end_offset);
             if !loss.repairable.contains(&damaged) {
                 loss.repairable.push(damaged);
             }
         }
-        self.record_loss(loss.end_offset, suspect_offset).await?;
+        self.record_loss(manifest, loss.end_offset, suspect_offset).await?;
         if duties.may_upload {
             for lost in loss.repairable {
                 if self.repair_entry(lost).await? {
@@ -50,27 +58,38 @@ impl Leader<'_> {
         Ok(())
     }
 
-    /// The object that a read has found damaged. Also the suspect one and the last one of the recorded loss, if a
-    /// download shows damage.
-    async fn damaged_objects(
+    /// Returns the last of the damaged objects in `manifest` that is still damaged, and removes the later ones.
+    /// Those before `missing_end_offset` can wait, because the listing reports a loss that includes them.
+    async fn check_recorded_damage(
         &self,
+        manifest: &mut Manifest,
         missing_end_offset: Offset,
+    ) -> Result<Option<Entry>, TierError> {
+        while let Some(offset) = manifest.last_damaged_offset().filter(|offset| *offset >= missing_end_offset)
+        {
+            if let Some(object) = self.tier.pages(self.log).object_at(manifest, offset).await?
+                && self.is_damaged(&object).await?
+            {
+                return Ok(Some(object));
+            }
+            manifest.forget_last_damaged();
+        }
+        Ok(None)
+    }
+
+    /// The object that a read has found damaged. Also the suspect one, unless it is `known` or turns out to be intact.
+    async fn met_damage(
+        &self,
         suspect_offset: Option<Offset>,
+        known: Option<Entry>,
     ) -> Result<Vec<Entry>, TierError> {
         let mut damaged = Vec::new();
-        let manifest = self.manifest()?;
-        // An earlier leader may have met damage that no listing shows, and that this leader's readers never will.
-        let last_lost_offset =
-            (manifest.lost_end_offset > missing_end_offset).then(|| manifest.lost_end_offset - 1);
-        let mut doubtful = Vec::new();
-        for offset in last_lost_offset.into_iter().chain(suspect_offset) {
-            doubtful.extend(self.object_at(offset).await?);
-        }
-        doubtful.dedup();
-        for object in doubtful {
-            if self.is_damaged(&object).await? {
-                damaged.push(object);
-            }
+        if let Some(offset) = suspect_offset
+            && let Some(suspect) = self.object_at(offset).await?
+            && Some(suspect) != known
+            && self.is_damaged(&suspect).await?
+        {
+            damaged.push(suspect);
         }
         let unreadable_offset = self.log.status.lock().unreadable.as_ref().map(|(offset, _)| *offset);
         if let Some(offset) = unreadable_offset {
@@ -102,18 +121,17 @@ impl Leader<'_> {
     /// The objects that are known to be lost end at `known_end_offset`. Only an audit clears the offsets after it.
     async fn record_loss(
         &mut self,
+        mut manifest: Manifest,
         known_end_offset: Offset,
         checked_offset: Option<Offset>,
     ) -> Result<(), TierError> {
-        let stored = self.manifest()?;
-        let mut manifest = Manifest::clone(&stored);
         manifest.note_loss(known_end_offset);
         // A suspicion stands for all lower ones too, so an intact object does not refute it.
         if let Some(offset) = checked_offset.filter(|offset| *offset < manifest.end_offset) {
             manifest.note_doubt(offset + 1);
         }
         let needs_audit = known_end_offset < manifest.lost_end_offset;
-        if manifest != *stored {
+        if manifest != *self.manifest()? {
             // The bucket may refuse the write.
             self.log.report_loss(manifest.lost_end_offset)?;
             self.commit(manifest).await?;
