@@ -163,6 +163,16 @@ def test_a_later_leader_reports_a_damaged_object_that_is_older_than_all_disks(
     assert_whole_in_bucket(cluster)
 
 
+def test_a_leader_reports_a_loss_before_it_has_read_the_manifest(start_tiered, bucket, proxied, bucket_proxy):
+    cluster = start_kept(start_tiered, proxied)
+    bucket.remove(bucket.names("/objects/")[1])
+    find_damage(cluster, 3, keeper_count=2)
+    with bucket_proxy.holding(lambda request: "manifests" in request.path):
+        at.elect(cluster, "t", 1)
+        cluster.wait_problem("broker 1 has found damage of t-0 in the bucket: the leader has yet to check a loss")
+    assert_whole_in_bucket(cluster)
+
+
 def meet_damage(cluster, bucket_dir, offset):
     """Reads from broker 1, until it reports the damage and has written a manifest."""
     manifests = set(bucket_dir.files("/manifests/"))

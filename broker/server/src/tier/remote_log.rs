@@ -100,14 +100,20 @@ impl Status {
         if self.is_in_doubt { Offset::MAX } else { written.lost_end_offset.max(suspect_end) }
     }
 
-    /// Explains why a replica deletes no records. `kept_offset` is its first one, if the bucket may lack some.
-    pub fn explain_keeping(&self, kept_offset: Option<Offset>) -> Option<String> {
+    /// Explains why a replica deletes no records. `kept_offset` is its first one, if the bucket may lack some. A new
+    /// leader `has_heard_of_loss` from its predecessor.
+    pub fn explain_keeping(&self, kept_offset: Option<Offset>, has_heard_of_loss: bool) -> Option<String> {
         if self.led.is_none() {
             return kept_offset.map(|offset| {
                 format!(
                     "this follower keeps its records from offset {offset} on, because the bucket may lack some of them"
                 )
             });
+        }
+        if self.written.is_none() && has_heard_of_loss {
+            return Some(
+                "the leader has yet to check a loss that was reported before its election".to_owned(),
+            );
         }
         let written = self.written.as_ref().filter(|written| written.lost_end_offset > 0)?;
         let unchecked_end = written.audited_offset.unwrap_or(written.end_offset);

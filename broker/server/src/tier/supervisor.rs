@@ -224,7 +224,9 @@ impl Tier {
             volume.is_tight() && settings.uploads && ready_bytes > self.settings.object_bytes;
         status.led = self.describe_led(replica, state, &local, &mut status, remote_bytes);
         let kept_offset = has_lost_records.then(|| local.local_start_offset());
-        status.kept = status.explain_keeping(kept_offset).map(TierError::Damaged);
+        let has_heard_of_loss =
+            rights.owner().is_some() && state.tier.lost_end_offset > Some(local.log_start_offset());
+        status.kept = status.explain_keeping(kept_offset, has_heard_of_loss).map(TierError::Damaged);
 
         let has_suspicion = status.suspect_offset.is_some() && rights.owner().is_some();
         let is_round = now_ms >= status.next_round_ms;

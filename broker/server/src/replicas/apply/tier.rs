@@ -27,7 +27,9 @@ impl ReplicaApplier {
             partition.leader == self.me && self.is_registered_in(image) && state.leader().is_err();
         state.tier.must_resume =
             is_elected && image.topic(topic_id).is_some_and(|topic| must_resume(image, topic, partition));
-        if state.tier.must_resume {
+        // The health check must hear of a loss from the new leader before its predecessor drops the report.
+        let inherits_loss = is_elected && state.tier.lost_end_offset > Some(0);
+        if state.tier.must_resume || inherits_loss {
             replica.wake_tier();
         }
         let is_same_epoch = state.leader_epoch() == partition.leader_epoch;
