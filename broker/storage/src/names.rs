@@ -35,7 +35,8 @@ pub const STRAY_DIR: &str = "-stray";
 pub const CUT_DIR: &str = "-cut";
 /// The prefix of the empty file whose name records the segments that a log must have.
 pub(crate) const BOUNDS: &str = ".ottla_bounds.";
-/// The prefix of the empty file whose name records the tier id and the log start offset of a tiered log.
+/// The prefix of the empty file whose name records the tier id and the log start offset of a tiered log, and the end
+/// of any loss in its bucket.
 pub(crate) const TIER: &str = ".ottla_tier.";
 /// The directory, within a log directory, for objects that were read from the bucket.
 pub const TIER_CACHE_DIR: &str = ".ottla_tier_cache";

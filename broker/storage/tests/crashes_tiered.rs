@@ -57,6 +57,34 @@ fn local_retention_keeps_the_log_start_and_all_that_is_not_uploaded() {
 }
 
 #[test]
+fn a_stored_loss_outlasts_a_crash_and_a_new_log_start() {
+    let scenario = |log: &mut Log| {
+        offload(log)?;
+        log.store_loss_end(30).ok()?;
+        log.store_loss_end(60).ok()?;
+        log.delete_records_before(10).ok().map(drop)
+    };
+    crash_everywhere(scenario, |log, has_finished| {
+        assert!([0, 30, 60].contains(&log.stored_loss_end()));
+        assert!(log.stored_loss_end() == 60 || log.log_start_offset() == 0);
+        assert!(log.log_start_offset() == 10 || !has_finished);
+    });
+}
+
+#[test]
+fn a_stored_loss_needs_no_flush() {
+    for seed in 1..8 {
+        let (mut machine, workload) = filled(seed, true);
+        let log = workload.log().unwrap();
+        log.lock().attach_tier(TIER_ID, 0).unwrap();
+        log.lock().store_loss_end(30).unwrap();
+        drop((log, workload));
+        machine.crash();
+        assert_eq!(machine.start().get(&partition()).unwrap().lock().stored_loss_end(), 30);
+    }
+}
+
+#[test]
 fn only_what_local_retention_can_delete_counts_as_uploaded_segments() {
     for tiered_end in [0, 2, 50, 78, 80] {
         let (_machine, workload) = filled(0, false);

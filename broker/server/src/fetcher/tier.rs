@@ -33,6 +33,8 @@ impl ReplicaFetcher {
         if tiered.lost_end_offset.unwrap_or(0) > state.tier.lost_end_offset.unwrap_or(0) {
             // Its preparation has not set the newly lost records aside.
             state.tier.rebuild = None;
+            // The supervisor stores the loss.
+            replica.wake_tier();
         }
         let epoch = state.leader_epoch();
         let stream = Some(self.informed_until_ms.clone());

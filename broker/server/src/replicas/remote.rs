@@ -109,9 +109,14 @@ pub trait RemoteTier: std::fmt::Debug + Send + Sync {
 }
 
 impl TierState {
+    /// The end of the loss that this replica has heard of or has stored with its `log`, or 0.
+    pub fn known_loss_end(&self, log: &Log) -> Offset {
+        self.lost_end_offset.unwrap_or(0).max(log.stored_loss_end())
+    }
+
     /// True if `log` may have the last copy of records that the bucket has lost.
     pub fn has_lost_records(&self, log: &Log) -> bool {
-        self.lost_end_offset.is_some_and(|lost_end| has_records_below(log, lost_end))
+        has_records_below(log, self.known_loss_end(log))
     }
 
     /// True if the bucket's copies can stand in for the uploaded records of `log`. A log shrinks only from its front,

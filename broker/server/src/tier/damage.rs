@@ -4,6 +4,7 @@
 //! local deletions, makes the leader's collection run at once, and passes to the next leader.
 
 use super::remote_log::RemoteLog;
+use super::stored_loss::HANDOVER_MS;
 use super::{Tier, blocking, within_timeout};
 use crate::replicas::read::CachePriority;
 use ottla_tier::TierError;
@@ -126,7 +127,9 @@ impl Tier {
         }
         let admin = within_timeout(self.own_cluster()).await?;
         within_timeout(admin.report_bucket_damage(leader.0, id, last_offset)).await?;
-        log.status.lock().suspect_offset.take_if(|offset| *offset == last_offset);
+        let mut status = log.status.lock();
+        status.suspect_offset.take_if(|offset| *offset == last_offset);
+        status.handed_over_until_ms = self.broker.clock.now_ms() + HANDOVER_MS;
         Ok(())
     }
 

@@ -24,6 +24,7 @@ mod report;
 mod restore;
 mod restore_plan;
 mod resume;
+mod stored_loss;
 mod supervisor;
 mod takeover;
 mod turn_off;

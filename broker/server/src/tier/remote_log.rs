@@ -61,6 +61,10 @@ pub(super) struct Status {
     pub unreadable: Option<(Offset, TierError)>,
     /// The last offset of the highest object that seems damaged, and that the leader has yet to check.
     pub suspect_offset: Option<Offset>,
+    /// The loss that is stored with the log has been made a suspicion.
+    pub has_recalled_loss: bool,
+    /// Until this time, the leader's reports may precede the suspicion that this follower has handed to it.
+    pub handed_over_until_ms: u64,
     /// The damage that the last garbage collection has found.
     pub missing: Option<TierError>,
     pub audit: Option<DueAudit>,

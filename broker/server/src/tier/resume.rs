@@ -97,7 +97,8 @@ impl Tier {
         let Some(&Rebuild::Wanted(offset)) = log.lock()?.tier.rebuild.as_deref() else { return Ok(()) };
         let manifest = self.load_manifest(log).await?;
         let base = self.base_at(log, &manifest, offset).await?;
-        let lost_end_offset = manifest.lost_end_offset.max(log.lock()?.tier.lost_end_offset.unwrap_or(0));
+        let known_end_offset = log.with_log(|state, local| state.tier.known_loss_end(local))?;
+        let lost_end_offset = manifest.lost_end_offset.max(known_end_offset);
         let stray = stage_last_copies(log.clone(), lost_end_offset).await?;
         let mut state = log.lock()?;
         let is_covered = state.tier.lost_end_offset.unwrap_or(0) <= lost_end_offset;

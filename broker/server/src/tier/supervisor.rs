@@ -195,6 +195,7 @@ impl Tier {
         let mut local = lock_log(&state.log).ok()?;
         let log = self.current_log(replica, state, &local)?;
         let remote_bytes = log.view().map(|view| view.data_bytes());
+        log.store_loss(state, &mut local, now_ms);
         let mut status = log.status.lock();
 
         let local_bytes = local.size_bytes();
@@ -225,7 +226,7 @@ impl Tier {
         status.led = self.describe_led(replica, state, &local, &mut status, remote_bytes);
         let kept_offset = has_lost_records.then(|| local.local_start_offset());
         let has_heard_of_loss =
-            rights.owner().is_some() && state.tier.lost_end_offset > Some(local.log_start_offset());
+            rights.owner().is_some() && state.tier.known_loss_end(&local) > local.log_start_offset();
         status.kept = status.explain_keeping(kept_offset, has_heard_of_loss).map(TierError::Damaged);
 
         let has_suspicion = status.suspect_offset.is_some() && rights.owner().is_some();

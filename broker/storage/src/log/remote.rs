@@ -3,7 +3,8 @@
 //! Everywhere else in this crate, the start of a log is its *local* start offset. A tiered log adds an earlier log
 //! start offset, and keeps the leader epochs from there on. Like the [bounds](super::bounds), that offset is recorded
 //! in the name of an empty file. It is raised before the local start and lowered after it, so that a crash never makes
-//! the log claim records that were not uploaded.
+//! the log claim records that were not uploaded. While the bucket has lost records, the name also has the end of that
+//! loss.
 
 use super::Log;
 use super::parts::ProducerSnapshots;
@@ -20,6 +21,8 @@ pub(super) struct Remote {
     /// The offset in the name of the file, which the directory's checkpoint can exceed after a power loss.
     recorded_start: Offset,
     pub start: Offset,
+    /// See [`Log::stored_loss_end`].
+    loss_end: Offset,
     /// The bucket is known to have the records below this offset. It is not stored.
     tiered_end: Offset,
     /// See [`Log::mark_tier_ended`]. It is not stored.
@@ -28,15 +31,19 @@ pub(super) struct Remote {
 
 impl Remote {
     pub fn parse(name: &str) -> Option<Self> {
-        let (tier_id, start) = name.strip_prefix(names::TIER)?.split_once('.')?;
-        let start = start.parse().ok().filter(|start| *start >= 0)?;
-        let tier_id = tier_id.parse().ok()?;
-        let remote = Self { tier_id, recorded_start: start, start, tiered_end: 0, has_ended: false };
+        let parse_offset = |text: &str| text.parse::<Offset>().ok().filter(|offset| *offset >= 0);
+        let mut fields = name.strip_prefix(names::TIER)?.split('.');
+        let tier_id = fields.next()?.parse().ok()?;
+        let start = parse_offset(fields.next()?)?;
+        let loss_end = fields.next().map_or(Some(0), parse_offset)?;
+        let remote =
+            Self { tier_id, recorded_start: start, start, loss_end, tiered_end: 0, has_ended: false };
         (remote.file_name() == name).then_some(remote)
     }
 
     pub fn file_name(self) -> String {
-        format!("{}{}.{}", names::TIER, self.tier_id, self.recorded_start)
+        let name = format!("{}{}.{}", names::TIER, self.tier_id, self.recorded_start);
+        if self.loss_end == 0 { name } else { format!("{name}.{}", self.loss_end) }
     }
 }
 
@@ -93,6 +100,25 @@ impl Log {
         self.check_online()?;
         let attached = self.record_tier(tier_id, log_start_offset.min(self.offsets.start()));
         Ok(self.report_disk_error(attached)?)
+    }
+
+    /// The offset of the last [`Self::store_loss_end`], or 0.
+    #[must_use]
+    pub fn stored_loss_end(&self) -> Offset {
+        self.remote.as_ref().map_or(0, |remote| remote.loss_end)
+    }
+
+    /// Records that the bucket may lack records below `loss_end`. A log that is not attached records nothing.
+    pub fn store_loss_end(&mut self, loss_end: Offset) -> Result<(), LogError> {
+        assert!(loss_end >= 0, "the name of the file could not be parsed");
+        let Some(&old) = self.remote.as_deref().filter(|old| old.loss_end != loss_end) else { return Ok(()) };
+        self.check_online()?;
+        let mut stored = self.replace_remote(Remote { loss_end, ..old });
+        // An idle log may never be flushed. A loss that comes back after a power loss only causes another audit.
+        if loss_end > old.loss_end {
+            stored = stored.and_then(|()| self.log_dir.disk().sync_dir(&self.dir).during("sync", &self.dir));
+        }
+        Ok(self.report_disk_error(stored)?)
     }
 
     /// Notes that the bucket has given up its records. Unlike [`Self::detach_tier`], this keeps the stored log start
@@ -188,6 +214,7 @@ impl Log {
         let Some(tier_id) = original.tier_id() else { return self.detach_tier() };
         self.attach_tier(tier_id, original.log_start_offset())?;
         self.set_tiered_end_offset(original.tiered_end_offset());
+        self.store_loss_end(original.stored_loss_end())?;
         if original.is_short() {
             self.mark_tier_ended();
         }
@@ -227,9 +254,14 @@ impl Log {
             tier_id,
             recorded_start: start,
             start,
+            loss_end: same_tier.map_or(0, |old| old.loss_end),
             tiered_end: same_tier.map_or(0, |old| old.tiered_end),
             has_ended: same_tier.is_some_and(|old| old.has_ended),
         };
+        self.replace_remote(remote)
+    }
+
+    fn replace_remote(&mut self, remote: Remote) -> Result<(), DiskError> {
         let disk = self.log_dir.disk();
         let path = self.dir.join(remote.file_name());
         match self.remote.as_ref().map(|old| self.dir.join(old.file_name())) {

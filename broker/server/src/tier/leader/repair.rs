@@ -126,9 +126,9 @@ impl Leader<'_> {
         checked_offset: Option<Offset>,
     ) -> Result<(), TierError> {
         manifest.note_loss(known_end_offset);
-        // A suspicion stands for all lower ones too, so an intact object does not refute it.
-        if let Some(offset) = checked_offset.filter(|offset| *offset < manifest.end_offset) {
-            manifest.note_doubt(offset + 1);
+        // A suspicion stands for all lower ones too, so neither an intact object nor the lack of one refutes it.
+        if let Some(offset) = checked_offset {
+            manifest.note_doubt(manifest.end_offset.min(offset + 1));
         }
         let needs_audit = known_end_offset < manifest.lost_end_offset;
         if manifest != *self.manifest()? {
