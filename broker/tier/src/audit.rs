@@ -10,7 +10,7 @@ use crate::manifest::{Entry, Manifest, Pages};
 use ottla_types::Offset;
 
 /// A manifest remembers this many damaged objects: the last one, which limits the audit, and the first ones.
-pub const MAX_DAMAGED: usize = 16;
+pub const MAX_DAMAGED: usize = 64;
 
 /// What limits an audit.
 #[derive(Debug, Clone, Copy)]

@@ -47,8 +47,8 @@ fn problems(id: i32, tier: &TierReport) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (partition, damage) in &tier.damaged {
         let next = format!(
-            "wait while the leader checks the objects; then let a follower that keeps the records lead, or put back \
-             what the bucket has lost; {GUIDE}"
+            "if the leader is still checking the objects, wait; otherwise let a follower that keeps the records lead, \
+             or put back what the bucket has lost; {GUIDE}"
         );
         problems.push(problem(
             format!("broker {id} has found damage of {partition} in the bucket"),

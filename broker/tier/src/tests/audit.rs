@@ -145,11 +145,11 @@ fn a_damaged_object_is_checked_for_as_long_as_the_log_has_a_part_of_it() {
 #[test]
 fn a_manifest_remembers_the_first_damaged_objects_and_the_last_one() {
     let mut manifest = Manifest::default();
-    (0..40).for_each(|id| _ = extend(&mut manifest, id));
+    (0..100).for_each(|id| _ = extend(&mut manifest, id));
     let objects = manifest.entries.clone();
-    for object in objects[20..].iter().chain(objects[..20].iter().rev()) {
+    for object in objects[50..].iter().chain(objects[..50].iter().rev()) {
         manifest.note_damaged(object);
     }
     let first_ones = (0..).step_by(10).take(MAX_DAMAGED - 1);
-    assert_eq!(manifest.damaged_offsets, first_ones.chain([390]).collect::<Vec<Offset>>());
+    assert_eq!(manifest.damaged_offsets, first_ones.chain([990]).collect::<Vec<Offset>>());
 }
