@@ -80,7 +80,11 @@ def test_provided_cas_below_one_root_stay_apart_and_outlive_the_cluster(other_cl
 
     def sends(bundle):
         identity = {"ssl.certificate.location": str(certificate), "ssl.key.location": str(key)}
-        server = {"bootstrap.servers": listener(cluster, "mutual")["bootstrap"], "ssl.ca.pem": bundle}
+        status = listener(cluster, "mutual")
+        # kube-proxy opens the port of a new Service a moment after its pod is ready.
+        for node_port in status["bootstrap"].split(",") + status["brokers"]:
+            eventually(lambda node_port=node_port: answers(tuple(node_port.rsplit(":", 1)), (certificate, key)))
+        server = {"bootstrap.servers": status["bootstrap"], "ssl.ca.pem": bundle}
         return send({"security.protocol": "SSL", **identity, **server}, "orders")
 
     bundle = trusted(cluster)
