@@ -10,7 +10,16 @@ import pytest
 from harness import acls, queues, recovery
 from harness import partitions as at
 from harness.brokers import CLUSTER_ID, Ottla
-from harness.tiers import EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING, KEEPING, MARKS, UPLOADING, numbered, wait_for_backups
+from harness.tiers import (
+    EARLIEST,
+    EARLIEST_LOCAL,
+    EARLIEST_PENDING,
+    KEEPING,
+    MARKS,
+    UPLOADING,
+    numbered,
+    wait_for_backups,
+)
 from harness.transactions import ABORT, COMMIT, Client, code
 from harness.waiting import eventually
 from harness.wire import create_topic
