@@ -3,6 +3,7 @@
 use super::{Group, Shard};
 use crate::group::harness::{Harness, beats, joiner, joins};
 use crate::group::records::tests::kafka_records;
+use crate::group::records::{Record, ShareAssignment, ShareRecord, TargetValue};
 use crate::group::{classic, consumer};
 use bytes::Bytes;
 use ottla_types::{ErrorCode, ProducerId};
@@ -28,6 +29,20 @@ pub(in crate::group) fn consumer_group<'a>(shard: &'a Shard, id: &str) -> &'a co
 
 pub(in crate::group) fn is_consumer_group(shard: &Shard, id: &str) -> bool {
     matches!(shard.groups.get(id), Some(Group::Consumer(_)))
+}
+
+#[test]
+fn a_share_group_whose_log_lacks_records_is_loaded_with_its_epochs_in_order() {
+    let target = TargetValue { assignment_epoch: 7, assignment_timestamp_ms: 0 };
+    let current = ShareAssignment { member_epoch: 9, ..ShareAssignment::default() };
+    let mut harness = Harness::new(|_| {});
+    for record in [ShareRecord::Target(Some(target)), ShareRecord::Current("m".into(), Some(current))] {
+        let (key, value) = Record::Share("g".into(), record).encode();
+        harness.log.push((key, value, ProducerId::NONE));
+    }
+    harness.reload();
+    let Some(Group::Share(group)) = harness.shard.groups.get("g") else { panic!("g is no share group") };
+    assert_eq!((group.epoch, group.assignment_epoch(), group.members["m"].current.member_epoch), (7, 7, 7));
 }
 
 /// The expected values are the state of Apache Kafka 4.3.1 when the log was captured.

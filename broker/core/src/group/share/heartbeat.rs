@@ -71,7 +71,7 @@ impl Draft<'_, '_> {
     }
 
     pub(super) fn bump_epoch(&mut self) {
-        self.push(ShareRecord::Epoch(Some(self.group.epoch + 1)));
+        self.push(ShareRecord::Epoch(Some(self.group.epoch.saturating_add(1))));
     }
 
     /// Also returns whether the member subscribes to partitions that have no state yet.
@@ -208,7 +208,13 @@ fn set_session_timer(ctx: &mut HandlerContext<'_>, group: &Arc<str>, member: &Ar
 }
 
 impl Group {
-    pub(in crate::group) fn loaded(&self, ctx: &mut HandlerContext<'_>, id: &Arc<str>) {
+    pub(in crate::group) fn loaded(&mut self, ctx: &mut HandlerContext<'_>, id: &Arc<str>) {
+        // A log that has lost its first records can have epochs that are out of order. Such members join again.
+        let assignment_epoch = self.assignment_epoch();
+        self.epoch = self.epoch.max(assignment_epoch);
+        for member in self.members.values_mut().filter(|it| it.current.member_epoch > assignment_epoch) {
+            Arc::make_mut(member).current.member_epoch = assignment_epoch;
+        }
         self.members.keys().for_each(|member| set_session_timer(ctx, id, member));
     }
 }
