@@ -308,6 +308,24 @@ def test_a_broker_that_has_missed_the_start_of_the_tiering_sets_its_log_aside(st
     assert wait_set_aside(folder) == kept_bytes
 
 
+def test_an_unclean_leader_that_is_behind_the_bucket_sets_the_last_copies_aside(kept, bucket_dir):
+    keeper = kept.brokers[1]
+    folder = keeper.partition_dir("t")
+    kept_bytes = read_segments(folder)
+    kept.move("t", [3, 1])
+    keeper.stop()
+    at.write(kept, "t", numbered(9, 12))
+    kept.wait_uploaded("t")
+    manifests = bucket_dir.files("/manifests/")
+    change_a_record(bucket_dir.files("/objects/")[0])
+    kept.wait_loss_recorded(3, "t", 0)
+    eventually(lambda: bucket_dir.files("/manifests/") != manifests)
+    kept.brokers[3].kill()
+    keeper.start()
+    at.elect(kept, "t", 1, at.UNCLEAN)
+    assert wait_set_aside(folder) == kept_bytes
+
+
 def test_a_broker_that_has_missed_a_repair_and_a_move_leaves_no_stray_log(damaged):
     keeper = damaged.brokers[1]
     folder = keeper.partition_dir("t")

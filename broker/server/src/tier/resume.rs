@@ -151,7 +151,9 @@ impl Tier {
             base.log_start_offset = base.log_start_offset.max(local.start_offset);
         }
         // The local records that the bucket lacks are kept for an administrator.
-        let first_own = if manifest.start_offset > local.local_start_offset { 0 } else { common_end };
+        let known_end_offset = log.with_log(|state, local| state.tier.known_loss_end(local))?;
+        let intact_from = manifest.start_offset.max(manifest.lost_end_offset).max(known_end_offset);
+        let first_own = if intact_from > local.local_start_offset { 0 } else { common_end };
         let own = first_own.max(local.local_start_offset)..local.history.end_offset;
         let now = self.broker.clock.wall_ms();
         let restarted = log.clone();
