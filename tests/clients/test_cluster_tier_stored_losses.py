@@ -2,7 +2,17 @@
 
 import pytest
 from test_cluster_tier_audit import assert_whole_in_bucket
-from test_cluster_tier_last_copies import NO_PERMITS, find_damage, first_local_offsets, run_local_retention, start_kept
+from test_cluster_tier_last_copies import (
+    NO_PERMITS,
+    find_damage,
+    first_local_offsets,
+    read_segments,
+    run_local_retention,
+    start_kept,
+    start_partly_local,
+    wait_deleted,
+    wait_set_aside,
+)
 
 from harness import partitions as at
 from harness.tiers import KEEPING, MARKS, UPLOADING, numbered
@@ -15,6 +25,10 @@ pytestmark = MARKS
 
 def refuse_manifests(request):
     return 403 if request.command == "PUT" and "/manifests/" in request.path else None
+
+
+def refuse_writes(request):
+    return 403 if request.command == "PUT" else None
 
 
 def loss_files(broker):
@@ -40,7 +54,7 @@ def test_a_loss_outlasts_a_restart_of_all_replicas(start_tiered, bucket, proxied
     content = bucket.read(oldest)
     bucket.write(oldest, b"damaged")
     bucket.write(middle, b"damaged")
-    with bucket_proxy.intercepting(refuse_manifests):
+    with bucket_proxy.intercepting(refuse_writes):
         with cluster.brokers[1].wire() as wire:
             eventually(lambda: code(fetch(wire, "t", 0)) == "KAFKA_STORAGE_ERROR")
         wait_loss_stored(cluster)
@@ -82,3 +96,44 @@ def test_a_follower_reports_its_loss_to_a_leader_that_has_not_heard_of_it(start_
     assert first_local_offsets(cluster) == [0, 9, 9]
     at.elect(cluster, "t", 1)
     assert_whole_in_bucket(cluster)
+
+
+def wait_doubt_stored(cluster):
+    """The first loss counts up to the end of the bucket, so the name no longer shows which object is damaged."""
+    eventually(lambda: all([path.suffix for path in loss_files(it)] == [".9"] for it in cluster.brokers.values()))
+
+
+def test_a_later_leader_finds_the_reported_object_before_all_local_records(start_tiered, bucket, proxied, bucket_proxy):
+    cluster = start_partly_local(start_tiered, proxied)
+    oldest = bucket.names("/objects/")[0]
+    content = bucket.read(oldest)
+    bucket.write(oldest, b"damaged")
+    with bucket_proxy.intercepting(refuse_manifests):
+        cluster.wait_loss_recorded(1, "t", 0)
+        wait_doubt_stored(cluster)
+        at.elect(cluster, "t", 2)
+    cluster.wait_problem("broker 2 has found damage of t-0 in the bucket: offsets 0 to 2 cannot be read")
+    bucket.write(oldest, content)
+    assert_whole_in_bucket(cluster)
+
+
+def test_a_move_sets_the_last_copies_aside_although_no_manifest_has_the_loss(
+    start_tiered, bucket, proxied, bucket_proxy
+):
+    cluster = start_kept(start_tiered, proxied)
+    keeper = cluster.brokers[1]
+    folder = keeper.partition_dir("t")
+    kept_bytes = read_segments(folder)
+    other_folder = cluster.brokers[2].partition_dir("t")
+    cluster.move("t", [3, 1])
+    # This shows that the leader has written the first manifest of its new epoch.
+    wait_deleted(other_folder)
+    bucket.write(bucket.names("/objects/")[0], b"damaged")
+    with bucket_proxy.intercepting(refuse_manifests):
+        find_damage(cluster, 0, keeper_count=1)
+        eventually(lambda: [path.suffix for path in loss_files(keeper)] == [".9"])
+        keeper.stop()
+        cluster.move("t", [3])
+    cluster.wait_problem("broker 3 has found damage of t-0 in the bucket: offsets 0 to 2 cannot be read")
+    keeper.start()
+    assert wait_set_aside(folder) == kept_bytes

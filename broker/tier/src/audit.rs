@@ -29,8 +29,19 @@ impl Manifest {
         self.audited_offset.take_if(|audited| *audited < end_offset);
     }
 
+    /// Records a replica's report of a loss below `end_offset`, and the losses up to `known_end_offset` that the leader
+    /// has found. A report stands for all lower ones too, so an intact object does not refute it.
+    pub fn note_report(&mut self, end_offset: Offset, known_end_offset: Offset) {
+        let end_offset = end_offset.min(self.end_offset);
+        let explained_end_offset = known_end_offset.max(self.lost_end_offset).max(self.start_offset);
+        // An earlier leader has found the object, and has been unable to write a manifest.
+        self.audits_all |= explained_end_offset < end_offset;
+        self.note_loss(known_end_offset);
+        self.note_doubt(end_offset);
+    }
+
     /// Records that the bucket may lack records below `end_offset`.
-    pub fn note_doubt(&mut self, end_offset: Offset) {
+    pub(crate) fn note_doubt(&mut self, end_offset: Offset) {
         // Only the first loss casts doubt on all objects. A lifecycle rule that keeps removing old objects would
         // otherwise stop the local retention for good.
         let is_first_loss = self.lost_end_offset <= self.start_offset && self.start_offset < end_offset;
@@ -67,7 +78,8 @@ impl Manifest {
     #[must_use]
     pub fn next_to_audit(&self, scope: Scope) -> Option<Offset> {
         let audited = self.audited_offset.map_or(self.end_offset, |audited| audited.min(self.end_offset));
-        let lowest_offset = scope.first_local_offset.max(scope.known_end_offset).max(self.start_offset);
+        let first_wanted_offset = if self.audits_all { 0 } else { scope.first_local_offset };
+        let lowest_offset = first_wanted_offset.max(scope.known_end_offset).max(self.start_offset);
         (lowest_offset < audited.min(self.lost_end_offset)).then(|| audited - 1)
     }
 
@@ -88,6 +100,8 @@ impl Manifest {
     pub fn end_audit(&mut self, scope: Scope) {
         self.audited_offset = None;
         self.lost_end_offset = self.lost_end_offset.min(scope.known_end_offset);
+        // The objects before a known loss are checked after its repair.
+        self.audits_all &= self.start_offset < scope.known_end_offset;
     }
 }
 

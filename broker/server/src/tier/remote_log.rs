@@ -115,9 +115,7 @@ impl Status {
             });
         }
         if self.written.is_none() && has_heard_of_loss {
-            return Some(
-                "the leader has yet to check a loss that was reported before its election".to_owned(),
-            );
+            return Some("the leader has yet to check a loss that was reported earlier".to_owned());
         }
         let written = self.written.as_ref().filter(|written| written.lost_end_offset > 0)?;
         let unchecked_end = written.audited_offset.unwrap_or(written.end_offset);

@@ -226,7 +226,7 @@ impl Tier {
         status.led = self.describe_led(replica, state, &local, &mut status, remote_bytes);
         let kept_offset = has_lost_records.then(|| local.local_start_offset());
         let has_heard_of_loss =
-            rights.owner().is_some() && state.tier.known_loss_end(&local) > local.log_start_offset();
+            !state.tier.only_reads_bucket && state.tier.known_loss_end(&local) > local.log_start_offset();
         status.kept = status.explain_keeping(kept_offset, has_heard_of_loss).map(TierError::Damaged);
 
         let has_suspicion = status.suspect_offset.is_some() && rights.owner().is_some();

@@ -100,6 +100,9 @@ pub struct Manifest {
     /// The first offsets of objects that could not be read, in order. Only a download shows that one is repaired.
     #[prost(int64, repeated, tag = "11")]
     pub damaged_offsets: Vec<Offset>,
+    /// Nobody knows which object a report of damage was about, so the audit reaches back to the first one.
+    #[prost(bool, tag = "12")]
+    pub audits_all: bool,
 }
 
 impl Manifest {

@@ -44,6 +44,23 @@ fn only_the_first_loss_casts_doubt_on_the_later_objects() {
 }
 
 #[test]
+fn a_report_that_no_known_loss_explains_has_all_objects_checked() {
+    let mut manifest = repaired(0);
+    manifest.note_report(Offset::MAX, 0);
+    assert_eq!(audit(&mut manifest, local_from(40), Some(1)), [50, 40, 30, 20, 20]);
+    manifest.end_audit(Scope { first_local_offset: 40, known_end_offset: 20 });
+    assert_eq!(audit(&mut manifest, local_from(40), None), [20, 20, 20, 20, 10, 0]);
+    manifest.end_audit(local_from(40));
+    assert!(!manifest.audits_all);
+
+    for (recorded_end, known_end) in [(30, 0), (0, 30)] {
+        let mut explained = repaired(recorded_end);
+        explained.note_report(30, known_end);
+        assert!(!explained.audits_all);
+    }
+}
+
+#[test]
 fn a_loss_shrinks_only_behind_the_audit() {
     let mut manifest = repaired(40);
     assert_eq!(audit(&mut manifest, local_from(15), None), [40, 40, 30, 20, 10]);

@@ -125,11 +125,7 @@ impl Leader<'_> {
         known_end_offset: Offset,
         checked_offset: Option<Offset>,
     ) -> Result<(), TierError> {
-        manifest.note_loss(known_end_offset);
-        // A suspicion stands for all lower ones too, so neither an intact object nor the lack of one refutes it.
-        if let Some(offset) = checked_offset {
-            manifest.note_doubt(manifest.end_offset.min(offset + 1));
-        }
+        manifest.note_report(checked_offset.map_or(0, |offset| offset + 1), known_end_offset);
         let needs_audit = known_end_offset < manifest.lost_end_offset;
         if manifest != *self.manifest()? {
             // The bucket may refuse the write.
