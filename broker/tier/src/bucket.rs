@@ -16,6 +16,8 @@ pub enum BucketError {
     NotFound,
     #[error("the object exists already")]
     Exists,
+    #[error("the bucket does not exist")]
+    NoBucket,
     /// The request may or may not have taken effect, and may still do so later. The text has no credentials.
     #[error("{0}")]
     Failed(String),

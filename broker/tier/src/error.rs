@@ -12,6 +12,9 @@ pub enum TierError {
     /// An object is missing, or is not what was written.
     #[error("{0}")]
     Damaged(String),
+    /// Unlike an outage, this shows that every object may be gone.
+    #[error("{}", BucketError::NoBucket)]
+    NoBucket,
     #[error("another leader has written the manifest")]
     Fenced,
     /// An upload would remove these records from the bucket.
@@ -48,6 +51,9 @@ impl TierError {
 
 impl From<BucketError> for TierError {
     fn from(error: BucketError) -> Self {
-        Self::unavailable(error)
+        match error {
+            BucketError::NoBucket => Self::NoBucket,
+            other => Self::unavailable(other),
+        }
     }
 }

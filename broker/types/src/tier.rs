@@ -249,7 +249,7 @@ pub struct LossReport {
 pub enum Assurance {
     /// The present leader is silent, or is about to read the manifest.
     Pending,
-    /// The present leader has long failed to read the manifest, and knows of no later loss.
+    /// The bucket cannot be reached, or the present leader has long failed to read the manifest. No later loss is known.
     Overdue,
     /// The present leader has read the manifest.
     Confirmed,

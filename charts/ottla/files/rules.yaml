@@ -387,7 +387,7 @@ groups:
             {{ with printf "min(ottla_tier_disk_full_seconds{namespace=%q, cluster=%q})"
             $labels.namespace $labels.cluster | query }}the disks last {{ . | first | value | humanizeDuration }}
             {{- else }}how long the disks last is unknown{{ end }}
-          description: Nothing is lost, but the disks fill, and records that are only in the bucket may be unreadable.
+          description: The disks fill, and records that are only in the bucket may be unreadable.
       - alert: OttlaUploadsBlocked
         expr: ottla_tier_blocked_partitions > 0 unless ottla_tier_bucket_failing > 0
         for: 10m

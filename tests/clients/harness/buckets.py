@@ -113,9 +113,9 @@ class Minio(Server):
         return False
 
     def new_bucket(self):
-        name = f"b{uuid.uuid4().hex[:12]}"
-        self.client.make_bucket(bucket_name=name)
-        return S3Bucket(self, name)
+        bucket = S3Bucket(self, f"b{uuid.uuid4().hex[:12]}")
+        bucket.create()
+        return bucket
 
 
 class S3Bucket:
@@ -133,6 +133,14 @@ class S3Bucket:
             "ottla.tier.credentials.dir": self.server.credentials,
             **({"ottla.tier.ca.file": ca_file} if ca_file else {"ottla.tier.allow.http": "true"}),
         }
+
+    def create(self):
+        self.server.client.make_bucket(bucket_name=self.name)
+
+    def delete(self):
+        for name in self.names():
+            self.remove(name)
+        self.server.client.remove_bucket(bucket_name=self.name)
 
     def names(self, part=""):
         """The sorted names that contain `part`."""

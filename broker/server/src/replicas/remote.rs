@@ -23,6 +23,8 @@ pub struct TierState {
     /// With both of these, a new follower leaves out all that is uploaded, and not only what this leader has deleted.
     pub relies_on_bucket: bool,
     pub has_working_bucket: bool,
+    /// The broker's last check of the bucket has passed. Only such a check tells an outage from a loss of everything.
+    pub reaches_bucket: bool,
     /// Another cluster may delete records from the bucket, of which this one learns only by asking.
     pub only_reads_bucket: bool,
     /// Uploads are behind and the volume is filling up, so a mirror must wait.
@@ -164,7 +166,10 @@ pub fn has_records_below(log: &Log, offset: Offset) -> bool {
 impl ReplicaState {
     /// How far [`TierState::lost_end_offset`] can be trusted, if the broker has current metadata.
     pub fn assurance(&self, now_ms: u64) -> Assurance {
-        self.tier.word.assurance(self.leader_epoch(), now_ms)
+        match self.tier.word.assurance(self.leader_epoch(), now_ms) {
+            Assurance::Confirmed if !self.tier.reaches_bucket => Assurance::Overdue,
+            assurance => assurance,
+        }
     }
 
     /// `log` must be this replica's. Returns `None` unless the replica is tiered.

@@ -36,7 +36,7 @@ impl Rights {
 
 #[derive(Debug, Default)]
 pub(super) struct Access {
-    /// An outage does not change this.
+    /// An outage does not change this, but the loss of the bucket or of the owner's token does.
     pub rights: Rights,
     pub failure: Failure,
     is_probed: bool,
@@ -59,6 +59,9 @@ impl Tier {
             let claim = image.bucket_claim().cloned();
             let checked = self.check_access(&image).await.map(|rights| self.set_rights(rights));
             drop(image);
+            if checked == Err(TierError::NoBucket) {
+                self.set_rights(Rights::Unknown);
+            }
             if let Err(error) = &checked
                 && let Some(suppressed) = LIMIT.pass()
             {

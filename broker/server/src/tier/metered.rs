@@ -29,7 +29,7 @@ impl Counters {
     ) -> Result<T, BucketError> {
         match &result {
             Ok(value) => _ = self.bytes.fetch_add(bytes_of(value) as u64, Relaxed),
-            Err(BucketError::Failed(_)) => _ = self.errors.fetch_add(1, Relaxed),
+            Err(BucketError::Failed(_) | BucketError::NoBucket) => _ = self.errors.fetch_add(1, Relaxed),
             Err(BucketError::NotFound | BucketError::Exists) => {}
         }
         result

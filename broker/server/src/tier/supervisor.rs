@@ -219,6 +219,7 @@ impl Tier {
         if has_current_metadata {
             state.tier.hold.expire(now_ms);
         }
+        state.tier.reaches_bucket = is_reachable;
         state.tier.has_working_bucket = is_reachable && status.failure.0.is_none();
         state.tier.only_reads_bucket = matches!(rights, Rights::ReadOnly(_));
         state.tier.is_backlogged =

@@ -38,7 +38,7 @@ impl Client {
         match error {
             _ if is_missing_object(error) => BucketError::NotFound,
             Error::AlreadyExists { .. } => BucketError::Exists,
-            _ if is_missing_bucket(error) => BucketError::Failed("the bucket does not exist".to_owned()),
+            _ if is_missing_bucket(error) => BucketError::NoBucket,
             _ => BucketError::Failed(self.credentials.redact(&error.to_string())),
         }
     }

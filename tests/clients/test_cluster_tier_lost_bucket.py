@@ -1,0 +1,97 @@
+"""A bucket that is gone as a whole, or that may be, leaves the last copies on the disks."""
+
+import time
+
+import pytest
+
+from harness import disks
+from harness import partitions as at
+from harness.brokers import Ottla
+from harness.tiers import KEEPING, MARKS, UPLOADING, numbered, wait_for_backups
+from harness.waiting import eventually
+
+pytestmark = MARKS
+SENT = numbered(0, 4, 500_000)
+
+
+def first_local_offsets(cluster):
+    return [int(broker.segments("t")[0].stem) for broker in cluster.brokers.values()]
+
+
+def start_uploaded(start_tiered, settings, **options):
+    """The bucket and all three brokers have all records."""
+    cluster = start_tiered(settings | UPLOADING, 3, **options)
+    cluster.topic("t", KEEPING, on=[1, 2, 3])
+    at.write(cluster, "t", SENT)
+    cluster.wait_uploaded("t")
+    return cluster
+
+
+def wait_noticed(cluster, cause):
+    for broker in cluster.brokers.values():
+        eventually(lambda broker=broker: cause in broker.output(10_000), 60)
+
+
+def delete_unseen(cluster, bucket, bucket_proxy):
+    """Returns the objects. No broker sees the bucket while it is empty."""
+    wait_for_backups(bucket.names)
+    with bucket_proxy.failing():
+        wait_noticed(cluster, "cannot use the bucket")
+        saved = {name: bucket.read(name) for name in bucket.names()}
+        bucket.delete()
+    return saved
+
+
+def assert_kept_beyond_the_local_limit(cluster):
+    at.configure(cluster, "t", {"local.retention.ms": 200})
+    # This is twenty rounds of local retention.
+    time.sleep(2)
+    assert first_local_offsets(cluster) == [0, 0, 0]
+    assert cluster.values("t") == SENT
+
+
+def wait_only_in_bucket(cluster):
+    eventually(lambda: first_local_offsets(cluster) == [len(SENT)] * 3, 60)
+    assert cluster.values("t") == SENT
+    cluster.wait_healthy()
+
+
+@pytest.mark.root
+def test_a_deleted_bucket_is_filled_again_from_the_disks(start_tiered, bucket, proxied, bucket_proxy):
+    with disks.small_disk(256) as volume:
+
+        def make(settings, node_id):
+            return Ottla(settings, data_dirs=[volume] if node_id == 2 else None, node_id=node_id)
+
+        cluster = start_uploaded(start_tiered, proxied, make=make)
+        delete_unseen(cluster, bucket, bucket_proxy)
+        cluster.wait_problem("the bucket does not exist")
+        cluster.wait_problem("broker 2 has found damage")
+        disks.leave_free(volume, 22)
+        assert_kept_beyond_the_local_limit(cluster)
+
+        bucket.create()
+        cluster.wait_problem("the bucket lacks this cluster's objects")
+        cluster.run("cluster take-over --execute --force")
+        wait_only_in_bucket(cluster)
+
+
+def test_a_deleted_bucket_can_be_put_back(start_tiered, bucket, proxied, bucket_proxy):
+    cluster = start_uploaded(start_tiered, proxied)
+    saved = delete_unseen(cluster, bucket, bucket_proxy)
+    cluster.wait_problem("the bucket does not exist")
+    assert_kept_beyond_the_local_limit(cluster)
+    with bucket_proxy.failing():
+        bucket.create()
+        for name, content in saved.items():
+            bucket.write(name, content)
+    wait_only_in_bucket(cluster)
+
+
+@pytest.mark.parametrize("status", [403, 503])
+def test_the_local_limits_wait_for_the_end_of_an_outage(start_tiered, proxied, bucket_proxy, status):
+    cluster = start_uploaded(start_tiered, proxied)
+    with bucket_proxy.failing(status):
+        wait_noticed(cluster, "cannot use the bucket")
+        assert_kept_beyond_the_local_limit(cluster)
+    wait_only_in_bucket(cluster)
