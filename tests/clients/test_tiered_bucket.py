@@ -217,6 +217,33 @@ def test_readers_take_turns_in_a_cache_for_two_objects(start_tiered, bucket_dir,
     assert metric(cluster, "ottla_tier_cache_bytes") <= 8200
 
 
+def change_a_value(content):
+    return content.replace(b"...", b"!!!", 1)
+
+
+def change_an_offset(content):
+    """No checksum of a batch covers this field."""
+    return (1 << 40).to_bytes(8, "big") + content[8:]
+
+
+@pytest.mark.parametrize("change", [change_a_value, change_an_offset, lambda content: content[:-10]])
+def test_a_file_that_changes_in_the_cache_is_downloaded_again(start_tiered, bucket_dir, change):
+    cluster = start_tiered(bucket_dir.settings())
+    cluster.topic("t")
+    cluster.write_remote("t", numbered(0, 3))
+    assert cluster.values("t") == numbered(0, 3)
+    broker = cluster.brokers[1]
+    [cached] = (broker.partition_dir("t").parent / ".ottla_tier_cache").iterdir()
+    cached.write_bytes(change(cached.read_bytes()))
+    # The broker trusts what it has verified within the last two seconds.
+    time.sleep(2.1)
+    with cluster.anyone() as wire:
+        assert code(fetch(wire, "t", 0, max_wait_ms=30_000)) == "KAFKA_STORAGE_ERROR"
+    assert "cannot read from the cache" in broker.output()
+    assert cluster.values("t") == numbered(0, 3)
+    assert metric(cluster, "ottla_tier_cache_downloads_total") == 2
+
+
 def test_records_are_served_without_room_for_a_cache(start_tiered, bucket_dir):
     cluster = start_tiered(bucket_dir.settings() | {"ottla.tier.cache.bytes": 1})
     cluster.topic("t")

@@ -196,7 +196,8 @@ impl Tier {
         .await
     }
 
-    async fn with_file<T: Send + 'static>(
+    /// An object whose file fails is dropped, so that the next attempt downloads it again.
+    pub(super) async fn with_file<T: Send + 'static>(
         &self,
         log: &RemoteLog,
         object: Arc<CachedObject>,

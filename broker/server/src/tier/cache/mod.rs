@@ -2,6 +2,7 @@
 //!
 //! Without room on the volume, a few objects are kept in memory, so that a full disk only slows the readers down.
 
+mod chunks;
 mod object;
 mod room;
 
@@ -14,6 +15,7 @@ use crate::process::clock::Clock;
 use crate::replicas::quota::Quota;
 use crate::replicas::read::CachePriority;
 use bytes::Bytes;
+use chunks::ChunksBuilder;
 use object::Content;
 use ottla_storage::{Disk, LogSlice, MemoryFile};
 use ottla_tier::TierError;
@@ -232,7 +234,7 @@ impl Cache {
             }
             cache.update(|state, now_ms| match &outcome {
                 Ok(object) => {
-                    let memory_bytes = reservation.size.memory_bytes + object.footer.memory_bytes() as u64;
+                    let memory_bytes = reservation.size.memory_bytes + object.overhead_bytes() as u64;
                     state.room.arrive(key, Size { memory_bytes, ..reservation.size }, now_ms);
                     state.slots.insert(key, Slot::Ready { object: object.clone(), served_bytes: 0 });
                 }
@@ -264,8 +266,8 @@ impl Cache {
     async fn download(self: &Arc<Self>, folder: &Folder, entry: Entry, path: Option<&Path>) -> Outcome {
         let mut download = folder.download(&entry);
         let content = if let Some(path) = path {
-            self.write_file(&mut download, path.to_owned()).await?;
-            Content::File(self.disk.clone(), path.to_owned())
+            let chunks = self.write_file(&mut download, path.to_owned()).await?.finish(self.clock.now_ms());
+            Content::File { disk: self.disk.clone(), path: path.to_owned(), chunks, clock: self.clock }
         } else {
             let mut bytes = Vec::with_capacity((entry.data_bytes as usize).min(self.memory_bytes));
             while let Some(piece) = download.next().await? {
@@ -279,7 +281,11 @@ impl Cache {
         Ok(Arc::new(CachedObject { entry, footer, content }))
     }
 
-    async fn write_file(self: &Arc<Self>, download: &mut Download, path: PathBuf) -> Result<(), TierError> {
+    async fn write_file(
+        self: &Arc<Self>,
+        download: &mut Download,
+        path: PathBuf,
+    ) -> Result<ChunksBuilder, TierError> {
         let disk = self.disk.clone();
         let create = move || {
             path.parent().map_or(Ok(()), |dir| disk.create_dir_all(dir))?;
@@ -287,6 +293,7 @@ impl Cache {
         };
         let file = self.on_disk(create).await?;
         let mut position = 0;
+        let mut chunks = ChunksBuilder::default();
         loop {
             let mut pieces: Vec<Bytes> = Vec::new();
             let mut bytes = 0;
@@ -298,14 +305,16 @@ impl Cache {
                 pieces.push(piece);
             }
             if pieces.is_empty() {
-                return Ok(());
+                return Ok(chunks);
             }
             let file = file.clone();
             let write = move || {
                 let slices: Vec<IoSlice<'_>> = pieces.iter().map(|piece| IoSlice::new(piece)).collect();
-                file.write_all_at(&slices, position)
+                file.write_all_at(&slices, position)?;
+                pieces.iter().for_each(|piece| chunks.add(piece));
+                Ok(chunks)
             };
-            self.on_disk(write).await?;
+            chunks = self.on_disk(write).await?;
             position += bytes as u64;
         }
     }

@@ -1,8 +1,10 @@
 //! A verified copy of an object's batches, in a file or in memory.
 
+use super::chunks::Chunks;
+use crate::process::clock::Clock;
 use ottla_records::RecordBatch;
 use ottla_storage::{
-    AbortedTransaction, Disk, DiskFile, LogSlice, MemoryFile, TimestampOffset, read_full_at,
+    AbortedTransaction, Disk, DiskFile, LogSlice, MemoryFile, TimestampOffset, cache_only, read_full_at,
 };
 use ottla_tier::locate::Locator;
 use ottla_tier::manifest::Entry;
@@ -18,7 +20,7 @@ const MAX_COPY_BYTES: u64 = 64 << 10;
 
 #[derive(Debug)]
 pub(super) enum Content {
-    File(Arc<dyn Disk>, PathBuf),
+    File { disk: Arc<dyn Disk>, path: PathBuf, chunks: Chunks, clock: Clock },
     Memory(Arc<MemoryFile>),
 }
 
@@ -32,7 +34,7 @@ pub(in crate::tier) struct CachedObject {
 /// The file outlives its eviction for the readers that have already found the object.
 impl Drop for CachedObject {
     fn drop(&mut self) {
-        if let Content::File(disk, path) = &self.content {
+        if let Content::File { disk, path, .. } = &self.content {
             // The next start empties the directory.
             let _ = disk.remove_file(path);
         }
@@ -47,10 +49,18 @@ pub(in crate::tier) struct OpenObject<'a> {
 impl CachedObject {
     pub fn open(&self) -> io::Result<OpenObject<'_>> {
         let file: Arc<dyn DiskFile> = match &self.content {
-            Content::File(disk, path) => disk.open(path)?,
+            Content::File { disk, path, .. } => disk.open(path)?,
             Content::Memory(file) => file.clone(),
         };
         Ok(OpenObject { object: self, file })
+    }
+
+    /// The memory of the index and the checksums.
+    pub(super) fn overhead_bytes(&self) -> usize {
+        match &self.content {
+            Content::File { chunks, .. } => self.footer.memory_bytes() + chunks.memory_bytes(),
+            Content::Memory(_) => self.footer.memory_bytes(),
+        }
     }
 
     pub fn aborted_in(&self, slice: &LogSlice) -> Vec<AbortedTransaction> {
@@ -66,6 +76,22 @@ impl CachedObject {
 
 impl OpenObject<'_> {
     fn read(&self, range: Range<u64>) -> io::Result<Vec<u8>> {
+        self.verify(&range)?;
+        self.read_unverified(range)
+    }
+
+    /// A [`cache_only`] attempt fails instead of computing checksums, because it runs on a thread for connections.
+    fn verify(&self, range: &Range<u64>) -> io::Result<()> {
+        let Content::File { chunks, clock, .. } = &self.object.content else { return Ok(()) };
+        chunks.verify(range, clock.now_ms(), |chunk| {
+            if cache_only::is_attempting() {
+                return Err(io::ErrorKind::WouldBlock.into());
+            }
+            self.read_unverified(chunk)
+        })
+    }
+
+    fn read_unverified(&self, range: Range<u64>) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; (range.end - range.start) as usize];
         let read = read_full_at(&*self.file, &mut bytes, range.start)?;
         if read == bytes.len() { Ok(bytes) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
@@ -85,6 +111,7 @@ impl OpenObject<'_> {
         let max_bytes = if is_in_memory { max_bytes.min(MAX_COPY_BYTES) } else { max_bytes };
         let offsets = offsets.start..offsets.end.min(self.object.entry.end_offset);
         let Some(span) = self.locate(|locator| locator.batches(offsets, max_bytes))? else { return Ok(None) };
+        self.verify(&span.bytes)?;
         let mut slice = LogSlice {
             file: self.file.clone(),
             position: span.bytes.start,
