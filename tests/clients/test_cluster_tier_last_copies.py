@@ -34,14 +34,17 @@ def run_local_retention(cluster):
         eventually(lambda end=end: first_local_offsets(cluster, "witness") == [end] * 3)
 
 
-def start_partly_local(start_tiered, settings):
-    """The bucket has nine records, and every broker keeps the last six on its disk."""
-    cluster = start_tiered(settings | UPLOADING, 3)
-    cluster.topic("t", on=[1, 2, 3])
+def start_partly_local(start_tiered, settings, size=3):
+    """The bucket has nine records in three objects, and every broker keeps the last six on its disk."""
+    cluster = start_tiered(settings | UPLOADING, size)
+    # An upload between two slow writes would make a smaller object.
+    cluster.topic("t", {"remote.storage.enable": "false"}, on=list(cluster.brokers))
     at.write(cluster, "t", numbered(0, 3))
-    eventually(lambda: first_local_offsets(cluster) == [3, 3, 3])
-    at.configure(cluster, "t", KEEPING)
+    assert at.configure(cluster, "t", {"remote.storage.enable": "true"}) == "NONE"
+    eventually(lambda: first_local_offsets(cluster) == [3] * size)
+    assert at.configure(cluster, "t", KEEPING | {"remote.log.copy.disable": "true"}) == "NONE"
     at.write(cluster, "t", numbered(3, 9))
+    assert at.configure(cluster, "t", {"remote.log.copy.disable": "false"}) == "NONE"
     cluster.wait_uploaded("t")
     return cluster
 
@@ -401,6 +404,57 @@ def test_a_follower_that_cannot_catch_up_across_a_loss_sets_its_log_aside(kept, 
     assert read_segments(stray) == kept_bytes
 
 
+def assert_returns_without_stray_log(cluster, number, first_offset):
+    follower = cluster.brokers[number]
+    follower.start()
+    eventually(lambda: cluster.is_whole("t"), 60)
+    assert list(follower.partition_dir("t").parent.glob("*-stray")) == []
+    at.elect(cluster, "t", number)
+    assert cluster.values("t") == numbered(first_offset, 18)
+    eventually(lambda: "damage" not in cluster.problems(), 60, pause=0.3)
+
+
+@pytest.mark.parametrize("remedy", ["put-back", "repair", "deletion"])
+def test_a_follower_that_has_missed_the_end_of_a_loss_leaves_no_stray_log(kept, bucket_dir, remedy):
+    lost = bucket_dir.files("/objects/")[1]
+    content = lost.read_bytes()
+    remove(lost)
+    find_damage(kept, 3, keeper_count=2)
+    leave_behind(kept, 1)
+    if remedy == "put-back":
+        lost.write_bytes(content)
+    elif remedy == "repair":
+        at.elect(kept, "t", 2)
+    else:
+        assert at.delete_records(kept, "t", 6) == "NONE"
+    eventually(lambda: first_local_offsets(kept) == [0, 18, 18], 60)
+    assert_returns_without_stray_log(kept, 1, 6 if remedy == "deletion" else 0)
+
+
+def test_a_follower_keeps_no_deleted_records_that_the_manifest_still_lists(start_tiered, bucket, proxied, bucket_proxy):
+    cluster = start_kept(start_tiered, proxied)
+    bucket.remove(bucket.names("/objects/")[1])
+    find_damage(cluster, 3, keeper_count=2)
+    leave_behind(cluster, 1)
+    follower = cluster.brokers[1]
+    with bucket_proxy.holding(lambda request: request.command == "PUT" and is_for_manifest(request)):
+        assert at.delete_records(cluster, "t", 6) == "NONE"
+        follower.start()
+        eventually(lambda: cluster.is_whole("t"), 60)
+    assert list(follower.partition_dir("t").parent.glob("*-stray")) == []
+    assert cluster.values("t") == numbered(6, 18)
+
+
+def test_a_follower_whose_own_records_are_intact_in_the_bucket_leaves_no_stray_log(kept, bucket_dir):
+    leave_behind(kept, 1)
+    remove(bucket_dir.files("/objects/")[3])
+    kept.wait_loss_recorded(3, "t", 9)
+    kept.brokers[1].start()
+    eventually(lambda: kept.is_whole("t"), 60)
+    assert first_local_offsets(kept)[0] == 18
+    assert list(kept.brokers[1].partition_dir("t").parent.glob("*-stray")) == []
+
+
 def is_for_manifest(request):
     return "/manifests" in unquote(request.path)
 
@@ -431,7 +485,9 @@ def test_a_follower_that_is_interrupted_sets_its_log_aside_once(start_tiered, bu
     kept_bytes = read_segments(folder)
     cluster.move("t", [3, 1])
     leave_behind(cluster, 1)
-    bucket.remove(bucket.names("/objects/")[3])
+    objects = bucket.names("/objects/")
+    bucket.remove(objects[1])
+    bucket.remove(objects[3])
     cluster.wait_loss_recorded(3, "t", 9)
     leader = cluster.brokers[3]
     with bucket_proxy.holding(lambda request: request.command == "GET" and "/manifests/" in request.path) as held:

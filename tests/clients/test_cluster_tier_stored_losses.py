@@ -15,7 +15,7 @@ from test_cluster_tier_last_copies import (
 )
 
 from harness import partitions as at
-from harness.tiers import KEEPING, MARKS, UPLOADING, numbered
+from harness.tiers import MARKS, numbered
 from harness.transactions import code
 from harness.waiting import eventually
 from harness.wire import fetch
@@ -42,13 +42,7 @@ def wait_loss_stored(cluster):
 
 @pytest.mark.parametrize("size", [1, 3])
 def test_a_loss_outlasts_a_restart_of_all_replicas(start_tiered, bucket, proxied, bucket_proxy, size):
-    cluster = start_tiered(proxied | UPLOADING, size)
-    cluster.topic("t", on=list(cluster.brokers))
-    at.write(cluster, "t", numbered(0, 3))
-    eventually(lambda: first_local_offsets(cluster) == [3] * size)
-    at.configure(cluster, "t", KEEPING)
-    at.write(cluster, "t", numbered(3, 9))
-    cluster.wait_uploaded("t")
+    cluster = start_partly_local(start_tiered, proxied, size)
     # A new leader would meet damage of the newest object when it compares the last batch.
     oldest, middle, _ = bucket.names("/objects/")
     content = bucket.read(oldest)

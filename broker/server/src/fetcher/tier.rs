@@ -75,7 +75,9 @@ impl ReplicaFetcher {
                 (base, stray)
             }
             earlier => {
-                state.tier.rebuild = Some(Box::new(Rebuild::Wanted(tiered.offset)));
+                let wanted =
+                    Rebuild::Wanted { offset: tiered.offset, log_start_offset: fetched.log_start_offset };
+                state.tier.rebuild = Some(Box::new(wanted));
                 if earlier.is_none() {
                     replica.wake_tier();
                 }

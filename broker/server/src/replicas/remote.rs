@@ -40,8 +40,8 @@ pub struct TierState {
 
 #[derive(Debug)]
 pub enum Rebuild {
-    /// The leader has told the follower to start at this offset.
-    Wanted(Offset),
+    /// The leader has told the follower to start at `offset`. The manifest may lag behind its `log_start_offset`.
+    Wanted { offset: Offset, log_start_offset: Offset },
     /// The fetcher applies this when the leader next says so. The stray log has records that the bucket may lack.
     Ready(RemoteBase, Option<StagedStray>),
 }
@@ -159,7 +159,7 @@ pub fn first_record_offset(log: &Log) -> Option<Offset> {
     (log.local_start_offset() < log.log_end_offset()).then(|| log.local_start_offset())
 }
 
-pub fn has_records_below(log: &Log, offset: Offset) -> bool {
+fn has_records_below(log: &Log, offset: Offset) -> bool {
     first_record_offset(log).is_some_and(|first_offset| first_offset < offset)
 }
 

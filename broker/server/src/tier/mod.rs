@@ -11,6 +11,7 @@ mod coordinators;
 mod damage;
 mod describe;
 mod fork;
+mod last_copies;
 mod leader;
 mod log_start;
 mod manifests;

@@ -1,20 +1,23 @@
 //! Continues a log from the bucket: that of a new follower, and that of a leader after an unclean election or a restore.
 
+use super::cache::CachedObject;
+use super::last_copies::stage_stray;
 use super::remote_log::RemoteLog;
 use super::{Tier, blocking};
 use crate::replicas::Role;
 use crate::replicas::read::CachePriority;
-use crate::replicas::remote::{Rebuild, has_records_below};
+use crate::replicas::remote::Rebuild;
 use ottla_core::controller::TierCommand;
 use ottla_records::control::{Marker, MarkerOptions, marker_batch};
 use ottla_records::split;
 use ottla_storage::producer_state::ProducerStates;
-use ottla_storage::{Log, RemoteBase, StagedStray, sync_through};
+use ottla_storage::{Log, RemoteBase, sync_through};
 use ottla_tier::TierError;
 use ottla_tier::manifest::Manifest;
 use ottla_tier::object::Aborted;
 use ottla_tier::reconcile::LocalLog;
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
+use std::io;
 use std::sync::Arc;
 
 const REPLAY_STEP_BYTES: u64 = 256 << 10;
@@ -60,19 +63,17 @@ impl Tier {
         let writable_epoch = log.with_log(|_, local| local.writable_epoch())?;
         for (entry, mut offsets) in partial.into_iter().rev() {
             let object = self.cache.load(log, entry, CachePriority::Normal).await?;
-            states = blocking(move || {
-                let open = object.open().map_err(TierError::unavailable)?;
-                while let Some(slice) =
-                    open.slice(offsets.clone(), REPLAY_STEP_BYTES).map_err(TierError::unavailable)?
-                {
-                    for batch in split(slice.read().map_err(TierError::unavailable)?.into()) {
-                        states.replay(&batch.map_err(TierError::unavailable)?, writable_epoch);
+            let replay = move |object: &CachedObject| {
+                let open = object.open()?;
+                while let Some(slice) = open.slice(offsets.clone(), REPLAY_STEP_BYTES)? {
+                    for batch in split(slice.read().map_err(io::Error::other)?.into()) {
+                        states.replay(&batch.map_err(io::Error::other)?, writable_epoch);
                     }
                     offsets.start = slice.next_offset;
                 }
                 Ok(states)
-            })
-            .await?;
+            };
+            states = self.with_file(log, object, replay).await?;
         }
         Ok(states)
     }
@@ -94,12 +95,14 @@ impl Tier {
 
     /// Prepares the restart of a follower's log, which its fetcher then performs.
     pub(super) async fn prepare_follower(&self, log: &Arc<RemoteLog>) -> Result<(), TierError> {
-        let Some(&Rebuild::Wanted(offset)) = log.lock()?.tier.rebuild.as_deref() else { return Ok(()) };
+        let Some(&Rebuild::Wanted { offset, log_start_offset }) = log.lock()?.tier.rebuild.as_deref() else {
+            return Ok(());
+        };
         let manifest = self.load_manifest(log).await?;
         let base = self.base_at(log, &manifest, offset).await?;
         let known_end_offset = log.with_log(|state, local| state.tier.known_loss_end(local))?;
         let lost_end_offset = manifest.lost_end_offset.max(known_end_offset);
-        let stray = stage_last_copies(log.clone(), lost_end_offset).await?;
+        let stray = self.stage_last_copies(log, &manifest, log_start_offset..lost_end_offset).await?;
         let mut state = log.lock()?;
         let is_covered = state.tier.lost_end_offset.unwrap_or(0) <= lost_end_offset;
         if let Some(rebuild) = state.tier.rebuild.as_mut().filter(|_| is_covered) {
@@ -211,24 +214,6 @@ impl Tier {
         })
         .await
     }
-}
-
-/// Copies a log that is about to be discarded, if it has records below `lost_end_offset`.
-async fn stage_last_copies(
-    log: Arc<RemoteLog>,
-    lost_end_offset: Offset,
-) -> Result<Option<StagedStray>, TierError> {
-    if !log.with_log(|_, local| has_records_below(local, lost_end_offset))? {
-        return Ok(None);
-    }
-    let local_start_offset = log.with_log(|_, local| local.local_start_offset())?;
-    blocking(move || stage_stray(&log, local_start_offset).map(Some)).await
-}
-
-/// Copies the records from `offset` on. Blocks.
-fn stage_stray(log: &RemoteLog, offset: Offset) -> Result<StagedStray, TierError> {
-    let plan = log.with_log(|_, local| local.set_aside_plan(offset))?.map_err(TierError::unavailable)?;
-    plan.run().map_err(TierError::unavailable)
 }
 
 fn append_markers(

@@ -234,7 +234,7 @@ impl Tier {
         let is_round = now_ms >= status.next_round_ms;
         let task = if state.tier.must_resume {
             Some(Task::Resume)
-        } else if matches!(state.tier.rebuild.as_deref(), Some(Rebuild::Wanted(_))) {
+        } else if matches!(state.tier.rebuild.as_deref(), Some(Rebuild::Wanted { .. })) {
             Some(Task::PrepareFollower)
         } else if status.led.is_some()
             && local.log_end_offset() > 0

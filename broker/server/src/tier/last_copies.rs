@@ -1,0 +1,83 @@
+//! Sets a follower's log aside before the follower restarts it, unless the bucket has all of its records.
+//!
+//! The end of a loss does not show that. The loss may have been repaired while the follower was away, and during an
+//! audit it covers intact objects too. The follower therefore downloads the objects in question.
+
+use super::remote_log::RemoteLog;
+use super::{Tier, blocking};
+use ottla_storage::StagedStray;
+use ottla_tier::TierError;
+use ottla_tier::manifest::Manifest;
+use ottla_types::Offset;
+use std::ops::Range;
+use std::sync::Arc;
+
+impl Tier {
+    /// Copies the log if it has a record within `doubtful` that the bucket lacks.
+    pub(super) async fn stage_last_copies(
+        &self,
+        log: &Arc<RemoteLog>,
+        manifest: &Manifest,
+        doubtful: Range<Offset>,
+    ) -> Result<Option<StagedStray>, TierError> {
+        let local = log.with_log(|_, local| local.local_start_offset()..local.log_end_offset())?;
+        let start_offset = local.start.max(doubtful.start);
+        let end_offset = local.end.min(doubtful.end);
+        if self.has_intact_objects(log, manifest, start_offset..end_offset).await? {
+            return Ok(None);
+        }
+        let log = log.clone();
+        blocking(move || stage_stray(&log, local.start).map(Some)).await
+    }
+
+    /// Begins with the newest object, because a real loss ends with a lost one.
+    async fn has_intact_objects(
+        &self,
+        log: &RemoteLog,
+        manifest: &Manifest,
+        offsets: Range<Offset>,
+    ) -> Result<bool, TierError> {
+        let verified = log.status.lock().verified_offsets.take();
+        let usable = verified.filter(|verified| verified.end >= offsets.end);
+        let mut intact_from = usable.map_or(offsets.end, |verified| verified.start.min(offsets.end));
+        while offsets.start < intact_from {
+            match self.verify_object_at(log, manifest, intact_from - 1).await {
+                Ok(Some(base_offset)) => intact_from = base_offset,
+                Ok(None) => return Ok(false),
+                Err(error) => {
+                    log.status.lock().verified_offsets = Some(intact_from..offsets.end);
+                    return Err(error);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns the base offset of the object, or `None` if no intact object has `offset`.
+    async fn verify_object_at(
+        &self,
+        log: &RemoteLog,
+        manifest: &Manifest,
+        offset: Offset,
+    ) -> Result<Option<Offset>, TierError> {
+        let verify = async {
+            let Some(object) = self.pages(log).object_at(manifest, offset).await? else { return Ok(None) };
+            let _verifying = self.verifications.acquire().await;
+            log.folder.download(&object).finish().await?;
+            Ok(Some(object.base_offset))
+        };
+        match verify.await {
+            Err(damage @ TierError::Damaged(_)) => {
+                self.confirm_damage(log, manifest, offset, &damage).await?;
+                Ok(None)
+            }
+            verified => verified,
+        }
+    }
+}
+
+/// Copies the records from `offset` on. Blocks.
+pub(super) fn stage_stray(log: &RemoteLog, offset: Offset) -> Result<StagedStray, TierError> {
+    let plan = log.with_log(|_, local| local.set_aside_plan(offset))?.map_err(TierError::unavailable)?;
+    plan.run().map_err(TierError::unavailable)
+}
