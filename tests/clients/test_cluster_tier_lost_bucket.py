@@ -1,4 +1,4 @@
-"""A bucket that is gone as a whole, or that may be, leaves the last copies on the disks."""
+"""A bucket that is gone, may be gone, or has gone back in time leaves the last copies on the disks."""
 
 import time
 
@@ -95,3 +95,29 @@ def test_the_local_limits_wait_for_the_end_of_an_outage(start_tiered, proxied, b
         wait_noticed(cluster, "cannot use the bucket")
         assert_kept_beyond_the_local_limit(cluster)
     wait_only_in_bucket(cluster)
+
+
+@pytest.mark.parametrize("leader", [1, 2], ids=["same-leader", "new-leader"])
+def test_a_bucket_that_returns_in_an_older_state_is_repaired(start_tiered, bucket, proxied, bucket_proxy, leader):
+    cluster = start_uploaded(start_tiered, proxied)
+    wait_for_backups(bucket.names)
+    older = {name: bucket.read(name) for name in bucket.names("/topics/") + bucket.names("/owners/")}
+    # Only the name of a checkpoint counts, and a newer one can replace it before it is read.
+    older |= {min(bucket.names("/checkpoints/")): b""}
+    later = numbered(4, 8, 500_000)
+    at.write(cluster, "t", later)
+    cluster.wait_uploaded("t")
+    wait_for_backups(bucket.names)
+    with bucket_proxy.failing():
+        wait_noticed(cluster, "cannot use the bucket")
+        for name in bucket.names():
+            bucket.remove(name)
+        for name, content in older.items():
+            bucket.write(name, content)
+        at.elect(cluster, "t", leader)
+        at.configure(cluster, "t", {"local.retention.ms": 200})
+    cluster.wait_problem("the bucket has gone back in time")
+    eventually(lambda: first_local_offsets(cluster) == [8, 8, 8], 60)
+    assert cluster.values("t") == SENT + later
+    cluster.wait_healthy()
+    eventually(lambda: bucket.names("/backups/metadata/"))

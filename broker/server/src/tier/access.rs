@@ -1,6 +1,7 @@
 //! Finds out what this broker may do in the bucket; see [`ottla_tier::owner`].
 
 use super::checkpoints::Age;
+use super::rollback::Sightings;
 use super::{Failure, Tier};
 use crate::network::LogLimit;
 use crate::replicas::topic_settings::is_cleanup_paused;
@@ -12,7 +13,6 @@ use ottla_tier::{Bucket, TierError, probe};
 use std::sync::Arc;
 use tokio::time::sleep;
 
-const MAX_CHECK_INTERVAL_MS: u64 = 60_000;
 const IS_A_COPY: &str = "the cluster was restored or recovered, and its original may still be running";
 const IS_OUTDATED: &str =
     "the cluster was started from old snapshots of its volumes, or a copy of it is running";
@@ -36,9 +36,10 @@ impl Rights {
 
 #[derive(Debug, Default)]
 pub(super) struct Access {
-    /// An outage does not change this, but the loss of the bucket or of the owner's token does.
+    /// An outage does not change this, but a bucket that is gone, emptied or rolled back does.
     pub rights: Rights,
     pub failure: Failure,
+    pub checkpoints: Sightings,
     is_probed: bool,
 }
 
@@ -71,7 +72,7 @@ impl Tier {
             let pause_ms = match (checked, self.rights()) {
                 (Err(_), _) => self.access.lock().failure.pause_ms(clock.now_ms()),
                 (Ok(()), Rights::Unknown) => 0,
-                (Ok(()), _) => (2 * self.settings.round_ms).min(MAX_CHECK_INTERVAL_MS),
+                (Ok(()), _) => self.settings.check_interval_ms(),
             };
             let until_ms = clock.now_ms() + pause_ms;
             sleep(self.settings.tick()).await;
@@ -81,7 +82,7 @@ impl Tier {
         }
     }
 
-    fn set_rights(&self, rights: Rights) {
+    pub(super) fn set_rights(&self, rights: Rights) {
         if std::mem::replace(&mut self.access.lock().rights, rights) == rights {
             return;
         }

@@ -1,5 +1,6 @@
 //! Keeps in the bucket what a restore needs besides the records. A backup is written only if it has changed.
 
+use super::access::Rights;
 use super::coordinators::Cursors;
 use super::{Tier, blocking};
 use crate::network::LogLimit;
@@ -44,6 +45,10 @@ impl Tier {
         let mut due_ms = 0;
         loop {
             tokio::time::sleep(self.settings.tick()).await;
+            if self.rights() == Rights::Unknown {
+                // The bucket may have lost the backups.
+                written = Written::default();
+            }
             // The backups of a cluster that is half restored would replace those from which it is restored.
             let is_restoring = self.broker.metadata.image().restore_stage() == RestoreStage::Running;
             let Some(owner) = self.rights().owner().filter(|_| !is_restoring && clock.now_ms() >= due_ms)

@@ -3,7 +3,8 @@
 //! The owner keeps raising a counter, first in its metadata and then in the bucket. A cluster that finds a higher one
 //! in the bucket has missed a part of that history. It never raises its own again, so no restart can hide this.
 
-use super::Tier;
+use super::access::Rights;
+use super::{MAX_RETRY_PAUSE_MS, Tier};
 use ottla_core::controller::TierCommand;
 use ottla_core::metadata::record::BucketClaim;
 use ottla_tier::TierError;
@@ -26,8 +27,30 @@ const fn author(claim: &BucketClaim) -> Author {
 }
 
 impl Tier {
-    pub(super) async fn age_of(&self, claim: &BucketClaim) -> Result<Age, TierError> {
+    /// Fails for a while after a [rollback](super::rollback) of the bucket.
+    async fn stored_checkpoint(&self, claim: &BucketClaim) -> Result<u64, TierError> {
+        let expected = self.access.lock().checkpoints.expected(claim.token);
         let stored = Subject::checkpoints(&claim.root).latest_sequence(&*self.bucket, author(claim)).await?;
+        let now_ms = self.broker.clock.now_ms();
+        let mut access = self.access.lock();
+        if stored < expected {
+            let wait_ms = 2 * self.settings.check_interval_ms() + MAX_RETRY_PAUSE_MS;
+            access.checkpoints.note_rollback(claim.token, stored, now_ms + wait_ms);
+        } else {
+            access.checkpoints.note(claim.token, stored);
+        }
+        if !access.checkpoints.is_doubted(now_ms) {
+            return Ok(stored);
+        }
+        drop(access);
+        self.set_rights(Rights::Unknown);
+        Err(TierError::unavailable(
+            "the bucket has gone back in time; the leaders will check their objects within three minutes",
+        ))
+    }
+
+    pub(super) async fn age_of(&self, claim: &BucketClaim) -> Result<Age, TierError> {
+        let stored = self.stored_checkpoint(claim).await?;
         if stored <= claim.checkpoint {
             return Ok(Age::Current);
         }
@@ -43,13 +66,14 @@ impl Tier {
     pub(super) async fn raise_checkpoint(&self) -> Result<(), TierError> {
         let Some(claim) = self.broker.metadata.image().valid_bucket_claim().cloned() else { return Ok(()) };
         let subject = Subject::checkpoints(&claim.root);
-        let stored = subject.latest_sequence(&*self.bucket, author(&claim)).await?;
+        let stored = self.stored_checkpoint(&claim).await?;
         if stored > claim.checkpoint {
             return Err(TierError::unavailable("the bucket has a later checkpoint than the metadata"));
         }
         let checkpoint = claim.checkpoint + 1;
         self.submit(TierCommand::Checkpoint { token: claim.token, checkpoint }).await?;
         subject.store(&*self.bucket, author(&claim), checkpoint, &()).await?;
+        self.access.lock().checkpoints.note(claim.token, checkpoint);
         self.delete_outdated(&subject).await
     }
 }

@@ -25,6 +25,7 @@ mod report;
 mod restore;
 mod restore_plan;
 mod resume;
+mod rollback;
 mod stored_loss;
 mod supervisor;
 mod takeover;
@@ -66,6 +67,7 @@ use tokio::task::JoinSet;
 const UPLOADS: usize = 3;
 /// A failure that lasts this long is reported.
 const REPORT_AFTER_MS: u64 = 10_000;
+const MAX_RETRY_PAUSE_MS: u64 = 15_000;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -107,6 +109,11 @@ impl Settings {
         }
     }
 
+    /// The pause between two checks of a bucket that works.
+    fn check_interval_ms(self) -> u64 {
+        (2 * self.round_ms).min(60_000)
+    }
+
     /// The pause of the loops that look for work.
     fn tick(self) -> Duration {
         Duration::from_millis(self.round_ms.min(1_000))
@@ -129,7 +136,9 @@ impl Failure {
 
     /// The pause before the next attempt grows with the time that the failures have lasted.
     fn pause_ms(&self, now_ms: u64) -> u64 {
-        self.0.as_ref().map_or(0, |(since_ms, _)| (now_ms.saturating_sub(*since_ms) / 4).clamp(200, 15_000))
+        self.0
+            .as_ref()
+            .map_or(0, |(since_ms, _)| (now_ms.saturating_sub(*since_ms) / 4).clamp(200, MAX_RETRY_PAUSE_MS))
     }
 }
 
