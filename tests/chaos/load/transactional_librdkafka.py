@@ -92,9 +92,18 @@ class Session(threading.Thread):
             producer.purge()
             consumer.close()
 
-    def _assigned(self, consumer, _):
+    def _assigned(self, consumer, partitions):
         # librdkafka clears the member id and generation of an expelled member, and a commit without them is not fenced.
         self.membership = consumer.consumer_group_metadata()
+        # librdkafka's own lookup falls back on auto.offset.reset if the assignment changes while an open transaction
+        # has offsets of the partition, whatever the broker answers afterwards.
+        positions = consumer.committed(partitions, STALL_TIMEOUT)
+        for position in positions:
+            if position.error:
+                raise KafkaException(position.error)
+            if position.offset < 0:
+                position.offset = OFFSET_BEGINNING
+        consumer.assign(positions)
 
     def _revoked(self, *_):
         self.reads.clear()
