@@ -16,6 +16,10 @@ pub enum Fate {
 /// The fate of a log that begins at `first_offset`. A log that `lacks_room` is on a nearly full volume.
 #[must_use]
 pub fn fate(first_offset: Offset, lacks_room: bool, leader: &LossReport) -> Fate {
+    // The leader reports this while it cannot tell what the bucket has. It may yet find everything.
+    if leader.lost_end_offset == Some(Offset::MAX) {
+        return Fate::Wait;
+    }
     let first_offset = first_offset.max(leader.log_start_offset);
     if leader.lost_end_offset.is_some_and(|lost_end| first_offset < lost_end) {
         return Fate::Keep;
@@ -48,6 +52,12 @@ mod tests {
             assert_eq!([false, true].map(|lacks_room| fate(29, lacks_room, &leader)), [Fate::Keep; 2]);
         }
         assert_eq!(fate(30, false, &LossReport { lost_end_offset: Some(30), ..CONFIRMED }), Fate::Delete);
+    }
+
+    #[test]
+    fn a_log_waits_while_the_whole_bucket_is_in_doubt() {
+        let leader = LossReport { lost_end_offset: Some(Offset::MAX), ..CONFIRMED };
+        assert_eq!([false, true].map(|lacks_room| fate(90, lacks_room, &leader)), [Fate::Wait; 2]);
     }
 
     #[test]
