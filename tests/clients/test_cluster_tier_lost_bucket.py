@@ -7,6 +7,7 @@ import pytest
 from harness import disks
 from harness import partitions as at
 from harness.brokers import Ottla
+from harness.mirror import metric
 from harness.tiers import KEEPING, MARKS, UPLOADING, numbered, wait_for_backups
 from harness.waiting import eventually
 
@@ -40,6 +41,13 @@ def delete_unseen(cluster, bucket, bucket_proxy):
         saved = {name: bucket.read(name) for name in bucket.names()}
         bucket.delete()
     return saved
+
+
+def put_back(bucket, bucket_proxy, saved):
+    with bucket_proxy.failing():
+        bucket.create()
+        for name, content in saved.items():
+            bucket.write(name, content)
 
 
 def assert_kept_beyond_the_local_limit(cluster):
@@ -81,11 +89,34 @@ def test_a_deleted_bucket_can_be_put_back(start_tiered, bucket, proxied, bucket_
     saved = delete_unseen(cluster, bucket, bucket_proxy)
     cluster.wait_problem("the bucket does not exist")
     assert_kept_beyond_the_local_limit(cluster)
-    with bucket_proxy.failing():
-        bucket.create()
-        for name, content in saved.items():
-            bucket.write(name, content)
+    put_back(bucket, bucket_proxy, saved)
     wait_only_in_bucket(cluster)
+
+
+def test_a_log_that_is_moved_while_the_bucket_is_gone_waits_for_it(start_tiered, bucket, proxied, bucket_proxy):
+    cluster = start_uploaded(start_tiered, proxied)
+    log_dir = cluster.brokers[3].partition_dir("t").parent
+    saved = delete_unseen(cluster, bucket, bucket_proxy)
+    cluster.wait_problem("broker 3 has found damage")
+    cluster.move("t", [1, 2])
+    eventually(lambda: "no leader of t-0 has confirmed" in cluster.brokers[3].output(10_000), 60)
+    assert len(list(log_dir.glob("t-0.*-moved"))) == 1
+    put_back(bucket, bucket_proxy, saved)
+    eventually(lambda: not list(log_dir.glob("t-0.*-moved")), 60)
+    assert list(log_dir.glob("*-stray")) == []
+
+
+def test_the_size_in_an_emptied_bucket_follows_the_new_uploads(start_tiered, bucket, proxied, bucket_proxy):
+    cluster = start_uploaded(start_tiered, proxied)
+    for _ in range(10):
+        at.write(cluster, "t", "a")
+        cluster.wait_uploaded("t")
+    delete_unseen(cluster, bucket, bucket_proxy)
+    bucket.create()
+    cluster.wait_problem("the bucket lacks this cluster's objects")
+    cluster.run("cluster take-over --execute --force")
+    at.write(cluster, "t", SENT[:1])
+    eventually(lambda: metric(cluster, "ottla_tier_remote_bytes") == cluster.local_bytes(1, "t"), 60)
 
 
 @pytest.mark.parametrize("status", [403, 503])

@@ -222,6 +222,11 @@ impl RemoteLog {
         self.view.lock().clone()
     }
 
+    /// For a manifest that the leader has just written. After a loss, its number can be lower than that of the view.
+    pub fn replace_view(&self, manifest: Arc<Manifest>) {
+        *self.view.lock() = Some(manifest);
+    }
+
     pub fn set_view(&self, manifest: Arc<Manifest>) {
         let mut view = self.view.lock();
         if view.as_ref().is_none_or(|known| known.number <= manifest.number) {

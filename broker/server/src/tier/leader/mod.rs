@@ -65,7 +65,7 @@ impl Tier {
 
 /// Readers must know the manifest before any replica deletes local records because of it.
 pub(super) fn publish(log: &RemoteLog, manifest: &Arc<Manifest>) -> Result<(), TierError> {
-    log.set_view(manifest.clone());
+    log.replace_view(manifest.clone());
     let mut state = log.lock()?;
     state.log().map_err(TierError::unavailable)?.set_tiered_end_offset(manifest.end_offset);
     let mut status = log.status.lock();
