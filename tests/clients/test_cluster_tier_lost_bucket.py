@@ -3,6 +3,7 @@
 import time
 
 import pytest
+from test_cluster_tier_last_copies import first_local_offsets
 
 from harness import disks
 from harness import partitions as at
@@ -13,10 +14,6 @@ from harness.waiting import eventually
 
 pytestmark = MARKS
 SENT = numbered(0, 4, 500_000)
-
-
-def first_local_offsets(cluster):
-    return [int(broker.segments("t")[0].stem) for broker in cluster.brokers.values()]
 
 
 def start_uploaded(start_tiered, settings, **options):
