@@ -404,6 +404,29 @@ def test_a_follower_that_cannot_catch_up_across_a_loss_sets_its_log_aside(kept, 
     assert read_segments(stray) == kept_bytes
 
 
+def test_a_follower_checks_its_objects_again_after_an_outage(start_tiered, bucket, proxied, bucket_proxy):
+    cluster = start_kept(start_tiered, proxied)
+    folder = cluster.brokers[1].partition_dir("t")
+    kept_bytes = read_segments(folder)
+    leave_behind(cluster, 1)
+    objects = bucket.names("/objects/")
+    bucket.remove(objects[3])
+    cluster.wait_loss_recorded(3, "t", 9)
+    refused = []
+
+    def refuse_oldest(request):
+        if objects[0] in unquote(request.path):
+            refused.append(request.path)
+            return 503
+
+    with bucket_proxy.intercepting(refuse_oldest):
+        cluster.brokers[1].start()
+        # The follower has found the two later objects with its records intact.
+        eventually(lambda: refused, 60)
+        bucket.remove(objects[2])
+        assert wait_set_aside(folder) == kept_bytes
+
+
 def assert_returns_without_stray_log(cluster, number, first_offset):
     follower = cluster.brokers[number]
     follower.start()

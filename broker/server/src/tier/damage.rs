@@ -8,7 +8,7 @@ use super::stored_loss::HANDOVER_MS;
 use super::{Tier, blocking, within_timeout};
 use crate::replicas::read::CachePriority;
 use ottla_tier::TierError;
-use ottla_tier::manifest::Manifest;
+use ottla_tier::manifest::{Entry, Manifest};
 use ottla_types::{Offset, TopicIdPartition};
 use std::sync::Arc;
 
@@ -37,6 +37,12 @@ impl RemoteLog {
 }
 
 impl Tier {
+    /// Downloads `object` past the cache, and fails if it is missing or damaged.
+    pub(super) async fn verify_object(&self, log: &RemoteLog, object: &Entry) -> Result<(), TierError> {
+        let _verifying = self.verifications.acquire().await;
+        log.folder.download(object).finish().await.map(drop)
+    }
+
     /// Reports damage at `offset` of `manifest`, which must be the latest one.
     pub(super) async fn report_damage(
         &self,

@@ -30,24 +30,19 @@ impl Tier {
         blocking(move || stage_stray(&log, local.start).map(Some)).await
     }
 
-    /// Begins with the newest object, because a real loss ends with a lost one.
+    /// Begins with the newest object, because a real loss ends with a lost one. An attempt after a failure begins there
+    /// again, because the bucket may have returned from the failure without that object.
     async fn has_intact_objects(
         &self,
         log: &RemoteLog,
         manifest: &Manifest,
         offsets: Range<Offset>,
     ) -> Result<bool, TierError> {
-        let verified = log.status.lock().verified_offsets.take();
-        let usable = verified.filter(|verified| verified.end >= offsets.end);
-        let mut intact_from = usable.map_or(offsets.end, |verified| verified.start.min(offsets.end));
+        let mut intact_from = offsets.end;
         while offsets.start < intact_from {
-            match self.verify_object_at(log, manifest, intact_from - 1).await {
-                Ok(Some(base_offset)) => intact_from = base_offset,
-                Ok(None) => return Ok(false),
-                Err(error) => {
-                    log.status.lock().verified_offsets = Some(intact_from..offsets.end);
-                    return Err(error);
-                }
+            match self.verify_object_at(log, manifest, intact_from - 1).await? {
+                Some(base_offset) => intact_from = base_offset,
+                None => return Ok(false),
             }
         }
         Ok(true)
@@ -62,8 +57,7 @@ impl Tier {
     ) -> Result<Option<Offset>, TierError> {
         let verify = async {
             let Some(object) = self.pages(log).object_at(manifest, offset).await? else { return Ok(None) };
-            let _verifying = self.verifications.acquire().await;
-            log.folder.download(&object).finish().await?;
+            self.verify_object(log, &object).await?;
             Ok(Some(object.base_offset))
         };
         match verify.await {

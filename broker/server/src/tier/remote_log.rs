@@ -17,7 +17,6 @@ use ottla_types::tier::TieredPartition;
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 
 #[derive(Debug)]
@@ -66,8 +65,6 @@ pub(super) struct Status {
     pub has_recalled_loss: bool,
     /// Until this time, the leader's reports may precede the suspicion that this follower has handed to it.
     pub handed_over_until_ms: u64,
-    /// The offsets whose objects a follower had found intact when the preparation of its restart failed.
-    pub verified_offsets: Option<Range<Offset>>,
     /// The damage that the last garbage collection has found.
     pub missing: Option<TierError>,
     pub audit: Option<DueAudit>,

@@ -100,13 +100,12 @@ impl Leader<'_> {
 
     /// Downloads `object`, and shows any damage in the health check.
     pub(super) async fn is_damaged(&self, object: &Entry) -> Result<bool, TierError> {
-        let _verifying = self.tier.verifications.acquire().await;
-        match self.log.folder.download(object).finish().await {
+        match self.tier.verify_object(self.log, object).await {
             Err(damage @ TierError::Damaged(_)) => {
                 self.log.note_damage(object.base_offset.max(self.manifest()?.start_offset), &damage);
                 Ok(true)
             }
-            verified => verified.map(|_| false),
+            verified => verified.map(|()| false),
         }
     }
 
