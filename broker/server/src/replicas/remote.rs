@@ -23,8 +23,6 @@ pub struct TierState {
     /// With both of these, a new follower leaves out all that is uploaded, and not only what this leader has deleted.
     pub relies_on_bucket: bool,
     pub has_working_bucket: bool,
-    /// The broker's last check of the bucket has passed. Only such a check tells an outage from a loss of everything.
-    pub reaches_bucket: bool,
     /// Another cluster may delete records from the bucket, of which this one learns only by asking.
     pub only_reads_bucket: bool,
     /// Uploads are behind and the volume is filling up, so a mirror must wait.
@@ -129,7 +127,10 @@ impl TierState {
 
     pub(super) fn describe(&self, tier_id: u64, offset: Offset) -> Tiered {
         let confirmed_epoch = self.word.confirmed_epoch();
-        Tiered { tier_id, offset, lost_end_offset: self.lost_end_offset, confirmed_epoch: confirmed_epoch.0 }
+        // A follower that has started during an outage takes 0 for a sign that the cluster owns the bucket.
+        let lost_end_offset =
+            self.lost_end_offset.filter(|lost_end| *lost_end > 0 || !self.only_reads_bucket);
+        Tiered { tier_id, offset, lost_end_offset, confirmed_epoch: confirmed_epoch.0 }
     }
 
     /// The offset at which a follower must restart its log instead of fetching.
@@ -164,12 +165,9 @@ fn has_records_below(log: &Log, offset: Offset) -> bool {
 }
 
 impl ReplicaState {
-    /// How far [`TierState::lost_end_offset`] can be trusted, if the broker has current metadata.
+    /// How far [`TierState::lost_end_offset`] can be trusted, if the broker has current metadata and its bucket.
     pub fn assurance(&self, now_ms: u64) -> Assurance {
-        match self.tier.word.assurance(self.leader_epoch(), now_ms) {
-            Assurance::Confirmed if !self.tier.reaches_bucket => Assurance::Overdue,
-            assurance => assurance,
-        }
+        self.tier.word.assurance(self.leader_epoch(), now_ms)
     }
 
     /// `log` must be this replica's. Returns `None` unless the replica is tiered.

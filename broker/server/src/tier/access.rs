@@ -1,6 +1,7 @@
 //! Finds out what this broker may do in the bucket; see [`ottla_tier::owner`].
 
 use super::checkpoints::Age;
+use super::last_check::LastCheck;
 use super::rollback::Sightings;
 use super::{Failure, Tier};
 use crate::network::LogLimit;
@@ -10,13 +11,17 @@ use ottla_core::metadata::Image;
 use ottla_core::metadata::record::BucketClaim;
 use ottla_tier::owner::{self, Standing};
 use ottla_tier::{Bucket, TierError, probe};
+use ottla_types::tier::Assurance;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::sleep;
 
 const IS_A_COPY: &str = "the cluster was restored or recovered, and its original may still be running";
 const IS_OUTDATED: &str =
     "the cluster was started from old snapshots of its volumes, or a copy of it is running";
 const IS_SUPERSEDED: &str = "another cluster owns its folder in the bucket";
+/// The pause of a request that waits for a check.
+const POLL_PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Rights {
@@ -36,8 +41,10 @@ impl Rights {
 
 #[derive(Debug, Default)]
 pub(super) struct Access {
-    /// An outage does not change this, but a bucket that is gone, emptied or rolled back does.
-    pub rights: Rights,
+    /// An outage does not change this, but a bucket that is gone, emptied or rolled back does. It is thus `None` at a
+    /// broker that has started during an outage.
+    rights: Option<Rights>,
+    last_check: LastCheck,
     pub failure: Failure,
     pub checkpoints: Sightings,
     is_probed: bool,
@@ -45,7 +52,37 @@ pub(super) struct Access {
 
 impl Tier {
     pub(super) fn rights(&self) -> Rights {
-        self.access.lock().rights
+        self.access.lock().rights.unwrap_or_default()
+    }
+
+    /// True if local records may be deleted once their leader has uploaded them. Until the bucket has answered, the
+    /// metadata says whether the cluster owns it.
+    pub(super) fn may_rely_on_bucket(&self) -> bool {
+        let rights = self.access.lock().rights;
+        match rights {
+            Some(rights) => rights.owner().is_some(),
+            None => self.broker.metadata.image().valid_bucket_claim().is_some_and(|claim| claim.is_confirmed),
+        }
+    }
+
+    /// How far a deletion that became due at `due_ms` can trust the bucket as a whole. This may ask for a check.
+    pub(super) fn bucket_assurance(&self, due_ms: u64) -> Assurance {
+        // A check changes the rights before it records its outcome, so they are read afterwards.
+        let assurance = self.consult_last_check(due_ms);
+        if self.may_rely_on_bucket() { assurance } else { Assurance::Pending }
+    }
+
+    /// Like [`Self::bucket_assurance`], but waits until the check has ended or is overdue.
+    pub(super) async fn await_bucket_assurance(&self) -> Assurance {
+        let due_ms = self.broker.clock.now_ms();
+        while self.consult_last_check(due_ms) == Assurance::Pending {
+            sleep(POLL_PAUSE).await;
+        }
+        self.bucket_assurance(due_ms)
+    }
+
+    fn consult_last_check(&self, due_ms: u64) -> Assurance {
+        self.access.lock().last_check.consult(due_ms, self.broker.clock.now_ms())
     }
 
     pub(super) async fn watch_access(self: Arc<Self>) {
@@ -68,7 +105,7 @@ impl Tier {
             {
                 tracing::error!(%error, suppressed, "cannot use the bucket; records stay on the disks until it works");
             }
-            self.access.lock().failure.record(clock.now_ms(), &checked);
+            self.record_check(&checked);
             let pause_ms = match (checked, self.rights()) {
                 (Err(_), _) => self.access.lock().failure.pause_ms(clock.now_ms()),
                 (Ok(()), Rights::Unknown) => 0,
@@ -76,14 +113,27 @@ impl Tier {
             };
             let until_ms = clock.now_ms() + pause_ms;
             sleep(self.settings.tick()).await;
-            while clock.now_ms() < until_ms && self.broker.metadata.image().bucket_claim() == claim.as_ref() {
+            while clock.now_ms() < until_ms
+                && self.broker.metadata.image().bucket_claim() == claim.as_ref()
+                && !self.access.lock().last_check.is_wanted()
+            {
                 sleep(self.settings.tick()).await;
             }
         }
     }
 
+    fn record_check(&self, checked: &Result<(), TierError>) {
+        let now_ms = self.broker.clock.now_ms();
+        let mut access = self.access.lock();
+        if access.last_check.is_wanted() {
+            self.has_work.notify_one();
+        }
+        access.last_check.record(now_ms, checked.is_ok());
+        access.failure.record(now_ms, checked);
+    }
+
     pub(super) fn set_rights(&self, rights: Rights) {
-        if std::mem::replace(&mut self.access.lock().rights, rights) == rights {
+        if self.access.lock().rights.replace(rights) == Some(rights) {
             return;
         }
         match rights {

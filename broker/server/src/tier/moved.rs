@@ -9,7 +9,7 @@ use ottla_core::metadata::Image;
 use ottla_storage::{MovedLog, MovedRecords};
 use ottla_tier::TierError;
 use ottla_tier::moved::{Fate, fate};
-use ottla_types::tier::LossReport;
+use ottla_types::tier::{Assurance, LossReport};
 use ottla_types::{BrokerId, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -100,13 +100,14 @@ impl Tier {
 
     /// Leaves out the partitions that this broker does not lead, or whose disk hangs or has failed.
     pub async fn describe_losses(&self, topic: &str) -> Result<Vec<LossReport>, TierError> {
+        let of_bucket = self.await_bucket_assurance().await;
         if !self.has_current_metadata() {
             return Err(TierError::unavailable("the broker may have missed an election"));
         }
         let Some(topic) = self.broker.replicas.topic(topic) else { return Ok(Vec::new()) };
         let now_ms = self.broker.clock.now_ms();
-        blocking(move || Ok(topic.partitions().iter().filter_map(|it| report_loss(it, now_ms)).collect()))
-            .await
+        let report = move |replica: &Arc<Partition>| report_loss(replica, of_bucket, now_ms);
+        blocking(move || Ok(topic.partitions().iter().filter_map(report).collect())).await
     }
 }
 
@@ -129,7 +130,7 @@ fn step_by_metadata(image: &Image, partition: i32, records: MovedRecords) -> Ste
     Step::Ask { leader: state.leader, topic: topic.name.clone(), records }
 }
 
-fn report_loss(replica: &Partition, now_ms: u64) -> Option<LossReport> {
+fn report_loss(replica: &Partition, of_bucket: Assurance, now_ms: u64) -> Option<LossReport> {
     let state = replica.lock_unless_hung().filter(|state| state.leader().is_ok())?;
     let log = state.log().ok()?;
     Some(LossReport {
@@ -137,6 +138,6 @@ fn report_loss(replica: &Partition, now_ms: u64) -> Option<LossReport> {
         log_start_offset: log.log_start_offset(),
         local_start_offset: log.local_start_offset(),
         lost_end_offset: state.tier.lost_end_offset,
-        assurance: state.assurance(now_ms),
+        assurance: state.assurance(now_ms).min(of_bucket),
     })
 }

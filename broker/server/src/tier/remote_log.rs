@@ -53,6 +53,8 @@ pub(super) struct Status {
     pub is_in_doubt: bool,
     pub next_round_ms: u64,
     pub next_offload_ms: u64,
+    /// Since this time, a local deletion has waited for a [check](super::last_check) of the bucket.
+    pub awaits_check_since_ms: Option<u64>,
     pub retry_ms: u64,
     pub failure: Failure,
     /// Describes a transaction that keeps records from being uploaded.

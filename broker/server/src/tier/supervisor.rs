@@ -12,8 +12,8 @@ use crate::replicas::{Partition, lock_log};
 use ottla_core::memory::Use;
 use ottla_core::metadata::record::RestoreStage;
 use ottla_runtime::pooled;
+use ottla_storage::Log;
 use ottla_storage::names::TIER_CACHE_DIR;
-use ottla_storage::{LocalRetention, Log, cache_only};
 use ottla_tier::TierError;
 use ottla_tier::manifest::Entry;
 use ottla_types::{Offset, TopicIdPartition, broker_key};
@@ -212,20 +212,19 @@ impl Tier {
             state.tier.word.await_manifest(log.stamp.leader_epoch, None, now_ms);
         }
         state.tier.word.note_time(now_ms);
-        let has_lost_records = state.tier.has_lost_records(&local);
-        volume.count_log(grown_bytes, if has_lost_records { 0 } else { local.uploaded_segment_bytes() });
+        let may_offload = state.tier.may_offload(&local);
+        volume.count_log(grown_bytes, if may_offload { local.uploaded_segment_bytes() } else { 0 });
         let stable_offset = local.last_stable_offset(state.high_watermark());
         let ready_bytes = pending_bytes.saturating_sub(local.estimated_bytes_from(stable_offset));
         if has_current_metadata {
             state.tier.hold.expire(now_ms);
         }
-        state.tier.reaches_bucket = is_reachable;
         state.tier.has_working_bucket = is_reachable && status.failure.0.is_none();
         state.tier.only_reads_bucket = matches!(rights, Rights::ReadOnly(_));
         state.tier.is_backlogged =
             volume.is_tight() && settings.uploads && ready_bytes > self.settings.object_bytes;
         status.led = self.describe_led(replica, state, &local, &mut status, remote_bytes);
-        let kept_offset = has_lost_records.then(|| local.local_start_offset());
+        let kept_offset = state.tier.has_lost_records(&local).then(|| local.local_start_offset());
         let has_heard_of_loss =
             !state.tier.only_reads_bucket && state.tier.known_loss_end(&local) > local.log_start_offset();
         status.kept = status.explain_keeping(kept_offset, has_heard_of_loss).map(TierError::Damaged);
@@ -258,11 +257,11 @@ impl Tier {
             (has_suspicion || is_round && status.unreadable.is_some()).then_some(Task::CheckDamage)
         };
         let task = task.filter(|_| now_ms >= status.retry_ms && rights != Rights::Unknown);
-        let offloads = rights.owner().is_some() && (now_ms >= status.next_offload_ms || volume.is_tight());
+        let is_offload_due = now_ms >= status.next_offload_ms || volume.is_tight();
         drop(status);
         drop(local);
         drop(guard);
-        if offloads {
+        if is_offload_due && self.may_rely_on_bucket() {
             self.offload(&log, settings.local_retention, volume);
         }
         Some(Job { log, task: task?, is_round })
@@ -274,52 +273,5 @@ impl Tier {
         // A follower may have left the ISR with a full disk, which only the upload of all its records can free.
         let frees_follower = status.shrank_at.is_some_and(|offset| local.tiered_end_offset() < offset);
         local.awaits_upload() || frees_follower || waited_ms >= self.settings.upload_interval_ms
-    }
-
-    fn offload(&self, log: &RemoteLog, mut retention: LocalRetention, volume: &Volume) {
-        static LIMIT: LogLimit = LogLimit::new();
-        let now = self.broker.clock.now();
-        if let Some(spared_bytes) = volume.spared_bytes(self.settings.object_bytes) {
-            let Ok(is_full) = log.with_log(|_, local| local.log_dir().is_full()) else { return };
-            retention.max_bytes =
-                Some(if is_full { 0 } else { retention.max_bytes.unwrap_or(u64::MAX).min(spared_bytes) });
-        }
-        // The deletion meets an error of the log again. It goes on without the sync, because it may free a full disk.
-        let prepare = || log.with_log(|_, local| local.prepare_offload(retention, now.wall_ms));
-        let prepared = cache_only::retry(prepare).ok().and_then(Result::ok);
-        let end_offset = prepared.as_ref().map_or(Offset::MAX, |prepared| prepared.end_offset);
-        if let Some(snapshot) = prepared.and_then(|prepared| prepared.snapshot)
-            && let Err(error) = snapshot.sync()
-            && let Some(suppressed) = LIMIT.pass()
-        {
-            tracing::warn!(replica = %log.replica, %error, suppressed, "cannot sync a producer snapshot");
-        }
-        let has_current_metadata = self.has_current_metadata();
-        let (offloaded, local_bytes) = {
-            // The hold is checked under the lock of the deletion, so that no comparison can come between them.
-            let Ok(mut state) = log.lock() else { return };
-            if volume.is_tight() && !state.tier.hold.ask_for_room() {
-                return;
-            }
-            let assurance = state.assurance(self.broker.clock.now_ms());
-            let is_informed = has_current_metadata && assurance.allows_deletion(volume.is_tight());
-            let Ok(mut local) = state.log() else { return };
-            let may_offload = is_informed && state.tier.may_offload(&local);
-            let end_offset = if may_offload { end_offset } else { 0 };
-            (local.offload(retention, end_offset, now.wall_ms), local.size_bytes())
-        };
-        if let Err(error) = offloaded
-            && let Some(suppressed) = LIMIT.pass()
-        {
-            tracing::warn!(replica = %log.replica, %error, suppressed, "local retention failed");
-        }
-        if volume.is_tight()
-            && let Ok(remove) = log.with_log(|_, local| local.hasten_deletions())
-        {
-            remove();
-        }
-        let mut status = log.status.lock();
-        status.local_bytes = Some(local_bytes);
-        status.next_offload_ms = now.now_ms + self.settings.round_ms;
     }
 }
