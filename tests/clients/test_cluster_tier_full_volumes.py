@@ -14,7 +14,7 @@ from harness.waiting import eventually
 
 pytestmark = [*MARKS, pytest.mark.root]
 SENT = numbered(0, 4, 500_000)
-# A broker then checks the bucket only once a minute, unless it is about to delete records.
+# A broker then checks the bucket only once a minute, unless its volume is nearly full.
 RARE_ROUNDS = pytest.mark.parametrize("round_ms", [3_600_000])
 
 
@@ -127,26 +127,21 @@ def test_a_start_during_an_outage_does_not_hide_that_the_bucket_was_lost(cluster
 
 
 @RARE_ROUNDS
-def test_a_nearly_full_volume_does_not_wait_for_the_next_periodic_check(cluster, volume):
-    disks.leave_free(volume, 22)
-    eventually(lambda: first_local_offset(cluster) == len(SENT), 30)
+def test_a_nearly_full_volume_does_not_wait_for_the_next_periodic_check(cluster, volume, bucket_proxy):
+    with bucket_proxy.failing():
+        disks.leave_free(volume, 22)
+        eventually(lambda: first_local_offset(cluster) == len(SENT), 30)
 
 
 def test_a_nearly_full_volume_does_not_wait_for_a_check_that_hangs(cluster, volume, bucket_proxy):
     with bucket_proxy.holding():
-        outlast_the_last_check()
         disks.leave_free(volume, 22)
         eventually(lambda: first_local_offset(cluster) == len(SENT), 60)
-
-
-def outlast_the_last_check():
-    time.sleep(3)
 
 
 def delete_between_checks(bucket):
     wait_for_backups(bucket.names)
     bucket.delete()
-    outlast_the_last_check()
 
 
 @RARE_ROUNDS
@@ -158,7 +153,7 @@ def test_a_broker_checks_the_bucket_before_it_makes_room(cluster, volume, bucket
 
 
 @RARE_ROUNDS
-def test_a_leader_checks_the_bucket_before_it_lets_a_moved_log_go(cluster, volume, bucket):
+def test_a_broker_checks_the_bucket_before_it_deletes_a_moved_log(cluster, volume, bucket):
     log_dir = cluster.brokers[2].partition_dir("t").parent
     elect_and_wait_for_round(cluster, 3, bucket.names)
     delete_between_checks(bucket)
@@ -167,5 +162,5 @@ def test_a_leader_checks_the_bucket_before_it_lets_a_moved_log_go(cluster, volum
     disks.leave_free(volume, 22)
     # In an outage, the volume would wait for ten seconds, and ask again within four.
     time.sleep(16)
-    assert "no leader of t-0 has confirmed" in cluster.brokers[2].output(10_000)
+    assert "cannot be deleted yet" in cluster.brokers[2].output(10_000)
     assert len(list(log_dir.glob("t-0.*-moved"))) == 1

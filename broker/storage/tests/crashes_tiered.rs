@@ -112,7 +112,7 @@ fn a_producer_is_remembered_after_its_records_have_left_the_disk() {
         log.roll(NOW).ok()?;
         log.attach_tier(TIER_ID, 0).ok()?;
         log.set_tiered_end_offset(81);
-        let prepared = log.prepare_offload(KEEP_NOTHING, NOW).ok()?;
+        let prepared = log.prepare_offload(KEEP_NOTHING, u64::MAX, NOW).ok()?;
         prepared.snapshot?.sync().ok()?;
         log.offload(KEEP_NOTHING, prepared.end_offset, NOW).ok()
     };
@@ -130,11 +130,31 @@ fn an_upload_after_the_preparation_frees_no_further_segment() {
     log.roll(NOW).unwrap();
     log.attach_tier(TIER_ID, 0).unwrap();
     log.set_tiered_end_offset(50);
-    let prepared = log.prepare_offload(KEEP_NOTHING, NOW).unwrap();
+    let prepared = log.prepare_offload(KEEP_NOTHING, u64::MAX, NOW).unwrap();
     assert!((1..=50).contains(&prepared.end_offset), "{prepared:?}");
     log.set_tiered_end_offset(80);
     log.offload(KEEP_NOTHING, prepared.end_offset, NOW).unwrap();
     assert_eq!(log.local_start_offset(), prepared.end_offset);
+}
+
+#[test]
+fn a_deletion_in_steps_takes_at_least_one_segment_each_time() {
+    let (_machine, workload) = filled(0, false);
+    let handle = workload.log().unwrap();
+    let mut log = handle.lock();
+    log.roll(NOW).unwrap();
+    log.attach_tier(TIER_ID, 0).unwrap();
+    log.set_tiered_end_offset(80);
+    let half_bytes = log.size_bytes() / 2;
+    let half_end = log.prepare_offload(KEEP_NOTHING, half_bytes, NOW).unwrap().end_offset;
+    let mut ends = Vec::new();
+    while log.size_bytes() > half_bytes {
+        let end_offset = log.prepare_offload(KEEP_NOTHING, 1, NOW).unwrap().end_offset;
+        assert!(end_offset > log.local_start_offset());
+        log.offload(KEEP_NOTHING, end_offset, NOW).unwrap();
+        ends.push(log.local_start_offset());
+    }
+    assert!(ends.len() > 1 && ends.last() == Some(&half_end), "{ends:?} and {half_end}");
 }
 
 #[test]

@@ -17,6 +17,7 @@ pub mod moved;
 pub mod names;
 pub mod object;
 pub mod owner;
+pub mod presence;
 pub mod probe;
 pub mod reconcile;
 pub mod store;

@@ -243,13 +243,13 @@ pub struct LossReport {
     pub assurance: Assurance,
 }
 
-/// How far the last report of the bucket's losses can be trusted. The variants are in rising order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// How far the last report of the bucket's losses can be trusted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Assurance {
-    /// The present leader is silent or is about to read the manifest, or a check of the bucket is due.
+    /// The present leader is silent, or is about to read the manifest.
     Pending,
-    /// The bucket cannot be reached, or the present leader has long failed to read the manifest. No later loss is known.
+    /// The present leader has long failed to read the manifest. No later loss is known.
     Overdue,
     /// The present leader has read the manifest.
     Confirmed,

@@ -165,7 +165,7 @@ fn has_records_below(log: &Log, offset: Offset) -> bool {
 }
 
 impl ReplicaState {
-    /// How far [`TierState::lost_end_offset`] can be trusted, if the broker has current metadata and its bucket.
+    /// How far [`TierState::lost_end_offset`] can be trusted, if the broker has current metadata.
     pub fn assurance(&self, now_ms: u64) -> Assurance {
         self.tier.word.assurance(self.leader_epoch(), now_ms)
     }

@@ -1,7 +1,6 @@
 //! Finds out what this broker may do in the bucket; see [`ottla_tier::owner`].
 
 use super::checkpoints::Age;
-use super::last_check::LastCheck;
 use super::rollback::Sightings;
 use super::{Failure, Tier};
 use crate::network::LogLimit;
@@ -11,17 +10,15 @@ use ottla_core::metadata::Image;
 use ottla_core::metadata::record::BucketClaim;
 use ottla_tier::owner::{self, Standing};
 use ottla_tier::{Bucket, TierError, probe};
-use ottla_types::tier::Assurance;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::time::sleep;
 
 const IS_A_COPY: &str = "the cluster was restored or recovered, and its original may still be running";
 const IS_OUTDATED: &str =
     "the cluster was started from old snapshots of its volumes, or a copy of it is running";
 const IS_SUPERSEDED: &str = "another cluster owns its folder in the bucket";
-/// The pause of a request that waits for a check.
-const POLL_PAUSE: Duration = Duration::from_millis(50);
+/// For a nearly full volume, a check that has not ended within this time counts as an outage.
+const OVERDUE_AFTER_MS: u64 = 10_000;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Rights {
@@ -44,7 +41,8 @@ pub(super) struct Access {
     /// An outage does not change this, but a bucket that is gone, emptied or rolled back does. It is thus `None` at a
     /// broker that has started during an outage.
     rights: Option<Rights>,
-    last_check: LastCheck,
+    /// Since this time, a nearly full volume has waited for the end of a check.
+    awaited_since_ms: Option<u64>,
     pub failure: Failure,
     pub checkpoints: Sightings,
     is_probed: bool,
@@ -65,24 +63,23 @@ impl Tier {
         }
     }
 
-    /// How far a deletion that became due at `due_ms` can trust the bucket as a whole. This may ask for a check.
-    pub(super) fn bucket_assurance(&self, due_ms: u64) -> Assurance {
-        // A check changes the rights before it records its outcome, so they are read afterwards.
-        let assurance = self.consult_last_check(due_ms);
-        if self.may_rely_on_bucket() { assurance } else { Assurance::Pending }
+    /// True if the bucket answers, and is known to be that of this cluster.
+    pub(super) fn has_passed_check(&self) -> bool {
+        !self.has_failed_check() && self.rights() != Rights::Unknown
     }
 
-    /// Like [`Self::bucket_assurance`], but waits until the check has ended or is overdue.
-    pub(super) async fn await_bucket_assurance(&self) -> Assurance {
-        let due_ms = self.broker.clock.now_ms();
-        while self.consult_last_check(due_ms) == Assurance::Pending {
-            sleep(POLL_PAUSE).await;
-        }
-        self.bucket_assurance(due_ms)
+    pub(super) fn has_failed_check(&self) -> bool {
+        self.access.lock().failure.0.is_some()
     }
 
-    fn consult_last_check(&self, due_ms: u64) -> Assurance {
-        self.access.lock().last_check.consult(due_ms, self.broker.clock.now_ms())
+    /// True during an outage, in which a nearly full volume cannot wait for a confirmation. Only a check tells an outage
+    /// from a loss of everything, so this also asks for one.
+    pub(super) fn may_delete_unconfirmed(&self) -> bool {
+        let now_ms = self.broker.clock.now_ms();
+        let awaited_since_ms = *self.access.lock().awaited_since_ms.get_or_insert(now_ms);
+        let is_outage = self.has_failed_check() || now_ms >= awaited_since_ms + OVERDUE_AFTER_MS;
+        // A check changes the rights before it records its failure, so they are read afterwards.
+        is_outage && self.may_rely_on_bucket()
     }
 
     pub(super) async fn watch_access(self: Arc<Self>) {
@@ -115,7 +112,7 @@ impl Tier {
             sleep(self.settings.tick()).await;
             while clock.now_ms() < until_ms
                 && self.broker.metadata.image().bucket_claim() == claim.as_ref()
-                && !self.access.lock().last_check.is_wanted()
+                && self.access.lock().awaited_since_ms.is_none()
             {
                 sleep(self.settings.tick()).await;
             }
@@ -123,13 +120,9 @@ impl Tier {
     }
 
     fn record_check(&self, checked: &Result<(), TierError>) {
-        let now_ms = self.broker.clock.now_ms();
         let mut access = self.access.lock();
-        if access.last_check.is_wanted() {
-            self.has_work.notify_one();
-        }
-        access.last_check.record(now_ms, checked.is_ok());
-        access.failure.record(now_ms, checked);
+        access.awaited_since_ms = None;
+        access.failure.record(self.broker.clock.now_ms(), checked);
     }
 
     pub(super) fn set_rights(&self, rights: Rights) {

@@ -139,7 +139,7 @@ impl Tier {
                 Ok(()) | Err(TierError::Fenced) => {}
                 Err(error) => result = Err(TierError::Unavailable(format!("{replica}: {error}"))),
             }
-            if result.is_err() && self.access.lock().failure.0.is_some() {
+            if result.is_err() && self.has_failed_check() {
                 break;
             }
         }

@@ -77,7 +77,7 @@ impl Tier {
     }
 
     /// Has the leader check the object that ends with `last_offset`, unless its damage is known.
-    fn suspect(&self, log: &RemoteLog, last_offset: Offset) -> Result<(), TierError> {
+    pub(super) fn suspect(&self, log: &RemoteLog, last_offset: Offset) -> Result<(), TierError> {
         // A cluster that only reads its bucket can neither record nor repair a loss.
         if self.rights().owner().is_none() {
             return Ok(());

@@ -1,7 +1,8 @@
 //! Sets a follower's log aside before the follower restarts it, unless the bucket has all of its records.
 //!
 //! The end of a loss does not show that. The loss may have been repaired while the follower was away, and during an
-//! audit it covers intact objects too. The follower therefore downloads the objects in question.
+//! audit it covers intact objects too. The follower therefore downloads the objects in question. Of the objects with
+//! its later records, it only confirms that they exist.
 
 use super::remote_log::RemoteLog;
 use super::{Tier, blocking};
@@ -13,7 +14,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 impl Tier {
-    /// Copies the log if it has a record within `doubtful` that the bucket lacks.
+    /// Copies the log if the bucket lacks one of its records. `doubtful` reaches from the log start offset to the end
+    /// of the reported loss.
     pub(super) async fn stage_last_copies(
         &self,
         log: &Arc<RemoteLog>,
@@ -23,7 +25,9 @@ impl Tier {
         let local = log.with_log(|_, local| local.local_start_offset()..local.log_end_offset())?;
         let start_offset = local.start.max(doubtful.start);
         let end_offset = local.end.min(doubtful.end);
-        if self.has_intact_objects(log, manifest, start_offset..end_offset).await? {
+        let is_in_bucket = self.has_intact_objects(log, manifest, start_offset..end_offset).await?
+            && self.find_missing(log, start_offset.max(end_offset)..local.end).await?.is_none();
+        if is_in_bucket {
             return Ok(None);
         }
         let log = log.clone();

@@ -11,7 +11,6 @@ mod coordinators;
 mod damage;
 mod describe;
 mod fork;
-mod last_check;
 mod last_copies;
 mod leader;
 mod log_start;

@@ -5,13 +5,17 @@ use super::{Failure, Tier, blocking, within_timeout};
 use crate::network::LogLimit;
 use crate::replicas::Partition;
 use futures::future;
+use ottla_client::Admin;
 use ottla_core::metadata::Image;
 use ottla_storage::{MovedLog, MovedRecords};
-use ottla_tier::TierError;
+use ottla_tier::manifest::Pages;
 use ottla_tier::moved::{Fate, fate};
-use ottla_types::tier::{Assurance, LossReport};
-use ottla_types::{BrokerId, TopicIdPartition};
+use ottla_tier::names::Folder;
+use ottla_tier::{TierError, presence};
+use ottla_types::tier::LossReport;
+use ottla_types::{BrokerId, Offset, TopicIdPartition};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -78,12 +82,39 @@ impl Tier {
             let reports = within_timeout(admin.bucket_losses(leader.0, &topic)).await?;
             for (log, records) in logs {
                 let lacks_room = self.tight_dirs.lock().iter().any(|dir| dir == log.log_dir());
-                let report = reports.iter().find(|report| report.partition == log.partition.partition);
+                let id = TopicIdPartition { topic_id: records.topic_id, partition: log.partition.partition };
+                let report = reports.iter().find(|report| report.partition == id.partition);
                 let fate = report.map_or(Fate::Wait, |report| fate(records.first_offset, lacks_room, report));
-                outcome = outcome.and(self.apply_fate(log, fate).await);
+                let fate = match fate {
+                    Fate::Confirm(_) if lacks_room && self.may_delete_unconfirmed() => Ok(Fate::Delete),
+                    Fate::Confirm(offsets) => self.confirm_moved(&admin, leader, id, offsets).await,
+                    settled => Ok(settled),
+                };
+                outcome = outcome.and(async { self.apply_fate(log, fate?).await }.await);
             }
         }
         outcome
+    }
+
+    /// If an object is missing, the leader's next report shows whether that leader could repair it.
+    async fn confirm_moved(
+        &self,
+        admin: &Admin,
+        leader: BrokerId,
+        id: TopicIdPartition,
+        offsets: Range<Offset>,
+    ) -> Result<Fate, TierError> {
+        let image = self.broker.metadata.image();
+        // A request that hangs would delay the other logs. In a wrong bucket, every object would seem to be missing.
+        let Some(tier_id) = image.tier_id(id.topic_id).filter(|_| self.has_passed_check()) else {
+            return Ok(Fate::Wait);
+        };
+        let folder = Folder::new(self.bucket.clone(), image.bucket_root(), id, tier_id);
+        drop(image);
+        let pages = Pages { folder: &folder, cache: &self.page_cache };
+        let Some(missing) = presence::find_missing(pages, offsets).await? else { return Ok(Fate::Delete) };
+        within_timeout(admin.report_bucket_damage(leader.0, id, missing.last_offset)).await?;
+        Err(missing.damage)
     }
 
     async fn apply_fate(&self, log: MovedLog, fate: Fate) -> Result<(), TierError> {
@@ -91,7 +122,7 @@ impl Tier {
         match fate {
             Fate::Delete => blocking(move || dirs.delete_moved(&log).map_err(TierError::unavailable)).await,
             Fate::Keep => blocking(move || dirs.keep_moved(&log).map_err(TierError::unavailable)).await,
-            Fate::Wait => Err(TierError::Unavailable(format!(
+            Fate::Confirm(_) | Fate::Wait => Err(TierError::Unavailable(format!(
                 "no leader of {} has confirmed that the bucket has its records",
                 log.partition
             ))),
@@ -100,14 +131,13 @@ impl Tier {
 
     /// Leaves out the partitions that this broker does not lead, or whose disk hangs or has failed.
     pub async fn describe_losses(&self, topic: &str) -> Result<Vec<LossReport>, TierError> {
-        let of_bucket = self.await_bucket_assurance().await;
         if !self.has_current_metadata() {
             return Err(TierError::unavailable("the broker may have missed an election"));
         }
         let Some(topic) = self.broker.replicas.topic(topic) else { return Ok(Vec::new()) };
         let now_ms = self.broker.clock.now_ms();
-        let report = move |replica: &Arc<Partition>| report_loss(replica, of_bucket, now_ms);
-        blocking(move || Ok(topic.partitions().iter().filter_map(report).collect())).await
+        blocking(move || Ok(topic.partitions().iter().filter_map(|it| report_loss(it, now_ms)).collect()))
+            .await
     }
 }
 
@@ -130,7 +160,7 @@ fn step_by_metadata(image: &Image, partition: i32, records: MovedRecords) -> Ste
     Step::Ask { leader: state.leader, topic: topic.name.clone(), records }
 }
 
-fn report_loss(replica: &Partition, of_bucket: Assurance, now_ms: u64) -> Option<LossReport> {
+fn report_loss(replica: &Partition, now_ms: u64) -> Option<LossReport> {
     let state = replica.lock_unless_hung().filter(|state| state.leader().is_ok())?;
     let log = state.log().ok()?;
     Some(LossReport {
@@ -138,6 +168,6 @@ fn report_loss(replica: &Partition, of_bucket: Assurance, now_ms: u64) -> Option
         log_start_offset: log.log_start_offset(),
         local_start_offset: log.local_start_offset(),
         lost_end_offset: state.tier.lost_end_offset,
-        assurance: state.assurance(now_ms).min(of_bucket),
+        assurance: state.assurance(now_ms),
     })
 }

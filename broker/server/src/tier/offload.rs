@@ -1,28 +1,51 @@
-//! Applies local retention to one replica, if nothing suggests that the bucket lacks its records.
+//! Applies local retention to one replica.
+//!
+//! A deletion takes two visits of the supervisor. Between them, a job [confirms](ottla_tier::presence) that the bucket
+//! still has the records. Only a nearly full volume does without that, and only during an outage.
 
-use super::Tier;
 use super::remote_log::RemoteLog;
 use super::volumes::Volume;
+use super::{Failure, Tier};
 use crate::network::LogLimit;
+use ottla_core::fail_point;
 use ottla_storage::{LocalRetention, cache_only};
+use ottla_tier::TierError;
+use ottla_tier::presence::{self, Missing};
 use ottla_types::Offset;
-use ottla_types::tier::Assurance;
+use std::ops::Range;
+
+/// A larger deletion takes several steps, so that a nearly full volume does not wait for one long confirmation.
+const STEP_BYTES: u64 = 1 << 30;
+
+#[derive(Debug, Default)]
+pub(super) struct Confirmation {
+    /// The offsets that the replica would delete.
+    pub wanted: Option<Range<Offset>>,
+    /// The bucket has just had the replica's records below this offset. It counts only for the next visit.
+    pub found_end_offset: Option<Offset>,
+    pub failure: Failure,
+}
 
 impl Tier {
-    /// Blocks.
-    pub(super) fn offload(&self, log: &RemoteLog, mut retention: LocalRetention, volume: &Volume) {
+    /// `confirmed_end` is the result of the last confirmation, if that has ended since the last visit. Blocks.
+    pub(super) fn offload(
+        &self,
+        log: &RemoteLog,
+        mut retention: LocalRetention,
+        volume: &Volume,
+        confirmed_end: Option<Offset>,
+    ) {
         static LIMIT: LogLimit = LogLimit::new();
         let now = self.broker.clock.now();
-        let due_ms = log.status.lock().awaits_check_since_ms.take().unwrap_or(now.now_ms);
         if let Some(spared_bytes) = volume.spared_bytes(self.settings.object_bytes) {
             let Ok(is_full) = log.with_log(|_, local| local.log_dir().is_full()) else { return };
             retention.max_bytes =
                 Some(if is_full { 0 } else { retention.max_bytes.unwrap_or(u64::MAX).min(spared_bytes) });
         }
         // The deletion meets an error of the log again. It goes on without the sync, because it may free a full disk.
-        let prepare = || log.with_log(|_, local| local.prepare_offload(retention, now.wall_ms));
+        let prepare = || log.with_log(|_, local| local.prepare_offload(retention, STEP_BYTES, now.wall_ms));
         let prepared = cache_only::retry(prepare).ok().and_then(Result::ok);
-        let end_offset = prepared.as_ref().map_or(Offset::MAX, |prepared| prepared.end_offset);
+        let prepared_end = prepared.as_ref().map(|prepared| prepared.end_offset);
         if let Some(snapshot) = prepared.and_then(|prepared| prepared.snapshot)
             && let Err(error) = snapshot.sync()
             && let Some(suppressed) = LIMIT.pass()
@@ -30,7 +53,7 @@ impl Tier {
             tracing::warn!(replica = %log.replica, %error, suppressed, "cannot sync a producer snapshot");
         }
         let has_current_metadata = self.has_current_metadata();
-        let (offloaded, local_bytes) = {
+        let (offloaded, earlier_bytes, local_bytes) = {
             // The hold is checked under the lock of the deletion, so that no comparison can come between them.
             let Ok(mut state) = log.lock() else { return };
             if volume.is_tight() && !state.tier.hold.ask_for_room() {
@@ -39,20 +62,13 @@ impl Tier {
             let assurance = state.assurance(self.broker.clock.now_ms());
             let is_informed = has_current_metadata && assurance.allows_deletion(volume.is_tight());
             let Ok(mut local) = state.log() else { return };
-            // A log that has nothing to delete asks for no check.
-            let mut deletes =
-                end_offset > local.local_start_offset() && is_informed && state.tier.may_offload(&local);
-            if deletes {
-                let of_bucket = self.bucket_assurance(due_ms);
-                if of_bucket == Assurance::Pending {
-                    // The check leads to another visit, at which this is still due.
-                    log.status.lock().awaits_check_since_ms = Some(due_ms);
-                    return;
-                }
-                deletes = of_bucket.allows_deletion(volume.is_tight());
-            }
-            let end_offset = if deletes { end_offset } else { 0 };
-            (local.offload(retention, end_offset, now.wall_ms), local.size_bytes())
+            let may_offload = is_informed && state.tier.may_offload(&local);
+            let due_end = if may_offload { prepared_end.unwrap_or(local.tiered_end_offset()) } else { 0 };
+            let due = local.local_start_offset()..due_end;
+            fail_point!("tier-offloads-before-upload", let confirmed_end = Some(Offset::MAX));
+            let end_offset = self.deletable_end(log, due, confirmed_end, volume.is_tight());
+            let earlier_bytes = local.size_bytes();
+            (local.offload(retention, end_offset, now.wall_ms), earlier_bytes, local.size_bytes())
         };
         if let Err(error) = offloaded
             && let Some(suppressed) = LIMIT.pass()
@@ -66,6 +82,65 @@ impl Tier {
         }
         let mut status = log.status.lock();
         status.local_bytes = Some(local_bytes);
-        status.next_offload_ms = now.now_ms + self.settings.round_ms;
+        let may_have_more = earlier_bytes.saturating_sub(local_bytes) >= STEP_BYTES;
+        status.next_offload_ms = now.now_ms + if may_have_more { 0 } else { self.settings.round_ms };
+    }
+
+    /// The end of the `due` offsets that may be deleted now, or 0. Asks for a confirmation if they need one.
+    fn deletable_end(
+        &self,
+        log: &RemoteLog,
+        due: Range<Offset>,
+        confirmed_end: Option<Offset>,
+        lacks_room: bool,
+    ) -> Offset {
+        let end_offset = if due.is_empty() {
+            0
+        } else if let Some(confirmed_end) = confirmed_end {
+            confirmed_end.min(due.end)
+        } else if lacks_room && self.may_delete_unconfirmed() {
+            due.end
+        } else if !self.has_passed_check() {
+            0
+        } else {
+            log.status.lock().confirmation.wanted = Some(due);
+            return 0;
+        };
+        log.status.lock().confirmation = Confirmation::default();
+        end_offset
+    }
+
+    /// The job between the two visits.
+    pub(super) async fn confirm_uploads(&self, log: &RemoteLog) {
+        let Some(offsets) = log.status.lock().confirmation.wanted.clone() else { return };
+        let confirmed = match self.find_missing(log, offsets.clone()).await {
+            Ok(missing) => missing.map_or(Ok(()), |missing| Err(missing.damage)),
+            Err(error) => Err(error),
+        };
+        let now_ms = self.broker.clock.now_ms();
+        let mut status = log.status.lock();
+        status.confirmation.wanted = None;
+        status.confirmation.failure.record(now_ms, &confirmed);
+        if confirmed.is_ok() {
+            status.confirmation.found_end_offset = Some(offsets.end);
+            self.has_work.notify_one();
+        } else {
+            let retry_ms = now_ms + status.confirmation.failure.pause_ms(now_ms);
+            status.next_offload_ms = status.next_offload_ms.min(retry_ms);
+        }
+    }
+
+    /// Looks for the objects with `offsets`, and has the leader check any that is missing.
+    pub(super) async fn find_missing(
+        &self,
+        log: &RemoteLog,
+        offsets: Range<Offset>,
+    ) -> Result<Option<Missing>, TierError> {
+        let missing = presence::find_missing(self.pages(log), offsets).await?;
+        if let Some(missing) = &missing {
+            tracing::warn!(replica = %log.replica, error = %missing.damage, "keeping records that the bucket lacks");
+            self.suspect(log, missing.last_offset)?;
+        }
+        Ok(missing)
     }
 }

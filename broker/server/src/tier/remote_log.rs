@@ -1,6 +1,7 @@
 //! The state of one replica's records in the bucket, for as long as the replica keeps its stamp.
 
 use super::access::Rights;
+use super::offload::Confirmation;
 use super::reader::ReadStage;
 use super::{Failure, Tier};
 use crate::replicas::partition::ReplicaState;
@@ -53,8 +54,7 @@ pub(super) struct Status {
     pub is_in_doubt: bool,
     pub next_round_ms: u64,
     pub next_offload_ms: u64,
-    /// Since this time, a local deletion has waited for a [check](super::last_check) of the bucket.
-    pub awaits_check_since_ms: Option<u64>,
+    pub confirmation: Confirmation,
     pub retry_ms: u64,
     pub failure: Failure,
     /// Describes a transaction that keeps records from being uploaded.

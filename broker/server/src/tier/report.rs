@@ -53,6 +53,7 @@ impl Tier {
             let cause = status
                 .failure
                 .lasting(now_ms)
+                .or_else(|| status.confirmation.failure.lasting(now_ms))
                 .map(ToString::to_string)
                 .or_else(|| status.late_transaction.clone());
             drop(status);

@@ -2,7 +2,8 @@
 //!
 //! Such a bucket has the owner's token, but lacks the latest objects. Its [checkpoint](super::checkpoints) is lower than
 //! before. A broker that sees this gives up its rights for a while, which makes its leaders compare their partitions
-//! with the bucket. The wait keeps a new checkpoint from hiding the old one before all brokers have checked.
+//! with the bucket. The wait gives the other brokers time to see the low checkpoint. A broker that has not seen it can
+//! still hide it with a new one, so only the [confirmation](ottla_tier::presence) of each deletion protects the records.
 
 /// The checkpoints that one broker has seen in the bucket, under one claim.
 #[derive(Debug, Clone, Copy, Default)]

@@ -47,6 +47,14 @@ struct Job {
     is_round: bool,
 }
 
+/// The work that a survey has found.
+#[derive(Debug, Default)]
+struct Due {
+    jobs: Vec<Job>,
+    /// The logs whose local retention waits for a confirmation.
+    unconfirmed: Vec<Arc<RemoteLog>>,
+}
+
 /// Has at most one job for each partition.
 struct Lane {
     busy: BTreeSet<TopicIdPartition>,
@@ -72,15 +80,23 @@ impl Tier {
         // A replica that cannot serve yet does not wait behind uploads, not even those of its own earlier leadership.
         let mut routine = Lane::new();
         let mut urgent = Lane::new();
+        let mut confirmations = Lane::new();
         self.clear_cache_dirs().await;
         loop {
             routine.forget_finished();
             urgent.forget_finished();
+            confirmations.forget_finished();
             let tier = self.clone();
             let surveyed = ottla_runtime::spawn_blocking(move || (tier.survey(&mut volumes), volumes));
             let Ok((due, measured)) = surveyed.await else { return };
             volumes = measured;
-            for job in due {
+            for log in due.unconfirmed {
+                if confirmations.busy.insert(log.replica.id) {
+                    let job = self.clone().run_confirmation(log, confirmations.permits.clone());
+                    confirmations.jobs.spawn(pooled(job));
+                }
+            }
+            for job in due.jobs {
                 let is_urgent = matches!(job.task, Task::PrepareFollower | Task::Resume);
                 let lane = if is_urgent { &mut urgent } else { &mut routine };
                 if lane.busy.insert(job.log.replica.id) {
@@ -131,6 +147,16 @@ impl Tier {
         job.log.replica.id
     }
 
+    async fn run_confirmation(
+        self: Arc<Self>,
+        log: Arc<RemoteLog>,
+        permits: Arc<Semaphore>,
+    ) -> TopicIdPartition {
+        let _permit = permits.acquire().await;
+        Box::pin(self.confirm_uploads(&log)).await;
+        log.replica.id
+    }
+
     async fn perform(self: &Arc<Self>, job: &Job) -> Result<(), TierError> {
         if self.rights() == Rights::Unknown {
             return Err(TierError::unavailable("the bucket has not passed its check"));
@@ -144,7 +170,7 @@ impl Tier {
         if job.is_round { self.check_damage(&job.log).await } else { Ok(()) }
     }
 
-    fn survey(&self, volumes: &mut Volumes) -> Vec<Job> {
+    fn survey(&self, volumes: &mut Volumes) -> Due {
         let broker = &self.broker;
         let image = broker.metadata.image();
         let now_ms = broker.clock.now_ms();
@@ -158,12 +184,12 @@ impl Tier {
             None => self.cache.resize(PathBuf::new(), 0),
         }
 
-        let mut jobs = Vec::new();
+        let mut due = Due::default();
         for topic in image.tiered_topics().filter_map(|id| broker.replicas.topic_by_id(id)) {
             let settings = topic.settings.load_full();
             for replica in topic.partitions() {
                 let volume = volumes.of(&replica.dir.load().path);
-                jobs.extend(self.visit(&replica, &settings, volume.unwrap_or(&mut Volume::default())));
+                due.jobs.extend(self.visit(&replica, &settings, volume.unwrap_or(&mut Volume::default())));
             }
         }
         *self.seconds_until_full.lock() = volumes.seconds_until_full();
@@ -177,18 +203,21 @@ impl Tier {
             }
             memory_bytes +=
                 LOG_BYTES + log.view().map_or(0, |view| view.entries.capacity() * size_of::<Entry>());
+            if log.status.lock().confirmation.wanted.is_some() {
+                due.unconfirmed.push(log);
+            }
         }
         if memory_bytes > 0 {
             memory_bytes += UPLOADS * self.settings.object_bytes as usize + self.cache.memory_bytes;
         }
         broker.config.memory.ledger.set(Use::Tier, memory_bytes);
-        jobs
+        due
     }
 
     fn visit(&self, replica: &Arc<Partition>, settings: &TopicSettings, volume: &mut Volume) -> Option<Job> {
         let now_ms = self.broker.clock.now_ms();
         let rights = self.rights();
-        let is_reachable = self.access.lock().failure.0.is_none();
+        let is_reachable = !self.has_failed_check();
         let has_current_metadata = self.has_current_metadata();
         let mut guard = replica.lock_unless_hung()?;
         let state = &mut *guard;
@@ -257,12 +286,13 @@ impl Tier {
             (has_suspicion || is_round && status.unreadable.is_some()).then_some(Task::CheckDamage)
         };
         let task = task.filter(|_| now_ms >= status.retry_ms && rights != Rights::Unknown);
-        let is_offload_due = now_ms >= status.next_offload_ms || volume.is_tight();
+        let confirmed_end = status.confirmation.found_end_offset.take();
+        let is_offload_due = now_ms >= status.next_offload_ms || volume.is_tight() || confirmed_end.is_some();
         drop(status);
         drop(local);
         drop(guard);
         if is_offload_due && self.may_rely_on_bucket() {
-            self.offload(&log, settings.local_retention, volume);
+            self.offload(&log, settings.local_retention, volume, confirmed_end);
         }
         Some(Job { log, task: task?, is_round })
     }

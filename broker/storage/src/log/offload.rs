@@ -60,12 +60,14 @@ impl BaseSnapshot {
 
 impl Log {
     /// Precedes [`Self::offload`]. This may run in a [`crate::cache_only`] attempt, and reads all that the deletion needs.
+    /// The deletion ends with the segment that reaches `step_bytes`.
     pub fn prepare_offload(
         &mut self,
         retention: LocalRetention,
+        step_bytes: u64,
         now: TimestampMs,
     ) -> Result<PreparedOffload, LogError> {
-        let count = self.offloadable_segments(retention, Offset::MAX, now)?;
+        let count = self.offloadable_segments(retention, self.end_of_first_bytes(step_bytes), now)?;
         if count == self.segments.len() {
             return Ok(PreparedOffload { end_offset: self.offsets.end(), snapshot: None });
         }
@@ -175,6 +177,16 @@ impl Log {
             }
         }
         Ok(candidates.start)
+    }
+
+    /// The end of the first segments that together have `bytes`, or of the log.
+    fn end_of_first_bytes(&self, bytes: u64) -> Offset {
+        let mut total_bytes = 0;
+        let last = self.segments.iter().position(|segment| {
+            total_bytes += segment.size_bytes;
+            total_bytes >= bytes
+        });
+        last.map_or(self.offsets.end(), |index| self.segment_end(index))
     }
 
     /// The number of segments that [`Self::offload`] would delete.

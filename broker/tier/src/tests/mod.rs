@@ -2,6 +2,7 @@ mod audit;
 mod fencing;
 mod manifests;
 mod objects;
+mod presence;
 mod reconcile;
 
 use crate::history::History;
