@@ -15,7 +15,7 @@ from test_cluster_tier_last_copies import (
 )
 
 from harness import partitions as at
-from harness.tiers import KEEPING, MARKS, UPLOADING, numbered
+from harness.tiers import KEEPING, LATEST, MARKS, UPLOADING, numbered
 from harness.waiting import eventually
 
 pytestmark = MARKS
@@ -94,3 +94,22 @@ def test_a_moved_log_finds_a_loss_that_nobody_has_reported(start_tiered, bucket_
         assert wait_set_aside(folder) == kept_bytes
     else:
         wait_deleted(folder)
+
+
+@pytest.mark.parametrize("is_lost", [True, False], ids=["lost", "intact"])
+def test_an_unclean_leader_finds_a_loss_that_nobody_has_reported(start_tiered, bucket_dir, is_lost):
+    cluster = start_kept(start_tiered, bucket_dir.settings())
+    keeper = cluster.brokers[1]
+    folder = keeper.partition_dir("t")
+    kept_bytes = read_segments(folder)
+    cluster.move("t", [3, 1])
+    keeper.stop()
+    write_uploaded(cluster, 9, 12)
+    cluster.brokers[3].kill()
+    if is_lost:
+        remove(bucket_dir.files("/objects/")[0])
+    keeper.start()
+    at.elect(cluster, "t", 1, at.UNCLEAN)
+    eventually(lambda: cluster.offset("t", LATEST) == 12, 60)
+    strays = [read_segments(path) for path in folder.parent.glob("t-0.*-stray")]
+    assert strays == ([kept_bytes] if is_lost else [])

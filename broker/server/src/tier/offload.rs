@@ -138,8 +138,9 @@ impl Tier {
     ) -> Result<Option<Missing>, TierError> {
         let missing = presence::find_missing(self.pages(log), offsets).await?;
         if let Some(missing) = &missing {
-            tracing::warn!(replica = %log.replica, error = %missing.damage, "keeping records that the bucket lacks");
+            // This fails if the topic was deleted, together with its objects.
             self.suspect(log, missing.last_offset)?;
+            tracing::warn!(replica = %log.replica, error = %missing.damage, "keeping records that the bucket lacks");
         }
         Ok(missing)
     }

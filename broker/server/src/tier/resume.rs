@@ -156,7 +156,9 @@ impl Tier {
         // The local records that the bucket lacks are kept for an administrator.
         let known_end_offset = log.with_log(|state, local| state.tier.known_loss_end(local))?;
         let intact_from = manifest.start_offset.max(manifest.lost_end_offset).max(known_end_offset);
-        let first_own = if intact_from > local.local_start_offset { 0 } else { common_end };
+        let is_in_bucket = intact_from <= local.local_start_offset
+            && self.find_missing(log, local.local_start_offset..common_end).await?.is_none();
+        let first_own = if is_in_bucket { common_end } else { 0 };
         let own = first_own.max(local.local_start_offset)..local.history.end_offset;
         let now = self.broker.clock.wall_ms();
         let restarted = log.clone();

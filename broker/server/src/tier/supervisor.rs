@@ -2,6 +2,7 @@
 
 use super::access::Rights;
 use super::leader::Duties;
+use super::offload::Confirmation;
 use super::remote_log::{RemoteLog, Status};
 use super::volumes::{Volume, Volumes};
 use super::{Tier, UPLOADS};
@@ -217,6 +218,7 @@ impl Tier {
     fn visit(&self, replica: &Arc<Partition>, settings: &TopicSettings, volume: &mut Volume) -> Option<Job> {
         let now_ms = self.broker.clock.now_ms();
         let rights = self.rights();
+        let may_rely_on_bucket = self.may_rely_on_bucket();
         let is_reachable = !self.has_failed_check();
         let has_current_metadata = self.has_current_metadata();
         let mut guard = replica.lock_unless_hung()?;
@@ -286,12 +288,15 @@ impl Tier {
             (has_suspicion || is_round && status.unreadable.is_some()).then_some(Task::CheckDamage)
         };
         let task = task.filter(|_| now_ms >= status.retry_ms && rights != Rights::Unknown);
+        if !may_rely_on_bucket {
+            status.confirmation = Confirmation::default();
+        }
         let confirmed_end = status.confirmation.found_end_offset.take();
         let is_offload_due = now_ms >= status.next_offload_ms || volume.is_tight() || confirmed_end.is_some();
         drop(status);
         drop(local);
         drop(guard);
-        if is_offload_due && self.may_rely_on_bucket() {
+        if is_offload_due && may_rely_on_bucket {
             self.offload(&log, settings.local_retention, volume, confirmed_end);
         }
         Some(Job { log, task: task?, is_round })
