@@ -113,3 +113,12 @@ def test_an_unclean_leader_finds_a_loss_that_nobody_has_reported(start_tiered, b
     eventually(lambda: cluster.offset("t", LATEST) == 12, 60)
     strays = [read_segments(path) for path in folder.parent.glob("t-0.*-stray")]
     assert strays == ([kept_bytes] if is_lost else [])
+
+
+def test_a_segment_without_remaining_records_needs_no_confirmation(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings() | UPLOADING | {"log.retention.check.interval.ms": 3_600_000}, 3)
+    cluster.topic("t", KEEPING)
+    write_uploaded(cluster, 0, 9)
+    assert at.delete_records(cluster, "t", 9) == "NONE"
+    at.configure(cluster, "t", {"local.retention.ms": 200})
+    eventually(lambda: first_local_offsets(cluster) == [9, 9, 9])

@@ -95,7 +95,8 @@ impl Tier {
         lacks_room: bool,
     ) -> Offset {
         let end_offset = if due.is_empty() {
-            0
+            // Segments can remain whose records were deleted from both tiers.
+            due.end
         } else if let Some(confirmed_end) = confirmed_end {
             confirmed_end.min(due.end)
         } else if lacks_room && self.may_delete_unconfirmed() {
