@@ -122,14 +122,18 @@ fn a_producer_is_remembered_after_its_records_have_left_the_disk() {
     });
 }
 
+fn close_and_upload(log: &mut Log, tiered_end_offset: i64) {
+    log.roll(NOW).unwrap();
+    log.attach_tier(TIER_ID, 0).unwrap();
+    log.set_tiered_end_offset(tiered_end_offset);
+}
+
 #[test]
 fn an_upload_after_the_preparation_frees_no_further_segment() {
     let (_machine, workload) = filled(0, false);
     let handle = workload.log().unwrap();
     let mut log = handle.lock();
-    log.roll(NOW).unwrap();
-    log.attach_tier(TIER_ID, 0).unwrap();
-    log.set_tiered_end_offset(50);
+    close_and_upload(&mut log, 50);
     let prepared = log.prepare_offload(KEEP_NOTHING, u64::MAX, NOW).unwrap();
     assert!((1..=50).contains(&prepared.end_offset), "{prepared:?}");
     log.set_tiered_end_offset(80);
@@ -142,9 +146,7 @@ fn a_deletion_in_steps_takes_at_least_one_segment_each_time() {
     let (_machine, workload) = filled(0, false);
     let handle = workload.log().unwrap();
     let mut log = handle.lock();
-    log.roll(NOW).unwrap();
-    log.attach_tier(TIER_ID, 0).unwrap();
-    log.set_tiered_end_offset(80);
+    close_and_upload(&mut log, 80);
     let half_bytes = log.size_bytes() / 2;
     let half_end = log.prepare_offload(KEEP_NOTHING, half_bytes, NOW).unwrap().end_offset;
     let mut ends = Vec::new();
