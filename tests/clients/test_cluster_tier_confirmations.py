@@ -122,3 +122,25 @@ def test_a_segment_without_remaining_records_needs_no_confirmation(start_tiered,
     assert at.delete_records(cluster, "t", 9) == "NONE"
     at.configure(cluster, "t", {"local.retention.ms": 200})
     eventually(lambda: first_local_offsets(cluster) == [9, 9, 9])
+
+
+@pytest.mark.parametrize("kept_share", [0, 0.5], ids=["empty", "half"])
+@pytest.mark.parametrize("store", ["directory", "s3"])
+def test_an_object_that_was_cut_short_is_repaired(start_tiered, bucket, bucket_dir, store, kept_share):
+    cluster = start_tiered((bucket if store == "s3" else bucket_dir).settings() | UPLOADING, 1)
+    cluster.topic("t", KEEPING)
+    write_uploaded(cluster, 0, 9)
+
+    def cut(content):
+        return content[: int(len(content) * kept_share)]
+
+    if store == "s3":
+        name = bucket.names("/objects/")[0]
+        bucket.write(name, cut(bucket.read(name)))
+    else:
+        path = bucket_dir.files("/objects/")[0]
+        path.write_bytes(cut(path.read_bytes()))
+    at.configure(cluster, "t", {"local.retention.ms": 200})
+    eventually(lambda: first_local_offsets(cluster) == [9], 60)
+    assert cluster.values("t") == numbered(0, 9)
+    cluster.wait_healthy()

@@ -1,7 +1,8 @@
 //! Asks the bucket whether it still has the records that a replica is about to delete.
 //!
 //! The replica would otherwise rely on an upload that may be hours old. Since then, the store may have been restored
-//! from an older copy, or someone may have deleted objects. The content of the objects is not checked.
+//! from an older copy, or someone may have deleted objects. It shows that no object is too short,
+//! but not that its content is unchanged.
 
 use crate::TierError;
 use crate::manifest::{Entry, Manifest, Pages};
@@ -47,7 +48,7 @@ async fn search(pages: Pages<'_>, offsets: Range<Offset>) -> Result<Option<Missi
             Err(error) => return missing_before(present_from, error),
             Ok(objects) => objects,
         };
-        let reads = future::join_all(objects.iter().map(|object| read_first_byte(pages, object))).await;
+        let reads = future::join_all(objects.iter().map(|object| read_last_byte(pages, object))).await;
         for (object, read) in objects.iter().zip(reads) {
             if let Err(error) = read {
                 return missing_before(object.end_offset, error);
@@ -75,10 +76,14 @@ async fn last_objects(
     Ok(objects)
 }
 
-async fn read_first_byte(pages: Pages<'_>, object: &Entry) -> Result<(), TierError> {
-    let name = pages.folder.object(object);
-    let read = pages.folder.bucket.get(&name, Some(0..1), 1).await;
-    read.map(drop).map_err(|error| object.explain(TierError::of_read(&name, error)))
+async fn read_last_byte(pages: Pages<'_>, object: &Entry) -> Result<(), TierError> {
+    let size_bytes = object.data_bytes.saturating_add(object.footer_bytes.into());
+    let last = size_bytes.saturating_sub(1)..size_bytes.max(1);
+    match pages.folder.bucket.get(&pages.folder.object(object), Some(last), 1).await {
+        Ok(byte) if !byte.is_empty() => Ok(()),
+        // A range beyond the end fails like an outage. Only the whole object shows which it was.
+        _ => pages.folder.download(object).finish().await.map(drop),
+    }
 }
 
 /// Only damage shows that records are missing. Any other `error` leaves that unknown.

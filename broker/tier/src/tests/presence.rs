@@ -14,7 +14,7 @@ fn upload(place: &Place, count: u64) -> (Writer, Vec<String>) {
     for id in 0..count {
         let mut manifest = Manifest::clone(writer.manifest());
         let entry = extend(&mut manifest, id);
-        run(place.folder.create_object(&entry, vec![Bytes::from_static(b"records")])).unwrap();
+        run(place.folder.create_object(&entry, vec![Bytes::from_static(&[0; 100])])).unwrap();
         writer = run(writer.commit(manifest, || 0)).unwrap();
         names.push(place.folder.object(&entry));
     }
@@ -37,6 +37,16 @@ fn only_the_newest_missing_object_within_the_offsets_is_reported() {
     assert_eq!(last_missing(&place, 20..70), None);
     assert_eq!(last_missing(&place, 80..200), None);
     assert_eq!(last_missing(&place, 75..75), None);
+}
+
+#[test]
+fn an_object_that_was_cut_short_is_missing() {
+    let place = Place::new();
+    let (_, names) = upload(&place, 3);
+    for kept_bytes in [99, 1, 0] {
+        place.bucket.objects.lock().get_mut(&names[1]).unwrap().truncate(kept_bytes);
+        assert_eq!(last_missing(&place, 0..30), Some(19));
+    }
 }
 
 #[test]
