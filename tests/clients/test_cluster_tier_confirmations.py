@@ -1,5 +1,6 @@
 """No replica gives up records before it has seen that the bucket still has them, even if nobody has reported a loss."""
 
+import re
 from urllib.parse import unquote
 
 import pytest
@@ -122,6 +123,25 @@ def test_a_segment_without_remaining_records_needs_no_confirmation(start_tiered,
     assert at.delete_records(cluster, "t", 9) == "NONE"
     at.configure(cluster, "t", {"local.retention.ms": 200})
     eventually(lambda: first_local_offsets(cluster) == [9, 9, 9])
+
+
+def asks_for_one_byte(request):
+    return re.fullmatch(r"bytes=(\d+)-\1", request.headers.get("Range", ""))
+
+
+def test_a_moved_log_is_kept_for_damage_that_is_reported_during_its_confirmation(
+    start_tiered, bucket, proxied, bucket_proxy
+):
+    cluster = start_kept(start_tiered, proxied)
+    folder = cluster.brokers[1].partition_dir("t")
+    kept_bytes = read_segments(folder)
+    first = bucket.names("/objects/")[0]
+    bucket.write(first, bytes(len(bucket.read(first))))
+    with bucket_proxy.holding(asks_for_one_byte) as held:
+        cluster.move("t", [2, 3])
+        eventually(lambda: held)
+        cluster.wait_loss_recorded(3, "t", 0)
+    assert wait_set_aside(folder) == kept_bytes
 
 
 @pytest.mark.parametrize("kept_share", [0, 0.5], ids=["empty", "half"])

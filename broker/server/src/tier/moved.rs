@@ -22,9 +22,38 @@ use std::time::Duration;
 /// The moved logs of one leader, by the name of their topic.
 type Questions = BTreeMap<Arc<str>, Vec<(MovedLog, MovedRecords)>>;
 
+/// A [`Fate`] that needs no further request.
+enum Verdict {
+    Delete,
+    Keep,
+    Wait,
+}
+
 enum Step {
-    Apply(Fate),
+    Apply(Verdict),
     Ask { leader: BrokerId, topic: Arc<str>, records: MovedRecords },
+}
+
+/// What a leader has last reported about the partitions of one topic.
+struct Inquiry<'a> {
+    admin: &'a Admin,
+    leader: BrokerId,
+    topic: Arc<str>,
+    reports: Vec<LossReport>,
+}
+
+impl Inquiry<'_> {
+    async fn refresh(&mut self) -> Result<(), TierError> {
+        // If the request fails, the earlier reports must not decide about the next log.
+        self.reports.clear();
+        self.reports = within_timeout(self.admin.bucket_losses(self.leader.0, &self.topic)).await?;
+        Ok(())
+    }
+
+    fn fate(&self, partition: i32, first_offset: Offset, lacks_room: bool) -> Fate {
+        let report = self.reports.iter().find(|report| report.partition == partition);
+        report.map_or(Fate::Wait, |report| fate(first_offset, lacks_room, report))
+    }
 }
 
 impl Tier {
@@ -59,7 +88,7 @@ impl Tier {
                 Ok(Step::Ask { leader, topic, records }) => {
                     by_leader.entry(leader).or_default().entry(topic).or_default().push((log, records));
                 }
-                Ok(Step::Apply(fate)) => outcome = outcome.and(self.apply_fate(log, fate).await),
+                Ok(Step::Apply(verdict)) => outcome = outcome.and(self.apply(log, verdict).await),
                 Err(error) => outcome = outcome.and(Err(error)),
             }
         }
@@ -71,7 +100,7 @@ impl Tier {
         let dirs = self.broker.dirs.clone();
         let wanted = log.clone();
         let records = blocking(move || dirs.read_moved(&wanted).map_err(TierError::unavailable)).await?;
-        let Some(records) = records else { return Ok(Step::Apply(Fate::Keep)) };
+        let Some(records) = records else { return Ok(Step::Apply(Verdict::Keep)) };
         Ok(step_by_metadata(&self.broker.metadata.image(), log.partition.partition, records))
     }
 
@@ -79,50 +108,73 @@ impl Tier {
         let admin = within_timeout(self.own_cluster()).await?;
         let mut outcome = Ok(());
         for (topic, logs) in questions {
-            let reports = within_timeout(admin.bucket_losses(leader.0, &topic)).await?;
+            let mut inquiry = Inquiry { admin: &admin, leader, topic, reports: Vec::new() };
+            inquiry.refresh().await?;
             for (log, records) in logs {
-                let lacks_room = self.tight_dirs.lock().iter().any(|dir| dir == log.log_dir());
-                let id = TopicIdPartition { topic_id: records.topic_id, partition: log.partition.partition };
-                let report = reports.iter().find(|report| report.partition == id.partition);
-                let fate = report.map_or(Fate::Wait, |report| fate(records.first_offset, lacks_room, report));
-                let fate = match fate {
-                    Fate::Confirm(_) if lacks_room && self.may_delete_unconfirmed() => Ok(Fate::Delete),
-                    Fate::Confirm(offsets) => self.confirm_moved(&admin, leader, id, offsets).await,
-                    settled => Ok(settled),
+                let settled = match self.judge(&mut inquiry, &log, records).await {
+                    Ok(verdict) => self.apply(log, verdict).await,
+                    Err(error) => Err(error),
                 };
-                outcome = outcome.and(async { self.apply_fate(log, fate?).await }.await);
+                outcome = outcome.and(settled);
             }
         }
         outcome
     }
 
-    /// If an object is missing, the leader's next report shows whether that leader could repair it.
+    async fn judge(
+        &self,
+        inquiry: &mut Inquiry<'_>,
+        log: &MovedLog,
+        records: MovedRecords,
+    ) -> Result<Verdict, TierError> {
+        let lacks_room = self.tight_dirs.lock().iter().any(|dir| dir == log.log_dir());
+        let id = TopicIdPartition { topic_id: records.topic_id, partition: log.partition.partition };
+        if let Fate::Confirm(offsets) = inquiry.fate(id.partition, records.first_offset, lacks_room)
+            && !(lacks_room && self.may_delete_unconfirmed())
+        {
+            if !self.confirm_moved(inquiry, id, offsets).await? {
+                return Ok(Verdict::Wait);
+            }
+            // A confirmation can be slow, and does not see the damaged content that a reader may have met meanwhile.
+            inquiry.refresh().await?;
+        }
+        Ok(match inquiry.fate(id.partition, records.first_offset, lacks_room) {
+            // If the leader has deleted more records during the confirmation, it has confirmed those itself.
+            Fate::Delete | Fate::Confirm(_) => Verdict::Delete,
+            Fate::Keep => Verdict::Keep,
+            Fate::Wait => Verdict::Wait,
+        })
+    }
+
+    /// False if the bucket cannot be asked. If an object is missing, the leader's next report shows whether that leader
+    /// could repair it.
     async fn confirm_moved(
         &self,
-        admin: &Admin,
-        leader: BrokerId,
+        inquiry: &Inquiry<'_>,
         id: TopicIdPartition,
         offsets: Range<Offset>,
-    ) -> Result<Fate, TierError> {
+    ) -> Result<bool, TierError> {
         let image = self.broker.metadata.image();
         // A request that hangs would delay the other logs. In a wrong bucket, every object would seem to be missing.
         let Some(tier_id) = image.tier_id(id.topic_id).filter(|_| self.has_passed_check()) else {
-            return Ok(Fate::Wait);
+            return Ok(false);
         };
         let folder = Folder::new(self.bucket.clone(), image.bucket_root(), id, tier_id);
         drop(image);
         let pages = Pages { folder: &folder, cache: &self.page_cache };
-        let Some(missing) = presence::find_missing(pages, offsets).await? else { return Ok(Fate::Delete) };
-        within_timeout(admin.report_bucket_damage(leader.0, id, missing.last_offset)).await?;
+        let Some(missing) = presence::find_missing(pages, offsets).await? else { return Ok(true) };
+        within_timeout(inquiry.admin.report_bucket_damage(inquiry.leader.0, id, missing.last_offset)).await?;
         Err(missing.damage)
     }
 
-    async fn apply_fate(&self, log: MovedLog, fate: Fate) -> Result<(), TierError> {
+    async fn apply(&self, log: MovedLog, verdict: Verdict) -> Result<(), TierError> {
         let dirs = self.broker.dirs.clone();
-        match fate {
-            Fate::Delete => blocking(move || dirs.delete_moved(&log).map_err(TierError::unavailable)).await,
-            Fate::Keep => blocking(move || dirs.keep_moved(&log).map_err(TierError::unavailable)).await,
-            Fate::Confirm(_) | Fate::Wait => Err(TierError::Unavailable(format!(
+        match verdict {
+            Verdict::Delete => {
+                blocking(move || dirs.delete_moved(&log).map_err(TierError::unavailable)).await
+            }
+            Verdict::Keep => blocking(move || dirs.keep_moved(&log).map_err(TierError::unavailable)).await,
+            Verdict::Wait => Err(TierError::Unavailable(format!(
                 "no leader of {} has confirmed that the bucket has its records",
                 log.partition
             ))),
@@ -147,15 +199,15 @@ fn step_by_metadata(image: &Image, partition: i32, records: MovedRecords) -> Ste
         image.topic(topic_id).zip(image.partition(TopicIdPartition { topic_id, partition }))
     else {
         // The metadata may have been restored from an older copy.
-        return Step::Apply(if image.was_deleted(topic_id) { Fate::Delete } else { Fate::Keep });
+        return Step::Apply(if image.was_deleted(topic_id) { Verdict::Delete } else { Verdict::Keep });
     };
     if image.tier_id(topic_id).is_none() {
         // The end of the tiering has given up the records that only the bucket had.
         let has_ended = image.latest_tier(topic_id).is_some();
-        return Step::Apply(if has_ended { Fate::Delete } else { Fate::Keep });
+        return Step::Apply(if has_ended { Verdict::Delete } else { Verdict::Keep });
     }
     if state.leader.is_none() {
-        return Step::Apply(Fate::Wait);
+        return Step::Apply(Verdict::Wait);
     }
     Step::Ask { leader: state.leader, topic: topic.name.clone(), records }
 }
