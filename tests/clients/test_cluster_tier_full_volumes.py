@@ -14,6 +14,8 @@ from harness.waiting import eventually
 
 pytestmark = [*MARKS, pytest.mark.root]
 SENT = numbered(0, 4, 500_000)
+# A failure of the bucket counts as an outage after this time.
+OUTAGE_SECONDS = 10
 # A broker then checks the bucket only once a minute, unless its volume is nearly full.
 RARE_ROUNDS = pytest.mark.parametrize("round_ms", [3_600_000])
 
@@ -83,6 +85,16 @@ def test_a_change_of_leader_during_an_outage_does_not_keep_a_volume_full(cluster
     assert cluster.values("t") == SENT
 
 
+def test_a_short_failure_is_no_outage(cluster, volume, bucket, bucket_proxy):
+    with bucket_proxy.failing(403):
+        bucket.remove(bucket.names("/objects/")[0])
+        disks.leave_free(volume, 22)
+        # This is thirty rounds of local retention.
+        time.sleep(3)
+    eventually(lambda: first_local_offset(cluster) == len(SENT), 60)
+    assert cluster.values("t") == SENT
+
+
 def restart(cluster, number):
     cluster.brokers[number].stop()
     cluster.brokers[number].start()
@@ -121,8 +133,7 @@ def test_a_start_during_an_outage_does_not_hide_that_the_bucket_was_lost(cluster
     with bucket_proxy.failing(403):
         restart(cluster, 2)
         disks.leave_free(volume, 22)
-        # This is thirty rounds of local retention.
-        time.sleep(3)
+        time.sleep(OUTAGE_SECONDS + 3)
         assert first_local_offset(cluster) == 0
 
 
@@ -160,7 +171,7 @@ def test_a_broker_checks_the_bucket_before_it_deletes_a_moved_log(cluster, volum
     cluster.move("t", [3])
     eventually(lambda: list(log_dir.glob("t-0.*-moved")))
     disks.leave_free(volume, 22)
-    # In an outage, the volume would wait for ten seconds, and ask again within four.
-    time.sleep(16)
+    # In an outage, the broker would ask the leader again within a quarter of the time that it has waited.
+    time.sleep(OUTAGE_SECONDS + 6)
     assert "cannot be deleted yet" in cluster.brokers[2].output(10_000)
     assert len(list(log_dir.glob("t-0.*-moved"))) == 1

@@ -17,7 +17,7 @@ const IS_A_COPY: &str = "the cluster was restored or recovered, and its original
 const IS_OUTDATED: &str =
     "the cluster was started from old snapshots of its volumes, or a copy of it is running";
 const IS_SUPERSEDED: &str = "another cluster owns its folder in the bucket";
-/// For a nearly full volume, a check that has not ended within this time counts as an outage.
+/// For a nearly full volume, a check that has not ended within this time counts as an outage, like a lasting failure.
 const OVERDUE_AFTER_MS: u64 = 10_000;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -76,8 +76,11 @@ impl Tier {
     /// from a loss of everything, so this also asks for one.
     pub(super) fn may_delete_unconfirmed(&self) -> bool {
         let now_ms = self.broker.clock.now_ms();
-        let awaited_since_ms = *self.access.lock().awaited_since_ms.get_or_insert(now_ms);
-        let is_outage = self.has_failed_check() || now_ms >= awaited_since_ms + OVERDUE_AFTER_MS;
+        let is_outage = {
+            let mut access = self.access.lock();
+            let awaited_since_ms = *access.awaited_since_ms.get_or_insert(now_ms);
+            access.failure.lasting(now_ms).is_some() || now_ms >= awaited_since_ms + OVERDUE_AFTER_MS
+        };
         // A check changes the rights before it records its failure, so they are read afterwards.
         is_outage && self.may_rely_on_bucket()
     }
