@@ -1,8 +1,8 @@
 //! Asks the bucket whether it still has the records that a replica is about to delete.
 //!
 //! The replica would otherwise rely on an upload that may be hours old. Since then, the store may have been restored
-//! from an older copy, or someone may have deleted objects. It shows that no object is too short,
-//! but not that its content is unchanged.
+//! from an older copy, or someone may have deleted objects. An object that is too short counts as missing, but the
+//! content of the objects is not checked.
 
 use crate::TierError;
 use crate::manifest::{Entry, Manifest, Pages};
