@@ -121,7 +121,7 @@ def test_replicas_keep_their_records_until_a_later_leader_has_finished_the_audit
 ):
     cluster = start_kept(start_tiered, proxied)
     first, _, last = bucket.names("/objects/")
-    bucket.write(first, b"damaged")
+    bucket.damage(first)
     bucket.remove(last)
     find_damage(cluster, 6, keeper_count=2)
     with bucket_proxy.holding(lambda request: first in unquote(request.path)) as held:
@@ -145,7 +145,7 @@ def test_a_later_leader_reports_a_damaged_object_that_is_older_than_all_disks(
     cluster = start_partly_local(start_tiered, proxied)
     oldest, *_, newest = bucket.names("/objects/")
     content = bucket.read(oldest)
-    bucket.write(oldest, b"damaged")
+    bucket.damage(oldest)
 
     def is_held(request):
         if held_step == "audit":

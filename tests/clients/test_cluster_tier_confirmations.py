@@ -135,8 +135,7 @@ def test_a_moved_log_is_kept_for_damage_that_is_reported_during_its_confirmation
     cluster = start_kept(start_tiered, proxied)
     folder = cluster.brokers[1].partition_dir("t")
     kept_bytes = read_segments(folder)
-    first = bucket.names("/objects/")[0]
-    bucket.write(first, bytes(len(bucket.read(first))))
+    bucket.damage(bucket.names("/objects/")[0])
     with bucket_proxy.holding(asks_for_one_byte) as held:
         cluster.move("t", [2, 3])
         eventually(lambda: held)

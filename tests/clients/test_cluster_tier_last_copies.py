@@ -200,7 +200,7 @@ def test_damage_that_a_read_finds_does_not_wait_for_a_round(start_tiered, bucket
 
 def test_a_new_leader_checks_a_loss_that_its_predecessor_has_not_recorded(start_tiered, bucket, proxied, bucket_proxy):
     cluster = start_kept(start_tiered, proxied)
-    bucket.write(bucket.names("/objects/")[1], b"damaged")
+    bucket.damage(bucket.names("/objects/")[1])
     # A leader lists the objects before it records a loss.
     with bucket_proxy.holding(lambda request: "list-type" in request.path and "objects" in request.path) as held:
         find_damage(cluster, 3, keeper_count=2)

@@ -46,8 +46,8 @@ def test_a_loss_outlasts_a_restart_of_all_replicas(start_tiered, bucket, proxied
     # A new leader would meet damage of the newest object when it compares the last batch.
     oldest, middle, _ = bucket.names("/objects/")
     content = bucket.read(oldest)
-    bucket.write(oldest, b"damaged")
-    bucket.write(middle, b"damaged")
+    bucket.damage(oldest)
+    bucket.damage(middle)
     with bucket_proxy.intercepting(refuse_writes):
         with cluster.brokers[1].wire() as wire:
             eventually(lambda: code(fetch(wire, "t", 0)) == "KAFKA_STORAGE_ERROR")
@@ -68,7 +68,7 @@ def test_a_loss_outlasts_a_restart_of_all_replicas(start_tiered, bucket, proxied
 def test_a_follower_reports_its_loss_to_a_leader_that_has_not_heard_of_it(start_tiered, bucket, proxied, bucket_proxy):
     cluster = start_kept(start_tiered, proxied | NO_PERMITS)
     keeper, *others = cluster.brokers.values()
-    bucket.write(bucket.names("/objects/")[1], b"damaged")
+    bucket.damage(bucket.names("/objects/")[1])
     with bucket_proxy.intercepting(refuse_manifests):
         find_damage(cluster, 3, keeper_count=2)
         wait_loss_stored(cluster)
@@ -101,7 +101,7 @@ def test_a_later_leader_finds_the_reported_object_before_all_local_records(start
     cluster = start_partly_local(start_tiered, proxied)
     oldest = bucket.names("/objects/")[0]
     content = bucket.read(oldest)
-    bucket.write(oldest, b"damaged")
+    bucket.damage(oldest)
     with bucket_proxy.intercepting(refuse_manifests):
         cluster.wait_loss_recorded(1, "t", 0)
         wait_doubt_stored(cluster)
@@ -122,7 +122,7 @@ def test_a_move_sets_the_last_copies_aside_although_no_manifest_has_the_loss(
     cluster.move("t", [3, 1])
     # This shows that the leader has written the first manifest of its new epoch.
     wait_deleted(other_folder)
-    bucket.write(bucket.names("/objects/")[0], b"damaged")
+    bucket.damage(bucket.names("/objects/")[0])
     with bucket_proxy.intercepting(refuse_manifests):
         find_damage(cluster, 0, keeper_count=1)
         eventually(lambda: [path.suffix for path in loss_files(keeper)] == [".9"])

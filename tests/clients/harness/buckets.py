@@ -153,6 +153,10 @@ class S3Bucket:
     def write(self, name, data):
         self.server.client.put_object(bucket_name=self.name, object_name=name, data=io.BytesIO(data), length=len(data))
 
+    def damage(self, name):
+        """The object keeps its size, so only a download shows the damage."""
+        self.write(name, bytes(len(self.read(name))))
+
     def remove(self, name):
         self.server.client.remove_object(bucket_name=self.name, object_name=name)
 
