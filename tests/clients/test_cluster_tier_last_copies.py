@@ -193,8 +193,8 @@ def test_damage_that_a_read_finds_does_not_wait_for_a_round(start_tiered, bucket
     if leader == 3:
         find_damage(cluster, 3, keeper_count=2)
     else:
-        with cluster.brokers[3].wire() as wire:
-            fetch(wire, "t", 3)
+        # A restarted broker reads nothing from the bucket until its first check has passed.
+        cluster.wait_loss_recorded(3, "t", 3)
         wait_repaired(cluster.brokers[leader])
 
 

@@ -120,9 +120,9 @@ class Tiered(Cluster):
 
         return eventually(find, 60, pause=0.3)
 
-    def wait_loss_recorded(self, leader, topic, offset):
-        """Reads the lost `offset` until the leader has logged the loss. Its manifest may not have the loss yet."""
-        broker = self.brokers[leader]
+    def wait_loss_recorded(self, number, topic, offset):
+        """Reads the lost `offset` until that broker has logged the loss. The manifest may not have the loss yet."""
+        broker = self.brokers[number]
 
         def is_recorded():
             with broker.wire() as wire:
