@@ -99,10 +99,13 @@ class Emptied:
 
 
 class BenchOttla(Emptied, brokers.Ottla):
-    """Ottla with its default settings."""
+    """Ottla with its default settings, except that it syncs as little as Kafka does."""
 
     # The words that precede the command, such as those of a profiler.
     launcher: Sequence[str] = ()
+
+    def properties(self) -> dict[str, object]:
+        return {**super().properties(), "log.flush.interval.messages": 2**63 - 1}
 
     def command(self) -> list[str]:
         return [*self.launcher, *super().command()]

@@ -25,6 +25,8 @@ pub type SharedHistory = Arc<Mutex<History>>;
 pub struct History {
     /// The newest committed metadata image.
     pub image: Image,
+    /// See [`crate::scenario::Scenario::flush_settings`].
+    pub flush_settings: StaticSettings,
     /// The first image that any broker had at each metadata offset.
     pub images: BTreeMap<u64, Image>,
     /// The leader of the metadata quorum in each term.
@@ -122,6 +124,12 @@ pub struct BrokerState {
 }
 
 impl History {
+    /// Whether the topic has `flush.messages=1`.
+    pub fn is_flushed(&self, topic: &str) -> bool {
+        self.image.topic_value(topic, "flush.messages", BrokerId::NONE, &self.flush_settings).as_deref()
+            == Some("1")
+    }
+
     pub fn partition(&mut self, id: TopicIdPartition) -> &mut PartitionHistory {
         self.partitions.entry(id).or_default()
     }

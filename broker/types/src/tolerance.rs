@@ -205,4 +205,7 @@ pub struct TopicRules {
     /// The value of `ottla.placement.racks`; empty if all racks are allowed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub racks: Vec<String>,
+    /// The topic is older than the default replication, and has fewer copies than that would give it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_weak: bool,
 }

@@ -228,7 +228,7 @@ async fn a_dynamic_setting_is_recorded_before_it_is_applied() {
     let log = fixture.log.take();
     let applied = log.iter().position(|line| line == "defaults [\"log.retention.ms\"]").unwrap();
     assert!(log[..applied].contains(&format!("PUT {CLUSTER}/status")), "{log:#?}");
-    assert_eq!(status["dynamicConfigKeys"], json!(["log.retention.ms", "min.insync.replicas"]));
+    assert_eq!(status["dynamicConfigKeys"], json!(["log.retention.ms"]));
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! Finds the cluster's problems, each with a suggested next step.
 
+mod durability;
 mod groups;
 mod hidden;
 mod limits;
@@ -21,6 +22,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
+pub use durability::POSSIBLE_LOSS;
 pub use ottla_core::tolerance::effects;
 
 /// A broker that takes longer to respond is reported as a problem.
@@ -191,6 +193,7 @@ pub async fn check(admin: Admin, max_lag_seconds: Option<u32>) -> Result<Finding
     findings.add_hidden(&reports, lag_limit);
     findings.add_near_limits(&reports);
     findings.add_tiers(&reports);
+    findings.add_possible_losses(&reports);
     findings.add_tolerance(admin.tolerance().await);
     findings.notices.extend(placement::assignments(&admin, &status).await.unwrap_or_else(|error| {
         vec![problem("the assignments cannot be checked", error.to_string(), "`ottla cluster rebalance`")]

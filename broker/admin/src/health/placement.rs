@@ -47,13 +47,14 @@ fn missing_racks(tolerance: &Tolerance) -> Option<Problem> {
     ))
 }
 
-/// Notes the assignments that a rebalancing would improve.
+/// Notes the assignments that a rebalancing or more replicas would improve.
 pub(super) async fn assignments(admin: &Admin, status: &ClusterStatus) -> Result<Vec<Problem>, ClientError> {
     let mut restricted = admin.topic_rules().await?.unwrap_or_default();
+    let weak = super::durability::weak_topics(&restricted);
     restricted.retain(|_, rules| !rules.racks.is_empty());
     // The leaders may be uneven on purpose if topics must stay in some racks.
     if restricted.is_empty() {
-        return Ok(uneven_leaders(status).into_iter().collect());
+        return Ok(weak.into_iter().chain(uneven_leaders(status)).collect());
     }
     let rack_of = |id: i32| status.brokers.iter().find(|broker| broker.id == id)?.rack.as_deref();
     let mut outside = Examples::default();
@@ -67,7 +68,7 @@ pub(super) async fn assignments(admin: &Admin, status: &ClusterStatus) -> Result
     let notice =
         || problem("topics have replicas outside their allowed racks", outside.to_string(), REBALANCE);
     let misplaced = (outside != Examples::default()).then(notice);
-    Ok(misplaced.into_iter().chain(empty_racks(&restricted, status)).collect())
+    Ok(weak.into_iter().chain(misplaced).chain(empty_racks(&restricted, status)).collect())
 }
 
 /// Notes allowed racks that no broker is in, which are usually mistyped.

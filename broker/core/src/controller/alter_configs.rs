@@ -5,7 +5,7 @@ use super::error::ApiError;
 use super::topics::internal::{CLEANUP_POLICY, check_cleanup_policy};
 use super::{ComparedTopic, Controller, ControllerResult, Reply, group_configs, topics, validate_configs};
 use crate::metadata::record::Config;
-use crate::metadata::{ConfigResource, ConfigResourceKind, Image};
+use crate::metadata::{ConfigResource, ConfigResourceKind, DEFAULT_MIN_ISR, Image, LIMITED_FACTOR};
 use ottla_types::{BrokerId, ErrorCode};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -150,7 +150,8 @@ impl Controller {
             key: key.clone(),
             value: value.cloned(),
         };
-        for key in before.keys().filter(|key| !after.contains_key(*key)) {
+        let is_internal = |key: &str| [DEFAULT_MIN_ISR, LIMITED_FACTOR].contains(&key);
+        for key in before.keys().filter(|key| !after.contains_key(*key) && !is_internal(key)) {
             draft.push(record(key, None));
         }
         for (key, value) in after.iter().filter(|(key, value)| before.get(*key) != Some(*value)) {

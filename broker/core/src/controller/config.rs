@@ -23,8 +23,6 @@ pub struct ControllerConfig {
     pub unclean_recovery_timeout_ms: u64,
     /// The value of `num.partitions`.
     pub default_partitions: i32,
-    /// The value of `default.replication.factor`.
-    pub default_replication_factor: i16,
     /// How many brokers the quorum settings name; internal topics wait briefly for them to register.
     pub configured_brokers: usize,
     /// The node on which this controller runs.
@@ -55,7 +53,6 @@ impl ControllerConfig {
             promotion_timeout_ms: 5_000,
             unclean_recovery_timeout_ms: 5_000,
             default_partitions: 1,
-            default_replication_factor: 1,
             configured_brokers: 1,
             node: BrokerId::NONE,
             memory: Arc::default(),

@@ -109,6 +109,7 @@ impl Controller {
         self.recover_partitions(now_ms, &mut draft, id);
         self.replicate_internal_topics(&mut draft);
         self.adjust_internal_min_isr(&mut draft);
+        self.review_replica_defaults(now_ms, &mut draft, broker.fenced && next == BrokerState::Unfenced);
         let is_fenced = draft.image.broker(id).is_none_or(|broker| broker.fenced);
         let should_shutdown = next == BrokerState::ShutdownNow;
         self.finish(

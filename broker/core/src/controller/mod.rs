@@ -115,6 +115,7 @@ pub struct Controller {
     balance_at_ms: Option<u64>,
     /// The earliest time of the next search for displaced partitions that can move back.
     repair_at_ms: u64,
+    last_review: topics::replica_defaults::LastReview,
     /// Since when each partition in unclean recovery has had enough reports, monotonic milliseconds. An entry
     /// is valid only in its leader epoch.
     recoverable_since_ms: BTreeMap<TopicIdPartition, (LeaderEpoch, u64)>,
@@ -145,6 +146,7 @@ impl Controller {
             balance_at_ms,
             since_ms: now_ms,
             repair_at_ms: now_ms,
+            last_review: topics::replica_defaults::LastReview::default(),
             quorum_observed_ms: now_ms,
             recoverable_since_ms: BTreeMap::new(),
         };

@@ -57,6 +57,10 @@ impl Controller {
             metadata_directory: uuid_bytes(request.metadata_directory.0),
             cordoned: request.cordoned || known.as_ref().is_some_and(|known| known.cordoned),
         });
+        if self.image.applies_default_min_isr() != draft.image.applies_default_min_isr() {
+            // This must precede the first partition that the node leads with another minimum.
+            self.adjust_default_min_isrs(&mut draft);
+        }
         if same_process.is_none() {
             // A directory that had failed may have lost writes, and so may a broker whose history was
             // unregistered.

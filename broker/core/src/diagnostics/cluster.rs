@@ -2,7 +2,7 @@
 
 use super::{Examples, Message, PartitionHealth};
 use crate::metadata::{BrokerImage, Image, ImageDelta, PartitionImage, StaticSettings};
-use ottla_types::BrokerId;
+use ottla_types::{BrokerId, topic_key};
 use std::collections::BTreeMap;
 
 /// Totals of the events that were recorded, one for each partition.
@@ -54,7 +54,7 @@ impl ClusterEvents {
         for topic in delta.topics_deleted.values() {
             self.changes.entry(Change::TopicDeleted).or_default().add(|| topic.name.to_string());
         }
-        for &id in delta.partitions.iter().filter(|_| is_replicated) {
+        for &id in &delta.partitions {
             let (Some(before), Some(after), Some(topic)) =
                 (old.partition(id), new.partition(id), new.topic(id.topic_id))
             else {
@@ -64,7 +64,12 @@ impl ClusterEvents {
                 PartitionHealth::of(before, topic, old, file),
                 PartitionHealth::of(after, topic, new, file),
             );
-            for change in isr_changes(before, after, new).chain(election(before, after)).chain(availability) {
+            let is_synced = || {
+                new.topic_config::<i64>(&topic.name, topic_key!("flush.messages"), after.leader, file) == 1
+            };
+            let elected = election(before, after, is_synced);
+            let changes = isr_changes(before, after, new).chain(elected).chain(availability);
+            for change in changes.filter(|change| is_replicated || *change == Change::UncleanElection) {
                 self.counts.add(change);
                 self.changes.entry(change).or_default().add(|| format!("{}-{}", topic.name, id.partition));
             }
@@ -148,16 +153,21 @@ fn isr_changes<'a>(
     })
 }
 
-fn election(before: &PartitionImage, after: &PartitionImage) -> Option<Change> {
-    let leader = Some(after.leader).filter(|leader| !leader.is_none() && *leader != before.leader)?;
-    // A replica that completes a reassignment joins the ISR and is elected in the same record.
-    let has_caught_up = !before.leader.is_none() && !after.recovering;
-    let is_clean = before.isr.contains(&leader) || before.elr.contains(&leader) || has_caught_up;
-    Some(if is_clean && after.unclean_epoch == before.unclean_epoch {
-        Change::Election
+fn election(before: &PartitionImage, after: &PartitionImage, is_synced: impl Fn() -> bool) -> Option<Change> {
+    let has_recovered = after.unclean_epoch != before.unclean_epoch;
+    // A broker can fail, return and be elected again between two images.
+    let leader = Some(after.leader)
+        .filter(|leader| !leader.is_none() && (*leader != before.leader || has_recovered))?;
+    let is_clean = if has_recovered {
+        // A replica that was in sync when it lost power has every committed record, if those were synced.
+        let was_in_sync = before.isr.contains(&leader) || before.last_known_elr.contains(&leader);
+        was_in_sync && !before.elr.contains(&leader) && is_synced()
     } else {
-        Change::UncleanElection
-    })
+        // A replica that completes a reassignment joins the ISR and is elected in the same record.
+        let has_caught_up = !before.leader.is_none() && !after.recovering;
+        before.isr.contains(&leader) || before.elr.contains(&leader) || has_caught_up
+    };
+    Some(if is_clean { Change::Election } else { Change::UncleanElection })
 }
 
 fn availability_change(before: PartitionHealth, after: PartitionHealth) -> Option<Change> {

@@ -5,6 +5,7 @@
 //! such as `retention.ms` to `log.retention.ms`.
 
 use super::image::Image;
+use super::replica_defaults::{DEFAULT_MIN_ISR, DEFAULT_REPLICATION_FACTOR};
 use super::resource::ConfigResource;
 use ottla_types::BrokerId;
 use ottla_types::settings::{self, BrokerKey, TopicKey, Value, group, topic};
@@ -49,7 +50,14 @@ impl Image {
         // The metadata may hold dynamic values from builds that accepted them without applying them.
         synonyms
             .retain(|it| it.source == ConfigSource::StaticBroker || !settings::broker::needs_restart(key));
-        let default = settings::broker::lookup(key).and_then(|setting| setting.default);
+        // Some applications read these two defaults, and then ask for them when they create a topic.
+        let factor = |file: &StaticSettings| self.default_factor(&[], file).replicas;
+        let derived = match key {
+            DEFAULT_REPLICATION_FACTOR => Some(factor(&StaticSettings::new()).to_string()),
+            MIN_INSYNC_REPLICAS => Some(self.default_min_isr(factor(file)).to_string()),
+            _ => None,
+        };
+        let default = derived.as_deref().or_else(|| settings::broker::lookup(key)?.default);
         synonyms.extend(default.map(|value| synonym(key, value, ConfigSource::Default)));
         synonyms
     }
@@ -63,11 +71,13 @@ impl Image {
         broker: BrokerId,
         file: &StaticSettings,
     ) -> Vec<ConfigSynonym> {
-        let own = self.config(&ConfigResource::topic(topic)).and_then(|settings| settings.get(key));
+        let own = self.topic_override(topic, key);
         let mut synonyms: Vec<_> =
             own.map(|value| synonym(key, value, ConfigSource::DynamicTopic)).into_iter().collect();
         synonyms.extend(self.broker_level_values(topic::synonyms(key), None, broker, file));
-        let default = topic::lookup(key).and_then(|setting| setting.default);
+        let derived =
+            if key == MIN_INSYNC_REPLICAS { self.topic_override(topic, DEFAULT_MIN_ISR) } else { None };
+        let default = derived.or_else(|| topic::lookup(key)?.default);
         synonyms.extend(default.map(|value| synonym(key, value, ConfigSource::Default)));
         synonyms
     }
@@ -157,7 +167,7 @@ impl Image {
         if keys.iter().any(|wanted| only.unwrap_or(wanted.key) == MIN_INSYNC_REPLICAS) {
             own = None;
             if let Some(recorded) = self.config(&ConfigResource::static_defaults()) {
-                // A recorded 1 is the built-in default and is reported with that source.
+                // A 1 is also recorded for files that set nothing, so it leaves the value to the default.
                 file = (self.static_min_insync_replicas() != Some(1)).then_some(recorded);
             }
         }

@@ -64,6 +64,10 @@ pub const JOB_QUEUES: i32 = 3;
 /// it commits without the removed replicas. The only level is 0, so it is never finalized.
 pub const ISR_CONFIRMATION: &str = "ottla.isr.confirmation";
 
+/// A node registers with this name if it applies the minimum ISR that the controller derives for each topic. One
+/// whose file sets `min.insync.replicas=1` does not. The name is never finalized.
+pub const DEFAULT_MIN_ISR: &str = "ottla.default.min.isr";
+
 /// A dedicated controller registers with this name, which like [`ISR_CONFIRMATION`] is never finalized.
 pub const CONTROLLER_ONLY: &str = "ottla.role.controller";
 

@@ -152,6 +152,7 @@ pub fn topic_rules(image: &Image, topic: &str, file: &StaticSettings) -> TopicRu
     TopicRules {
         min_insync_replicas: image.topic_config(topic, topic_key!(MIN_INSYNC_REPLICAS), BrokerId::NONE, file),
         racks: image.allowed_racks(topic),
+        is_weak: image.topic_by_name(topic).is_some_and(|topic| image.is_weak_topic(topic, file)),
     }
 }
 

@@ -26,7 +26,7 @@ fn topic(name: &str, min_insync_replicas: usize, sets: &[&[i32]]) -> Topic {
     });
     Topic {
         name: name.to_owned(),
-        rules: TopicRules { min_insync_replicas, racks: Vec::new() },
+        rules: TopicRules { min_insync_replicas, ..TopicRules::default() },
         is_hidden: false,
         partitions: partitions.collect(),
     }

@@ -55,6 +55,10 @@ pub struct BrokerReport {
     pub listing_error: Option<String>,
     /// The names of some logs that compaction has given up on; empty if it has none.
     pub uncleanable_logs: String,
+    /// The names of some partitions that do not sync, and may have lost acknowledged records since the broker started.
+    pub possible_losses: String,
+    /// The time since the latest of those partitions got its leader.
+    pub possible_loss_age_ms: u64,
     /// Those of `full_directories` that lack inodes rather than bytes.
     pub directories_without_inodes: Vec<String>,
     /// The broker has recently failed to open a file for lack of descriptors.

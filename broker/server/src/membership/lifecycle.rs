@@ -160,7 +160,7 @@ impl Lifecycle {
             NodeRole::Controller => Some(feature::CONTROLLER_ONLY),
             NodeRole::Broker => Some(feature::BROKER_ONLY),
         };
-        let features = if self.config.settings.get(broker_key!("ottla.quorum.only")) {
+        let mut features: Vec<_> = if self.config.settings.get(broker_key!("ottla.quorum.only")) {
             feature::of_exclusive_controller()
         } else {
             let bucket = self.config.bucket.as_ref().map(|_| feature::BUCKET);
@@ -169,6 +169,9 @@ impl Lifecycle {
                 .chain(role.into_iter().chain(bucket).map(feature::marker))
                 .collect()
         };
+        if self.config.settings.get_explicit::<usize>(broker_key!("min.insync.replicas")) != Some(1) {
+            features.push(feature::marker(feature::DEFAULT_MIN_ISR));
+        }
         RegisterBroker {
             broker_id: self.config.node_id,
             cluster_id: self.dirs.cluster_id().to_owned(),

@@ -15,10 +15,6 @@ pub fn of(config: &BrokerConfig) -> ControllerConfig {
     ControllerConfig {
         session_timeout_ms: settings.get(broker_key!("broker.session.timeout.ms")),
         default_partitions: settings.get(broker_key!("num.partitions")),
-        default_replication_factor: i16::try_from(
-            settings.get::<i32>(broker_key!("default.replication.factor")),
-        )
-        .unwrap_or(1),
         balance_interval_ms: balance.then(|| {
             settings.get::<u64>(broker_key!("leader.imbalance.check.interval.seconds")).saturating_mul(1000)
         }),

@@ -17,6 +17,8 @@ use tokio::time::Instant;
 #[derive(Debug, Clone, Copy)]
 pub struct AppendOptions {
     pub acks: i16,
+    /// With `acks=1`, the response waits for a sync that is due.
+    pub acks_one_waits: bool,
     pub origin: AppendOrigin,
     /// Applies only to transactional batches.
     pub verification: Verification,
@@ -28,6 +30,7 @@ impl AppendOptions {
     /// A coordinator's write to its own partition.
     pub const COORDINATOR: Self = Self {
         acks: -1,
+        acks_one_waits: false,
         origin: AppendOrigin::Coordinator,
         verification: Verification::Required(None),
         is_read_only: false,
@@ -95,7 +98,7 @@ impl Partition {
         options: AppendOptions,
         now: Timestamps,
     ) -> Result<AppendInfo, ProduceFailed> {
-        let AppendOptions { acks, origin, verification, is_read_only } = options;
+        let AppendOptions { acks, acks_one_waits, origin, verification, is_read_only } = options;
         fail_point!(
             "reuse-verification-guard",
             let verification = match verification {
@@ -141,7 +144,10 @@ impl Partition {
         let flush_due = log.reached_flush_messages() && log.flushed_offset() <= appended.last_offset;
         drop(log);
         self.run_effects(state);
-        let wait = self.wait_for(state, appended.last_offset, acks, flush_due);
+        if flush_due {
+            self.request_flush();
+        }
+        let wait = self.wait_for(state, appended.last_offset, acks, flush_due && acks_one_waits);
         Ok(AppendInfo {
             base_offset: appended.base_offset,
             log_append_time: appended.log_append_time.unwrap_or(-1),
@@ -188,11 +194,8 @@ impl Partition {
         state: &mut ReplicaState,
         last_offset: Offset,
         acks: i16,
-        flush_due: bool,
+        awaits_flush: bool,
     ) -> Wait {
-        if flush_due {
-            self.request_flush();
-        }
         let Role::Leader(leader) = &state.role else { return Wait::Nothing };
         state.followers.wake_all();
         match acks {
@@ -206,7 +209,7 @@ impl Partition {
                     Wait::Committed(state.committed.wait_for(last_offset + 1), leader.ack(last_offset))
                 }
             },
-            1 if flush_due => Wait::Flushed(state.flushed.wait_for(last_offset + 1)),
+            1 if awaits_flush => Wait::Flushed(state.flushed.wait_for(last_offset + 1)),
             _ => Wait::Nothing,
         }
     }

@@ -153,6 +153,15 @@ impl Replicas {
         self.topics().iter().flat_map(|topic| topic.partitions()).collect()
     }
 
+    /// The replicas that may have lost acknowledged records, each with the time at which it began to lead.
+    pub fn possible_losses(&self) -> Vec<(Arc<Partition>, u64)> {
+        let with_time = |replica: Arc<Partition>| {
+            let at_ms = replica.lock_unless_hung()?.possible_loss_ms?;
+            Some((replica, at_ms))
+        };
+        self.partitions().into_iter().filter_map(with_time).collect()
+    }
+
     /// The number of rounds in which a periodic job should visit the idle replicas once.
     pub fn idle_rounds(&self) -> usize {
         let count: usize =

@@ -50,6 +50,8 @@ pub struct ReplicaState {
     pub unclean_epoch: Option<LeaderEpoch>,
     /// The last such epoch after which this log was in sync or empty, and so had no records of its own.
     pub agreed_epoch: LeaderEpoch,
+    /// When this replica began to lead without the proof that it has every record that was acknowledged unsynced.
+    pub possible_loss_ms: Option<u64>,
     /// The metadata lists this replica in the ISR.
     pub is_in_sync: bool,
     /// Present while only a mirror may write to the partition.
@@ -188,6 +190,7 @@ impl Partition {
             role,
             replicated: Replicated { partition_epoch: -1, offset: 0 },
             unclean_epoch: None,
+            possible_loss_ms: None,
             is_in_sync: false,
             agreed_epoch: LeaderEpoch(0),
             mirrored: None,

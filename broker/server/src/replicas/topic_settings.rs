@@ -2,7 +2,7 @@
 
 use crate::config::BrokerConfig;
 use crate::replicas::quota::ThrottledReplicas;
-use ottla_core::metadata::Image;
+use ottla_core::metadata::{ConfigSource, Image};
 use ottla_core::replication;
 use ottla_records::delivery::DeliveryRules;
 use ottla_records::validate::{ProduceRules, TargetCompression};
@@ -19,6 +19,8 @@ pub struct TopicSettings {
     /// The cleaner skips the topic, and `log` has unlimited retention.
     pub is_cleanup_paused: bool,
     pub is_read_only: bool,
+    /// `acks=1` waits for the syncs that `flush.messages` causes, as in Kafka, but only if somebody has set it.
+    pub acks_one_waits: bool,
     /// These two apply only if the topic is tiered.
     pub local_retention: LocalRetention,
     pub uploads: bool,
@@ -40,6 +42,11 @@ struct Resolver<'a> {
 impl Resolver<'_> {
     fn get<T: Value>(&self, key: TopicKey<T>) -> T {
         self.image.topic_config(self.topic, key, self.broker, &self.config.static_settings)
+    }
+
+    fn is_explicit(&self, key: &str) -> bool {
+        let values = self.image.topic_setting(self.topic, key, self.broker, &self.config.static_settings);
+        values.iter().any(|value| value.source != ConfigSource::Default)
     }
 }
 
@@ -106,6 +113,7 @@ impl TopicSettings {
             log: Arc::new(log),
             is_cleanup_paused,
             is_read_only: settings.get(topic_key!("ottla.read.only")) && !is_internal_topic(topic),
+            acks_one_waits: settings.is_explicit("flush.messages"),
             replication,
             throttled_leaders: throttled(topic_key!("leader.replication.throttled.replicas")),
             throttled_followers: throttled(topic_key!("follower.replication.throttled.replicas")),

@@ -16,7 +16,7 @@ pub fn enough_at_ack(history: &History, id: TopicIdPartition, leader: &Leader, e
     }
     // A retry may be acknowledged for records that were committed before the setting, and so the epoch, changed.
     let last = history.partitions[&id].committed.get(end as usize - 1);
-    let is_flushed = topic_setting(image, &topic.name, "flush.messages") == 1
+    let is_flushed = history.is_flushed(&topic.name)
         && last.is_none_or(|(_, committed_in)| *committed_in == leader.leader_epoch());
     // A broker that has died since its last fetch cannot be examined.
     let has_copy = |broker: &&BrokerId| {

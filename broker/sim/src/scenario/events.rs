@@ -32,7 +32,7 @@ pub enum Fault {
     PowerLossAndPartition,
     /// A leader is killed soon after the broker has restarted.
     PowerLossAndKill,
-    /// All brokers lose power while topics have `flush.messages=1`.
+    /// All brokers lose power while topics have the default `flush.messages=1`.
     PowerLossOfAll,
     /// As `PowerLossOfAll`, in the millisecond of the next metadata commit.
     PowerLossAtCommit,

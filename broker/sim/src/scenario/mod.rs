@@ -15,6 +15,7 @@ pub use tiering::Tiering;
 use crate::network::Site;
 use crate::system::now_ms;
 use crate::workload::{MAIN_TOPIC, TRIMMED_TOPIC};
+use ottla_core::metadata::StaticSettings;
 use rand::{random_bool, random_range};
 use std::ops::Range;
 
@@ -65,7 +66,7 @@ pub struct Scenario {
     pub partitions: i32,
     pub min_insync_replicas: usize,
     pub max_replica_lag_ms: u64,
-    /// Whether topics have `flush.messages=1` initially.
+    /// Whether the brokers have the default `flush.messages=1`, rather than a file that opts out of it.
     pub is_flushed: bool,
     /// Each of these producers writes to every partition.
     pub producers: Vec<ProducerConfig>,
@@ -103,6 +104,12 @@ impl Scenario {
             scenario.declare_job_queue();
         }
         scenario
+    }
+
+    /// The flush settings in the brokers' files.
+    pub fn flush_settings(&self) -> StaticSettings {
+        let opt_out = ("log.flush.interval.messages".to_owned(), i64::MAX.to_string());
+        (!self.is_flushed).then_some(opt_out).into_iter().collect()
     }
 
     fn without_jobs(profile: Profile) -> Self {

@@ -263,6 +263,6 @@ fn configuration(id: BrokerId, machine: HostId, scenario: &Scenario) -> BrokerCo
     );
     let has_damage = scenario.faults.contains(&Fault::Disaster(Disaster::FlipBit));
     flags.extend(has_damage.then(|| "ottla.scrub.interval.ms=1000".to_owned()));
-    flags.extend(scenario.is_flushed.then(|| "log.flush.interval.messages=1".to_owned()));
+    flags.extend(scenario.flush_settings().iter().map(|(key, value)| format!("{key}={value}")));
     BrokerConfig::load(&Sources { flags, ..Sources::default() }).expect("the settings are valid")
 }

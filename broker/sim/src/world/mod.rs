@@ -13,7 +13,7 @@ mod tiers;
 pub use pair::Pair;
 
 use crate::bucket::Store;
-use crate::history::SharedHistory;
+use crate::history::{History, SharedHistory};
 use crate::invariants::health::MAX_AFTERMATH_MS;
 use crate::invariants::{
     self, availability, clients, directories, logs, recovery, retention, spread, transactions,
@@ -70,7 +70,9 @@ impl World {
         world.connect_bucket();
         let workload = workload::run(scenario.clone(), world.history.clone());
         world.clients = Some(Process::spawn(CLIENTS, world.network.clone(), Volume::empty(), workload));
-        let checks = workload::health::run(scenario.shape.brokers, world.history.clone());
+        let may_lose =
+            !scenario.is_flushed || scenario.operations.contains(&crate::scenario::Operation::ToggleFlush);
+        let checks = workload::health::run(scenario.shape.brokers, may_lose, world.history.clone());
         world.monitor = Some(Process::spawn(CLIENTS, world.network.clone(), Volume::empty(), checks));
         let (history, current, ambush) = (world.history.clone(), world.current.clone(), world.ambush.clone());
         ottla_server::probe::subscribe(move |event| {
@@ -83,7 +85,9 @@ impl World {
     fn without_clients(scenario: Scenario, levels: Levels, network: SharedNetwork) -> Self {
         network.lock().separate_racks(scenario.site, &scenario.shape);
         Self {
-            history: SharedHistory::default(),
+            history: SharedHistory::new(
+                History { flush_settings: scenario.flush_settings(), ..History::default() }.into(),
+            ),
             hosts: scenario
                 .shape
                 .nodes()

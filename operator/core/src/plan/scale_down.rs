@@ -154,7 +154,7 @@ fn layout(observed: &Observed<'_>, view: &BrokersView, rules: &TopicRulesView) -
         // The rules are read last, so a topic without any has been deleted, or the brokers are too old.
         let stored = rules.stored.as_ref().and_then(|stored| stored.get(name));
         let min_insync_replicas = stored.map_or(1, |stored| stored.min_insync_replicas);
-        let rules = TopicRules { min_insync_replicas, racks: rules.racks(name).to_vec() };
+        let rules = TopicRules { min_insync_replicas, racks: rules.racks(name).to_vec(), is_weak: false };
         Topic { name: name.to_owned(), rules, is_hidden: false, partitions }
     });
     Layout { nodes: nodes.collect(), lost_voters: 0, topics: topics.collect() }

@@ -79,7 +79,8 @@ pub struct TopicSpec {
     pub partitions: i32,
 
     /// Number of replicas of each partition. A change starts a reassignment. If not set, the topic is created
-    /// with the cluster's default, or 1 with `placement`, and the operator does not manage its replication factor.
+    /// with the cluster's default, limited to the brokers that `placement` allows, and the operator does not
+    /// manage its replication factor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 15))]
     pub replication_factor: Option<i32>,

@@ -9,6 +9,7 @@ use crate::observed::{BrokersView, PartitionView};
 use crate::plan::Move;
 use crate::topic::{AdoptionPolicy, ConfigPolicy, DeletionPolicy, Topic, TopicStatus};
 use crate::{decoding, validate};
+use ottla_core::metadata::SAFE_FACTOR;
 use ottla_core::placement;
 use ottla_types::BrokerId;
 use std::collections::BTreeMap;
@@ -176,10 +177,13 @@ fn create(view: &TopicView<'_>, brokers: &BrokersView, mut actions: Vec<Action>)
     let mut replication_factor = spec.replication_factor;
     let mut assignments = Vec::new();
     if spec.placement.is_some() {
-        // The cluster's default may exceed the number of brokers in these racks.
-        let factor = *replication_factor.get_or_insert(1);
+        // The controller's default follows the brokers in these racks, but only if it knows the racks.
+        let in_racks = allowed(brokers, view.topic, None).len();
+        let factor = replication_factor.unwrap_or(in_racks.clamp(1, SAFE_FACTOR) as i32);
         match place(view, brokers, spec.partitions, usize::try_from(factor).unwrap_or(1)) {
-            Ok(placed) if racks::needs_assignments(view.topic, Some(&config)) => assignments = placed,
+            Ok(placed) if racks::needs_assignments(view.topic, Some(&config)) => {
+                (replication_factor, assignments) = (Some(factor), placed);
+            }
             // The controller repairs what an outage displaces only if it has placed the partitions itself.
             Ok(_) => {}
             Err(message) => return view.decide(vec![], Reason::NoPlacement, message),

@@ -25,7 +25,7 @@ pub(crate) struct CreateArgs {
     /// Number of partitions [default: the broker's num.partitions].
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// Number of replicas per partition [default: the broker's default.replication.factor].
+    /// Number of replicas per partition [default: one on each broker up to 3, or default.replication.factor].
     #[arg(short, long, value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// Override a topic setting (see `ottla config keys --topic`). Can be repeated.

@@ -48,7 +48,7 @@ impl Controller {
         }
         let targets = self.find_repairs(draft);
         if !targets.is_empty() {
-            let reason = "move back the replicas that an outage has displaced".to_owned();
+            let reason = "place the replicas that belong on brokers that were missing".to_owned();
             let plan = MovePlanImage { name: REPAIR_PLAN.to_owned(), reason, ..MovePlanImage::default() };
             self.store_plan(draft, plan, targets);
         }

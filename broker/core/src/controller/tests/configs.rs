@@ -1,5 +1,14 @@
 use super::*;
-use crate::metadata::ConfigResource;
+use crate::metadata::{ConfigResource, DEFAULT_MIN_ISR};
+
+/// The settings that clients have stored for a topic.
+pub(super) fn overrides<'a>(controller: &'a Controller, topic: &str) -> Vec<(&'a str, &'a str)> {
+    let stored = controller.image().config(&ConfigResource::topic(topic)).into_iter().flatten();
+    stored
+        .map(|(key, value)| (key.as_str(), value.as_str()))
+        .filter(|(key, _)| *key != DEFAULT_MIN_ISR)
+        .collect()
+}
 
 pub(super) fn alter(
     controller: &mut Controller,
@@ -47,7 +56,7 @@ fn settings_are_set_appended_subtracted_and_deleted() {
         topic,
         &[("cleanup.policy", AlterOp::Delete, None), ("retention.ms", AlterOp::Delete, None)],
     );
-    assert_eq!(controller.image().config(&ConfigResource::topic("t")), None);
+    assert_eq!(overrides(&controller, "t"), []);
 }
 
 #[test]
@@ -56,7 +65,7 @@ fn one_wrong_setting_leaves_the_whole_resource_as_it_was() {
     create(&mut controller, "t", &[&[1]], &[]);
     let changes = [("retention.ms", AlterOp::Set, Some("7")), ("segment.bytes", AlterOp::Set, Some("x"))];
     assert_eq!(alter(&mut controller, ConfigResource::topic("t"), &changes), (0, ErrorCode::InvalidConfig));
-    assert_eq!(controller.image().config(&ConfigResource::topic("t")), None);
+    assert_eq!(overrides(&controller, "t"), []);
 }
 
 #[test]
@@ -106,8 +115,7 @@ fn legacy_alter_configs_deletes_omitted_settings() {
     let outcome =
         controller.handle(0, Request::AlterConfigs { resources, validate_only: false, compared: Vec::new() });
     assert_eq!(outcome.records.len(), 2);
-    let settings = controller.image().config(&ConfigResource::topic("t")).unwrap();
-    assert_eq!(settings.iter().collect::<Vec<_>>(), [(&"retention.ms".to_owned(), &"6".to_owned())]);
+    assert_eq!(overrides(&controller, "t"), [("retention.ms", "6")]);
 }
 
 #[test]

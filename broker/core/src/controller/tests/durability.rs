@@ -55,7 +55,7 @@ fn stricter_settings_fence_brokers_that_have_not_applied_them() {
         ("flush.messages", "1", ErrorCode::FencedLeaderEpoch),
     ] {
         let mut controller = cluster(2);
-        let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
+        let key = create(&mut controller, "t", &[&[1, 2]], &[("flush.messages", "1000")])[0];
         let stale = isr::change(&controller, key, &[1]);
         set(&mut controller, &ConfigResource::topic("t"), setting, Some(value)).unwrap();
         assert_eq!(isr::alter(&mut controller, key, 1, stale), Err(refusal));

@@ -48,3 +48,19 @@ fn only_a_leader_that_may_lack_records_counts_as_unclean() {
         assert_eq!((counts.leader_elections, counts.unclean_leader_elections), (1, unclean));
     }
 }
+
+#[test]
+fn a_power_loss_is_an_unclean_election_only_for_topics_that_do_not_sync() {
+    let mut controller = cluster(1);
+    create(&mut controller, "synced", &[&[1]], &[]);
+    create(&mut controller, "cached", &[&[1]], &[("flush.messages", "1000")]);
+    let (messages, counts) = events_of(&mut controller, |controller| {
+        let rebooted = RegisterBroker { previous_epoch: BrokerEpoch::NONE, ..restart(controller, 1) };
+        controller.handle(60_000, Request::RegisterBroker(rebooted));
+        let request = heartbeat(controller, 1);
+        controller.handle(60_000, Request::BrokerHeartbeat(request));
+    });
+    let [message] = &messages[..] else { panic!("{messages:#?}") };
+    assert!(message.text.starts_with("unclean leader election for 1 partition (cached-0)"), "{message:?}");
+    assert_eq!(counts.unclean_leader_elections, 1);
+}

@@ -174,8 +174,7 @@ fn a_write_that_races_with_a_failback_fails_the_partition_instead_of_being_disca
 fn a_retention_that_is_no_longer_copied_keeps_its_value() {
     let mut controller = mirroring(&["a"]);
     sync(&mut controller, SyncedTopic { settings: [].into(), ..synced("a") });
-    let overrides = controller.image().config(&crate::metadata::ConfigResource::topic("a")).unwrap();
-    assert_eq!(overrides.keys().collect::<Vec<_>>(), ["retention.ms"]);
+    assert!(matches!(configs::overrides(&controller, "a")[..], [("retention.ms", _)]));
 }
 
 #[test]

@@ -25,6 +25,7 @@ mod permits;
 mod placement;
 mod quotas;
 mod reassign;
+mod replica_defaults;
 mod restores;
 mod roles;
 mod scram;

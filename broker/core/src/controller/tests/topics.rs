@@ -19,11 +19,11 @@ fn a_new_topic_is_one_topic_record_and_one_of_all_its_partitions() {
     let (records, created) = create_one(&mut controller, sized("t", 5, 3));
     let created = created.unwrap();
     assert_eq!((created.partitions, created.replication_factor), (5, 3));
-    let [Some(Kind::Topic(topic)), Some(Kind::Partitions(partitions))] = [&records[0].kind, &records[1].kind]
+    let [Some(Kind::Topic(topic)), Some(Kind::Partitions(partitions))] = [&records[0].kind, &records[2].kind]
     else {
         panic!("{records:?}")
     };
-    assert_eq!((topic.name.as_str(), records.len(), partitions.partitions.len()), ("t", 2, 5));
+    assert_eq!((topic.name.as_str(), records.len(), partitions.partitions.len()), ("t", 3, 5));
     for partition in &partitions.partitions {
         assert_eq!(partition.isr, partition.replicas);
         assert_eq!(partition.leader, partition.replicas[0]);
@@ -92,7 +92,7 @@ fn a_wrong_setting_refuses_the_topic_and_a_right_one_is_recorded() {
     );
     let (records, created) = create_one(&mut controller, with("retention.ms", "5"));
     assert!(created.is_ok());
-    let config = records.iter().find_map(|record| match &record.kind {
+    let config = records.iter().rev().find_map(|record| match &record.kind {
         Some(Kind::Config(config)) => Some((config.key.as_str(), config.value.as_deref())),
         _ => None,
     });

@@ -9,7 +9,7 @@ use super::{ApiError, CreateTopic, CreatedTopic, names, racks};
 use crate::memory::{Claimant, Use};
 use crate::metadata::record::{Config, Topic, topic_id_bytes};
 use crate::metadata::{ConfigResource, footprint};
-use crate::metadata::{ConfigResourceKind, Image, MIN_INSYNC_REPLICAS};
+use crate::metadata::{ConfigResourceKind, DEFAULT_MIN_ISR, Image, LIMITED_FACTOR, MIN_INSYNC_REPLICAS};
 use crate::placement::Demand;
 use ottla_types::settings::PLACEMENT_RACKS;
 use ottla_types::{BrokerId, ErrorCode, TopicId, uuid_from_random_bits};
@@ -61,8 +61,14 @@ impl Controller {
             self.check_placement_setting(&topic.name, key, value)?;
         }
         let sets = self.replica_sets(&draft.image, topic, *remaining)?;
-        let configs: BTreeMap<String, String> =
+        let replication_factor = sets.first().map_or(0, |set| set.replicas.len());
+        let mut configs: BTreeMap<String, String> =
             topic.configs.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect();
+        configs
+            .insert(DEFAULT_MIN_ISR.to_owned(), draft.image.default_min_isr(replication_factor).to_string());
+        if self.is_factor_limited(&draft.image, topic) {
+            configs.insert(LIMITED_FACTOR.to_owned(), replication_factor.to_string());
+        }
         let is_tiered = self.check_tiering(&draft.image, &topic.name, &configs)?;
         if !ottla_types::is_internal_topic(&topic.name) {
             self.check_capacity(&draft.image, &sets, footprint::topic_bytes(&topic.name))?;
@@ -88,8 +94,15 @@ impl Controller {
         Ok(CreatedTopic {
             topic_id,
             partitions: sets.len() as i32,
-            replication_factor: sets.first().map_or(0, |set| set.replicas.len()) as i16,
+            replication_factor: replication_factor as i16,
         })
+    }
+
+    fn is_factor_limited(&self, image: &Image, topic: &CreateTopic) -> bool {
+        let allowed = racks::parse(topic.setting(PLACEMENT_RACKS));
+        topic.replication_factor == -1
+            && topic.assignments.is_empty()
+            && image.default_factor(&allowed, &self.config.file).is_limited
     }
 
     /// Returns each partition's replicas, from the manual assignment or from placement.
@@ -115,16 +128,15 @@ impl Controller {
         }
         let partitions =
             if topic.partitions == -1 { self.config.default_partitions } else { topic.partitions };
-        let replication_factor = match topic.replication_factor {
-            -1 => self.config.default_replication_factor,
-            wanted => wanted,
-        };
+        let replication_factor = usize::try_from(topic.replication_factor)
+            .unwrap_or_else(|_| image.default_factor(&allowed, &self.config.file).replicas);
         let partitions = usize::try_from(partitions).unwrap_or(0);
         check_limit(partitions, remaining)?;
-        let replication_factor = usize::try_from(replication_factor).unwrap_or(0);
         let own_minimum = topic.setting(MIN_INSYNC_REPLICAS).and_then(|value| value.trim().parse().ok());
-        let min_active_replicas =
-            own_minimum.unwrap_or_else(|| self.config.topic_policy(image, &topic.name).min_insync_replicas);
+        let min_active_replicas = own_minimum.unwrap_or_else(|| {
+            let inherited = self.config.topic_policy(image, &topic.name).min_insync_replicas;
+            inherited.max(image.default_min_isr(replication_factor))
+        });
         self.place(image, None, &allowed, Demand { partitions, replication_factor, min_active_replicas })
     }
 

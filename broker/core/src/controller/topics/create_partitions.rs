@@ -8,7 +8,7 @@ use super::place::{self, NewSet};
 use super::{ApiError, Assignment, racks};
 use crate::metadata::TopicImage;
 use crate::placement::Demand;
-use ottla_types::{BrokerId, ErrorCode};
+use ottla_types::{BrokerId, ErrorCode, TopicIdPartition};
 
 /// A request to add partitions to one topic.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -52,8 +52,10 @@ impl Controller {
         check_not_internal(&topic.name, "add partitions to")?;
         let additional = additional(&topic, wanted)?;
         check_limit(additional, *remaining)?;
-        let replication_factor =
-            topic.partitions.front().map_or(1, |first| first.replicas.len() - first.adding.len()).max(1);
+        let intended = draft.image.displaced().get(&TopicIdPartition { topic_id: topic.id, partition: 0 });
+        let current = topic.partitions.front().map_or(1, |first| first.replicas.len() - first.adding.len());
+        // A topic that is about to get more replicas must not keep partitions with fewer.
+        let replication_factor = intended.map_or(current, Vec::len).max(1);
         let allowed = draft.image.allowed_racks(&topic.name);
         let sets = match &wanted.assignments {
             Some(sets) => {

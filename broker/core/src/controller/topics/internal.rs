@@ -8,8 +8,7 @@
 use super::{CreateTopic, place};
 use crate::controller::draft::Draft;
 use crate::controller::{ApiError, Controller};
-use crate::metadata::record::Config;
-use crate::metadata::{ConfigResource, MIN_INSYNC_REPLICAS, PartitionImage, TopicImage};
+use crate::metadata::{MIN_INSYNC_REPLICAS, PartitionImage, TopicImage};
 use crate::placement::{self, AllowedRacks, Availability};
 use ottla_types::{
     BrokerId, ErrorCode, INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicPartition,
@@ -136,21 +135,12 @@ impl Controller {
         let Some(topic) = draft.image.topic_by_name(name) else { return };
         let has_spare =
             |partition: &Arc<PartitionImage>| partition.replicas.len() - partition.adding.len() > default;
-        let resource = ConfigResource::topic(name);
-        let stored = draft.image.config(&resource).and_then(|configs| configs.get(MIN_INSYNC_REPLICAS));
-        let value = match stored {
-            None if topic.partitions.iter().all(has_spare) => Some(default.to_string()),
+        let value = match draft.image.topic_override(name, MIN_INSYNC_REPLICAS) {
+            None if topic.partitions.iter().all(has_spare) => Some(default),
             Some(stored) if stored.parse() == Ok(default) && !topic.partitions.iter().any(has_spare) => None,
             _ => return,
         };
-        let before = draft.image.clone();
-        draft.push(Config {
-            resource_type: resource.kind.id(),
-            resource_name: resource.name.clone(),
-            key: MIN_INSYNC_REPLICAS.to_owned(),
-            value,
-        });
-        self.reconfigure_partitions(draft, &before, &resource);
+        self.set_for_topic(draft, name, MIN_INSYNC_REPLICAS, value);
     }
 
     fn add_replicas(&self, draft: &mut Draft, topic: &TopicImage, configured: usize) {

@@ -9,6 +9,7 @@ pub(super) mod internal;
 pub(super) mod names;
 pub(super) mod place;
 pub(super) mod racks;
+pub(super) mod replica_defaults;
 
 pub(super) use names::check as check_name;
 pub use names::is_valid as is_valid_topic_name;

@@ -58,7 +58,7 @@ pub fn brokers(image: &Image, topic: Option<&TopicImage>) -> Vec<placement::Brok
 }
 
 /// The replicas of each partition once all reassignments and repairs have ended.
-fn settled_sets(image: &Image, topic: &TopicImage) -> impl Iterator<Item = Vec<BrokerId>> {
+pub(super) fn settled_sets(image: &Image, topic: &TopicImage) -> impl Iterator<Item = Vec<BrokerId>> {
     (0..).zip(&topic.partitions).map(|(index, partition)| {
         let intended = image.displaced().get(&TopicIdPartition { topic_id: topic.id, partition: index });
         intended.cloned().unwrap_or_else(|| partition.target_replicas())

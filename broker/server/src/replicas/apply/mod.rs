@@ -377,6 +377,8 @@ impl ReplicaApplier {
         state.role = Role::Leader(Box::new(leader));
         if config.count_flushed_only {
             replica.request_flush();
+        } else if partition.recovering && !image.awaits_restore(&self.config.static_settings) {
+            state.possible_loss_ms = Some(now_ms);
         }
         replica.run_effects(state);
         state.data.wake_all();

@@ -11,7 +11,7 @@ use super::session::{
     client_options, sleep_ms,
 };
 use crate::coverage::Path;
-use crate::history::{SharedHistory, topic_setting};
+use crate::history::SharedHistory;
 use crate::network::address;
 use crate::scenario::{DEADLINE_MS, FAULT_PHASE_MS, Operation, Scenario};
 use crate::system::now_ms;
@@ -108,7 +108,9 @@ impl Administrator {
                 .await;
             }
             Operation::ToggleFlush => {
-                let value = (topic_setting(&image, MAIN_TOPIC, "flush.messages") != 1).then_some(1);
+                let is_flushed = self.history.lock().is_flushed(MAIN_TOPIC);
+                let opposite = if is_flushed { u32::MAX } else { 1 };
+                let value = (is_flushed == self.scenario.is_flushed).then_some(opposite);
                 configure(&admin, ConfigResource::topic(MAIN_TOPIC), "flush.messages", value).await;
             }
             Operation::ChangeTransactionVersion => {
@@ -208,7 +210,6 @@ impl Administrator {
     async fn create_topic_with_min_isr(&self, name: String, partitions: i32, min_insync_replicas: usize) {
         let Some(admin) = self.connect().await else { return };
         let mut configs = vec![(MIN_INSYNC_REPLICAS.to_owned(), min_insync_replicas.to_string())];
-        configs.extend(self.scenario.is_flushed.then(|| ("flush.messages".to_owned(), "1".to_owned())));
         let specific = match (&*name, self.scenario.retention) {
             (TRIMMED_TOPIC, Some(limits)) => vec![
                 ("retention.ms", limits.ms.to_string()),

@@ -26,8 +26,9 @@ pub const ROWS: &[Setting] = &[
         .applied("Compression level if compression.type is zstd."),
     row("cordoned.log.dirs", Kind::List, "", ANY, Medium, PerBroker)
         .not_implemented("Log directories on which no new replicas are placed."),
-    row("default.replication.factor", Kind::Int, "1", ANY, Medium, ReadOnly)
-        .applied("Replication factor of topics that are created without one."),
+    row("default.replication.factor", Kind::Int, "3", ANY, Medium, ReadOnly)
+        .applied("Replication factor of topics that are created without one. Unless it is set, it is limited to the number \
+         of brokers, and such topics grow with the cluster."),
     row("delete.records.purgatory.purge.interval.requests", Kind::Int, "1", ANY, Medium, ReadOnly)
         .ignored("Purge interval of a request purgatory; Ottla needs no purging."),
     row("delete.topic.enable", Kind::Boolean, "true", ANY, High, ReadOnly)
@@ -84,8 +85,11 @@ pub const ROWS: &[Setting] = &[
     row("log.dir.failure.timeout.ms", Kind::Long, "30000", at_least(1), Low, ReadOnly)
         .not_implemented("Time a broker tries to report a failed directory before it stops."),
     row("log.dirs", Kind::List, NONE, ANY, High, ReadOnly).applied("Data directories, separated by commas."),
-    row("log.flush.interval.messages", Kind::Long, "9223372036854775807", at_least(1), High, ClusterWide)
-        .applied("Number of records between fsyncs; with 1, only records on disk are acknowledged."),
+    row("log.flush.interval.messages", Kind::Long, "1", at_least(1), High, ClusterWide)
+        .applied(
+            "Number of records between fsyncs. With 1, acks=all and consumers wait for the disk, and if it is set \
+             explicitly, so does acks=1. With more, a power loss can remove acknowledged records.",
+        ),
     row("log.flush.interval.ms", Kind::Long, NONE, ANY, High, ClusterWide)
         .applied("Maximum time before appended records are fsynced."),
     row("log.flush.offset.checkpoint.interval.ms", Kind::Int, "60000", at_least(0), High, ReadOnly)
@@ -172,7 +176,8 @@ pub const ROWS: &[Setting] = &[
     row("metadata.max.retention.ms", Kind::Long, "604800000", ANY, High, ReadOnly)
         .ignored("Retention time of the metadata log."),
     row("min.insync.replicas", Kind::Int, "1", at_least(1), High, ClusterWide)
-        .applied("Minimum ISR size required to accept a write with acks=all."),
+        .applied("Minimum ISR size required to accept a write with acks=all. Unless it is set, it is 2 for a topic with at \
+         least three replicas."),
     row("num.partitions", Kind::Int, "1", at_least(1), Medium, ReadOnly)
         .applied("Partition count of topics that are created without one."),
     row("num.recovery.threads.per.data.dir", Kind::Int, "2", at_least(1), High, ClusterWide)

@@ -29,8 +29,11 @@ pub const ROWS: &[Setting] = &[
         .applied("Whether share groups may write dead letters to this topic."),
     row("file.delete.delay.ms", Kind::Long, "60000", at_least(0), Medium, ClusterWide)
         .applied("Delay before the files of a deleted segment are removed from disk."),
-    row("flush.messages", Kind::Long, "9223372036854775807", at_least(1), Medium, ClusterWide)
-        .applied("Number of records between fsyncs; with 1, only records on disk are acknowledged."),
+    row("flush.messages", Kind::Long, "1", at_least(1), Medium, ClusterWide)
+        .applied(
+            "Number of records between fsyncs. With 1, acks=all and consumers wait for the disk, and if it is set \
+             explicitly, so does acks=1. With more, a power loss can remove acknowledged records.",
+        ),
     row("flush.ms", Kind::Long, "9223372036854775807", at_least(0), Medium, ClusterWide)
         .applied("Maximum time before appended records are fsynced."),
     row(
@@ -87,7 +90,8 @@ pub const ROWS: &[Setting] = &[
     row("min.compaction.lag.ms", Kind::Long, "0", at_least(0), Medium, ClusterWide)
         .applied("Minimum time before a record becomes eligible for compaction."),
     row("min.insync.replicas", Kind::Int, "1", at_least(1), Medium, ClusterWide)
-        .applied("Minimum ISR size required to accept a write with acks=all."),
+        .applied("Minimum ISR size required to accept a write with acks=all. Unless it is set, it is 2 for a topic with at \
+         least three replicas."),
     row("ottla.delivery.group.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .applied("Whether the ottla-group header hides a record from all other share groups."),
     row("ottla.delivery.max.delay.ms", Kind::Long, "0", at_least(0), Medium, ClusterWide)

@@ -105,6 +105,18 @@ fn a_new_default_image_restarts_no_broker() {
 }
 
 #[test]
+fn only_a_new_cluster_leaves_the_minimum_isr_to_its_brokers() {
+    let key = "min.insync.replicas".to_owned();
+    let is_managed =
+        |model: &Model| model.cluster.status.as_ref().unwrap().dynamic_config_keys.contains(&key);
+    let mut model = settled(json!({}));
+    assert!(!is_managed(&model));
+    model.cluster.status.as_mut().unwrap().dynamic_config_keys.push(key.clone());
+    model.settle();
+    assert!(is_managed(&model));
+}
+
+#[test]
 fn a_dynamic_setting_restarts_no_broker() {
     let mut model = settled(json!({}));
     model.cluster.spec.config.insert("log.retention.ms".to_owned(), "1000".to_owned());

@@ -23,7 +23,7 @@ impl Zones {
 
     /// The rules of the topics. The brokers have stored no racks, and older ones report nothing.
     pub fn rules(&self, partitions: &[PartitionView], level: i32) -> TopicRulesView {
-        let rules = TopicRules { min_insync_replicas: MIN_INSYNC, racks: Vec::new() };
+        let rules = TopicRules { min_insync_replicas: MIN_INSYNC, ..TopicRules::default() };
         let stored = partitions.iter().map(|partition| (partition.topic.clone(), rules.clone()));
         TopicRulesView {
             stored: (level >= PLACEMENT).then(|| stored.collect()),

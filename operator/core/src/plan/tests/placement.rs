@@ -64,7 +64,8 @@ fn a_rebalancing_keeps_the_racks_of_a_topic_or_of_its_setting() {
         });
         (submitted, plan.needs_topic_rules)
     };
-    let setting = |racks: &Vec<String>| TopicRules { min_insync_replicas: 1, racks: racks.clone() };
+    let setting =
+        |racks: &Vec<String>| TopicRules { min_insync_replicas: 1, racks: racks.clone(), is_weak: false };
     let stored =
         model.zones.placements.iter().map(|(topic, racks)| (topic.clone(), setting(racks))).collect();
     assert_eq!(moved(Some(Ok(TopicRulesView::default()))), (Some(4), false));

@@ -88,3 +88,13 @@ fn only_the_resource_that_manages_a_topic_declares_its_racks() {
     let declared = declared_racks(&[&owner, &rival, &refusing, &pinned("t")], &[]);
     assert_eq!(Vec::from_iter(declared), [("t".to_owned(), vec!["z0".to_owned(), "z2".to_owned()])]);
 }
+
+#[test]
+fn a_topic_without_a_factor_gets_replicas_on_all_brokers_of_its_racks() {
+    let resource = topic("t", json!({"placement": {"racks": ["z0", "z2"]}}));
+    let (actions, ..) = at_level(6).plan_one(&resource);
+    assert!(matches!(&actions[..], [Action::Create { replication_factor: None, .. }]), "{actions:?}");
+    let (actions, ..) = at_level(5).plan_one(&resource);
+    let [Action::Create { assignments, .. }] = &actions[..] else { panic!("{actions:?}") };
+    assert!(assignments.iter().all(|replicas| replicas.len() > 1), "{assignments:?}");
+}

@@ -82,6 +82,11 @@ pub(super) async fn describe_broker(context: &Context) -> BrokerReport {
     uncleanable.retain(|replica| replica.is_uncleanable.load(Ordering::Relaxed));
     let names = uncleanable.iter().map(|replica| name_if_visible(&replica.topic, replica));
     report.uncleanable_logs = names.collect::<Examples>().to_string();
+    let losses = broker.replicas.possible_losses();
+    let names = losses.iter().map(|(replica, _)| name_if_visible(&replica.topic, replica));
+    report.possible_losses = names.collect::<Examples>().to_string();
+    let ages_ms = losses.iter().map(|(_, at_ms)| broker.clock.now_ms().saturating_sub(*at_ms));
+    report.possible_loss_age_ms = ages_ms.min().unwrap_or(0);
     report
 }
 

@@ -60,6 +60,7 @@ impl<'a> Appends<'a> {
             started: clock::recent(),
             options: AppendOptions {
                 acks: request.acks,
+                acks_one_waits: false,
                 origin: AppendOrigin::Client,
                 verification,
                 is_read_only: false,
@@ -130,7 +131,12 @@ impl<'a> Appends<'a> {
     }
 
     fn options_for(&self, target: &Target) -> AppendOptions {
-        AppendOptions { is_read_only: target.topic.settings.load().is_read_only, ..self.options }
+        let settings = target.topic.settings.load();
+        AppendOptions {
+            is_read_only: settings.is_read_only,
+            acks_one_waits: settings.acks_one_waits,
+            ..self.options
+        }
     }
 
     fn begin_verification(&mut self, target: Target, batch: Validated, now: Timestamps) {
