@@ -49,9 +49,9 @@ def test_a_second_fault_overlaps_a_cut_off_coordinator_only_from_five_brokers():
         assert any(step.around == "cut-coordinator" for step in steps) == overlaps
 
 
-def test_the_seed_of_the_short_run_loses_a_rack_a_coordinator_and_all_brokers():
-    steps = [(step.kind, step.around) for step in itertools.islice(plan(853196, brokers=5), 3)]
-    assert steps == [("kill-rack", None), ("kill", "cut-coordinator"), ("kill-all", None)]
+def test_the_seed_of_the_short_run_loses_a_rack_a_coordinator_and_the_power():
+    steps = [(step.kind, step.around) for step in itertools.islice(plan(1271840, brokers=5), 3)]
+    assert steps == [("kill-rack", None), ("kill", "cut-coordinator"), ("power-loss", None)]
 
 
 def test_the_loss_of_a_rack_is_survived_once_it_is_fenced_and_its_leaders_are_replaced():

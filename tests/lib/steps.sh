@@ -118,12 +118,12 @@ run_console_script() { # name
 step_compatibility() { run_pytest compatibility -n "${OTTLA_TEST_JOBS:-4}" --dist loadfile stored surface; }
 
 # Real brokers under real faults for a short time, the same faults each time; set OTTLA_CHAOS_SECONDS and
-# OTTLA_CHAOS_SEED for others. This seed kills a rack, then a broker while a coordinator is cut off, and then all
-# brokers. The checker is tested first, by histories made by hand.
+# OTTLA_CHAOS_SEED for others. This seed kills a rack, then a broker while a coordinator is cut off, and then cuts
+# the power of all brokers. The checker is tested first, by histories made by hand.
 step_chaos() {
   install_python && install_kafka || return
   (cd tests/chaos && PYTHONDONTWRITEBYTECODE=1 "$PYTHON" -m pytest -q -p no:cacheprovider) || return
-  run_chaos --brokers 5 --seconds "${OTTLA_CHAOS_SECONDS:-30}" --seed "${OTTLA_CHAOS_SEED:-853196}" --out "$LOGS/chaos"
+  run_chaos --brokers 5 --seconds "${OTTLA_CHAOS_SECONDS:-30}" --seed "${OTTLA_CHAOS_SEED:-1271840}" --out "$LOGS/chaos"
 }
 
 run_chaos() { # arguments of tests/chaos/run

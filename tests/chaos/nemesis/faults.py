@@ -96,6 +96,23 @@ class KillAll(_Kill):
         return self.members()
 
 
+@fault("power-loss")
+class PowerLoss(KillAll):
+    """Cuts the power of all brokers at once, so that their disks keep only what has been written back."""
+
+    # A wiped disk that is still being filled would make this the second failure.
+    wants_whole = True
+
+    def begin(self):
+        super().begin()
+        disks = [self.world.cluster.brokers[number].disk for number in self.killed]
+        for disk in disks:
+            disk.cut_power()
+        for disk in disks:
+            disk.reboot()
+        return "power loss of all brokers"
+
+
 @fault("pause")
 class Pause(Fault):
     """SIGSTOP and, later, SIGCONT."""

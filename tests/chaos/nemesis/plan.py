@@ -8,6 +8,7 @@ KINDS = {
     "kill": ((1, 12), 3),
     "kill-two": ((1, 12), 2),
     "kill-all": ((0, 6), 2),
+    "power-loss": ((0, 6), 2),
     "kill-rack": ((1, 12), 2),
     "pause": ((1, 20), 3),
     "pause-long": ((40, 60), 0.3),

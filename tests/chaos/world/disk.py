@@ -1,11 +1,14 @@
 """A small file system for each broker: can be filled, wiped and slowed. Unmounted with the run's mount namespace."""
 
 import contextlib
+import fcntl
 import os
+import struct
 import subprocess
 from pathlib import Path
 
 SIZE_MB = 192
+_EXT4_IOC_SHUTDOWN, _EXT4_GOING_FLAGS_NOLOGFLUSH = 0x8004587D, 2
 _V1, _V2 = Path("/sys/fs/cgroup/blkio"), Path("/sys/fs/cgroup")
 
 
@@ -15,14 +18,34 @@ class Disk:
     def __init__(self, folder, host):
         self.place = Path(folder) / f"disk{host}"
         self.place.mkdir(parents=True)
-        image = Path(folder) / f"disk{host}.img"
+        self.host = host
+        image = self.place.with_suffix(".img")
         with open(image, "wb") as file:
             file.truncate(SIZE_MB << 20)
         subprocess.run(["mkfs.ext4", "-q", "-F", "-m", "0", "-N", "8192", str(image)], check=True)
-        subprocess.run(["mount", "-o", "loop,noatime", str(image), str(self.place)], check=True)
-        image.unlink()
+        self._mount(image)
         self.ballast = self.place / "ballast"
-        self.group = Throttle(os.stat(self.place).st_dev, host)
+
+    def _mount(self, image):
+        subprocess.run(["mount", "-o", "loop,noatime", str(image), str(self.place)], check=True)
+        self.image_descriptor = os.open(image, os.O_RDONLY)
+        image.unlink()
+        self.group = Throttle(os.stat(self.place).st_dev, self.host)
+
+    def cut_power(self):
+        """Stops the file system without writing back its cache or its journal."""
+        descriptor = os.open(self.place, os.O_RDONLY)
+        fcntl.ioctl(descriptor, _EXT4_IOC_SHUTDOWN, struct.pack("I", _EXT4_GOING_FLAGS_NOLOGFLUSH))
+        os.close(descriptor)
+
+    def reboot(self):
+        """Mounts what the device had at `cut_power`, from a copy: other namespaces keep the old mount alive."""
+        image = self.place.with_suffix(".img")
+        with open(self.image_descriptor, "rb") as old:
+            subprocess.run(["cp", "--sparse=always", "/dev/stdin", str(image)], stdin=old, check=True)
+        subprocess.run(["umount", "--lazy", str(self.place)], check=True)
+        self._mount(image)
+        (self.data / ".ottla_boot").write_text("an earlier boot")
 
     @property
     def data(self):
