@@ -99,7 +99,7 @@ def test_a_batch_that_is_too_large_is_split(shell, make_topic, options):
     large = json.dumps(list(range(2000))).encode()
     error = shell(f"ottla produce {topic} {options}", small + large + b"\n" + small, status=1)
     assert b"2000 records delivered and 1 refused: line 1001" in error
-    assert stored(shell, topic) == small + small
+    eventually(lambda: stored(shell, topic) == small + small)
 
 
 def test_failures_are_reported_while_the_input_is_open(shell, make_topic):

@@ -98,7 +98,7 @@ def test_all_brokers_have_one_minimum_during_a_rolling_change_of_their_files(clu
 
 def test_replication_continues_when_flush_messages_is_removed_and_set(cluster):
     create(cluster, [1, 2, 3], {"flush.messages": 1, MINIMUM: 3})
-    for value in (None, 1, 5, 1, None):
+    for value in (1000, 1, 5, None, 1000):
         with cluster.anyone() as wire:
             assert code(alter_config(wire, TOPIC, "t", {"flush.messages": value})) == "NONE"
         assert write(cluster, 3) == end_offset(cluster)
@@ -169,7 +169,7 @@ def test_a_voter_restored_from_an_old_copy_exits_and_keeps_its_logs(cluster, tmp
 
 
 def test_a_new_leader_recognizes_a_retry_of_old_records_and_reports_no_earlier_end(cluster):
-    create(cluster, [1, 2])
+    create(cluster, [1, 2], {"flush.messages": 1000})
     options = {"producer": (7, 0, 0), "timestamps": [int(time.time() * 1000) - 2 * 86_400_000]}
     assert write(cluster, **options) == 1
     kill(cluster, 1)

@@ -70,7 +70,7 @@ def test_the_number_of_streams_follows_the_settings_and_no_record_is_lost():
         eventually(lambda: len(streams.open) == 1, 60)
         for kind, name, change, expected in [
             (BROKER, "", {"num.replica.fetchers": 3}, 3),
-            (TOPIC, "ledger", {"flush.messages": 1}, 4),
+            (TOPIC, "ledger", {"flush.messages": 1000}, 4),
             (BROKER, "", {"num.replica.fetchers": None}, 2),
             (TOPIC, "ledger", {"flush.messages": None}, 1),
         ]:
@@ -107,8 +107,8 @@ def test_live_records_do_not_wait_for_the_sync_of_another_topic():
     cluster = DistantCluster(PATIENT)
     streams = Streams(cluster.proxies[1])
     with cluster, cluster.brokers[1].wire() as wire:
-        create(cluster, "live", [1, 2])
-        create(cluster, "synced", [1, 2], configs={"flush.messages": 1})
+        create(cluster, "live", [1, 2], configs={"flush.messages": 1000})
+        create(cluster, "synced", [1, 2])
         assert write(wire, "synced") == 0
         # The fetch that follows a sync acknowledges it, so the leader cannot tell a held fetch from a slow sync.
         streams.held_topic = topic_id(wire, "synced").bytes

@@ -48,7 +48,7 @@ def test_a_clean_stop_and_a_lookup_by_time_cover_more_segments_than_can_be_open(
         assert "out of file descriptors" not in broker.output(1_000)
 
 
-@pytest.mark.parametrize("configs", [{}, {"flush.messages": 1}], ids=["cached", "flushed"])
+@pytest.mark.parametrize("configs", [{"flush.messages": 1000}, {}], ids=["cached", "flushed"])
 def test_more_partitions_than_descriptors_are_written_and_read_at_once(configs):
     partitions = DESCRIPTORS + 100
     with WithFewDescriptors() as broker, broker.wire(timeout=60) as wire:

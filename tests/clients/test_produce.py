@@ -7,6 +7,7 @@ import uuid
 import pytest
 
 from harness import batches
+from harness.waiting import eventually
 from harness.wire import alter_config, error_name, fetch, list_offset, produce
 
 TOPIC = 2
@@ -42,6 +43,9 @@ def test_offsets_are_consecutive_and_records_round_trip(wire, topic, acks):
     second = produce(wire, topic, batches.batch([b"d"]), acks=acks)
     assert (code(first), first["BaseOffset"], second["BaseOffset"]) == ("NONE", 0, 3)
     assert (first["LogAppendTimeMs"], first["LogStartOffset"]) == (-1, 0)
+    if acks == 1:
+        # The response does not wait for the sync, but consumers do.
+        eventually(lambda: list_offset(wire, topic, -1)["Offset"] == 4)
     assert values(wire, topic) == [b"a", b"b", b"c", b"d"]
 
 

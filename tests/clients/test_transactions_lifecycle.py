@@ -12,7 +12,7 @@ from harness.disks import fill, small_disk
 from harness.tools import java_command, run
 from harness.transactions import ABORT, COMMIT, RETRIABLE, STATE_TOPIC, TV1, TV2, Client, Producer, code
 from harness.waiting import eventually
-from harness.wire import create_topic
+from harness.wire import alter_config, create_topic
 
 SETTINGS = {
     "offsets.topic.num.partitions": 1,
@@ -210,11 +210,14 @@ def at_last_epoch(client, name, protocol, timeout_ms=600_000):
     producer = client.producer(name, protocol, timeout_ms)
     request = schema.encode_request(schema.key_of("InitProducerId"), 0, {"TransactionalId": name, "TransactionTimeoutMs": timeout_ms}, 0)
     wire = client.coordinator(name)
+    # Each epoch would otherwise wait for a sync of its own.
+    alter_config(wire, 2, STATE_TOPIC, {"flush.messages": 1_000_000})
     while missing := min(1000, LAST_EPOCH - producer.epoch):
         wire.send_raw((struct.pack(">i", len(request)) + request) * missing)
         for _ in range(missing):
             wire.read_frame()
         producer.epoch = producer.describe()["ProducerEpoch"]
+    alter_config(wire, 2, STATE_TOPIC, {"flush.messages": None})
     return producer
 
 

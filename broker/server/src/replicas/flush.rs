@@ -20,6 +20,16 @@ pub fn flush_all(replicas: &[Arc<Partition>], now: Timestamps) {
     sync_round(replicas, now, Log::sync_plan);
 }
 
+/// Syncs what a killed process may have left in the page cache. A leader serves only synced records, so it would
+/// otherwise begin without those that it had acknowledged. Blocks.
+pub fn flush_recovered(mut replicas: Vec<Arc<Partition>>, now: Timestamps) {
+    replicas.retain(|replica| {
+        let Some(state) = replica.lock_unless_hung() else { return false };
+        state.log().is_ok_and(|log| log.reached_flush_messages())
+    });
+    flush_all(&replicas, now);
+}
+
 /// Advances the recovery points of the replicas whose unflushed data is too large or too old. Blocks.
 pub fn checkpoint_due(mut replicas: Vec<Arc<Partition>>, now: Timestamps) {
     // The distance counts in both directions, because the wall clock may be set back.

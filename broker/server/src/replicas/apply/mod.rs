@@ -110,6 +110,7 @@ impl Apply for ReplicaApplier {
             self.apply_delta(image, &ImageDelta::everything(image));
             // Lost logs must be reported before this image is published, because the broker then asks to be unfenced.
             while self.create_next(image) {}
+            super::flush::flush_recovered(self.replicas.partitions(), self.clock.now());
         }
     }
 
