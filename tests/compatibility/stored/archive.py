@@ -22,17 +22,23 @@ from builds import TOPIC, BrokerOfBuild, succeed
 from world import clock
 
 from harness import acls, batches
+from harness.brokers import clean_environment
 from harness.cluster import Cluster
+from harness.tools import complete
 from harness.waiting import eventually
 from harness.wire import alter_config
 
 ARCHIVES = Path(__file__).with_name("archives")
 # The released builds that have archives, with their metadata version.
-RELEASES = {"ed53f8b": 2, "4633718": 3, "b5b65aa7": 5}
+RELEASES = {"ed53f8b": 2, "4633718": 3, "b5b65aa7": 5, "2ade09df": 9}
 # The build that introduced this level also introduced transactions and the flush journal.
 SECURITY_LEVEL = 3
 # The release that introduced this level also introduced queues and move plans.
 MIRROR_LEVEL = 5
+# From this level on, a promotion appends no marker.
+UNMARKED_LEVEL = 6
+# The release that introduced this level also introduced stored handovers and declared queues.
+TIER_LEVEL = 9
 # The generator starts at 2021-01-01T00:00:00Z, and ends before the time at which a test starts.
 WRITTEN_MS = 1_609_459_200_000
 REOPENED_MS = WRITTEN_MS + 300_000
@@ -62,6 +68,11 @@ MIRROR_LEVEL_SETTINGS = {
     # A throttled move then copies one batch at a time.
     "replica.fetch.max.bytes": 1024,
     "share.coordinator.state.topic.num.partitions": 2,
+}
+TIER_LEVEL_SETTINGS = {
+    "ottla.tier.backup.interval.ms": 200,
+    "ottla.tier.object.bytes": 4096,
+    "remote.log.manager.task.interval.ms": 100,
 }
 
 
@@ -104,6 +115,7 @@ class StoredCluster(Cluster):
 
     def __init__(self, executable: str, layout: Layout, folder: Path, now_ms: int) -> None:
         self.folder, self.offset_seconds = folder, now_ms / 1000 - time.time()
+        self.bucket = folder / "bucket"
         self.clock = clock.Clock(clock.build(folder), folder / "clock")
         assert self.clock.works, "a C compiler is needed to set the brokers' clock"
         self.clock.set(self.offset_seconds)
@@ -136,6 +148,16 @@ class StoredCluster(Cluster):
         """Changes the settings of every broker for its next start."""
         for broker in self.brokers.values():
             broker.settings |= settings
+
+    def add_bucket(self) -> None:
+        self.configure(TIER_LEVEL_SETTINGS | {"ottla.tier.url": f"file://{self.bucket}"})
+
+    def run(self, line: str) -> str:
+        """Runs a command of the first broker's build on the brokers' clock, and returns its output."""
+        command = [self.brokers[1].executable, *line.split(), "-b", self.bootstrap]
+        done = complete(command, env=clean_environment() | self.clock.environment())
+        assert done.returncode == 0, done
+        return done.stdout
 
     def secure(self) -> None:
         """Adds the authorizer and a SCRAM listener. The anonymous user of the first listener is a super user."""
@@ -190,9 +212,9 @@ class StoredCluster(Cluster):
                 assert broker.stop()[1] == 0, broker.output()
 
     def pack(self, archive: Path, written: dict[str, Any]) -> None:
-        """Stores the data directories without the owners, times and boot id of this machine."""
+        """Stores the data directories and the bucket without the owners, times and boot id of this machine."""
         contents: dict[str, bytes | None] = {"written.json": json.dumps(written, indent=1).encode()}
-        for root in sorted(self.folder.glob("*/data-*")):
+        for root in sorted([*self.folder.glob("*/data-*"), *self.folder.glob(self.bucket.name)]):
             for path in [root, *sorted(root.rglob("*"))]:
                 content = path.read_bytes() if path.is_file() else None
                 if content and path.name in BOOT_FILES:

@@ -16,7 +16,7 @@ from harness.transactions import Client
 from harness.waiting import eventually
 from harness.wire import Wire
 
-from . import mirrors, moves, queues, records, state
+from . import declared, handovers, mirrors, moves, queues, records, state, tiers
 from .archive import (
     ARCHIVES,
     FLUSH_JOURNAL,
@@ -26,6 +26,7 @@ from .archive import (
     REOPENED_MS,
     SECURITY_LEVEL,
     SNAPSHOT_BYTES,
+    TIER_LEVEL,
     WRITTEN_MS,
     Layout,
     StoredCluster,
@@ -39,6 +40,10 @@ def fill(workload: Workload, wire: Wire, phase: int, level: int) -> None:
     workload.plain_records(phase)
     workload.compacted_records(phase)
     workload.idle_groups(wire, phase)
+    # The backup of the groups' offsets ends at the first open transaction.
+    if level >= TIER_LEVEL:
+        declared.fill(workload, phase)
+        tiers.fill(workload, phase)
     if level >= SECURITY_LEVEL:
         workload.security(wire, phase)
         workload.finished_transactions(phase)
@@ -48,6 +53,8 @@ def fill(workload: Workload, wire: Wire, phase: int, level: int) -> None:
         if len(workload.cluster.brokers) > 1:
             moves.fill(workload, phase)
         queues.fill(workload, phase)
+    if level >= TIER_LEVEL:
+        handovers.fill(workload, phase)
 
 
 def describe_acknowledged(cluster: StoredCluster, workload: Workload) -> Any:
@@ -74,6 +81,8 @@ def generate(executable: str, layout: Layout, archive: Path) -> None:
         if level >= MIRROR_LEVEL:
             cluster.configure(MIRROR_LEVEL_SETTINGS)
             cluster.source.start()
+        if level >= TIER_LEVEL:
+            cluster.add_bucket()
         if level >= SECURITY_LEVEL:
             cluster.end(layout.is_killed)
             cluster.secure()
@@ -92,6 +101,8 @@ def generate(executable: str, layout: Layout, archive: Path) -> None:
         records.verify(cluster.bootstrap, workload.logs, workload.outcomes)
         workload.flushed_records()
         found = eventually(lambda: describe_acknowledged(cluster, workload), 60)
+        if level >= TIER_LEVEL:
+            tiers.wait_for_backup(cluster)
         cluster.end(layout.is_killed)
         if level >= MIRROR_LEVEL:
             assert cluster.source.brokers[1].stop()[1] == 0
@@ -100,7 +111,8 @@ def generate(executable: str, layout: Layout, archive: Path) -> None:
             assert (cluster.brokers[1].data_dirs[0] / FLUSH_JOURNAL).exists()
         assert cluster.now_ms() < REOPENED_MS, "the generator took too long"
         written = {"logs": workload.logs, "outcomes": workload.outcomes, "open": workload.open, "state": found}
-        cluster.pack(archive, written | {"open_at_source": workload.open_at_source})
+        at_source = {"open_at_source": workload.open_at_source, "draining_producer": workload.draining_producer}
+        cluster.pack(archive, written | at_source)
 
 
 def main() -> None:

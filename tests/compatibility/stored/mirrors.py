@@ -5,14 +5,14 @@ The archive also has the data of their source. Each mirror has one topic, named 
 
 from typing import Any
 
-from builds import succeed
+from builds import METADATA_VERSION, succeed
 
 from harness import batches
 from harness import partitions as at
 from harness.mirror import Mirror, read_batches
 from harness.transactions import ABORT, COMMIT, TV2, Client, code, marker_of
 
-from .archive import StoredCluster
+from .archive import UNMARKED_LEVEL, StoredCluster
 from .records import ABORTED, COMMITTED, OPEN, Logs, RawProducer, Writer, record
 from .workload import Workload
 
@@ -37,7 +37,7 @@ def _begin_transaction(workload: Workload, client: Client, topic: str) -> RawPro
 
 
 def fill(workload: Workload, phase: int) -> None:
-    """The first promoted topic ends with the marker. The second failed over in a transaction, and was written to."""
+    """The first promoted topic has no record of its own. The second stopped in a transaction, and was written to."""
     cluster, source = workload.cluster, workload.cluster.source
     running, promoted = _mirror(cluster, RUNNING), _mirror(cluster, PROMOTED)
     copied, stopped = f"{RUNNING}-{phase}", f"{PROMOTED}-{phase}"
@@ -70,15 +70,17 @@ class Mirrors:
     def __init__(self, cluster: StoredCluster, written: Any) -> None:
         self.cluster, self.source, self.open = cluster, cluster.source, written["open_at_source"]
         self.logs, self.outcomes = written["logs"], written["outcomes"]
+        self.state = written["state"]
 
-    def write_past_the_markers(self) -> None:
+    def write_past_the_promotions(self) -> None:
         """A producer of this cluster may have the id of one at the source. Its first batch is no duplicate."""
         for topic in (f"{PROMOTED}-0", f"{PROMOTED}-1"):
             stored = read_batches(self.cluster, topic)
-            [marker] = [batch for batch in stored if batch.producer_id == RESET_PRODUCER_ID]
-            assert marker_of(marker) is ABORT
-            # An earlier producer of this cluster may have taken the id since the marker.
-            taken = {batch.producer_id for batch in stored if batch.base_offset > marker.base_offset}
+            markers = [marker_of(batch) for batch in stored if batch.producer_id == RESET_PRODUCER_ID]
+            assert markers == ([ABORT] if self.state["cluster"]["levels"][METADATA_VERSION] < UNMARKED_LEVEL else [])
+            # An earlier producer of this cluster may have taken the id since the promotion.
+            [stop] = self.state["mirrors"][PROMOTED]["topics"][topic]["partitions"]
+            taken = {batch.producer_id for batch in stored if batch.base_offset >= stop["stop_offset"]}
             first, now = stored[0], self.cluster.now_ms()
             assert first.base_sequence == 0 and first.producer_id not in taken
             producer = (first.producer_id, first.producer_epoch, 0)
@@ -109,7 +111,7 @@ class Mirrors:
         _write(self.cluster, self.logs, topic, self.cluster.now_ms())
 
     def fail_back(self) -> None:
-        """The source finds the stored end of the shared history, and copies the marker and the later records."""
+        """The source finds the stored end of the shared history, and copies all that follows it."""
         topic = f"{PROMOTED}-0"
         back = Mirror(self.source, self.cluster, name="back")
         back.create().start(topic, existing="align").wait_copied(topic)

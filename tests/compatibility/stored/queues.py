@@ -88,7 +88,7 @@ class Queues:
 
     def __init__(self, cluster: StoredCluster, client: Client, logs: Logs, groups: dict[str, Any]) -> None:
         self.cluster, self.client, self.logs = cluster, client, logs
-        self.groups = {name: group for name, group in groups.items() if group["type"] == "share"}
+        self.groups = {name: group for name, group in groups.items() if name in NAMES}
 
     def resume_members(self) -> None:
         """Each stored member sends a heartbeat, without joining again."""

@@ -16,7 +16,7 @@ from harness.transactions import GROUP_KEY, READ_COMMITTED, Client
 from harness.waiting import eventually
 from harness.wire import Wire, call_private, describe_config, list_offset
 
-from .archive import MIRROR_LEVEL, StoredCluster
+from .archive import MIRROR_LEVEL, TIER_LEVEL, StoredCluster
 
 # DescribeConfigs reports these sources for the settings of a topic, a broker, all brokers and a group.
 DYNAMIC_SOURCES = {1, 2, 3, 8}
@@ -50,7 +50,8 @@ def stored_batches(client: Client, topic: str, index: int) -> list[batches.Batch
     offset = client.request(lambda: list_offset(client.leader(topic, index), topic, EARLIEST, index))["Offset"]
     end, found = client.end_offset(topic, index), []
     while offset < end:
-        found += batches.parse(client.fetch(topic, offset, index)["Records"])
+        # A fetch has no records until they have been loaded from the disk or the bucket.
+        found += batches.parse(eventually(lambda at=offset: client.fetch(topic, at, index)["Records"], 60))
         assert found[-1].last_offset >= offset, f"{topic}/{index} has no batch at {offset}"
         offset = found[-1].last_offset + 1
     return found
@@ -63,6 +64,9 @@ def _partition(client: Client, topic: str, index: int) -> dict[str, Any]:
         asked = [{"Topic": topic, "Partitions": [{"Partition": index, "LeaderEpoch": epoch}]}]
         return succeed(wire.call("OffsetForLeaderEpoch", Topics=asked)["Topics"][0]["Partitions"])[0]["EndOffset"]
 
+    def offset_at(time: int) -> Any:
+        return succeed([client.request(lambda: list_offset(wire, topic, time, index))])[0]["Offset"]
+
     times = [EARLIEST, MAX_TIMESTAMP, *(batch.max_timestamp for batch in stored)]
     answer = wire.call("DescribeProducers", Topics=[{"Name": topic, "PartitionIndexes": [index]}])
     producers = succeed(answer["Topics"][0]["Partitions"])[0]["ActiveProducers"]
@@ -74,7 +78,7 @@ def _partition(client: Client, topic: str, index: int) -> dict[str, Any]:
         "end": client.end_offset(topic, index),
         "last_stable_offset": client.end_offset(topic, index, READ_COMMITTED),
         "batches": digests,
-        "offsets_by_time": {at: succeed([list_offset(wire, topic, at, index)])[0]["Offset"] for at in times},
+        "offsets_by_time": {at: offset_at(at) for at in times},
         "epoch_ends": {epoch: end_of(epoch) for epoch in {batch.leader_epoch for batch in stored}},
         "producers": {row["ProducerId"]: pick(row, *fields) for row in producers},
     }
@@ -186,6 +190,12 @@ def _mirrors(cluster: StoredCluster) -> dict[str, Any]:
     return {row["name"]: mirror(row) for row in administer(cluster, {"mirror": {"describe": {}}})["mirror"]["mirrors"]}
 
 
+def _handovers(cluster: StoredCluster) -> dict[str, Any]:
+    mirrors = administer(cluster, {"mirror": {"describe": {}}})["mirror"]["mirrors"]
+    rows = ((mirror["name"], row) for mirror in mirrors for row in mirror.get("handovers", []))
+    return {f"{name}/{row['id']}": pick(row, "intent", "step", "topics", "groups", "queues") for name, row in rows}
+
+
 def _origins(cluster: StoredCluster) -> dict[str, Any]:
     def origin(row: dict[str, Any]) -> dict[str, Any]:
         stops = [pick(stop, "offset", "source_epoch") for stop in row["stops"] or []]
@@ -210,6 +220,8 @@ def describe(cluster: StoredCluster) -> Any:
         state["security"] = _security(wire)
         if state["cluster"]["levels"][METADATA_VERSION] >= MIRROR_LEVEL:
             state |= {"move_plans": move_plans(cluster), "mirrors": _mirrors(cluster), "origins": _origins(cluster)}
+        if state["cluster"]["levels"][METADATA_VERSION] >= TIER_LEVEL:
+            state["handovers"] = _handovers(cluster)
         for node_id, broker in cluster.brokers.items():
             with broker.wire() as own:
                 state["brokers"][node_id] = _settings(own, BROKER, str(node_id))

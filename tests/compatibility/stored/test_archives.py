@@ -1,6 +1,7 @@
 """The data of each released build opens whole in the build under test, and stays usable."""
 
 import json
+import shutil
 import tarfile
 
 import pytest
@@ -9,11 +10,13 @@ from builds import METADATA_VERSION, finalized_levels, raise_levels
 from harness.brokers import Ottla
 from harness.waiting import eventually
 
-from . import queues, records, state
-from .archive import ARCHIVES, LAYOUTS, RELEASES, REOPENED_MS
+from . import declared, handovers, queues, records, state, tiers
+from .archive import ARCHIVES, LAYOUTS, RELEASES, REOPENED_MS, TIER_LEVEL, stored_cluster
 from .usage import reopened
+from .workload import ONE_BROKERS_VALUE
 
-TEN_YEARS_MS = 10 * 365 * 86_400_000
+DAY_MS = 86_400_000
+TEN_YEARS_MS = 10 * 365 * DAY_MS
 # Whether the machine rebooted matters only after a crash.
 STARTS = {layout: (layout, True) for layout in LAYOUTS} | {"killed_without_reboot": ("killed", False)}
 
@@ -35,6 +38,7 @@ def test_an_archive_opens_whole_and_stays_usable(release, layout, is_rebooted):
         usage.finish_open_transactions()
         usage.resume_mirrors()
         usage.write_everywhere()
+        usage.continue_uploading()
         usage.resume_queues()
         with cluster.anyone() as wire:
             assert finalized_levels(wire) == usage.state["cluster"]["levels"], "only an administrator raises a level"
@@ -48,17 +52,61 @@ def test_an_archive_opens_whole_and_stays_usable(release, layout, is_rebooted):
         cluster.start().wait_until_whole()
         state.assert_same(state.describe(cluster), before)
         usage.queues.deliver_after_four_hours()
+        usage.repeat_no_job()
         usage.verify_records()
 
 
-def test_the_archive_of_0_4_0_has_unfinished_work_of_every_kind():
-    with tarfile.open(ARCHIVES / "b5b65aa7-cluster.tar.xz") as tar:
-        stored = json.load(tar.extractfile("written.json"))["state"]
+@pytest.mark.parametrize("layout", LAYOUTS)
+@pytest.mark.parametrize("release", [name for name, level in RELEASES.items() if level >= TIER_LEVEL])
+def test_a_new_cluster_is_restored_from_the_bucket_of_an_archive(release, layout):
+    with stored_cluster(Ottla.binary(), LAYOUTS["killed"], REOPENED_MS + DAY_MS) as cluster:
+        written = cluster.unpack(ARCHIVES / f"{release}-{layout}.tar.xz", is_rebooted=False)
+        for folder in list(cluster.folder.glob("*/data-*")):
+            shutil.rmtree(folder)
+        cluster.secure()
+        cluster.add_bucket()
+        cluster.configure({"ottla.tier.restore.pending": "true"})
+        tiers.restore(cluster.start(), written["logs"], written["outcomes"])
+
+        found, stored = state.describe(cluster), written["state"]
+        for name in {name.split("/")[0] for name in written["logs"]}:
+            assert found["topics"][name]["id"] == stored["topics"][name]["id"]
+            assert found["topics"][name]["replicas"].keys() == stored["topics"][name]["replicas"].keys()
+            # A bucket does not have the settings of single brokers.
+            settings = {item for item in stored["topics"][name]["settings"].items() if item[1] != ONE_BROKERS_VALUE}
+            assert found["topics"][name]["settings"].items() >= settings
+        for section in ("acls", "quotas"):
+            assert found["security"][section] == stored["security"][section]
+        for name in declared.NAMES:
+            assert found["groups"][name]["settings"] == stored["groups"][name]["settings"]
+        tiers.resume_restored_groups(cluster)
+
+
+def stored_state(archive):
+    with tarfile.open(ARCHIVES / f"{archive}.tar.xz") as tar:
+        return json.load(tar.extractfile("written.json"))["state"]
+
+
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_the_archives_of_0_5_0_have_handovers_and_unfinished_jobs(layout):
+    stored = stored_state(f"2ade09df-{layout}")
+    steps = {topic: (row["intent"], row["step"]) for row in stored["handovers"].values() for topic in row["topics"]}
+    assert steps[handovers.DRILLED] == ("drill", "test")
+    assert (steps[handovers.MOVED], steps[handovers.DRAINING]) == (("move", "done"), ("move", "drain"))
+    for name in declared.NAMES:
+        assert stored["groups"][name]["progress"][f"{name}/0"]["Lag"] == len(declared.UNFINISHED)
+        assert stored["groups"][f"{name}.redrive"]["offsets"][f"dlq.{name}/0"]["CommittedOffset"] == 2
+
+
+@pytest.mark.parametrize("release", ["b5b65aa7", "2ade09df"])
+def test_the_archives_since_0_4_0_have_unfinished_work_of_every_kind(release):
+    stored = stored_state(f"{release}-cluster")
     plans = [(plan["state"], plan["done"], plan["moving"], plan["pending"]) for plan in stored["move_plans"].values()]
     assert sorted(plans) == [("paused", 1, 1, 1), ("running", 1, 1, 1)]
     states = {
         name: [row["state"] for topic in mirror["topics"].values() for row in topic["partitions"]]
         for name, mirror in stored["mirrors"].items()
+        if name != handovers.MIRROR
     }
     assert states == {"running": ["MIRRORING"] * 2, "promoted": ["STOPPED"] * 2}
     for name in queues.NAMES:

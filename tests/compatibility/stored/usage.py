@@ -12,7 +12,7 @@ from harness.security import Profile
 from harness.transactions import ABORT, COMMIT, GROUP_KEY, TV2, Client, code
 from harness.wire import Wire, fetch, produce, topic_id
 
-from . import moves, records, state
+from . import declared, handovers, moves, records, state, tiers
 from .archive import ARCHIVES, LAYOUTS, MIRROR_LEVEL_SETTINGS, StoredCluster, sasl_address, stored_cluster
 from .mirrors import RUNNING, Mirrors
 from .queues import Queues
@@ -26,6 +26,7 @@ class Usage:
     def __init__(self, cluster: StoredCluster, client: Client, written: Any) -> None:
         self.cluster, self.client, self.state = cluster, client, written["state"]
         self.logs, self.outcomes, self.open = written["logs"], written["outcomes"], written["open"]
+        self.written, self.has_tier_level = written, "handovers" in self.state
         self.queues = Queues(cluster, client, self.logs, self.state["groups"])
         self.mirrors = Mirrors(cluster, written) if "mirrors" in self.state else None
 
@@ -119,7 +120,8 @@ class Usage:
     def write_everywhere(self) -> None:
         """Appends to each writable partition, and waits until the cleaner has merged old and new compacted segments."""
         now = self.cluster.now_ms()
-        writable = [name for name in self.logs if not name.startswith(RUNNING)]
+        copies_and_queues = (RUNNING, handovers.DRILLED, declared.PREFIX, f"dlq.{declared.PREFIX}")
+        writable = [name for name in self.logs if not name.startswith(copies_and_queues)]
         Writer(self.cluster.bootstrap, self.logs).write_all({name: [record(now, "key-7", "new")] for name in writable})
         assert abs(self.logs["stamped/0"][-1]["timestamp"] - now) < 60_000, "the broker's clock is not set"
         table = self.logs["table/0"]
@@ -130,9 +132,11 @@ class Usage:
     def resume_mirrors(self) -> None:
         """One topic of the running mirror is promoted, and the other one stays a copy."""
         if self.mirrors:
-            self.mirrors.write_past_the_markers()
+            self.mirrors.write_past_the_promotions()
             self.mirrors.continue_copying()
             self.mirrors.promote(0)
+        if self.has_tier_level:
+            handovers.finish(self.cluster, self.written)
 
     def end_mirrors(self) -> None:
         if self.mirrors:
@@ -143,7 +147,17 @@ class Usage:
         """Advances the clock, so transactions must have ended. One delayed record of each group keeps waiting."""
         self.queues.resume_members()
         self.queues.deliver_available_records()
+        if self.has_tier_level:
+            declared.resume(self.cluster, self.logs)
         self.queues.deliver_after_two_hours()
+
+    def repeat_no_job(self) -> None:
+        if self.has_tier_level:
+            declared.repeat_nothing(self.cluster, self.logs)
+
+    def continue_uploading(self) -> None:
+        if self.has_tier_level:
+            tiers.continue_uploading(self.cluster)
 
     def finish_move_plans(self) -> None:
         moves.finish(self.cluster, self.state.get("move_plans", {}))
@@ -177,6 +191,8 @@ def reopened(executable: str, archive: str, now_ms: int, is_rebooted: bool, sett
         if "mirrors" in written["state"]:
             cluster.configure(MIRROR_LEVEL_SETTINGS)
             cluster.source.start()
+        if cluster.bucket.exists():
+            cluster.add_bucket()
         cluster.configure({"connection.failed.authentication.delay.ms": 0} | (settings or {}))
         cluster.start().wait_until_whole()
         with Client(cluster.bootstrap) as client:

@@ -25,6 +25,7 @@ SEGMENT_MS = 600_000
 SEGMENTED = {"segment.ms": SEGMENT_MS, "index.interval.bytes": 128}
 FLUSHED_PARTITIONS = 8
 PASSWORD = "stored-password"
+ONE_BROKERS_VALUE = str(1 << 40)
 
 
 def consume(settings: dict[str, Any], commits: Any) -> None:
@@ -53,6 +54,8 @@ class Workload:
         self.open: dict[str, dict[str, Any]] = {}
         # The topic and the producer of a transaction that is open at the source of a mirror.
         self.open_at_source: dict[str, Any] = {}
+        # The producer at the source for whose transaction a handover waits.
+        self.draining_producer: dict[str, int] = {}
         self.timestamps = itertools.count(WRITTEN_MS - 40 * SEGMENT_MS, 7)
 
     def _writer(self, settings: dict[str, Any] | None = None) -> Writer:
@@ -91,7 +94,8 @@ class Workload:
             self._delete(wire, "recreated")
             self.create("recreated")
         with self.cluster.brokers[1].wire() as own:
-            succeed([alter_config(own, BROKER, "1", {["log.retention.bytes", "log.roll.ms"][phase]: 1 << 40})])
+            key = ["log.retention.bytes", "log.roll.ms"][phase]
+            succeed([alter_config(own, BROKER, "1", {key: ONE_BROKERS_VALUE})])
         self.create(f"deleted-{phase}")
         self._writer().write(f"deleted-{phase}/0", self._records(3))
         self._delete(wire, f"deleted-{phase}")

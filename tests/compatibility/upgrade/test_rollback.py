@@ -25,6 +25,7 @@ def test_the_released_build_opens_what_this_build_wrote(released, release, layou
         usage.finish_open_transactions()
         usage.resume_mirrors()
         usage.write_everywhere()
+        usage.continue_uploading()
         usage.resume_queues()
         cluster.force_snapshots()
         before = state.describe(cluster)
@@ -39,4 +40,5 @@ def test_the_released_build_opens_what_this_build_wrote(released, release, layou
         usage.finish_move_plans()
         usage.end_mirrors()
         usage.queues.deliver_after_four_hours()
+        usage.repeat_no_job()
         usage.verify_records()

@@ -28,7 +28,7 @@ def images(pods):
     return {pod["spec"]["containers"][0]["image"] for pod in pods}
 
 
-@pytest.fixture(params=["ed53f8b", "4633718", "b5b65aa7"])
+@pytest.fixture(params=["ed53f8b", "4633718", "b5b65aa7", "2ade09df"])
 def released(request, name, tmp_path):
     """The namespace and the image of a release whose first revision is a released chart."""
     image, namespace = f"ottla-released:{request.param}", Namespace(name)
