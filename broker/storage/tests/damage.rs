@@ -177,6 +177,117 @@ fn verification_finds_a_change_in_any_byte_and_any_loss_of_an_open_log() {
     }
 }
 
+/// Reads from `offset` to the end as a consumer does, and returns the bytes that have passed their checks.
+fn checked_bytes(log: &LogHandle, mut offset: Offset, max_bytes: u64) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    while offset < 35 {
+        let Ok(slice) = log.lock().read_records(offset, max_bytes, true, 35) else { break };
+        let check = log.lock().slice_check(&slice, offset);
+        if check.run().is_err() {
+            assert_eq!(log.lock().take_suspect_offsets(), None);
+            break;
+        }
+        bytes.extend(slice.read().unwrap());
+        offset += (slice.bytes / BATCH_BYTES) as Offset;
+    }
+    bytes
+}
+
+#[test]
+fn no_changed_bit_passes_the_check_of_a_slice_and_each_takes_the_log_offline() {
+    // These batches are the first of a segment, an indexed one, another one, and the last of a segment and the log.
+    for (base, index) in [(10, 0), (10, 3), (10, 4), (10, 9), (30, 4)] {
+        let offset = base + index;
+        for (from, max_bytes) in [(0, 1), (0, 300), (0, 10_000), (offset, 1)] {
+            for bit in (0..21 * 8).chain((21 * 8..BATCH_BYTES * 8).step_by(13)) {
+                let (machine, dirs, log) = written(1, 35);
+                let intact = checked_bytes(&log, from, max_bytes);
+                assert_eq!(intact.len() as u64, (35 - from) as u64 * BATCH_BYTES);
+                let position = index as u64 * BATCH_BYTES + bit / 8;
+                machine.disk.flip_bit(&segment(base), position, (bit % 8) as u8).unwrap();
+                let served = checked_bytes(&log, from, max_bytes);
+                let case = format!("bit {bit} of offset {offset}, from {from} in steps of {max_bytes}");
+                // The sign of the epoch is in order where no predecessor is read.
+                if bit != 12 * 8 + 7 {
+                    assert!(served.len() as u64 <= (offset - from) as u64 * BATCH_BYTES, "{case}");
+                    assert!(intact.starts_with(&served), "{case}");
+                    assert_eq!(dirs.damaged_logs(), 1, "{case}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_batch_that_is_larger_than_the_buffer_of_a_check_is_verified_to_its_end() {
+    let machine = Machine::new(1, 16 << 20, Arc::default(), NOW, false);
+    let dirs = machine.start();
+    let log = dirs.create(&partition(), TOPIC_ID, None, machine.config.clone(), NOW).unwrap();
+    for value_bytes in [10, 65_400, 40_000, 200_000, 10] {
+        let mut builder = RecordBatchBuilder::new(BuilderOptions::default());
+        builder.append(NOW, None, Some(&vec![7; value_bytes]), &[]).unwrap();
+        log.lock()
+            .append_as_leader(&[RecordBatch::new(&builder.build()).unwrap()], LeaderEpoch(0), NOW)
+            .unwrap();
+    }
+    let slice = log.lock().read(0, u64::MAX, true, 5).unwrap();
+    let check = || log.lock().slice_check(&slice, 0).run();
+    for position in (70..slice.bytes).step_by(9_973).chain([slice.bytes - 1]) {
+        assert_eq!(check(), Ok(()));
+        Flipped(0, position).apply(&machine);
+        assert!(check().is_err(), "byte {position}");
+        Flipped(0, position).apply(&machine);
+    }
+}
+
+#[test]
+fn a_damaged_record_count_does_not_turn_a_batch_into_a_placeholder() {
+    let (mut machine, _dirs, log) = written(1, 35);
+    clean(&log, &CLEAN, &|_| true).unwrap().unwrap();
+    machine.crash();
+    machine.disk.flip_bit(&segment(30), BATCH_BYTES + 60, 0).unwrap();
+    let dirs = machine.load().0;
+    let log = dirs.get(&partition()).unwrap();
+    log.lock().set_config(Arc::new(LogConfig { compact: true, ..LogConfig::default() }));
+    assert!(log.lock().read_records(31, 10_000, true, 35).unwrap_err().to_string().contains("CRC"));
+}
+
+#[test]
+fn a_lookup_by_time_does_not_use_a_damaged_batch() {
+    let (machine, dirs, log) = written(1, 35);
+    Flipped(0, 80).apply(&machine);
+    assert!(log.lock().offset_for_timestamp(NOW).is_err());
+    assert_eq!(dirs.damaged_logs(), 1);
+}
+
+#[test]
+fn a_raised_offset_in_the_last_batch_is_found_at_the_start() {
+    for (position, reboots) in [(407, false), (406, true), (405, false)] {
+        let (mut machine, dirs, _) = written(1, 35);
+        dirs.flush_all();
+        dirs.checkpoint();
+        machine.loses_power = reboots;
+        machine.crash();
+        Flipped(30, position).apply(&machine);
+        assert!(machine.load().1.failed[0].1.contains("where 34 was written"), "byte {position}");
+        machine.crash();
+        let disk: Arc<dyn Disk> = Arc::new(machine.disk.clone());
+        plan_intact_prefix(&disk, &machine.dirs, &partition()).unwrap().unwrap().execute(&disk).unwrap();
+        assert_eq!(offsets(&machine.start()), 0..34);
+    }
+}
+
+#[test]
+fn a_truncation_before_the_check_of_a_slice_is_not_damage() {
+    let (_machine, dirs, log) = written(1, 35);
+    let slice = log.lock().read(10, 1_000, true, 35).unwrap();
+    let check = log.lock().slice_check(&slice, 10);
+    log.lock().truncate_to(13, NOW).unwrap();
+    assert!(check.run().is_err());
+    assert_eq!(log.lock().take_suspect_offsets(), None);
+    assert_eq!(offsets(&dirs), 0..13);
+}
+
 #[test]
 fn a_truncation_during_a_verification_is_not_damage() {
     let (_machine, dirs, log) = written(1, 35);

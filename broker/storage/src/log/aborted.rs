@@ -1,11 +1,11 @@
 //! Searches the transaction indexes, which list each aborted transaction in the segment of its marker.
 
 use super::Log;
-use crate::error::{DiskError, ReadError};
+use crate::error::ReadError;
 use crate::segment::index::AbortedEntry;
-use crate::segment::index_file::{BLOCK_ENTRIES, IndexFile, IndexPath};
+use crate::segment::index_file::BLOCK_ENTRIES;
+use crate::segment::{Segment, SegmentDir};
 use ottla_types::{Offset, ProducerId};
-use std::io;
 use std::ops::{ControlFlow, Range};
 
 /// An aborted transaction as listed in a fetch response.
@@ -39,16 +39,17 @@ impl Log {
         Ok(self.aborted_entries(offsets)?.into_iter().map(listed).collect())
     }
 
-    /// The index entries of the transactions that overlap `offsets`.
-    pub(super) fn aborted_entries(&mut self, offsets: Range<Offset>) -> Result<Vec<AbortedEntry>, DiskError> {
+    /// The index entries of the transactions that overlap `offsets`. A damaged entry takes the log offline, and
+    /// the next start rebuilds its index.
+    pub(super) fn aborted_entries(&mut self, offsets: Range<Offset>) -> Result<Vec<AbortedEntry>, ReadError> {
         let mut found = Vec::new();
         for index in self.segments.indexes_from(offsets.start) {
             let (dir, segment) = self.segment(index);
             if segment.aborted.len() == 0 {
                 continue;
             }
-            let searched = segment.with_aborted(dir, |aborted, at| search(aborted, at, &offsets, &mut found));
-            if self.report_disk_error(searched)?.is_break() {
+            let searched = search(dir, segment, &offsets, &mut found);
+            if self.report_read_error(searched)?.is_break() {
                 break;
             }
         }
@@ -58,19 +59,20 @@ impl Log {
 
 /// Adds the entries of one index that overlap `offsets`, and breaks once no later entry can.
 fn search(
-    index: &mut IndexFile<AbortedEntry>,
-    at: IndexPath<'_>,
+    dir: SegmentDir<'_>,
+    segment: &mut Segment,
     offsets: &Range<Offset>,
     found: &mut Vec<AbortedEntry>,
-) -> io::Result<ControlFlow<()>> {
+) -> Result<ControlFlow<()>, ReadError> {
     let ended_before = |entry: &AbortedEntry| entry.last_offset < offsets.start;
     // The last entry is cached, so a consumer that has passed it causes no disk read.
-    if index.last(at)?.as_ref().is_none_or(ended_before) {
+    if segment.last_aborted(dir)?.as_ref().is_none_or(ended_before) {
         return Ok(ControlFlow::Continue(()));
     }
-    let first = index.last_where(at, ended_before)?.map_or(0, |(position, _)| position + 1);
-    for block in (first..index.len()).step_by(BLOCK_ENTRIES) {
-        for entry in index.read_block(at, block)? {
+    // The search trusts the entries that it meets. Its result is right if the entry that it returns is intact.
+    let passed = segment.with_aborted(dir, |aborted, at| aborted.last_where(at, ended_before))?;
+    for block in (passed.map_or(0, |(position, _)| position)..segment.aborted.len()).step_by(BLOCK_ENTRIES) {
+        for entry in segment.read_aborted(dir, block)?.into_iter().filter(|entry| !ended_before(entry)) {
             if entry.first_offset < offsets.end {
                 found.push(entry);
             }

@@ -14,6 +14,7 @@ use super::{Log, Recovery};
 use crate::error::{DiskError, IoContext, OpenError, ReadError};
 use crate::names;
 use crate::stored;
+use ottla_records::BatchHeader;
 use ottla_types::Offset;
 use std::path::PathBuf;
 
@@ -21,6 +22,18 @@ use std::path::PathBuf;
 pub(super) fn overlap(path: PathBuf, size_bytes: u64, end_offset: Offset) -> OpenError {
     let reason = format!("offset {} belongs to a later segment", end_offset - 1);
     OpenError::Corrupt { path, position: size_bytes, reason }
+}
+
+/// Describes a raised offset in the `last` batch of a log, which neither a checksum nor a successor reveals: the
+/// batch follows a gap, but would end exactly at the recovery point without it.
+pub(super) fn raised_offset(
+    last: &BatchHeader,
+    previous_end: Offset,
+    recovery_point: Offset,
+) -> Option<String> {
+    let unraised_end = previous_end + i64::from(last.last_offset_delta) + 1;
+    (last.base_offset > previous_end && unraised_end == recovery_point)
+        .then(|| format!("offset {} where {previous_end} was written", last.base_offset))
 }
 
 impl Log {

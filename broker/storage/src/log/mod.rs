@@ -57,7 +57,7 @@ pub use remote::RemoteBase;
 pub use set_aside::{SetAside, SetAsidePlan, StagedStray};
 pub use timestamps::TimestampOffset;
 pub use unread::FirstUnread;
-pub use verify::{Suspicion, Verified, VerifyPlan, verify_range};
+pub use verify::{SliceCheck, Suspicion, Verified, VerifyPlan, verify_range};
 
 use crate::config::LogConfig;
 use crate::error::{DiskError, IoContext, LogError};
@@ -290,7 +290,7 @@ impl Log {
     fn mark_damaged(&mut self, file: &Path, error: &dyn std::error::Error) {
         let segment = file.file_name().and_then(|name| names::segment_offset(name.to_str()?, names::LOG));
         if let Some(base_offset) = segment.filter(|_| self.offline_reason().is_none()) {
-            // Without the marker, the damage is served until the scrub or a reader finds it again.
+            // Without the marker, the log is in service until the scrub or a reader finds the damage again.
             let _ = self.log_dir.disk().create(&self.dir.join(format!("{}{base_offset}", names::DAMAGED)));
         }
         self.mark_corrupt(error);

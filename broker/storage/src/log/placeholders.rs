@@ -6,10 +6,10 @@
 
 use super::{Log, LogSlice};
 use crate::disk::MemoryFile;
-use crate::error::ReadError;
+use crate::error::{IoContext, ReadError};
 use crate::names;
 use crate::segment::lookup::next_batch;
-use crate::segment::scan::BatchScan;
+use crate::segment::scan::{BatchScan, check_crc};
 use crate::segment::{BatchPosition, is_placeholder};
 use ottla_records::{BatchHeader, BatchSummary, rewrite};
 use std::sync::Arc;
@@ -33,6 +33,9 @@ impl Log {
                 if position == unknown.start {
                     unknown.start = scan.position();
                 }
+            } else if let Some(reason) = check_crc(&*file, position, &header).during("read", &path)? {
+                // A damaged record count must not hide a batch.
+                return Err(ReadError::Corrupt { path, position, reason });
             } else if position > slice.position {
                 return Ok(LogSlice {
                     bytes: position - slice.position,

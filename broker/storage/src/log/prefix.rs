@@ -2,6 +2,7 @@
 
 use super::bounds::Bounds;
 use super::files::Leftovers;
+use super::integrity::raised_offset;
 use super::parts::{EpochFile, Offsets};
 use super::swap::finish_swaps;
 use super::{Log, Recovery};
@@ -72,6 +73,7 @@ impl IntactPrefix {
 
     fn walk_segment(&mut self, index: usize) -> Result<(), OpenError> {
         let limit = self.log.segments.get(index + 1).map_or(Offset::MAX, |next| next.base_offset);
+        let recovery_point = self.log.log_dir.recovery_point(&self.log.partition).unwrap_or(0);
         let (dir, segment) = self.log.segment(index);
         let path = dir.file(segment.base_offset, names::LOG);
         (self.cut, self.offsets.end) = ((index, 0), self.offsets.end.max(segment.base_offset));
@@ -86,7 +88,12 @@ impl IntactPrefix {
                 ScanStep::Batch { position, header } if header.next_offset() > limit => {
                     break (position, format!("offset {} belongs to a later segment", header.last_offset()));
                 }
-                ScanStep::Batch { header, .. } => {
+                ScanStep::Batch { position, header } => {
+                    let is_last = limit == Offset::MAX && scan.position() == segment.size_bytes;
+                    if is_last && let Some(reason) = raised_offset(&header, self.offsets.end, recovery_point)
+                    {
+                        return Err(OpenError::Corrupt { path, position, reason });
+                    }
                     let epoch = LeaderEpoch(header.leader_epoch);
                     let jumps = header.base_offset > self.offsets.end || self.last_epoch != Some(epoch);
                     before_jump = jumps.then_some((self.cut.1, self.offsets.end, self.last_epoch));

@@ -4,7 +4,7 @@
 //! An invalid batch is truncated only if it can be a torn write. If valid batches follow it and no sector in
 //! between looks unwritten, the data was damaged later, and the log stays offline rather than lose them.
 
-use super::integrity::overlap;
+use super::integrity::{overlap, raised_offset};
 use super::open::read_error;
 use super::parts::Offsets;
 use super::{Log, Recovery, RecoveryReport};
@@ -152,6 +152,13 @@ impl Log {
                     // An interrupted write leaves a short batch, never a complete one with a wrong checksum.
                     return Err(OpenError::Corrupt { path, position: last.position, reason });
                 }
+            }
+            // A compacted log can have been truncated into a gap, which leaves its recovery point there.
+            if !(self.config.compact || self.was_compacted)
+                && let Some((last, previous_end)) = tail.last.zip(tail.previous_end)
+                && let Some(reason) = raised_offset(&last.header, previous_end, recovery.recovery_point)
+            {
+                return Err(OpenError::Corrupt { path, position: last.position, reason });
             }
             self.offsets = Offsets::new(self.offsets.start(), tail.next_offset);
             let Some((position, reason, next_offset)) = bad.take() else { return Ok(()) };

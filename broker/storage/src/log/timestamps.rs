@@ -2,6 +2,7 @@
 
 use super::Log;
 use crate::error::ReadError;
+use crate::names;
 use ottla_records::{BatchError, RecordBatch};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 use std::ops::Range;
@@ -60,6 +61,10 @@ impl Log {
         }
         while let Some(found) = segment.find_timestamp(dir, target, from, interval_bytes)? {
             let batch = segment.read_batch(dir, found.position, &found.header)?;
+            if let Some(Err(error)) = batch.as_ref().map(RecordBatch::verify_crc) {
+                let path = dir.file(segment.base_offset, names::LOG);
+                return Err(ReadError::Corrupt { path, position: found.position, reason: error.to_string() });
+            }
             if let Some(record) = batch.and_then(|batch| TimestampOffset::find_in(batch, target, from)) {
                 return Ok(Some(record));
             }

@@ -1,10 +1,11 @@
-//! Verifies the stored batches of an open log, for the scrub and after a reader has met a problem.
+//! Verifies the stored batches of an open log, for the scrub, before they are sent, and after a reader has met
+//! a problem.
 //!
 //! A step is planned under the log's lock, runs without it, and counts only if the log was not truncated
 //! meanwhile. Damage takes the log offline and leaves a marker, so that the next start verifies the same segment
 //! instead of serving it.
 
-use super::Log;
+use super::{Log, LogSlice};
 use crate::disk::DiskFile;
 use crate::error::{DiskError, IoContext, ReadError, is_media_error};
 use crate::names;
@@ -23,7 +24,13 @@ const STEP_BYTES: u64 = 1 << 20;
 
 /// The channel through which the holder of a [`super::LogSlice`] reports a problem, without the log's lock.
 #[derive(Debug, Clone, Default)]
-pub struct Suspicion(Arc<Mutex<Option<Suspect>>>);
+pub struct Suspicion(Arc<Mutex<Reports>>);
+
+#[derive(Debug, Default)]
+struct Reports {
+    suspect: Option<Suspect>,
+    failed: Option<Box<(VerifyPlan, ReadError)>>,
+}
 
 #[derive(Debug)]
 struct Suspect {
@@ -36,7 +43,7 @@ impl Suspicion {
     /// One report is kept. The readers of any other damaged range will meet their problem again.
     pub(super) fn raise(&self, offsets: Range<Offset>, error: Option<&io::Error>) {
         let media_error = error.filter(|error| is_media_error(error)).and_then(io::Error::raw_os_error);
-        let mut suspect = self.0.lock();
+        let suspect = &mut self.0.lock().suspect;
         if suspect.is_none() || media_error.is_some() {
             *suspect = Some(Suspect { offsets, media_error });
         }
@@ -51,6 +58,8 @@ pub struct VerifyPlan {
     /// The offsets that the whole segment covers.
     offsets: Range<Offset>,
     positions: Range<u64>,
+    /// The batch at the first position does not begin below this offset.
+    min_offset: Offset,
     /// True if the last batch must end exactly at the end of `offsets`.
     is_end_exact: bool,
     latest_epoch: Option<LeaderEpoch>,
@@ -70,19 +79,15 @@ impl VerifyPlan {
     /// Verifies batches until `max_bytes` are reached or the segment ends. `log` must be the one that made the
     /// plan. Returns `None` after an error, which has then been applied to it.
     pub fn run(&self, log: &Mutex<Log>, max_bytes: u64) -> Option<Verified> {
-        let result = self.scan(max_bytes);
-        let mut log = log.lock();
-        let is_deleted = log.segments.with_base_offset(self.offsets.start).is_none();
-        if result.is_err() && (is_deleted || log.truncations() != self.truncations) {
-            return None;
-        }
-        log.report_read_error(result).ok()
+        self.scan(max_bytes).map_err(|error| log.lock().apply_failure(self, error)).ok()
     }
 
     fn scan(&self, max_bytes: u64) -> Result<Verified, ReadError> {
         let corrupt = |position, reason| ReadError::Corrupt { path: self.path.clone(), position, reason };
         let Range { start, end } = self.positions;
-        let mut scan = BatchScan::new(&*self.file, start, end, self.offsets.start);
+        let mut scan = BatchScan::new(&*self.file, start, end, self.min_offset)
+            .with_end_offset(self.offsets.end)
+            .reading_ahead(max_bytes);
         let mut found_end = None;
         let (position, next_offset) = loop {
             // One more header is read, so that its order is checked against the last batch of this step.
@@ -100,7 +105,8 @@ impl VerifyPlan {
                         return Err(corrupt(position, reason));
                     }
                     if is_done {
-                        break (position, header.base_offset);
+                        // The offset in this header is not confirmed yet, and could skip its own batch.
+                        break (position, found_end.unwrap_or(header.base_offset));
                     }
                     found_end = Some(header.next_offset());
                 }
@@ -125,6 +131,44 @@ impl VerifyPlan {
     }
 }
 
+/// The verification of one [`LogSlice`], by the rules of the scrub.
+#[derive(Debug)]
+pub struct SliceCheck {
+    plan: VerifyPlan,
+    bytes: u64,
+    suspicion: Option<Suspicion>,
+}
+
+impl SliceCheck {
+    /// For a slice of a file that is no segment. Errors name `place`.
+    #[must_use]
+    pub fn of_copy(slice: &LogSlice, place: impl Into<PathBuf>) -> Self {
+        let plan = VerifyPlan {
+            path: place.into(),
+            file: Arc::clone(&slice.file),
+            offsets: slice.start..slice.next_offset,
+            positions: slice.position..slice.position + slice.bytes,
+            min_offset: slice.start,
+            is_end_exact: false,
+            latest_epoch: None,
+            is_cold: false,
+            truncations: 0,
+        };
+        Self { plan, bytes: slice.bytes, suspicion: None }
+    }
+
+    /// Reads the slice without the log's lock. After an error it must not be used, and
+    /// [`Log::take_suspect_offsets`] takes the log offline, unless a truncation or a deletion explains the error.
+    pub fn run(self) -> Result<(), String> {
+        let Err(error) = self.plan.scan(self.bytes) else { return Ok(()) };
+        let reason = error.to_string();
+        if let Some(suspicion) = self.suspicion {
+            suspicion.0.lock().failed = Some(Box::new((self.plan, error)));
+        }
+        Err(reason)
+    }
+}
+
 /// Verifies the batches that hold `offsets`. The outcome is in [`Log::offline_reason`].
 pub fn verify_range(log: &Mutex<Log>, mut offsets: Range<Offset>, now: TimestampMs) {
     while !offsets.is_empty() {
@@ -143,9 +187,48 @@ impl Log {
         self.report_read_error(plan).ok()
     }
 
+    /// Plans the verification of `slice`, which a read from `offset` has returned since the last truncation.
+    #[must_use]
+    pub fn slice_check(&self, slice: &LogSlice, offset: Offset) -> SliceCheck {
+        // The slice's own offsets come from headers that may be damaged.
+        let mut indexes = self.segments.indexes_from(offset);
+        let Some(index) = indexes.find(|&index| self.segments[index].is_file(&slice.file)) else {
+            // The slice was built in memory, or compaction has just replaced its segment.
+            return SliceCheck::of_copy(slice, &self.dir);
+        };
+        let plan = self.plan_from(index, Arc::clone(&slice.file), slice.position);
+        SliceCheck {
+            plan: VerifyPlan { min_offset: slice.start.max(plan.min_offset), ..plan },
+            bytes: slice.bytes,
+            suspicion: Some(self.suspicion.clone()),
+        }
+    }
+
+    fn plan_from(&self, index: usize, file: Arc<dyn DiskFile>, position: u64) -> VerifyPlan {
+        let (segment, end_offset) = (&self.segments[index], self.segment_end(index));
+        VerifyPlan {
+            path: self.segment_dir().file(segment.base_offset, names::LOG),
+            file,
+            offsets: segment.base_offset..end_offset,
+            positions: position..segment.size_bytes,
+            min_offset: segment.base_offset,
+            is_end_exact: index + 1 < self.segments.len() && end_offset > self.bounds.last_gap,
+            latest_epoch: self.epochs.latest(),
+            is_cold: false,
+            truncations: self.truncations(),
+        }
+    }
+
+    fn apply_failure(&mut self, plan: &VerifyPlan, error: ReadError) {
+        let is_deleted = self.segments.with_base_offset(plan.offsets.start).is_none();
+        if !is_deleted && self.truncations() == plan.truncations {
+            let _ = self.report_read_error::<()>(Err(error));
+        }
+    }
+
     fn plan_verification(&mut self, offset: Offset, now: TimestampMs) -> Result<VerifyPlan, ReadError> {
         let index = self.segments.index_of(offset).unwrap_or(0);
-        let (end_offset, is_closed) = (self.segment_end(index), index + 1 < self.segments.len());
+        let is_closed = index + 1 < self.segments.len();
         let interval_bytes = self.config.index_interval_bytes;
         let (dir, segment) = self.segment(index);
         let (base_offset, size_bytes, is_idle) =
@@ -167,16 +250,8 @@ impl Log {
         if is_idle {
             segment.release();
         }
-        Ok(VerifyPlan {
-            is_cold: is_closed && is_idle && now.saturating_sub(segment.modified_ms) > COLD_AFTER_MS,
-            path,
-            file,
-            offsets: base_offset..end_offset,
-            positions: start?..size_bytes,
-            is_end_exact: is_closed && end_offset > self.bounds.last_gap,
-            latest_epoch: self.epochs.latest(),
-            truncations: self.truncations(),
-        })
+        let is_cold = is_closed && is_idle && now.saturating_sub(segment.modified_ms) > COLD_AFTER_MS;
+        Ok(VerifyPlan { is_cold, ..self.plan_from(index, file, start?) })
     }
 
     /// Verifies the readable part of the segment at `offset`, in which an earlier process found damage.
@@ -188,10 +263,15 @@ impl Log {
         self.plan_verification(offset.max(self.offsets.start()), now)?.scan(u64::MAX).map(drop)
     }
 
-    /// Takes the offsets that a reader has asked to have verified. An error of the device needs no confirmation,
-    /// and is applied at once.
+    /// Takes the offsets that a reader has asked to have verified. An error of the device and a failed
+    /// [`SliceCheck`] need no confirmation, and are applied at once.
     pub fn take_suspect_offsets(&mut self) -> Option<Range<Offset>> {
-        let Suspect { offsets, media_error } = self.suspicion.0.lock().take()?;
+        let Reports { suspect, failed } = std::mem::take(&mut *self.suspicion.0.lock());
+        if let Some(failed) = failed {
+            let (plan, error) = *failed;
+            self.apply_failure(&plan, error);
+        }
+        let Suspect { offsets, media_error } = suspect?;
         let Some(code) = media_error else { return Some(offsets) };
         let base_offset = self.segments[self.segments.index_of(offsets.start)?].base_offset;
         let path = self.segment_dir().file(base_offset, names::LOG);

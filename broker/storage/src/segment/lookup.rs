@@ -18,6 +18,8 @@ use std::path::{Path, PathBuf};
 pub(crate) struct Tail {
     pub(crate) next_offset: Offset,
     pub(crate) last: Option<BatchPosition>,
+    /// The offset at which the batch before `last` ends; `None` if an index entry confirms the offset of `last`.
+    pub(crate) previous_end: Option<Offset>,
     /// The position and defect of the first invalid batch.
     pub(crate) bad: Option<(u64, String)>,
 }
@@ -222,7 +224,7 @@ impl Segment {
         self.bytes_since_entry = 0;
         let path = dir.file(self.base_offset, names::LOG);
         let file = self.file(dir)?;
-        let mut tail = Tail { next_offset: self.base_offset, last: None, bad: None };
+        let mut tail = Tail { next_offset: self.base_offset, last: None, previous_end: None, bad: None };
         let mut scan = BatchScan::new(&*file, start, self.size_bytes, self.base_offset);
         loop {
             match scan.step().during("read", &path)? {
@@ -233,6 +235,7 @@ impl Segment {
                 }
                 ScanStep::Batch { position, header } => {
                     if tail.last.is_some() || start == 0 {
+                        tail.previous_end = Some(tail.next_offset);
                         self.index_batch(position, &BatchSummary::from(&header), interval_bytes);
                     } else {
                         self.adopt_indexed(&header);

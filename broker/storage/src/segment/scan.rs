@@ -37,6 +37,8 @@ pub(crate) struct BatchScan<'a> {
     window: Vec<u8>,
     window_start: u64,
     window_bytes: usize,
+    /// All bytes below this position will be needed, so they are read in full windows.
+    read_ahead_end: u64,
     served: u32,
 }
 
@@ -53,8 +55,21 @@ impl<'a> BatchScan<'a> {
             window: Vec::new(),
             window_start: 0,
             window_bytes: MIN_WINDOW_BYTES,
+            read_ahead_end: 0,
             served: 0,
         }
+    }
+
+    /// Prepares for verifying the next `bytes` and the header behind them, with few reads.
+    pub(crate) fn reading_ahead(mut self, bytes: u64) -> Self {
+        self.read_ahead_end = self.position.saturating_add(bytes).saturating_add(HEADER_BYTES as u64);
+        self
+    }
+
+    /// Accepts offsets up to `end_offset`, however many those are.
+    pub(crate) fn with_end_offset(mut self, end_offset: Offset) -> Self {
+        self.offset_limit = self.offset_limit.max(end_offset);
+        self
     }
 
     /// The position of the next batch.
@@ -93,18 +108,50 @@ impl<'a> BatchScan<'a> {
     pub(crate) fn step_checked(&mut self) -> io::Result<ScanStep> {
         let step = self.step()?;
         let ScanStep::Batch { position, header } = &step else { return Ok(step) };
-        let start = (position - self.window_start) as usize;
-        let buffered = self.window.get(start + BEFORE_CRC_BYTES as usize..start + header.total_bytes());
-        if buffered.is_some_and(|bytes| crc32c(bytes) == header.crc) {
-            return Ok(step);
+        let Some(reason) = self.crc_defect(position + BEFORE_CRC_BYTES, header.crc)? else { return Ok(step) };
+        self.position = *position;
+        Ok(ScanStep::Invalid { position: *position, reason })
+    }
+
+    /// Compares `crc` with the bytes from `at`, which is buffered, to the scan's position.
+    fn crc_defect(&mut self, mut at: u64, crc: u32) -> io::Result<Option<String>> {
+        let end = self.position;
+        if end <= self.window_end() {
+            return Ok(crc_mismatch(crc32c(self.buffered(at, end)), crc));
         }
-        match check_crc(self.file, *position, header)? {
-            None => Ok(step),
-            Some(reason) => {
-                self.position = *position;
-                Ok(ScanStep::Invalid { position: *position, reason })
+        let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
+        loop {
+            digest.update(self.buffered(at, end));
+            at = self.window_end();
+            if at >= end {
+                return Ok(crc_mismatch(digest.finalize() as u32, crc));
+            }
+            // The next header comes with the end of this batch.
+            self.fill(at, end - at + HEADER_BYTES as u64)?;
+            if self.window.is_empty() {
+                return Ok(Some("the file ends within the batch".to_owned()));
             }
         }
+    }
+
+    fn window_end(&self) -> u64 {
+        self.window_start + self.window.len() as u64
+    }
+
+    /// The part of `start..end` that the window has, in which `start` must lie.
+    fn buffered(&self, start: u64, end: u64) -> &[u8] {
+        let end = end.min(self.window_end());
+        &self.window[(start - self.window_start) as usize..(end - self.window_start) as usize]
+    }
+
+    /// Moves the window to `position`, and reads `bytes` if the scan and the window have room for them.
+    fn fill(&mut self, position: u64, bytes: u64) -> io::Result<()> {
+        let bytes = bytes.max(self.read_ahead_end.saturating_sub(position));
+        self.window.resize(bytes.min(self.end - position).min(MAX_WINDOW_BYTES as u64) as usize, 0);
+        let read = read_full_at(self.file, &mut self.window, position)?;
+        self.window.truncate(read);
+        self.window_start = position;
+        Ok(())
     }
 
     fn header_defect(&self, header: &BatchHeader, left: u64) -> Option<String> {
@@ -130,18 +177,13 @@ impl<'a> BatchScan<'a> {
 
     /// The buffered bytes at `position`, refilled if they do not cover a header.
     fn head(&mut self, position: u64) -> io::Result<&[u8]> {
-        let window_end = self.window_start + self.window.len() as u64;
-        if position < self.window_start || position + HEADER_BYTES as u64 > window_end {
+        if position < self.window_start || position + HEADER_BYTES as u64 > self.window_end() {
             self.window_bytes = match self.served {
                 2.. => (self.window_bytes * 2).min(MAX_WINDOW_BYTES),
                 _ => (self.window_bytes / 2).max(MIN_WINDOW_BYTES),
             };
             self.served = 0;
-            let want = (self.end - position).min(self.window_bytes as u64) as usize;
-            self.window.resize(want, 0);
-            let read = read_full_at(self.file, &mut self.window, position)?;
-            self.window.truncate(read);
-            self.window_start = position;
+            self.fill(position, self.window_bytes as u64)?;
         }
         self.served += 1;
         Ok(&self.window[(position - self.window_start) as usize..])
@@ -167,9 +209,9 @@ pub(crate) fn check_crc(
         digest.update(&buffer[..read]);
         at += read as u64;
     }
-    let computed = digest.finalize() as u32;
-    if computed == header.crc {
-        return Ok(None);
-    }
-    Ok(Some(format!("CRC is {computed:#010x} instead of {:#010x}", header.crc)))
+    Ok(crc_mismatch(digest.finalize() as u32, header.crc))
+}
+
+fn crc_mismatch(computed: u32, stored: u32) -> Option<String> {
+    (computed != stored).then(|| format!("CRC is {computed:#010x} instead of {stored:#010x}"))
 }

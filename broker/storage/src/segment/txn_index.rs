@@ -5,9 +5,9 @@
 //! stored. An entry without a checksum proves nothing: a crash or an earlier version can leave one.
 
 use super::index::{AbortedEntry, ChecksumEntry};
-use super::index_file::{IndexFile, IndexPath};
+use super::index_file::{IndexEntry, IndexFile, IndexPath};
 use super::{Segment, SegmentDir};
-use crate::error::{DiskError, IoContext};
+use crate::error::{DiskError, IoContext, ReadError};
 use crate::names;
 use ottla_types::Offset;
 use std::io;
@@ -44,6 +44,47 @@ impl Segment {
             self.with_checksums(dir, |checksums, at| checksums.truncate(at, len))?;
         }
         Ok(())
+    }
+
+    /// Like [`IndexFile::read_block`], for entries that must match their checksums.
+    pub(crate) fn read_aborted(
+        &mut self,
+        dir: SegmentDir<'_>,
+        first: usize,
+    ) -> Result<Vec<AbortedEntry>, ReadError> {
+        let entries = self.with_aborted(dir, |aborted, at| aborted.read_block(at, first))?;
+        let checksums = self.with_checksums(dir, |checksums, at| checksums.read_block(at, first))?;
+        for (index, (entry, checksum)) in entries.iter().zip(checksums).enumerate() {
+            self.check_aborted(dir, first + index, entry, checksum)?;
+        }
+        Ok(entries)
+    }
+
+    /// The last entry, which must match its checksum. Both are cached.
+    pub(crate) fn last_aborted(&mut self, dir: SegmentDir<'_>) -> Result<Option<AbortedEntry>, ReadError> {
+        let entry = self.with_aborted(dir, IndexFile::last)?;
+        if let Some((entry, checksum)) = entry.zip(self.with_checksums(dir, IndexFile::last)?) {
+            self.check_aborted(dir, self.aborted.len() - 1, &entry, checksum)?;
+        }
+        Ok(entry)
+    }
+
+    fn check_aborted(
+        &self,
+        dir: SegmentDir<'_>,
+        index: usize,
+        entry: &AbortedEntry,
+        checksum: ChecksumEntry,
+    ) -> Result<(), ReadError> {
+        if ChecksumEntry::of(entry, self.base_offset) == checksum {
+            return Ok(());
+        }
+        Err(ReadError::Corrupt {
+            path: dir.file(self.base_offset, names::TXN_INDEX),
+            position: (index * AbortedEntry::BYTES) as u64,
+            reason: "the entry does not match its checksum; restart the broker to rebuild the index"
+                .to_owned(),
+        })
     }
 
     /// Compares the index with the checksums of the markers below `limit`, and returns their number; `None` if

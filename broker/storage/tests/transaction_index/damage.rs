@@ -43,6 +43,30 @@ fn deleted_transaction_indexes_are_rebuilt_exactly() {
 }
 
 #[test]
+fn an_index_that_changes_while_its_log_is_open_never_hides_an_abort() {
+    const TRANSACTIONS: i64 = 150;
+    for position in (0..TRANSACTIONS as u64 * 34).step_by(29) {
+        let (disk, mut log) = create(1);
+        let all: Vec<_> = (0..TRANSACTIONS).map(|_| transaction(&mut log, Abort)).collect();
+        checkpoint(&mut log);
+        let path = Path::new(DIR).join(&files(&disk, ".txnindex")[0]);
+        let before = disk.read_all(&path).unwrap();
+        disk.flip_bit(&path, position, 4).unwrap();
+        for &offset in all.iter().rev() {
+            let Ok(listed) = log.aborted_transactions(offset, offset + 1) else { break };
+            assert_eq!(
+                listed.iter().map(|it| (it.producer_id.0, it.first_offset)).collect::<Vec<_>>(),
+                [(7, offset)]
+            );
+        }
+        // The first two bytes of an entry are its version, which has no meaning.
+        assert!(log.damage().is_some() || position % 34 < 2, "byte {position}");
+        assert_eq!(aborted(&mut restart(&disk)), all);
+        assert!(disk.read_all(&path).unwrap() == before || position % 34 < 2);
+    }
+}
+
+#[test]
 fn an_interrupted_rebuild_is_repeated() {
     for loses_power in [false, true] {
         common::for_each_crash_point(0, 1, |at| {
