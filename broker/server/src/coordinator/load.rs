@@ -67,7 +67,7 @@ fn replay_from(shard: &impl Replay, position: &mut Offset) -> Result<u64, String
     let mut records = 0;
     loop {
         let mut offset = *position;
-        let slice = {
+        let (slice, check) = {
             let state = shard.replica().lock();
             let mut log = state.log().map_err(|error| error.to_string())?;
             let end = log.log_end_offset();
@@ -75,8 +75,11 @@ fn replay_from(shard: &impl Replay, position: &mut Offset) -> Result<u64, String
             if offset >= end {
                 return Ok(records);
             }
-            log.read(offset, READ_BYTES, true, end).map_err(|error| error.to_string())?
+            let slice = log.read(offset, READ_BYTES, true, end).map_err(|error| error.to_string())?;
+            let check = log.slice_check(&slice, offset);
+            (slice, check)
         };
+        check.run()?;
         let bytes = Bytes::from(slice.read().map_err(|error| error.to_string())?);
         for batch in split(bytes) {
             let batch = batch.map_err(|error| error.to_string())?;
