@@ -3,6 +3,7 @@
 import contextlib
 import os
 import shutil
+import time
 
 import pytest
 from test_cluster_durability import create, end_offset, kill, kill_all, on_leader, write
@@ -76,6 +77,17 @@ def test_readers_reveal_damage_without_the_scrub():
         cluster.brokers[3].restart()
         for topic in ("cut", "changed"):
             assert_healed(cluster, topic)
+
+
+def test_a_consumer_gets_changed_records_from_another_replica():
+    with Cluster(3, {"ottla.scrub.enable": "false"}) as cluster:
+        with_records(cluster, "t", [1, 2, 3])
+        # The followers have just read the records, which are sent unverified for half a second.
+        time.sleep(0.6)
+        flip(cluster.brokers[1].segments("t")[1])
+        with Client(cluster.bootstrap) as client:
+            assert client.records("t") == [(None, VALUE)] * 7
+        assert_healed(cluster, "t")
 
 
 def test_a_follower_confirms_a_deletion_only_when_it_has_stored_it(tmp_path):

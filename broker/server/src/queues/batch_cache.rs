@@ -100,11 +100,12 @@ impl BatchCache {
 
     fn read(&mut self, offset: Offset) -> Result<Chunk, Lookup> {
         let previous = self.chunks.iter().position(|chunk| chunk.offsets.end == offset);
-        let result =
+        let mut result =
             self.locate(offset, previous.map_or(RANDOM_BYTES, |_| SEQUENTIAL_BYTES)).ok_or(Lookup::Failed)?;
         if offset < result.log_start_offset {
             return Err(Lookup::Deleted { end: result.log_start_offset });
         }
+        result.verify();
         self.error = Some(result.error).filter(|error| *error != ErrorCode::None);
         let slice = result.slice.as_ref().ok_or(self.error.map_or(Lookup::Pending, |_| Lookup::Failed))?;
         let batches = self.intact_batches(&result).unwrap_or_default();

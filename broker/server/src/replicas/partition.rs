@@ -9,7 +9,6 @@
 
 use super::load::LoadCounters;
 use super::ready::Subscribers;
-use super::refetches::Refetches;
 use super::remote::{RemoteTier, TierState};
 use super::residency::Loads;
 use super::waiters::{DataWaiters, OffsetWaiters};
@@ -79,7 +78,6 @@ pub struct ReplicaState {
     pub data: DataWaiters,
     /// Followers to notify of new records and high watermarks.
     pub followers: Subscribers,
-    pub refetches: Refetches,
     pub loads: Loads,
     pub tier: TierState,
     /// The entries of the producer state at the last tick.
@@ -205,7 +203,6 @@ impl Partition {
             low_watermark: OffsetWaiters::default(),
             data: DataWaiters::default(),
             followers: Subscribers::default(),
-            refetches: Refetches::default(),
             loads: Loads::default(),
             tier: TierState::default(),
             producer_entries: 0,

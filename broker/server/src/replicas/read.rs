@@ -8,7 +8,7 @@ use ottla_core::replication::{
     EpochEnd, FollowerFetch, FollowerProgress, Leader, check_leader_epoch, diverging,
 };
 use ottla_protocol::fetch_response::{Replicated, Tiered};
-use ottla_storage::{AbortedTransaction, Log, LogSlice, ReadError, cache_only};
+use ottla_storage::{AbortedTransaction, Log, LogSlice, ReadError, SliceCheck, cache_only};
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset};
 
 /// The kind of fetcher, which determines the last visible offset.
@@ -70,6 +70,8 @@ pub struct ReadResult {
     pub slice: Option<LogSlice>,
     /// A copy of `slice`, which is sent in its place.
     pub records: Option<Bytes>,
+    /// [`Self::verify`] runs this before the records are used. Records that were just appended have none.
+    pub check: Option<Box<SliceCheck>>,
     pub source: Source,
     /// Records are available, but must be read from the disk first.
     pub is_cold: bool,
@@ -100,6 +102,7 @@ impl ReadResult {
             log_start_offset: -1,
             slice: None,
             records: None,
+            check: None,
             source: Source::PageCache,
             is_cold: false,
             is_remote: false,
@@ -117,9 +120,19 @@ impl ReadResult {
     pub fn drop_records(&mut self) {
         self.slice = None;
         self.records = None;
+        self.check = None;
         self.aborted.clear();
         self.is_cold = false;
         self.is_remote = false;
+    }
+
+    /// Replaces damaged records with an error, after which their replica goes offline. A partition may be read many
+    /// times while its fetch waits, so this is a step of its own.
+    pub fn verify(&mut self) {
+        if let Some(Err(reason)) = self.check.take().map(|check| check.run()) {
+            tracing::debug!(reason, "records that cannot be verified are not sent");
+            *self = Self::failed(ErrorCode::KafkaStorageError);
+        }
     }
 
     pub fn bytes(&self) -> u64 {
@@ -189,14 +202,6 @@ impl ReplicaState {
     /// The records that [`Self::read`] would return, without its checks and its effect on replication.
     pub(super) fn locate(&self, request: &ReadRequest) -> Option<LogSlice> {
         read_visible(&mut *self.log().ok()?, request, self.high_watermark()).ok()?.slice
-    }
-
-    pub(super) fn check_refetch(&mut self, request: &ReadRequest, result: &ReadResult, now_ms: u64) {
-        if let (Reader::Follower { broker, .. }, Some(slice)) = (request.reader, &result.slice)
-            && self.refetches.record(broker, request.fetch_offset, now_ms)
-        {
-            slice.suspect(None);
-        }
     }
 
     fn try_read(&mut self, request: &ReadRequest, now_ms: u64) -> Result<ReadResult, Failure> {

@@ -8,7 +8,9 @@ use super::residency::Source;
 use ottla_protocol::fetch_response::Tiered;
 use ottla_records::BatchHeader;
 use ottla_runtime::simulated::BoxFuture;
-use ottla_storage::{AbortedTransaction, Log, LogSlice, RemoteBase, StagedStray, TimestampOffset};
+use ottla_storage::{
+    AbortedTransaction, Log, LogSlice, RemoteBase, SliceCheck, StagedStray, TimestampOffset,
+};
 use ottla_types::tier::Assurance;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use std::ops::Range;
@@ -238,6 +240,7 @@ impl Partition {
             }
             RemoteRead::Found(slice, aborted) => {
                 result.is_remote = false;
+                result.check = Some(Box::new(SliceCheck::of_copy(&slice, "the cache of the bucket")));
                 result.slice = Some(slice);
                 result.source = Source::Bucket;
                 if request.reader == Reader::CommittedConsumer {

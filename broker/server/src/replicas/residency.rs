@@ -4,7 +4,8 @@
 //! readers are woken once they have been loaded. The next read of that offset returns them even if they were
 //! evicted again, so every reader makes progress.
 
-use super::partition::{Partition, ReplicaState};
+use super::fresh::FreshRecords;
+use super::partition::{Partition, ReplicaState, lock_log};
 use super::read::{ReadRequest, ReadResult, Reader};
 use crate::metrics::Exposition;
 use bytes::Bytes;
@@ -101,6 +102,7 @@ pub struct Loads {
     loads: Vec<Load>,
     /// Until this time the log counts as partly cached, with gaps that probes can miss.
     partly_cached_until_ms: u64,
+    fresh: FreshRecords,
 }
 
 impl Loads {
@@ -183,7 +185,7 @@ impl Partition {
         if result.slice.is_some() || result.is_urgent() {
             self.mark_changed();
         }
-        state.check_refetch(request, &result, now_ms);
+        plan_check(&mut state, &mut result, offset, now_ms);
         self.run_effects(&mut state);
         if result.is_remote {
             let range = state.log().ok().and_then(|log| state.remote_range(&log, offset));
@@ -218,6 +220,18 @@ impl Partition {
             state.followers.wake_all();
         };
         let _ = ottla_runtime::spawn_blocking(load).await;
+    }
+}
+
+/// Lets all records be verified that may have come from the disk.
+fn plan_check(state: &mut ReplicaState, result: &mut ReadResult, offset: Offset, now_ms: u64) {
+    let Ok(log) = lock_log(&state.log) else { return };
+    let loads = &mut state.loads;
+    loads.fresh.observe(log.log_end_offset(), now_ms);
+    // Under memory pressure, even fresh records are evicted and read again.
+    let is_fresh = loads.fresh.contains(offset, now_ms) && now_ms >= loads.partly_cached_until_ms;
+    if let Some(slice) = result.slice.as_ref().filter(|_| !is_fresh && result.source != Source::Memory) {
+        result.check = Some(Box::new(log.slice_check(slice, offset)));
     }
 }
 

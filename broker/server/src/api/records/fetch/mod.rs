@@ -26,6 +26,8 @@ use std::time::Duration;
 use subscription::{Slot, Subscription};
 
 const READ_COMMITTED: i8 = 1;
+/// Verifying more than this takes about a millisecond, for which other connections must not wait.
+const INLINE_CHECK_BYTES: u64 = 4 << 20;
 
 /// The results of a fetch in the order of its response, each with its index in the session.
 type Results = Vec<(usize, ReadResult)>;
@@ -53,12 +55,23 @@ pub async fn handle(context: &Context, request: &mut FetchRequest) -> Response {
     let mut draft = Draft::default();
     let is_withheld = !context.charge_fetch(|| results.iter().map(|(_, result)| result.bytes()).sum());
     if !is_withheld {
+        verify(&mut results);
         draft.add(context, session, &mut subscription.slots, reader, &mut results);
     }
     session.attach(subscription);
     // An empty response cannot start a session, because it would have to list every partition.
     let session_id = if is_withheld && request.header.is_full() { NO_SESSION } else { open.finish() };
     draft.send(context, session_id)
+}
+
+fn verify(results: &mut Results) {
+    let unverified = results.iter().filter(|(_, result)| result.check.is_some());
+    if unverified.map(|(_, result)| result.bytes()).sum::<u64>() > INLINE_CHECK_BYTES {
+        ottla_runtime::hand_off();
+    }
+    for (_, result) in results {
+        result.verify();
+    }
 }
 
 /// True if the reader is far behind, and live records would wait for its next fetches. These take long even without
