@@ -226,6 +226,16 @@ def change_an_offset(content):
     return (1 << 40).to_bytes(8, "big") + content[8:]
 
 
+def test_a_file_that_changes_in_the_cache_right_after_a_read_is_not_served(start_tiered, bucket_dir):
+    cluster = start_tiered(bucket_dir.settings())
+    cluster.topic("t")
+    cluster.write_remote("t", numbered(0, 3))
+    assert cluster.values("t") == numbered(0, 3)
+    [cached] = (cluster.brokers[1].partition_dir("t").parent / ".ottla_tier_cache").iterdir()
+    cached.write_bytes(change_a_value(cached.read_bytes()))
+    assert cluster.values("t") == numbered(0, 3)
+
+
 @pytest.mark.parametrize("change", [change_a_value, change_an_offset, lambda content: content[:-10]])
 def test_a_file_that_changes_in_the_cache_is_downloaded_again(start_tiered, bucket_dir, change):
     cluster = start_tiered(bucket_dir.settings())

@@ -9,7 +9,7 @@ use ottla_core::fail_point;
 use ottla_records::split;
 use ottla_runtime::{Pauses, pooled};
 use ottla_storage::producer_state::ProducerStates;
-use ottla_storage::{Log, LogSlice, ReadError, cache_only};
+use ottla_storage::{Log, LogSlice, ReadError, SliceCheck, cache_only};
 use ottla_tier::TierError;
 use ottla_tier::manifest::{Author, Entry, Manifest};
 use ottla_tier::object::{Aborted, Builder, NewObject};
@@ -30,6 +30,7 @@ const MAX_REPAIRED_LEVEL: u32 = 2;
 struct Source {
     base_offset: Offset,
     slices: Vec<LogSlice>,
+    checks: Vec<SliceCheck>,
     aborted: Vec<Aborted>,
     log_start_offset: Offset,
     writable_epoch: Option<LeaderEpoch>,
@@ -177,6 +178,7 @@ impl Tier {
 impl Source {
     fn locate(log: &mut Log, offsets: Range<Offset>, max_bytes: u64) -> Result<Self, ReadError> {
         let mut slices: Vec<LogSlice> = Vec::new();
+        let mut checks = Vec::new();
         let mut next_offset = offsets.start;
         let mut room_bytes = max_bytes;
         while next_offset < offsets.end && slices.len() < MAX_SLICES {
@@ -184,6 +186,7 @@ impl Source {
             if slice.is_empty() {
                 break;
             }
+            checks.push(log.slice_check(&slice, next_offset));
             next_offset = slice.next_offset;
             room_bytes = room_bytes.saturating_sub(slice.bytes);
             slices.push(slice);
@@ -200,6 +203,7 @@ impl Source {
         Ok(Self {
             base_offset: offsets.start,
             slices,
+            checks,
             aborted,
             log_start_offset: log.log_start_offset(),
             writable_epoch: log.writable_epoch(),
@@ -215,6 +219,8 @@ impl Source {
         mut producers: ProducerStates,
         now: TimestampMs,
     ) -> Result<(NewObject, ProducerStates), TierError> {
+        // Only the batch that follows a slice confirms the offset of its last one.
+        self.checks.into_iter().try_for_each(SliceCheck::run).map_err(TierError::Unavailable)?;
         let mut builder = Builder::new(self.base_offset);
         let mut epoch = i32::MIN;
         let mut pauses = Pauses::default();
