@@ -278,6 +278,18 @@ fn a_raised_offset_in_the_last_batch_is_found_at_the_start() {
 }
 
 #[test]
+fn a_complete_last_batch_that_is_out_of_order_is_not_cut_off_as_a_torn_write() {
+    // The changes raise the offset and the epoch of the last batch but one.
+    for position in [306, 315] {
+        let (mut machine, ..) = written(1, 35);
+        machine.crash();
+        Flipped(30, position).apply(&machine);
+        assert_eq!(machine.load().1.failed.len(), 1, "byte {position}");
+        assert_eq!(segment_bytes(&machine), 35 * BATCH_BYTES);
+    }
+}
+
+#[test]
 fn a_truncation_before_the_check_of_a_slice_is_not_damage() {
     let (_machine, dirs, log) = written(1, 35);
     let slice = log.lock().read(10, 1_000, true, 35).unwrap();

@@ -185,7 +185,8 @@ impl Log {
         let leading_zeros =
             if bad.next_offset > 0 { u64::from(bad.next_offset.leading_zeros() / 8) } else { 11 };
         if let Some(follows) = follows.during("read", &path)?
-            && !has_lost_sector(&*file, bad.position, follows, leading_zeros).during("read", &path)?
+            && !has_lost_sector(&*file, bad.position, follows.max(bad.position + 1), leading_zeros)
+                .during("read", &path)?
         {
             let reason = format!("{}; valid batches follow at byte {follows}", bad.reason);
             return Err(OpenError::Corrupt { path, position: bad.position, reason });
@@ -254,12 +255,13 @@ fn rewrite(file: &dyn DiskFile, start: u64, end: u64) -> io::Result<()> {
     file.sync_data()
 }
 
-/// The position of the first batch after `bad` that has a valid checksum.
+/// The position of the first batch from `bad` on that has a valid checksum. That is `bad` itself if only the
+/// order of offsets or epochs is broken there.
 fn next_valid_batch(file: &dyn DiskFile, bad: u64, end: u64, base_offset: Offset) -> io::Result<Option<u64>> {
     const WINDOW_BYTES: usize = 1 << 20;
     let end_of_search = end.min(bad.saturating_add(SEARCH_BYTES));
     let mut window = vec![0; WINDOW_BYTES.min((end_of_search - bad) as usize)];
-    let mut start = bad + 1;
+    let mut start = bad;
     while start + HEADER_BYTES as u64 <= end_of_search {
         let want = window.len().min((end_of_search - start) as usize);
         let read = read_full_at(file, &mut window[..want], start)?;
