@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 const NOW: i64 = 1_000;
 const TIER_ID: u64 = 7;
-const KEEP_NOTHING: LocalRetention = LocalRetention { max_age_ms: None, max_bytes: Some(0), min_age_ms: 0 };
+const KEEP_NOTHING: LocalRetention =
+    LocalRetention { max_age_ms: None, max_bytes: Some(0), min_age_ms: 0, surplus_end_offset: 0 };
 
 /// Has the offsets 0 to 79 on its disk, in several segments.
 fn filled(seed: u64, loses_power: bool) -> (Machine, Workload) {
@@ -92,7 +93,9 @@ fn only_what_local_retention_can_delete_counts_as_uploaded_segments() {
         let mut log = handle.lock();
         log.attach_tier(TIER_ID, 0).unwrap();
         log.set_tiered_end_offset(tiered_end);
-        let kept_bytes = log.size_bytes() - log.uploaded_segment_bytes();
+        let mut spare = log.spare_segments(KEEP_NOTHING, NOW);
+        spare.retain(|segment| segment.end_offset <= tiered_end);
+        let kept_bytes = log.size_bytes() - spare.iter().map(|segment| segment.size_bytes).sum::<u64>();
         log.offload(KEEP_NOTHING, i64::MAX, NOW).unwrap();
         assert_eq!(log.size_bytes(), kept_bytes, "up to {tiered_end}");
     }
@@ -139,6 +142,23 @@ fn an_upload_after_the_preparation_frees_no_further_segment() {
     log.set_tiered_end_offset(80);
     log.offload(KEEP_NOTHING, prepared.end_offset, NOW).unwrap();
     assert_eq!(log.local_start_offset(), prepared.end_offset);
+}
+
+#[test]
+fn surplus_segments_are_deleted_within_the_limits_but_only_as_far_as_they_are_confirmed() {
+    let (_machine, workload) = filled(0, false);
+    let handle = workload.log().unwrap();
+    let mut log = handle.lock();
+    close_and_upload(&mut log, 80);
+    let spare = log.spare_segments(LocalRetention::default(), NOW);
+    assert!(spare.len() > 2, "{spare:?}");
+    let retention = LocalRetention { surplus_end_offset: spare[1].end_offset, ..LocalRetention::default() };
+    for (confirmed_end, start) in
+        [(0, 0), (spare[0].end_offset, spare[0].end_offset), (80, spare[1].end_offset)]
+    {
+        log.offload(retention, confirmed_end, NOW).unwrap();
+        assert_eq!(log.local_start_offset(), start);
+    }
 }
 
 #[test]

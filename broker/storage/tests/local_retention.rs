@@ -37,7 +37,7 @@ fn the_first_retained_offset_does_not_depend_on_the_segments() {
             (Some(35), Some(2), 8),
         ] {
             let max_bytes = max_records.map(|records: u64| records * record_bytes);
-            let retention = LocalRetention { max_age_ms, max_bytes, min_age_ms: 0 };
+            let retention = LocalRetention { max_age_ms, max_bytes, ..LocalRetention::default() };
             assert_eq!(log.first_retained_offset(retention, NOW).unwrap(), expected, "{retention:?}");
         }
     }

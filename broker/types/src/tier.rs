@@ -247,25 +247,11 @@ pub struct LossReport {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Assurance {
-    /// The present leader is silent, or is about to read the manifest.
+    /// The present leader has not read the manifest. A leader of 0.5.0 has a second name for that.
+    #[serde(alias = "overdue")]
     Pending,
-    /// The present leader has long failed to read the manifest. No later loss is known.
-    Overdue,
     /// The present leader has read the manifest.
     Confirmed,
-}
-
-impl Assurance {
-    /// True if local records may be deleted because of the report. A volume that `lacks_room` cannot wait for the end
-    /// of an outage.
-    #[must_use]
-    pub const fn allows_deletion(self, lacks_room: bool) -> bool {
-        match self {
-            Self::Pending => false,
-            Self::Overdue => lacks_room,
-            Self::Confirmed => true,
-        }
-    }
 }
 
 /// A broker's part of the health check.

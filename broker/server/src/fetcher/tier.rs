@@ -37,12 +37,10 @@ impl ReplicaFetcher {
             replica.wake_tier();
         }
         let epoch = state.leader_epoch();
-        let stream = Some(self.informed_until_ms.clone());
         if tiered.confirmed_epoch == epoch.0 {
-            state.tier.word.confirm(epoch, stream);
+            state.tier.word.confirm(epoch, Some(self.informed_until_ms.clone()));
             state.tier.lost_end_offset = tiered.lost_end_offset;
         } else {
-            state.tier.word.await_manifest(epoch, stream, self.context.clock.now_ms());
             // A leader that has not read the manifest may know less than this follower.
             state.tier.lost_end_offset = state.tier.lost_end_offset.max(tiered.lost_end_offset);
         }

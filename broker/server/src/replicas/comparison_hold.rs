@@ -1,6 +1,6 @@
 //! Keeps a replica's answer to a comparison true until the end of its tiering is decided.
 //!
-//! A replica on a nearly full volume deletes uploaded records within its local retention. That changes no partition
+//! A replica that makes room on its volume deletes uploaded records within its local retention. That changes no partition
 //! epoch, so the controller could not notice it between the comparison and its commit.
 
 /// A replica that has answered keeps its records for at least this long.

@@ -11,7 +11,6 @@ use ottla_runtime::simulated::BoxFuture;
 use ottla_storage::{
     AbortedTransaction, Log, LogSlice, RemoteBase, SliceCheck, StagedStray, TimestampOffset,
 };
-use ottla_types::tier::Assurance;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use std::ops::Range;
 use std::sync::Arc;
@@ -27,6 +26,8 @@ pub struct TierState {
     pub has_working_bucket: bool,
     /// Another cluster may delete records from the bucket, of which this one learns only by asking.
     pub only_reads_bucket: bool,
+    /// The work on the bucket keeps failing.
+    pub is_blocked: bool,
     /// Uploads are behind and the volume is filling up, so a mirror must wait.
     pub is_backlogged: bool,
     pub hold: ComparisonHold,
@@ -129,10 +130,7 @@ impl TierState {
 
     pub(super) fn describe(&self, tier_id: u64, offset: Offset) -> Tiered {
         let confirmed_epoch = self.word.confirmed_epoch();
-        // A follower that has started during an outage takes 0 for a sign that the cluster owns the bucket.
-        let lost_end_offset =
-            self.lost_end_offset.filter(|lost_end| *lost_end > 0 || !self.only_reads_bucket);
-        Tiered { tier_id, offset, lost_end_offset, confirmed_epoch: confirmed_epoch.0 }
+        Tiered { tier_id, offset, lost_end_offset: self.lost_end_offset, confirmed_epoch: confirmed_epoch.0 }
     }
 
     /// The offset at which a follower must restart its log instead of fetching.
@@ -148,7 +146,8 @@ impl TierState {
         let is_new = request.last_fetched_epoch.is_none();
         // Such a follower may have the lost records. It keeps them, and copies the later ones through this leader.
         let is_past_loss = |lost_end| log.log_start_offset() < lost_end && lost_end <= request.fetch_offset;
-        let may_learn_of_loss = self.word.is_awaited(leader_epoch);
+        let may_learn_of_loss =
+            self.word.confirmed_epoch() != leader_epoch && !self.only_reads_bucket && !self.is_blocked;
         if !is_new && (may_learn_of_loss || self.lost_end_offset.is_some_and(is_past_loss)) {
             return None;
         }
@@ -167,9 +166,9 @@ fn has_records_below(log: &Log, offset: Offset) -> bool {
 }
 
 impl ReplicaState {
-    /// How far [`TierState::lost_end_offset`] can be trusted, if the broker has current metadata.
-    pub fn assurance(&self, now_ms: u64) -> Assurance {
-        self.tier.word.assurance(self.leader_epoch(), now_ms)
+    /// True if [`TierState::lost_end_offset`] can be trusted, provided that the broker has current metadata.
+    pub fn is_informed(&self, now_ms: u64) -> bool {
+        self.tier.word.is_current(self.leader_epoch(), now_ms)
     }
 
     /// `log` must be this replica's. Returns `None` unless the replica is tiered.

@@ -148,6 +148,7 @@ fn local_retention(settings: &Resolver<'_>, log: &LogConfig) -> LocalRetention {
         max_age_ms: limit(topic_key!("local.retention.ms"), log.retention_ms),
         max_bytes: limit(topic_key!("local.retention.bytes"), log.retention_bytes).map(i64::unsigned_abs),
         min_age_ms: settings.get(topic_key!("ottla.delivery.max.delay.ms")),
+        surplus_end_offset: 0,
     }
 }
 

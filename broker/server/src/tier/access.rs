@@ -17,8 +17,6 @@ const IS_A_COPY: &str = "the cluster was restored or recovered, and its original
 const IS_OUTDATED: &str =
     "the cluster was started from old snapshots of its volumes, or a copy of it is running";
 const IS_SUPERSEDED: &str = "another cluster owns its folder in the bucket";
-/// For a nearly full volume, a check that has not ended within this time counts as an outage, like a lasting failure.
-const OVERDUE_AFTER_MS: u64 = 10_000;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Rights {
@@ -38,11 +36,8 @@ impl Rights {
 
 #[derive(Debug, Default)]
 pub(super) struct Access {
-    /// An outage does not change this, but a bucket that is gone, emptied or rolled back does. It is thus `None` at a
-    /// broker that has started during an outage.
-    rights: Option<Rights>,
-    /// Since this time, a nearly full volume has waited for the end of a check.
-    awaited_since_ms: Option<u64>,
+    /// An outage does not change this, but a bucket that is gone, emptied or rolled back does.
+    rights: Rights,
     pub failure: Failure,
     pub checkpoints: Sightings,
     is_probed: bool,
@@ -50,17 +45,7 @@ pub(super) struct Access {
 
 impl Tier {
     pub(super) fn rights(&self) -> Rights {
-        self.access.lock().rights.unwrap_or_default()
-    }
-
-    /// True if local records may be deleted once their leader has uploaded them. Until the bucket has answered, the
-    /// metadata says whether the cluster owns it.
-    pub(super) fn may_rely_on_bucket(&self) -> bool {
-        let rights = self.access.lock().rights;
-        match rights {
-            Some(rights) => rights.owner().is_some(),
-            None => self.broker.metadata.image().valid_bucket_claim().is_some_and(|claim| claim.is_confirmed),
-        }
+        self.access.lock().rights
     }
 
     /// True if the bucket answers, and is known to be that of this cluster.
@@ -70,19 +55,6 @@ impl Tier {
 
     pub(super) fn has_failed_check(&self) -> bool {
         self.access.lock().failure.0.is_some()
-    }
-
-    /// True during an outage, in which a nearly full volume cannot wait for a confirmation. Only a check tells an outage
-    /// from a loss of everything, so this also asks for one.
-    pub(super) fn may_delete_unconfirmed(&self) -> bool {
-        let now_ms = self.broker.clock.now_ms();
-        let is_outage = {
-            let mut access = self.access.lock();
-            let awaited_since_ms = *access.awaited_since_ms.get_or_insert(now_ms);
-            access.failure.lasting(now_ms).is_some() || now_ms >= awaited_since_ms + OVERDUE_AFTER_MS
-        };
-        // A check changes the rights before it records its failure, so they are read afterwards.
-        is_outage && self.may_rely_on_bucket()
     }
 
     pub(super) async fn watch_access(self: Arc<Self>) {
@@ -105,7 +77,7 @@ impl Tier {
             {
                 tracing::error!(%error, suppressed, "cannot use the bucket; records stay on the disks until it works");
             }
-            self.record_check(&checked);
+            self.access.lock().failure.record(clock.now_ms(), &checked);
             let pause_ms = match (checked, self.rights()) {
                 (Err(_), _) => self.access.lock().failure.pause_ms(clock.now_ms()),
                 (Ok(()), Rights::Unknown) => 0,
@@ -113,23 +85,14 @@ impl Tier {
             };
             let until_ms = clock.now_ms() + pause_ms;
             sleep(self.settings.tick()).await;
-            while clock.now_ms() < until_ms
-                && self.broker.metadata.image().bucket_claim() == claim.as_ref()
-                && self.access.lock().awaited_since_ms.is_none()
-            {
+            while clock.now_ms() < until_ms && self.broker.metadata.image().bucket_claim() == claim.as_ref() {
                 sleep(self.settings.tick()).await;
             }
         }
     }
 
-    fn record_check(&self, checked: &Result<(), TierError>) {
-        let mut access = self.access.lock();
-        access.awaited_since_ms = None;
-        access.failure.record(self.broker.clock.now_ms(), checked);
-    }
-
     pub(super) fn set_rights(&self, rights: Rights) {
-        if self.access.lock().rights.replace(rights) == Some(rights) {
+        if std::mem::replace(&mut self.access.lock().rights, rights) == rights {
             return;
         }
         match rights {

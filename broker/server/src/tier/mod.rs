@@ -57,7 +57,6 @@ use ottla_types::{TopicIdPartition, broker_key};
 use parking_lot::Mutex;
 use remote_log::RemoteLog;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -161,8 +160,6 @@ pub struct Tier {
     lookups: Semaphore,
     waiting_reads: Arc<Semaphore>,
     seconds_until_full: Mutex<Option<u64>>,
-    /// The log directories on nearly full volumes.
-    tight_dirs: Mutex<Vec<PathBuf>>,
     backup_failure: Mutex<Failure>,
     purge_failure: Mutex<Failure>,
     restore: Mutex<Option<restore::Job>>,
@@ -185,7 +182,6 @@ impl Tier {
             lookups: Semaphore::new(16),
             waiting_reads: Arc::new(Semaphore::new(reader::MAX_WAITING_READS)),
             seconds_until_full: Mutex::default(),
-            tight_dirs: Mutex::default(),
             backup_failure: Mutex::default(),
             purge_failure: Mutex::default(),
             restore: Mutex::default(),

@@ -12,7 +12,7 @@ use ottla_tier::manifest::Pages;
 use ottla_tier::moved::{Fate, fate};
 use ottla_tier::names::Folder;
 use ottla_tier::{TierError, presence};
-use ottla_types::tier::LossReport;
+use ottla_types::tier::{Assurance, LossReport};
 use ottla_types::{BrokerId, Offset, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -50,9 +50,9 @@ impl Inquiry<'_> {
         Ok(())
     }
 
-    fn fate(&self, partition: i32, first_offset: Offset, lacks_room: bool) -> Fate {
+    fn fate(&self, partition: i32, first_offset: Offset) -> Fate {
         let report = self.reports.iter().find(|report| report.partition == partition);
-        report.map_or(Fate::Wait, |report| fate(first_offset, lacks_room, report))
+        report.map_or(Fate::Wait, |report| fate(first_offset, report))
     }
 }
 
@@ -127,18 +127,15 @@ impl Tier {
         log: &MovedLog,
         records: MovedRecords,
     ) -> Result<Verdict, TierError> {
-        let lacks_room = self.tight_dirs.lock().iter().any(|dir| dir == log.log_dir());
         let id = TopicIdPartition { topic_id: records.topic_id, partition: log.partition.partition };
-        if let Fate::Confirm(offsets) = inquiry.fate(id.partition, records.first_offset, lacks_room)
-            && !(lacks_room && self.may_delete_unconfirmed())
-        {
+        if let Fate::Confirm(offsets) = inquiry.fate(id.partition, records.first_offset) {
             if !self.confirm_moved(inquiry, id, offsets).await? {
                 return Ok(Verdict::Wait);
             }
             // A confirmation can be slow, and does not see the damaged content that a reader may have met meanwhile.
             inquiry.refresh().await?;
         }
-        Ok(match inquiry.fate(id.partition, records.first_offset, lacks_room) {
+        Ok(match inquiry.fate(id.partition, records.first_offset) {
             // If the leader has deleted more records during the confirmation, it has confirmed those itself.
             Fate::Delete | Fate::Confirm(_) => Verdict::Delete,
             Fate::Keep => Verdict::Keep,
@@ -220,6 +217,6 @@ fn report_loss(replica: &Partition, now_ms: u64) -> Option<LossReport> {
         log_start_offset: log.log_start_offset(),
         local_start_offset: log.local_start_offset(),
         lost_end_offset: state.tier.lost_end_offset,
-        assurance: state.assurance(now_ms),
+        assurance: if state.is_informed(now_ms) { Assurance::Confirmed } else { Assurance::Pending },
     })
 }

@@ -1,7 +1,7 @@
 //! Applies local retention to one replica.
 //!
 //! A deletion takes two visits of the supervisor. Between them, a job [confirms](ottla_tier::presence) that the bucket
-//! still has the records. Only a nearly full volume does without that, and only during an outage.
+//! still has the records. Without that confirmation they stay, even on a full volume.
 
 use super::remote_log::RemoteLog;
 use super::volumes::Volume;
@@ -42,6 +42,7 @@ impl Tier {
             retention.max_bytes =
                 Some(if is_full { 0 } else { retention.max_bytes.unwrap_or(u64::MAX).min(spared_bytes) });
         }
+        let makes_room = volume.is_tight() || retention.surplus_end_offset > 0;
         // The deletion meets an error of the log again. It goes on without the sync, because it may free a full disk.
         let prepare = || log.with_log(|_, local| local.prepare_offload(retention, STEP_BYTES, now.wall_ms));
         let prepared = cache_only::retry(prepare).ok().and_then(Result::ok);
@@ -56,17 +57,16 @@ impl Tier {
         let (offloaded, earlier_bytes, local_bytes) = {
             // The hold is checked under the lock of the deletion, so that no comparison can come between them.
             let Ok(mut state) = log.lock() else { return };
-            if volume.is_tight() && !state.tier.hold.ask_for_room() {
+            if makes_room && !state.tier.hold.ask_for_room() {
                 return;
             }
-            let assurance = state.assurance(self.broker.clock.now_ms());
-            let is_informed = has_current_metadata && assurance.allows_deletion(volume.is_tight());
+            let is_informed = has_current_metadata && state.is_informed(self.broker.clock.now_ms());
             let Ok(mut local) = state.log() else { return };
             let may_offload = is_informed && state.tier.may_offload(&local);
             let due_end = if may_offload { prepared_end.unwrap_or(local.tiered_end_offset()) } else { 0 };
             let due = local.local_start_offset()..due_end;
             fail_point!("tier-offloads-before-upload", let confirmed_end = Some(Offset::MAX));
-            let end_offset = self.deletable_end(log, due, confirmed_end, volume.is_tight());
+            let end_offset = self.deletable_end(log, due, confirmed_end);
             let earlier_bytes = local.size_bytes();
             (local.offload(retention, end_offset, now.wall_ms), earlier_bytes, local.size_bytes())
         };
@@ -75,9 +75,7 @@ impl Tier {
         {
             tracing::warn!(replica = %log.replica, %error, suppressed, "local retention failed");
         }
-        if volume.is_tight()
-            && let Ok(remove) = log.with_log(|_, local| local.hasten_deletions())
-        {
+        if makes_room && let Ok(remove) = log.with_log(|_, local| local.hasten_deletions()) {
             remove();
         }
         let mut status = log.status.lock();
@@ -87,22 +85,14 @@ impl Tier {
     }
 
     /// The end of the `due` offsets that may be deleted now, or 0. Asks for a confirmation if they need one.
-    fn deletable_end(
-        &self,
-        log: &RemoteLog,
-        due: Range<Offset>,
-        confirmed_end: Option<Offset>,
-        lacks_room: bool,
-    ) -> Offset {
+    fn deletable_end(&self, log: &RemoteLog, due: Range<Offset>, confirmed_end: Option<Offset>) -> Offset {
         let end_offset = if due.is_empty() {
             // Segments can remain whose records were deleted from both tiers.
             due.end
-        } else if let Some(confirmed_end) = confirmed_end {
-            confirmed_end.min(due.end)
-        } else if lacks_room && self.may_delete_unconfirmed() {
-            due.end
         } else if !self.has_passed_check() {
             0
+        } else if let Some(confirmed_end) = confirmed_end {
+            confirmed_end.min(due.end)
         } else {
             log.status.lock().confirmation.wanted = Some(due);
             return 0;
@@ -113,10 +103,18 @@ impl Tier {
 
     /// The job between the two visits.
     pub(super) async fn confirm_uploads(&self, log: &RemoteLog) {
+        static LIMIT: LogLimit = LogLimit::new();
         let Some(offsets) = log.status.lock().confirmation.wanted.clone() else { return };
         let confirmed = match self.find_missing(log, offsets.clone()).await {
             Ok(missing) => missing.map_or(Ok(()), |missing| Err(missing.damage)),
-            Err(error) => Err(error),
+            Err(error) => {
+                if error != TierError::Fenced
+                    && let Some(suppressed) = LIMIT.pass()
+                {
+                    tracing::warn!(replica = %log.replica, %error, suppressed, "keeping records until the bucket confirms them");
+                }
+                Err(error)
+            }
         };
         let now_ms = self.broker.clock.now_ms();
         let mut status = log.status.lock();

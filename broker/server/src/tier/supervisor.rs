@@ -4,7 +4,7 @@ use super::access::Rights;
 use super::leader::Duties;
 use super::offload::Confirmation;
 use super::remote_log::{RemoteLog, Status};
-use super::volumes::{Volume, Volumes};
+use super::volumes::{Surplus, Volume, Volumes};
 use super::{Tier, UPLOADS};
 use crate::network::LogLimit;
 use crate::replicas::remote::Rebuild;
@@ -13,8 +13,8 @@ use crate::replicas::{Partition, lock_log};
 use ottla_core::memory::Use;
 use ottla_core::metadata::record::RestoreStage;
 use ottla_runtime::pooled;
-use ottla_storage::Log;
 use ottla_storage::names::TIER_CACHE_DIR;
+use ottla_storage::{LocalRetention, Log};
 use ottla_tier::TierError;
 use ottla_tier::manifest::Entry;
 use ottla_types::{Offset, TopicIdPartition, broker_key};
@@ -185,16 +185,23 @@ impl Tier {
             None => self.cache.resize(PathBuf::new(), 0),
         }
 
+        let surplus = self.find_surplus(volumes);
         let mut due = Due::default();
         for topic in image.tiered_topics().filter_map(|id| broker.replicas.topic_by_id(id)) {
             let settings = topic.settings.load_full();
             for replica in topic.partitions() {
                 let volume = volumes.of(&replica.dir.load().path);
-                due.jobs.extend(self.visit(&replica, &settings, volume.unwrap_or(&mut Volume::default())));
+                let surplus_end_offset = surplus.get(&replica.id).copied().unwrap_or(0);
+                let retention = LocalRetention { surplus_end_offset, ..settings.local_retention };
+                due.jobs.extend(self.visit(
+                    &replica,
+                    &settings,
+                    retention,
+                    volume.unwrap_or(&mut Volume::default()),
+                ));
             }
         }
         *self.seconds_until_full.lock() = volumes.seconds_until_full();
-        *self.tight_dirs.lock() = volumes.tight_dirs();
 
         let mut memory_bytes = 0;
         for log in self.all_logs() {
@@ -215,10 +222,34 @@ impl Tier {
         due
     }
 
-    fn visit(&self, replica: &Arc<Partition>, settings: &TopicSettings, volume: &mut Volume) -> Option<Job> {
+    /// Must precede the deletions of a survey, because the free space was measured before them.
+    fn find_surplus(&self, volumes: &Volumes) -> Surplus {
+        let now = self.broker.clock.wall_ms();
+        let spare_segments = |replica: &Arc<Partition>| {
+            let settings = self.broker.replicas.topic_by_id(replica.id.topic_id)?.settings.load_full();
+            let state = replica.lock_unless_hung()?;
+            let local = state.log().ok()?;
+            let may_offload = settings.uploads && state.tier.may_offload(&local);
+            may_offload.then(|| (replica.id, local.spare_segments(settings.local_retention, now)))
+        };
+        let mut surplus = Surplus::new();
+        for (path, volume) in volumes.filling() {
+            let replicas = self.tiered_replicas();
+            let on_volume = replicas.iter().filter(|replica| replica.dir.load().path == **path);
+            surplus.extend(volume.surplus(on_volume.filter_map(spare_segments).collect()));
+        }
+        surplus
+    }
+
+    fn visit(
+        &self,
+        replica: &Arc<Partition>,
+        settings: &TopicSettings,
+        retention: LocalRetention,
+        volume: &mut Volume,
+    ) -> Option<Job> {
         let now_ms = self.broker.clock.now_ms();
         let rights = self.rights();
-        let may_rely_on_bucket = self.may_rely_on_bucket();
         let is_reachable = !self.has_failed_check();
         let has_current_metadata = self.has_current_metadata();
         let mut guard = replica.lock_unless_hung()?;
@@ -239,18 +270,14 @@ impl Tier {
             state.tier.lost_end_offset = Some(Offset::MAX);
             state.followers.wake_all();
         }
-        if state.leader().is_ok() {
-            state.tier.word.await_manifest(log.stamp.leader_epoch, None, now_ms);
-        }
-        state.tier.word.note_time(now_ms);
-        let may_offload = state.tier.may_offload(&local);
-        volume.count_log(grown_bytes, if may_offload { local.uploaded_segment_bytes() } else { 0 });
+        volume.count_growth(grown_bytes);
         let stable_offset = local.last_stable_offset(state.high_watermark());
         let ready_bytes = pending_bytes.saturating_sub(local.estimated_bytes_from(stable_offset));
         if has_current_metadata {
             state.tier.hold.expire(now_ms);
         }
         state.tier.has_working_bucket = is_reachable && status.failure.0.is_none();
+        state.tier.is_blocked = status.failure.lasting(now_ms).is_some();
         state.tier.only_reads_bucket = matches!(rights, Rights::ReadOnly(_));
         state.tier.is_backlogged =
             volume.is_tight() && settings.uploads && ready_bytes > self.settings.object_bytes;
@@ -288,16 +315,19 @@ impl Tier {
             (has_suspicion || is_round && status.unreadable.is_some()).then_some(Task::CheckDamage)
         };
         let task = task.filter(|_| now_ms >= status.retry_ms && rights != Rights::Unknown);
-        if !may_rely_on_bucket {
+        if rights.owner().is_none() {
             status.confirmation = Confirmation::default();
         }
         let confirmed_end = status.confirmation.found_end_offset.take();
-        let is_offload_due = now_ms >= status.next_offload_ms || volume.is_tight() || confirmed_end.is_some();
+        // A confirmation that has failed has set the time of the next attempt.
+        let wants_room = (volume.is_tight() || retention.surplus_end_offset > 0)
+            && status.confirmation.failure.0.is_none();
+        let is_offload_due = now_ms >= status.next_offload_ms || wants_room || confirmed_end.is_some();
         drop(status);
         drop(local);
         drop(guard);
-        if is_offload_due && may_rely_on_bucket {
-            self.offload(&log, settings.local_retention, volume, confirmed_end);
+        if is_offload_due && rights.owner().is_some() {
+            self.offload(&log, retention, volume, confirmed_end);
         }
         Some(Job { log, task: task?, is_round })
     }

@@ -94,7 +94,7 @@ fn describe(
     let failed = |cause: &dyn std::fmt::Display| TierError::Unavailable(format!("{replica}: {cause}"));
     let mut state = replica.lock_unless_hung().ok_or_else(|| failed(&"the log directory hangs"))?;
     if !state.tier.hold.promise(now.now_ms) {
-        return Err(failed(&"its volume is nearly full, and must make room first. Try again in a minute"));
+        return Err(failed(&"it must first make room on its volume. Try again in a minute"));
     }
     let mut log = state.log().map_err(|error| failed(&error))?;
     Ok(TieredReplica {

@@ -48,7 +48,7 @@ pub(crate) use clean::{CleanPlan, SourceSegment};
 pub use cleanable::LogToClean;
 pub use flush::{FlushPlan, sync_through};
 pub use group_sync::sync_together;
-pub use offload::{BaseSnapshot, LocalRetention, PreparedOffload};
+pub use offload::{BaseSnapshot, LocalRetention, PreparedOffload, SpareSegment};
 pub use open::{Recovery, RecoveryReport};
 pub(crate) use prefix::IntactPrefix;
 pub(crate) use producers::marker_of;

@@ -22,6 +22,22 @@ pub struct LocalRetention {
     pub max_bytes: Option<u64>,
     /// A segment stays for this long after its last write, whatever the limits are.
     pub min_age_ms: i64,
+    /// The segments below this offset make room on the volume, even if they are within the limits.
+    pub surplus_end_offset: Offset,
+}
+
+impl LocalRetention {
+    const fn holds(self, modified_ms: TimestampMs, now: TimestampMs) -> bool {
+        self.min_age_ms > 0 && now - modified_ms < self.min_age_ms
+    }
+}
+
+/// A segment that a tiered log can give up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SpareSegment {
+    pub end_offset: Offset,
+    pub size_bytes: u64,
+    pub modified_ms: TimestampMs,
 }
 
 /// The producer snapshot at which a log will start. Once the earlier segments are gone, it cannot be rebuilt.
@@ -83,7 +99,7 @@ impl Log {
     }
 
     /// Deletes the uploaded segments below `end_offset` that exceed `retention`. Only whole segments can be deleted, so
-    /// this also closes an active segment that has used half of a limit.
+    /// this also closes an active segment that has used half of a limit, or is surplus.
     pub fn offload(
         &mut self,
         retention: LocalRetention,
@@ -104,8 +120,9 @@ impl Log {
         let is_large =
             retention.max_bytes.is_some_and(|bytes| active.size_bytes > (bytes / 2).max(MIN_ROLL_BYTES));
         let is_old = retention.max_age_ms.is_some_and(|age_ms| now - active.created_ms > age_ms / 2);
+        let is_surplus = active.base_offset < retention.surplus_end_offset;
         // While uploads are behind, further segments would free nothing.
-        if (is_large || is_old) && !self.awaits_upload() && !self.log_dir.is_full() {
+        if (is_large || is_old || is_surplus) && !self.awaits_upload() && !self.log_dir.is_full() {
             self.roll(now)?;
         }
         Ok(())
@@ -139,14 +156,22 @@ impl Log {
             .sum()
     }
 
-    /// The size of the closed segments whose records are all in the bucket. Only those can make room without an upload.
+    /// The segments that can make room, from the first one on: those that are uploaded, and the one whose upload is
+    /// next. The active segment counts only if it is worth closing.
     #[must_use]
-    pub fn uploaded_segment_bytes(&self) -> u64 {
-        let closed = 0..self.segments.len() - 1;
-        closed
-            .take_while(|index| self.segment_end(*index) <= self.tiered_end_offset())
-            .map(|index| self.segments[index].size_bytes)
-            .sum()
+    pub fn spare_segments(&self, retention: LocalRetention, now: TimestampMs) -> Vec<SpareSegment> {
+        let has_large_active = self.segments.active().size_bytes >= MIN_ROLL_BYTES;
+        let count = self.segments.len() - usize::from(!has_large_active);
+        let is_spare = |index: &usize| {
+            let segment = &self.segments[*index];
+            segment.base_offset <= self.tiered_end_offset() && !retention.holds(segment.modified_ms, now)
+        };
+        let describe = |index: usize| SpareSegment {
+            end_offset: self.segment_end(index),
+            size_bytes: self.segments[index].size_bytes,
+            modified_ms: self.segments[index].modified_ms,
+        };
+        (0..count).take_while(is_spare).map(describe).collect()
     }
 
     /// True if a closed segment has records that are not in the bucket.
@@ -204,13 +229,15 @@ impl Log {
         let mut later_bytes = self.size_bytes();
         for index in 0..candidates {
             let segment = &self.segments[index];
-            let is_held = retention.min_age_ms > 0 && now - segment.modified_ms < retention.min_age_ms;
-            if is_held || self.segment_end(index) > tiered_end.min(end_offset) {
+            let segment_end = self.segment_end(index);
+            if retention.holds(segment.modified_ms, now) || segment_end > tiered_end.min(end_offset) {
                 return Ok(index);
             }
             later_bytes -= segment.size_bytes;
-            let is_surplus =
-                retention.max_bytes.is_some_and(|bytes| later_bytes >= bytes || segment.size_bytes > bytes);
+            let is_surplus = segment_end <= retention.surplus_end_offset
+                || retention
+                    .max_bytes
+                    .is_some_and(|bytes| later_bytes >= bytes || segment.size_bytes > bytes);
             if !is_surplus && !self.is_older(index, retention.max_age_ms, now)? {
                 return Ok(index);
             }
