@@ -4672,7 +4672,7 @@ spec:
                     properties:
                       mode:
                         default: Preview
-                        description: '`Preview` only shows the plan in `status.restore`. `Drill` restores a cluster that only reads the bucket. `TakeOver` also makes it the owner, once, so that the original can no longer upload or delete.'
+                        description: '`Preview` only shows the plan in `status.restore`. `Drill` restores a cluster that only reads the bucket. `TakeOver` also makes it the owner, once, unless the original is still running.'
                         enum:
                         - Preview
                         - Drill
@@ -5375,6 +5375,7 @@ spec:
                     enum:
                     - Running
                     - Failed
+                    - Refused
                     - Planned
                     - Restored
                     - TakeOverUnconfirmed
@@ -5412,6 +5413,16 @@ spec:
                             offsets:
                               description: Number of restored offsets in all partitions.
                               format: int64
+                              type: integer
+                            retentionBytes:
+                              description: The `retention.bytes` of the restored topic.
+                              format: int64
+                              nullable: true
+                              type: integer
+                            retentionMs:
+                              description: The `retention.ms` of the restored topic.
+                              format: int64
+                              nullable: true
                               type: integer
                             tiered:
                               description: A topic that is not tiered is restored without records.

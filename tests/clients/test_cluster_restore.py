@@ -98,6 +98,20 @@ def test_a_destroyed_cluster_returns_with_its_topics_acls_and_groups(start_tiere
     assert [at.committed(third, group, "t") for group in ("behind", "ahead")] == [4, 11]
 
 
+def test_a_topic_keeps_the_retention_of_the_lost_brokers(start_tiered, bucket_dir):
+    old = start_tiered(bucket_dir.settings() | {"log.retention.hours": 8760})
+    old.topic("inherited")
+    old.topic("own", {"retention.ms": -1, "retention.bytes": 10**9})
+    old.write_remote("inherited", "ab")
+    wait_for_backups(bucket_dir.files)
+    new = start_tiered(bucket_dir.settings() | {"log.retention.minutes": 1, "log.retention.bytes": 1})
+    plan = new.run("cluster restore --execute")
+    for text in ("365 days", "1.0 GB per partition", "as settings of their own: inherited."):
+        assert text in plan
+    settings = at.settings_of(new, "inherited")
+    assert (settings["retention.ms"], settings["retention.bytes"]) == (str(8760 * 3_600_000), "-1")
+
+
 def test_transactions_that_are_open_at_the_end_of_the_bucket_keep_their_outcomes(start_tiered, bucket_dir):
     old = start_tiered(bucket_dir.settings())
     old.topic("t", {"local.retention.ms": -2})

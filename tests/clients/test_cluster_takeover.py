@@ -123,7 +123,9 @@ def test_an_upload_during_a_takeover_is_kept(start_tiered, bucket, proxied, buck
         takeover = pool.submit(drill.run, "cluster take-over --execute")
         eventually(lambda: held)
         live.write_remote("t", "c")
+        live.brokers[1].stop()
     assert "owns the bucket" in takeover.result()
+    live.brokers[1].restart()
     drill.wait_problem("offsets 2 to 2 that the leader's log lacks")
     assert [at.text(live, "t"), at.text(drill, "t")] == ["abc", "abx"]
 
@@ -196,6 +198,7 @@ def test_two_owners_with_the_same_leader_epochs_never_serve_each_others_records(
     for drill, records in [(first, "bc"), (second, "xyz")]:
         drill.run("cluster restore --execute")
         at.write(drill, "t", records)
+    live.brokers[1].stop()
     first.run("cluster take-over --execute")
     first.wait_remote("t")
     assert "has become the owner" in second.run("cluster take-over --execute", status=1)
@@ -223,13 +226,33 @@ def test_two_owners_with_the_same_leader_epochs_never_serve_each_others_records(
     assert at.text(first, "t") == "d"
 
 
+@pytest.mark.parametrize("way", ["restore", "drill"])
+def test_an_idle_cluster_keeps_its_bucket_until_it_has_stopped(start_tiered, bucket_dir, way):
+    live = start_tiered(bucket_dir.settings())
+    live.topic("t")
+    live.write_remote("t", "ab")
+    wait_for_backups(bucket_dir.files)
+    new = start_tiered(bucket_dir.settings())
+    if way == "drill":
+        new.run("cluster restore --execute")
+    command = "cluster take-over --execute" if way == "drill" else "cluster restore --execute --take-over"
+    assert "is still running" in new.run(command, status=1)
+    assert len(bucket_dir.files("/owners/")) == 1
+    assert ("t" in at.topic_names(new)) == (way == "drill")
+    live.brokers[1].kill()
+    assert "owns the bucket" in new.run(command)
+    new.write_remote("t", "c")
+    assert at.text(new, "t") == "abc"
+    eventually(lambda: not bucket_dir.files("/roll-call"))
+
+
 def test_a_cluster_takes_its_bucket_back_from_a_restore_that_was_a_mistake(start_tiered, bucket_dir):
     live = start_tiered(bucket_dir.settings())
     live.topic("t")
     live.write_remote("t", "ab")
     wait_for_backups(bucket_dir.files)
     mistake = start_tiered(bucket_dir.settings())
-    mistake.run("cluster restore --execute --take-over")
+    mistake.run("cluster restore --execute --take-over --force")
     mistake.write_remote("t", "xyz")
     at.write(live, "t", "c")
     live.run("cluster take-over --execute --force")

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use ottla_types::{BrokerId, Offset, TimestampMs};
 use prost::Message;
+use std::collections::BTreeMap;
 
 /// The previous version stays for a reader that has just listed it.
 const KEPT_VERSIONS: usize = 2;
@@ -27,6 +28,12 @@ pub struct MetadataBackup {
     pub omissions: Vec<String>,
     #[prost(int32, repeated, tag = "4")]
     pub brokers: Vec<i32>,
+    /// The retention of the topics that have none of their own, by topic setting. 0.5.0 leaves it empty.
+    #[prost(btree_map = "string, string", tag = "5")]
+    pub default_retention: BTreeMap<String, String>,
+    /// The source answers a [roll call](crate::roll_call), unlike 0.5.0.
+    #[prost(bool, tag = "6")]
+    pub answers_roll_calls: bool,
 }
 
 /// The latest committed value of each key in a coordinator's partition, in the order of the log.
@@ -143,6 +150,14 @@ impl Subject {
             latest = latest.max(Some(name));
         }
         Ok(latest)
+    }
+
+    /// The sequences of the versions that are kept, in the order of their writes.
+    pub async fn kept_sequences(&self, bucket: &dyn Bucket) -> Result<Vec<u64>, TierError> {
+        let mut names = some_names(bucket, &self.0).await?;
+        names.sort_unstable();
+        let kept = &names[names.len().saturating_sub(KEPT_VERSIONS)..];
+        Ok(kept.iter().filter_map(|name| name.rsplit('-').next()?.parse().ok()).collect())
     }
 
     /// The highest sequence that `author` has stored, or 0.

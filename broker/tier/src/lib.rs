@@ -20,6 +20,7 @@ pub mod owner;
 pub mod presence;
 pub mod probe;
 pub mod reconcile;
+pub mod roll_call;
 pub mod store;
 #[cfg(test)]
 mod tests;

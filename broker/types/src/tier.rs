@@ -94,7 +94,7 @@ pub enum TierRequest {
     /// Starts a restore at the receiving broker, or asks for its result.
     Restore(Restore),
     /// Makes this cluster the only one that changes its folder in the bucket. `force` accepts the loss of what
-    /// the present owner has uploaded.
+    /// the present owner has uploaded, and that it may still be running.
     TakeOver {
         force: bool,
     },
@@ -133,6 +133,9 @@ pub struct Restore {
     /// The id of the cluster that began the folder. It may be left out if the bucket has only one.
     pub source: Option<String>,
     pub mode: RestoreMode,
+    /// Takes the bucket over even if its owner is still running.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -173,6 +176,9 @@ pub enum RestoreState {
     Finished(RestorePlan),
     /// An earlier request has restored this cluster.
     AlreadyRestored { source: String },
+    /// The takeover is refused, because the owner of the bucket is still running. A program must not repeat the
+    /// request by itself, or it would succeed at the owner's next restart.
+    SourceIsRunning {},
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -202,6 +208,9 @@ pub struct RestoredTopic {
     pub complete_until: Option<TimestampMs>,
     /// The offsets that the source is known to have had beyond the bucket. It may have had more.
     pub lost_offsets: Option<u64>,
+    /// The `retention.ms` and the `retention.bytes` that apply after the restore. `None` from a broker of 0.5.0.
+    pub retention_ms: Option<i64>,
+    pub retention_bytes: Option<i64>,
 }
 
 /// A partition at its leader. The optional fields are unknown until the leader has read the manifest.

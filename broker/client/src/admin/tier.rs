@@ -1,7 +1,7 @@
 //! Tiered storage, which requires `ottla.metadata.version` 9.
 
 use super::Admin;
-use super::control::unexpected;
+use super::control::{exchange, unexpected};
 use crate::error::ClientError;
 use ottla_protocol::cluster_admin::{AdminRequest, AdminResponse};
 use ottla_types::tier::{
@@ -9,6 +9,10 @@ use ottla_types::tier::{
     TieredReplica,
 };
 use ottla_types::{ErrorCode, TopicIdPartition};
+use std::time::Duration;
+
+/// The time in which the present owner of a bucket may show that it is running, on top of the request timeout.
+const ROLL_CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 impl Admin {
     /// The tiered partitions that one broker leads.
@@ -89,7 +93,7 @@ impl Admin {
     }
 
     /// Makes this cluster the owner of its folder in the bucket. The previous owner stops uploading and deleting.
-    /// `force` accepts the loss of the records that only the previous owner has.
+    /// `force` accepts that it is still running, and the loss of the records that only it has.
     pub async fn take_over_bucket(&self, force: bool) -> Result<(), ClientError> {
         const WHAT: &str = "the bucket";
         match self.ask_first_broker(WHAT, TierRequest::TakeOver { force }).await? {
@@ -123,6 +127,11 @@ impl Admin {
             what: what.to_owned(),
             reason: "the cluster has no active broker".to_owned(),
         };
-        self.ask_broker(first.ok_or_else(no_broker)?, what, AdminRequest::Tier(request)).await
+        let mut timeout = self.client().options().request_timeout;
+        if matches!(request, TierRequest::TakeOver { .. }) {
+            timeout += ROLL_CALL_TIMEOUT;
+        }
+        let connection = self.client.broker(first.ok_or_else(no_broker)?).await?;
+        exchange(&connection, what, &AdminRequest::Tier(request), timeout).await
     }
 }

@@ -2,9 +2,11 @@
 
 mod groups;
 mod plan;
+mod retention;
 
 pub use groups::{group_of, restored_group_value};
-pub use plan::Steps;
+pub use plan::{Steps, Uploads};
+pub use retention::{KeptRetention, default_retention};
 
 use crate::metadata::record::{Kind, Partition, RestoreStage, TierStage, directory_bytes};
 use crate::metadata::{ConfigResourceKind, Image, MetadataRecord, PartitionImage, TopicImage};

@@ -1,6 +1,6 @@
 //! Turns a backup into commands for the controller.
 
-use super::{COORDINATOR_TOPICS, is_copied_as_is};
+use super::{COORDINATOR_TOPICS, KeptRetention, is_copied_as_is};
 use crate::controller::{CreateTopic, RestoredTier, TierCommand, TopicToRestore};
 use crate::diagnostics::Examples;
 use crate::metadata::{self, ConfigResource, Image, MetadataRecord, TopicImage};
@@ -21,16 +21,25 @@ pub struct Steps {
     pub warnings: Vec<String>,
 }
 
+/// What the manifests show.
+#[derive(Debug)]
+pub struct Uploads {
+    /// The partitions of each tiered topic.
+    pub end_offsets: BTreeMap<TopicId, Vec<Offset>>,
+    /// The highest epoch of their authors.
+    pub latest_epoch: LeaderEpoch,
+}
+
 impl Steps {
-    /// `end_offsets` has the partitions of each tiered topic. `latest_epoch` is the highest one in their manifests.
     pub fn plan(
         root: &str,
         backup: &Image,
         target: &Image,
-        mut end_offsets: BTreeMap<TopicId, Vec<Offset>>,
-        latest_epoch: LeaderEpoch,
+        retention: &KeptRetention,
+        uploads: Uploads,
         now: TimestampMs,
     ) -> Result<Self, String> {
+        let Uploads { mut end_offsets, latest_epoch } = uploads;
         let partitions = backup.topics().values().flat_map(|topic| &topic.partitions);
         let latest_epoch = partitions.map(|partition| partition.leader_epoch).fold(latest_epoch, Ord::max);
         let generation =
@@ -52,7 +61,7 @@ impl Steps {
         for topic in of_clients.chain(of_coordinators) {
             let tier = backup.tier_id(topic.id).zip(end_offsets.remove(&topic.id));
             let tier = tier.map(|(id, end_offsets)| RestoredTier { id, end_offsets });
-            let mut layout = changes.layout(backup, target, topic);
+            let mut layout = changes.layout(backup, target, retention, topic);
             let uploaded_partitions = tier.as_ref().map_or(0, |tier| tier.end_offsets.len() as i32);
             if uploaded_partitions > layout.partitions {
                 layout.partitions = uploaded_partitions;
@@ -73,10 +82,18 @@ struct Changes {
     with_fewer_replicas: Vec<String>,
     without_racks: Vec<String>,
     with_later_partitions: Vec<String>,
+    with_own_retention: Vec<String>,
+    with_unknown_retention: Vec<String>,
 }
 
 impl Changes {
-    fn layout(&mut self, backup: &Image, target: &Image, topic: &TopicImage) -> CreateTopic {
+    fn layout(
+        &mut self,
+        backup: &Image,
+        target: &Image,
+        retention: &KeptRetention,
+        topic: &TopicImage,
+    ) -> CreateTopic {
         let brokers = || target.data_brokers().filter(|broker| broker.accepts_replicas());
         let wanted = topic.partitions.iter().map(|partition| partition.replicas.len()).max().unwrap_or(1);
         let replicas = wanted.min(brokers().count());
@@ -84,6 +101,13 @@ impl Changes {
             self.with_fewer_replicas.push(topic.name.to_string());
         }
         let mut settings = backup.config(&ConfigResource::topic(&*topic.name)).cloned().unwrap_or_default();
+        let additions = retention.additions(backup, topic);
+        if additions.iter().any(|added| !added.is_known) {
+            self.with_unknown_retention.push(topic.name.to_string());
+        } else if !additions.is_empty() {
+            self.with_own_retention.push(topic.name.to_string());
+        }
+        settings.extend(additions.into_iter().map(|added| (added.key.to_owned(), added.value)));
         let racks = backup.allowed_racks(&topic.name);
         if brokers().filter(|broker| placement::is_allowed(&racks, broker.rack.as_deref())).count() < replicas
         {
@@ -111,6 +135,14 @@ impl Changes {
             (
                 self.with_later_partitions,
                 "These topics grew after the backup, and may have had further partitions that uploaded nothing",
+            ),
+            (
+                self.with_own_retention,
+                "This cluster has other defaults, so these topics keep their retention as settings of their own",
+            ),
+            (
+                self.with_unknown_retention,
+                "The backup lacks the retention that these topics had from their brokers, so it is unlimited until you set it",
             ),
         ];
         let relevant = all.into_iter().filter(|(topics, _)| !topics.is_empty());

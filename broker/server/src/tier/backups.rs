@@ -131,16 +131,20 @@ impl Tier {
         let subject = Subject::metadata(image.bucket_root());
         let sequence = image.offset();
         let taken_at = self.broker.clock.wall_ms();
+        let config = &self.broker.config;
+        let default_retention = restore::default_retention(&image, config.node_id, &config.static_settings);
         let backup = blocking(move || {
             Ok(MetadataBackup {
                 taken_at,
                 image: restore::backup_of(&image).to_snapshot(),
                 omissions: restore::omissions(&image),
                 brokers: image.data_brokers().map(|broker| broker.id.0).collect(),
+                default_retention,
+                answers_roll_calls: true,
             })
         })
         .await?;
-        let hash = hash_of((&backup.image, &backup.omissions, &backup.brokers));
+        let hash = hash_of((&backup.image, &backup.omissions, &backup.brokers, &backup.default_retention));
         if hash == written.metadata {
             return Ok(());
         }

@@ -26,6 +26,7 @@ mod report;
 mod restore;
 mod restore_plan;
 mod resume;
+mod roll_call;
 mod rollback;
 mod stored_loss;
 mod supervisor;
@@ -191,6 +192,7 @@ impl Tier {
 
     pub fn schedule(self: &Arc<Self>, tasks: &mut JoinSet<()>) {
         tasks.spawn(pooled(self.clone().watch_access()));
+        tasks.spawn(pooled(self.clone().answer_roll_calls()));
         tasks.spawn(pooled(self.clone().supervise()));
         tasks.spawn(pooled(self.clone().keep_backups()));
         tasks.spawn(pooled(self.clone().purge_retired()));

@@ -8,7 +8,8 @@ use ottla_core::metadata::Image;
 use ottla_core::metadata::record::RestoreStage;
 use ottla_core::restore::{self, COORDINATOR_TOPICS};
 use ottla_tier::TierError;
-use ottla_types::tier::{Restore, RestoreMode, RestorePlan, RestoreState};
+use ottla_tier::roll_call::{PATIENCE_MS, RollCall};
+use ottla_types::tier::{Restore, RestoreMode, RestoreState};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -20,7 +21,7 @@ const POLL_TIME: Duration = Duration::from_secs(2);
 const RESULT_LIFETIME: Duration = Duration::from_secs(120);
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(300);
 
-type Outcome = (Instant, Result<RestorePlan, TierError>);
+type Outcome = (Instant, Result<RestoreState, TierError>);
 
 #[derive(Debug, Clone)]
 pub(super) struct Job {
@@ -57,7 +58,7 @@ impl Tier {
             return Ok(RestoreState::Running {});
         };
         self.restore.lock().take_if(|current| current.outcome.same_channel(&job.outcome));
-        result.map(RestoreState::Finished)
+        result
     }
 
     fn begin_restore(self: &Arc<Self>, request: Restore) -> Job {
@@ -71,26 +72,55 @@ impl Tier {
         job
     }
 
-    async fn run_restore(&self, request: Restore) -> Result<RestorePlan, TierError> {
+    async fn run_restore(&self, request: Restore) -> Result<RestoreState, TierError> {
         let root = self.find_root(request.source).await?;
         let fits = restore::check_target(&self.broker.metadata.image(), &root);
         if request.mode == RestoreMode::Preview {
             let mut plan = self.plan_restore(&root).await?.plan;
             plan.warnings.extend(fits.err());
-            return Ok(plan);
+            return Ok(RestoreState::Finished(plan));
         }
         fits.map_err(TierError::Unavailable)?;
-        let PlannedRestore { plan, commands, setback } = self.plan_restore(&root).await?;
+        let PlannedRestore { plan, commands, setback, brokers, answers_roll_calls } =
+            self.plan_restore(&root).await?;
         // An owner would reuse the numbers of the lost manifests, and take their objects for garbage.
         if let Some(setback) = setback.filter(|_| request.mode == RestoreMode::TakeOver) {
             return Err(TierError::Unavailable(format!(
                 "{setback} To give up their records, restore the cluster as a drill, and then take over."
             )));
         }
+        let mut roll_call = None;
+        // An earlier attempt may have taken over already, and this cluster would then answer its own call.
+        if request.mode == RestoreMode::TakeOver && !request.force && self.check_ownership().await.is_err() {
+            let call = RollCall::begin(&*self.bucket, &root, brokers).await?;
+            let report_ms =
+                if answers_roll_calls { 0 } else { call.next_reports_in_ms(self.broker.clock.wall_ms()) };
+            if self.await_answer(&call, report_ms + PATIENCE_MS).await? {
+                return Ok(RestoreState::SourceIsRunning {});
+            }
+            roll_call = Some(call);
+        }
         tracing::warn!(source = root, mode = ?request.mode, topics = plan.topics.len(), "restoring the cluster from its bucket");
         for command in commands {
             self.submit(command).await?;
         }
+        self.await_coordinators().await?;
+        // A source that was only restarting may be back by now.
+        if let Some(call) = roll_call
+            && call.is_answered(&*self.bucket).await?
+        {
+            return Ok(RestoreState::SourceIsRunning {});
+        }
+        // Until here, a failure has left the source as it was.
+        if request.mode == RestoreMode::TakeOver {
+            self.take_over(true).await?;
+        }
+        self.submit(TierCommand::FinishRestore).await?;
+        tracing::info!(source = root, "the cluster is restored");
+        Ok(RestoreState::Finished(plan))
+    }
+
+    async fn await_coordinators(&self) -> Result<(), TierError> {
         let has_coordinators = |image: &Image| {
             let mut partitions = COORDINATOR_TOPICS
                 .iter()
@@ -103,15 +133,8 @@ impl Tier {
             return Err(TierError::unavailable("no active controller has confirmed the metadata"));
         }
         let restored = timeout(COORDINATOR_TIMEOUT, self.broker.metadata.wait_until(has_coordinators)).await;
-        restored.map_err(|_| {
+        restored.map(drop).map_err(|_| {
             TierError::unavailable("the groups have not been restored yet; see `ottla cluster health`")
-        })?;
-        // Until here, a failure has left the source as it was.
-        if request.mode == RestoreMode::TakeOver {
-            self.take_over(true).await?;
-        }
-        self.submit(TierCommand::FinishRestore).await?;
-        tracing::info!(source = root, "the cluster is restored");
-        Ok(plan)
+        })
     }
 }

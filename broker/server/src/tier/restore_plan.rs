@@ -7,15 +7,13 @@ use ottla_core::controller::TierCommand;
 use ottla_core::diagnostics::Examples;
 use ottla_core::metadata::Image;
 use ottla_core::metadata::record::RestoreStage;
-use ottla_core::restore::{self, COORDINATOR_TOPICS, Steps};
+use ottla_core::restore::{self, COORDINATOR_TOPICS, KeptRetention, Steps, Uploads};
 use ottla_tier::backup::{CoordinatorBackup, MetadataBackup, PartitionProgress, Progress, Subject};
 use ottla_tier::manifest::Manifest;
 use ottla_tier::names;
 use ottla_tier::{Bucket, TierError};
 use ottla_types::tier::{RestorePlan, RestoredTopic, is_name};
-use ottla_types::{
-    BrokerId, LeaderEpoch, OFFSETS_TOPIC, Offset, TopicId, TopicIdPartition, Uuid, is_internal_topic,
-};
+use ottla_types::{BrokerId, LeaderEpoch, OFFSETS_TOPIC, TopicId, TopicIdPartition, Uuid, is_internal_topic};
 use std::collections::{BTreeMap, BTreeSet};
 
 const CONCURRENT_BACKUPS: usize = 4;
@@ -29,6 +27,9 @@ pub(super) struct PlannedRestore {
     pub commands: Vec<TierCommand>,
     /// Describes the partitions that would continue before their last uploads, if there are any.
     pub setback: Option<String>,
+    /// The brokers of the source.
+    pub brokers: Vec<BrokerId>,
+    pub answers_roll_calls: bool,
 }
 
 impl Tier {
@@ -78,28 +79,17 @@ impl Tier {
         // A report vouches only for the manifests that are read after it.
         let reports = self.read_reports(root, &stored.brokers).await?;
 
-        let mut topics: BTreeMap<TopicId, RestoredTopic> = BTreeMap::new();
-        for topic in backup.topics().values().filter(|topic| !is_internal_topic(&topic.name)) {
-            let tier_id = backup.tier_id(topic.id);
-            let partitions = topic.partitions.len();
-            topics.insert(
-                topic.id,
-                RestoredTopic {
-                    name: topic.name.to_string(),
-                    partitions,
-                    is_tiered: tier_id.is_some(),
-                    ..RestoredTopic::default()
-                },
-            );
-        }
-        let mut end_offsets: BTreeMap<TopicId, Vec<Offset>> = BTreeMap::new();
-        let mut latest_epoch = LeaderEpoch(0);
+        let target = self.broker.metadata.image();
+        let file = &self.broker.config.static_settings;
+        let retention = KeptRetention::new(&backup, &stored.default_retention, &target, file);
+        let mut topics = describe_topics(&backup, &retention);
+        let mut uploads = Uploads { end_offsets: BTreeMap::new(), latest_epoch: LeaderEpoch(0) };
         let mut damaged = Vec::new();
         let mut set_back = Vec::new();
         let mut manifests = load_manifests(self.bucket.clone(), root, &backup);
         while let Some(StoredPartition { id, tier_id, manifest, damage }) = manifests.try_next().await? {
-            latest_epoch = latest_epoch.max(LeaderEpoch(manifest.author.leader_epoch));
-            end_offsets.entry(id.topic_id).or_default().push(manifest.end_offset);
+            uploads.latest_epoch = uploads.latest_epoch.max(LeaderEpoch(manifest.author.leader_epoch));
+            uploads.end_offsets.entry(id.topic_id).or_default().push(manifest.end_offset);
             let topic = topics.entry(id.topic_id).or_default();
             let report = reports.get(&id);
             let is_behind = report.is_some_and(|report| report.shows_lost_manifest(tier_id, &manifest));
@@ -120,8 +110,8 @@ impl Tier {
         }
 
         let now = self.broker.clock.wall_ms();
-        let steps = Steps::plan(root, &backup, &self.broker.metadata.image(), end_offsets, latest_epoch, now)
-            .map_err(TierError::Unavailable)?;
+        let steps =
+            Steps::plan(root, &backup, &target, &retention, uploads, now).map_err(TierError::Unavailable)?;
         let mut plan = RestorePlan {
             source: root.to_owned(),
             metadata_time: stored.taken_at,
@@ -143,7 +133,13 @@ impl Tier {
         });
         plan.warnings.extend(setback.clone());
         plan.warnings.extend(self.describe_unknown_folders(root, &backup).await?);
-        Ok(PlannedRestore { plan, commands: steps.commands, setback })
+        Ok(PlannedRestore {
+            plan,
+            commands: steps.commands,
+            setback,
+            brokers: stored.brokers.into_iter().map(BrokerId).collect(),
+            answers_roll_calls: stored.answers_roll_calls,
+        })
     }
 
     async fn describe_unknown_folders(
@@ -211,6 +207,24 @@ impl Tier {
         let counts: Vec<usize> = stream::iter(loads).buffered(CONCURRENT_BACKUPS).try_collect().await?;
         Ok(counts.into_iter().sum())
     }
+}
+
+/// Leaves out all that only the manifests and the reports show.
+fn describe_topics(backup: &Image, retention: &KeptRetention) -> BTreeMap<TopicId, RestoredTopic> {
+    let of_clients = backup.topics().values().filter(|topic| !is_internal_topic(&topic.name));
+    let described = of_clients.map(|topic| {
+        let (retention_ms, retention_bytes) = retention.limits(backup, topic);
+        let restored = RestoredTopic {
+            name: topic.name.to_string(),
+            partitions: topic.partitions.len(),
+            is_tiered: backup.tier_id(topic.id).is_some(),
+            retention_ms,
+            retention_bytes,
+            ..RestoredTopic::default()
+        };
+        (topic.id, restored)
+    });
+    described.collect()
 }
 
 /// A figure that is unknown for one partition is unknown for the topic.

@@ -14,6 +14,7 @@ use ottla_core::diagnostics::Examples;
 use ottla_core::metadata::Image;
 use ottla_core::metadata::record::BucketClaim;
 use ottla_tier::owner::{self, Standing};
+use ottla_tier::roll_call::{PATIENCE_MS, RollCall};
 use ottla_tier::{TierError, reconcile};
 use ottla_types::tier::TakeOverPreview;
 use std::sync::Arc;
@@ -37,6 +38,15 @@ impl Tier {
             }
             if preview.is_owner {
                 return Ok(());
+            }
+            self.probe().await?;
+            // The comparison has found any owner that uploads, so the reports would add nothing.
+            let call = RollCall::begin(&*self.bucket, &earlier.root, Vec::new()).await?;
+            if self.await_answer(&call, PATIENCE_MS).await? {
+                return Err(TierError::unavailable(
+                    "the cluster that owns the bucket is still running. Stop it, or run \
+                     `ottla cluster take-over --execute --force` to take the bucket from it",
+                ));
             }
         }
         self.probe().await?;

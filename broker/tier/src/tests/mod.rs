@@ -4,6 +4,7 @@ mod manifests;
 mod objects;
 mod presence;
 mod reconcile;
+mod roll_call;
 
 use crate::history::History;
 use crate::manifest::{Author, Entry, Manifest, PageCache, Pages};

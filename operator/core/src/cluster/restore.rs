@@ -14,7 +14,7 @@ pub struct Restore {
     #[schemars(length(min = 1, max = 255))]
     pub source: Option<String>,
     /// `Preview` only shows the plan in `status.restore`. `Drill` restores a cluster that only reads the bucket.
-    /// `TakeOver` also makes it the owner, once, so that the original can no longer upload or delete.
+    /// `TakeOver` also makes it the owner, once, unless the original is still running.
     #[serde(default)]
     pub mode: RestoreMode,
     /// Resumes retention and compaction, which a restore pauses. This has no effect on later pauses.
@@ -39,6 +39,8 @@ pub enum RestorePhase {
     Running,
     /// The last attempt failed, and will be repeated.
     Failed,
+    /// The original was still running. The attempt is repeated only after a change of the spec.
+    Refused,
     /// The preview is complete.
     Planned,
     /// The restore is complete.
@@ -115,4 +117,10 @@ pub struct RestoredTopicStatus {
     /// Number of further offsets that the source is known to have had. Absent if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_offsets: Option<i64>,
+    /// The `retention.ms` of the restored topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention_ms: Option<i64>,
+    /// The `retention.bytes` of the restored topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention_bytes: Option<i64>,
 }

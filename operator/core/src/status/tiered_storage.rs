@@ -39,6 +39,7 @@ pub(super) fn restored(cluster: &Cluster) -> Option<Verdict> {
         RestorePhase::Restored | RestorePhase::TakeOverUnconfirmed => (false, "TakeOverUnconfirmed"),
         RestorePhase::Running => (false, "Running"),
         RestorePhase::Failed => (false, "Failed"),
+        RestorePhase::Refused => (false, "Refused"),
         RestorePhase::Planned => (false, "Planned"),
     };
     Some((is_true, reason, status.error.clone().or(summary).unwrap_or_default()))

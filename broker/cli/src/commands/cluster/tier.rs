@@ -5,6 +5,7 @@ use crate::output::{self, Table};
 use crate::time;
 use clap::Args;
 use ottla_admin::text::bytes;
+use ottla_admin::time::format_duration;
 use ottla_client::tier::{Restore, RestoreMode, RestorePlan, RestoreState};
 use serde_json::json;
 
@@ -30,9 +31,12 @@ pub(super) struct RestoreArgs {
     /// Restore the cluster. It only reads the bucket unless --take-over is set, so the source may keep running.
     #[arg(long)]
     execute: bool,
-    /// Also become the owner of the bucket. The source can then no longer upload or delete.
+    /// Also become the owner of the bucket. This is refused while the source is running.
     #[arg(long)]
     take_over: bool,
+    /// Take over even if the source is running. It can then no longer upload or delete.
+    #[arg(long, requires = "take_over")]
+    force: bool,
     #[command(flatten)]
     connect: ConnectArgs,
     #[command(flatten)]
@@ -44,7 +48,7 @@ pub(super) struct TakeOverArgs {
     /// Take over, instead of only describing the effects.
     #[arg(long)]
     execute: bool,
-    /// Take over even if that removes records which the present owner has uploaded.
+    /// Take over even if the present owner is running, or if that removes records which it has uploaded.
     #[arg(long, requires = "execute")]
     force: bool,
     #[command(flatten)]
@@ -99,9 +103,13 @@ pub(super) async fn restore(args: RestoreArgs) -> anyhow::Result<()> {
         (true, true) => RestoreMode::TakeOver,
     };
     let plan = loop {
-        match admin.restore(Restore { source: args.source.clone(), mode }).await? {
+        match admin.restore(Restore { source: args.source.clone(), mode, force: args.force }).await? {
             RestoreState::Running {} => {}
             RestoreState::Finished(plan) => break plan,
+            RestoreState::SourceIsRunning {} => anyhow::bail!(
+                "the cluster that owns the bucket is still running. Leave out --take-over for a drill, stop that \
+                 cluster, or add --force to take the bucket from it"
+            ),
             RestoreState::AlreadyRestored { source } => {
                 anyhow::bail!(
                     "this cluster is already restored from {source}; `ottla cluster take-over` ends a drill"
@@ -135,8 +143,10 @@ fn print_plan(plan: RestorePlan) -> std::io::Result<()> {
         counts.map(|(number, thing)| output::count(number, thing)).join(", ")
     ))?;
     output::line("")?;
-    let mut table = Table::new(&["TOPIC", "PARTITIONS", "OFFSETS", "SIZE", "COMPLETE UNTIL", "KNOWN LOSS"]);
+    let mut table =
+        Table::new(&["TOPIC", "PARTITIONS", "OFFSETS", "SIZE", "COMPLETE UNTIL", "KNOWN LOSS", "RETENTION"]);
     for topic in plan.topics {
+        let retention = or_unknown(topic.retention_ms.zip(topic.retention_bytes), format_retention);
         let mut row =
             vec![topic.name, topic.partitions.to_string(), topic.offsets.to_string(), bytes(topic.bytes)];
         if topic.is_tiered {
@@ -145,11 +155,24 @@ fn print_plan(plan: RestorePlan) -> std::io::Result<()> {
         } else {
             row.extend(["not tiered".to_owned(), "all records".to_owned()]);
         }
+        row.push(retention);
         table.row(row);
     }
     table.print()?;
     output::line("")?;
     plan.warnings.iter().try_for_each(|warning| output::line(&format!("Warning: {warning}")))
+}
+
+fn format_retention((ms, size_bytes): (i64, i64)) -> String {
+    const DAY_MS: u64 = 86_400_000;
+    let age = u64::try_from(ms).ok().map(|ms| match (ms / DAY_MS, ms % DAY_MS) {
+        (days @ 1.., 0) => output::count(days as usize, "day"),
+        _ => format_duration(ms),
+    });
+    let size =
+        u64::try_from(size_bytes).ok().map(|size_bytes| format!("{} per partition", bytes(size_bytes)));
+    let limits: Vec<String> = age.into_iter().chain(size).collect();
+    if limits.is_empty() { "unlimited".to_owned() } else { limits.join(", ") }
 }
 
 pub(super) async fn take_over(args: TakeOverArgs) -> anyhow::Result<()> {
@@ -168,7 +191,7 @@ pub(super) async fn take_over(args: TakeOverArgs) -> anyhow::Result<()> {
         output::line(&format!("Warning: {loss}."))?;
         output::line("Nothing was changed. Add --execute --force to take over and give up those records.")?;
     } else if !preview.is_owner {
-        output::line("Nothing was changed. Add --execute to take over.")?;
+        output::line("Nothing was changed. Stop that cluster, and add --execute to take over.")?;
     }
     Ok(())
 }

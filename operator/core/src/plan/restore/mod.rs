@@ -61,6 +61,8 @@ fn attempt(
                 plan.refusals.push(RefusalReason::RestorePlanned.with(message));
                 return None;
             }
+            // A repetition would succeed as soon as the original restarts.
+            RestorePhase::Refused => return None,
             RestorePhase::Failed if is_recent => return None,
             _ => {}
         }
@@ -82,7 +84,7 @@ fn attempt(
     plan.report(Operation::new(OperationKind::Restore, None, None, message.to_owned(), 0));
     let status =
         RestoreStatus { phase: RestorePhase::Running, generation, source: None, plan: None, ..status };
-    Some(RestoreStep::Run(status, tier::Restore { source: request.source.clone(), mode }))
+    Some(RestoreStep::Run(status, tier::Restore { source: request.source.clone(), mode, force: false }))
 }
 
 fn follow_up(

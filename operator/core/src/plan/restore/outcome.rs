@@ -9,6 +9,8 @@ use ottla_types::tier::{RestorePlan, RestoreState, RestoredTopic};
 
 const MAX_TOPICS: usize = 50;
 const MAX_WARNINGS: usize = 20;
+const SOURCE_IS_RUNNING: &str = "the cluster that owns the bucket is still running; set spec.tieredStorage.restore.mode \
+                                 to Drill, or stop that cluster and set the mode to Preview and then to TakeOver";
 
 impl RestoreStatus {
     /// The status after [`super::RestoreStep::Run`].
@@ -25,6 +27,9 @@ impl RestoreStatus {
             // The Cluster may have been recreated on its old volumes, so a pause of retention can have another cause.
             Ok(RestoreState::AlreadyRestored { source }) => {
                 Self { source: Some(source), cleanup_resumed: true, ..ended }
+            }
+            Ok(RestoreState::SourceIsRunning {}) => {
+                Self { phase: RestorePhase::Refused, error: Some(SOURCE_IS_RUNNING.to_owned()), ..ended }
             }
             Err(error) => Self { phase: RestorePhase::Failed, error: Some(shorten(&error)), ..ended },
         }
@@ -63,6 +68,8 @@ fn topic(topic: RestoredTopic) -> RestoredTopicStatus {
         offsets: count(topic.offsets),
         complete_until: topic.complete_until.and_then(time),
         lost_offsets: topic.lost_offsets.map(count),
+        retention_ms: topic.retention_ms,
+        retention_bytes: topic.retention_bytes,
     }
 }
 

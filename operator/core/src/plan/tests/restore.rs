@@ -120,6 +120,21 @@ fn a_failed_restore_is_repeated_after_a_while_if_all_brokers_are_active() {
 }
 
 #[test]
+fn a_takeover_from_a_running_cluster_is_repeated_only_after_a_change_of_the_spec() {
+    let mut model = new_cluster(RestoreMode::TakeOver);
+    assert_eq!(requests(&mut model, &Ok(RestoreState::SourceIsRunning {})), "TakeOver");
+    assert_condition(&model, "Stalled", &["RestoreFailed", "still running"]);
+    let mut observed = model.observe();
+    observed.now += SignedDuration::from_hours(24);
+    assert_eq!(step(&observed), None);
+    for (mode, expected) in [(RestoreMode::Preview, "Preview"), (RestoreMode::TakeOver, "TakeOver")] {
+        set_mode(&mut model, mode);
+        assert_eq!(requests(&mut model, &Ok(finished())), expected);
+    }
+    assert_condition(&model, "Restored", &["True"]);
+}
+
+#[test]
 fn only_the_pause_of_a_finished_restore_is_ended() {
     let resumes = |model: &Model| {
         let mut observed = model.observe();
