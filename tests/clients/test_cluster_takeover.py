@@ -2,6 +2,7 @@
 
 import shutil
 from concurrent.futures import ThreadPoolExecutor
+from urllib.parse import unquote
 
 import pytest
 
@@ -119,13 +120,17 @@ def test_an_upload_during_a_takeover_is_kept(start_tiered, bucket, proxied, buck
     drill.run("cluster restore --execute")
     drill.run("config delete brokers ottla.cleanup.paused")
     at.write(drill, "t", "x")
-    with ThreadPoolExecutor() as pool, bucket_proxy.holding(lambda request: request.command == "PUT") as held:
+    live.brokers[1].stop()
+
+    def is_claim(request):
+        return request.command == "PUT" and "/owners/" in unquote(request.path)
+
+    with ThreadPoolExecutor() as pool, bucket_proxy.holding(is_claim) as held:
         takeover = pool.submit(drill.run, "cluster take-over --execute")
-        eventually(lambda: held)
+        eventually(lambda: held, 60)
+        live.brokers[1].restart()
         live.write_remote("t", "c")
-        live.brokers[1].stop()
     assert "owns the bucket" in takeover.result()
-    live.brokers[1].restart()
     drill.wait_problem("offsets 2 to 2 that the leader's log lacks")
     assert [at.text(live, "t"), at.text(drill, "t")] == ["abc", "abx"]
 

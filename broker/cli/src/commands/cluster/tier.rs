@@ -1,7 +1,7 @@
 //! `ottla cluster tiers`, `restore` and `take-over`.
 
 use crate::args::{ConnectArgs, OutputArgs};
-use crate::output::{self, Table};
+use crate::output::{self, Table, note};
 use crate::time;
 use clap::Args;
 use ottla_admin::text::bytes;
@@ -178,6 +178,9 @@ fn format_retention((ms, size_bytes): (i64, i64)) -> String {
 pub(super) async fn take_over(args: TakeOverArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin_with_quorum().await?;
     if args.execute {
+        if !args.force {
+            note!("The present owner of the bucket gets ten seconds to show that it is running.");
+        }
         admin.take_over_bucket(args.force).await?;
         return Ok(output::line("This cluster owns the bucket.")?);
     }
