@@ -43,8 +43,7 @@ enum ConfigCommand {
     Check(Box<check::CheckArgs>),
 }
 
-const RESOURCE: &str =
-    "topic/NAME, broker/ID, brokers (cluster-wide defaults), group/NAME, or client-metrics/NAME";
+const RESOURCE: &str = "topic/NAME, broker/ID, brokers (cluster-wide defaults), broker-logger/ID, group/NAME, or client-metrics/NAME";
 
 #[derive(Debug, Args)]
 struct GetArgs {
@@ -125,7 +124,10 @@ fn resource(text: &str) -> Result<ConfigResource, String> {
         None if text == "brokers" => Ok(named(ResourceKind::Broker, "")),
         Some(("topic", name)) if !name.is_empty() => Ok(named(ResourceKind::Topic, name)),
         Some(("broker", id)) if id.parse::<i32>().is_ok() => Ok(named(ResourceKind::Broker, id)),
-        Some(("broker", _)) => Err("expected a numeric broker ID, as in broker/1".to_owned()),
+        Some(("broker-logger", id)) if id.parse::<i32>().is_ok() => Ok(named(ResourceKind::BrokerLogger, id)),
+        Some(("broker" | "broker-logger", _)) => {
+            Err("expected a numeric broker ID, as in broker/1".to_owned())
+        }
         Some(("group", name)) if !name.is_empty() => Ok(named(ResourceKind::Group, name)),
         Some(("client-metrics", name)) if !name.is_empty() => Ok(named(ResourceKind::ClientMetrics, name)),
         _ => Err(format!("must be {RESOURCE}")),
