@@ -1,6 +1,5 @@
 """The audit log has every failed login and every change."""
 
-import contextlib
 import urllib.error
 import urllib.request
 
@@ -61,14 +60,26 @@ def test_no_log_level_hides_a_change(has_file):
     with Gate(GUARDED | ({} if has_file else {"ottla.audit.log.file": ""})) as broker, broker.wire() as wire:
         for logger in ("ottla::audit", "kafka.authorizer.logger"):
             assert bool(alter_config(wire, BROKER_LOGGER, "1", {logger: "OFF"})["ErrorCode"]) == has_file
-        for levels in (b"off,marker=warn", b"off,ottla::audit=off"):
-            with contextlib.suppress(urllib.error.HTTPError):
-                urllib.request.urlopen(urllib.request.Request(f"{broker.http}/loglevel", levels, method="PUT")).close()
+        assert alter_config(wire, BROKER_LOGGER, "1", {"root": "OFF", "marker": "WARN"})["ErrorCode"] == 0
         assert create_topic(wire, "unseen")["ErrorCode"] == 0
         path = broker.audit_path if has_file else broker.log_path
         eventually(lambda: "unseen" in path.read_text())
         changes = "".join(line for line in path.read_text().splitlines() if "change applied" in line)
-        assert ("marker=warn" in changes, "unseen" in changes, "OFF" in changes) == (True, True, not has_file)
+        assert ("marker" in changes, "unseen" in changes, "ottla::audit=OFF" in changes) == (True, True, not has_file)
+
+
+@pytest.mark.parametrize("settings", [{"super.users": "User:ANONYMOUS", **acls.AUTHORIZER}, {}], ids=["ACLs", "logins"])
+def test_the_http_port_of_a_secured_broker_changes_nothing(settings):
+    def levels():
+        with urllib.request.urlopen(f"{broker.http}/loglevel") as answer:
+            return answer.read().decode()
+
+    with Gate({"sasl.jaas.config": GUARDED["sasl.jaas.config"], **settings}) as broker:
+        with pytest.raises(urllib.error.HTTPError, match="403"):
+            urllib.request.urlopen(urllib.request.Request(f"{broker.http}/loglevel", b"marker=warn", method="PUT"))
+        assert "marker" not in levels()
+        run([broker.binary(), "config", "set", "broker-logger/1", "marker=WARN", "-b", broker.bootstrap])
+        assert "marker=warn" in levels()
 
 
 def test_a_flood_displaces_no_change():

@@ -39,7 +39,7 @@ use crate::network::{BindError, BoundListener, NetConfig, Server};
 use crate::observability::http::{HttpServer, HttpState};
 use crate::observability::logging::{self, Banner, Levels};
 use crate::process::signals::StopSignals;
-use crate::process::{Host, memory};
+use crate::process::{Host, file_modes, memory};
 use crate::replicas::Replicas;
 use crate::replicas::maintenance;
 use crate::rpc::Peers;
@@ -72,6 +72,7 @@ pub fn run(mut config: BrokerConfig, start_console: Option<Start>) -> Result<(),
         }
         Err(error) => tracing::warn!(%error, "cannot raise the open file limit; check ulimit -n"),
     }
+    file_modes::close_data_dirs(&config);
     Pool::run(config.worker_threads, serve(config, levels, start_console))?
 }
 
@@ -89,6 +90,9 @@ async fn serve(config: BrokerConfig, levels: Levels, start_console: Option<Start
     let starting = async {
         let console = console::bind_explicit(config.console.as_ref())?;
         let broker = Broker::start(config, levels, Host::local()).await?;
+        if let Some(cluster_id) = broker.peers.cluster_id() {
+            file_modes::close_bucket(&broker.services.config, cluster_id);
+        }
         broker.services.mirrors.connect_in_process(LocalConnector::new(&broker.server));
         broker.print_banner(start_console.and_then(|start| broker.start_console(console, start)).as_deref());
         ottla_runtime::spawn(container::follow(broker.services.config.clone()));
@@ -152,7 +156,12 @@ impl Broker {
         let help = "Bytes of the budget for request frames that are free.";
         metrics.add_gauge("ottla_request_memory_available_bytes", help, server.budget_gauge());
         tls.report_to(&metrics);
-        let state = HttpState { metrics: metrics.clone(), health: gate.clone(), levels: levels.clone() };
+        let state = HttpState {
+            metrics: metrics.clone(),
+            health: gate.clone(),
+            levels: levels.clone(),
+            is_read_only: config.restricts_access(),
+        };
         let http = http.map(|http| HttpServer::start(http, state)).transpose()?;
 
         tasks.spawn(pooled(tls.clone().watch(server.connections(), peers.clone(), registration.tls.clone())));

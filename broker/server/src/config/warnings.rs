@@ -136,6 +136,12 @@ impl BrokerConfig {
             || self.tls.listeners.get(listener).is_some_and(|it| it.client_auth == ClientAuth::Required)
     }
 
+    /// True if the node has ACLs, or a listener of any role that demands a login.
+    pub(crate) fn restricts_access(&self) -> bool {
+        let mut listeners = self.sasl.listeners.keys().chain(self.tls.listeners.keys());
+        self.authorizer.is_some() || listeners.any(|name| self.authenticates(name))
+    }
+
     fn access_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         if let Some(open) = self

@@ -44,11 +44,9 @@ use ottla_client::Dialer;
 use ottla_core::controller::{ApiError, MirrorCommand, Reply, Request};
 use ottla_core::metadata::record::Mirror;
 use ottla_runtime::pooled;
-use ottla_storage::names::METADATA_DIR;
 use ottla_types::ErrorCode;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::os::unix::fs::PermissionsExt;
 use std::sync::{Arc, OnceLock};
 use tokio::task::JoinSet;
 
@@ -114,7 +112,6 @@ impl Mirrors {
     pub async fn run(self: Arc<Self>) {
         let mut published = self.broker.metadata.watch_published();
         let mut running: BTreeMap<String, (Arc<Mirror>, JoinSet<()>)> = BTreeMap::new();
-        let mut is_private = false;
         loop {
             let image = self.broker.metadata.image();
             let current = |name: &str| image.mirrors().get(name).map(|it| &it.record);
@@ -124,10 +121,6 @@ impl Mirrors {
                 })
             });
             self.links.lock().retain(|name, _| current(name).is_some());
-            if !image.mirrors().is_empty() && !std::mem::replace(&mut is_private, true) {
-                let config = self.broker.config.clone();
-                _ = ottla_runtime::spawn_blocking(move || hide_metadata_log(&config)).await;
-            }
             // An image from before the registration may have mirrors that were deleted long ago.
             let me = image
                 .broker(self.broker.config.node_id)
@@ -165,20 +158,5 @@ impl Mirrors {
             }
         }
         tasks
-    }
-}
-
-/// The metadata log holds the credentials of sources, so users outside the broker's group lose their access.
-fn hide_metadata_log(config: &BrokerConfig) {
-    for dir in config.log_dirs.iter().chain(&config.metadata_log_dir) {
-        let path = dir.join(METADATA_DIR);
-        let Some(mode) =
-            path.metadata().ok().map(|it| it.permissions().mode()).filter(|mode| mode & 0o007 != 0)
-        else {
-            continue;
-        };
-        if let Err(error) = std::fs::set_permissions(&path, PermissionsExt::from_mode(mode & !0o007)) {
-            tracing::warn!(path = %path.display(), %error, "other users can read the credentials of mirrors");
-        }
     }
 }

@@ -1,7 +1,8 @@
-//! Process-level facilities: clocks, signals, the allocator and CPU-heavy work.
+//! Process-level facilities: clocks, signals, file modes, the allocator and CPU-heavy work.
 
 pub(crate) mod blocking;
 pub(crate) mod clock;
+pub mod file_modes;
 mod host;
 pub(crate) mod machine;
 pub(crate) mod memory;

@@ -3,7 +3,8 @@
 //! - `GET /metrics`: all metrics in the Prometheus text format.
 //! - `GET /livez`: 200, or 503 with a reason if the broker needs a restart.
 //! - `GET /readyz`: 200 if the broker is registered and in sync, otherwise 503 with a reason.
-//! - `GET /loglevel`: the current filter directives. `PUT` replaces them, from localhost only.
+//! - `GET /loglevel`: the current filter directives. `PUT` replaces them, from localhost only, and not on a
+//!   secured broker.
 
 mod routes;
 

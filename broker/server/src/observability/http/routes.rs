@@ -31,6 +31,8 @@ pub struct HttpState {
     pub metrics: Arc<Metrics>,
     pub health: Arc<dyn Health>,
     pub levels: Levels,
+    /// The broker demands a login or has ACLs. This port knows neither, so it must change nothing.
+    pub is_read_only: bool,
 }
 
 /// Once unread `/metrics` responses exceed this size, the newest is reused instead of rendering another. This
@@ -84,6 +86,10 @@ pub(super) async fn respond(
     let get = matches!(*request.method(), Method::GET | Method::HEAD);
     let path = request.uri().path().trim_end_matches('/').to_owned();
     match path.as_str() {
+        "/loglevel" if request.method() == Method::PUT && state.is_read_only => text(
+            StatusCode::FORBIDDEN,
+            "this broker is secured, so a change needs a login: ottla config set broker-logger/ID root=DEBUG\n",
+        ),
         "/loglevel" if request.method() == Method::PUT && peer == Peer::Remote => text(
             StatusCode::FORBIDDEN,
             "the log level can be changed only from localhost; use kubectl port-forward\n",

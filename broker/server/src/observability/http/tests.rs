@@ -20,7 +20,8 @@ fn start() -> (HttpServer, Levels) {
     // The level can be changed only as long as its filter exists.
     std::mem::forget(filter);
     let metrics = Arc::new(Metrics::new(MetricsOptions::default()));
-    let state = HttpState { metrics, health: Arc::new(NotReady), levels: levels.clone() };
+    let state =
+        HttpState { metrics, health: Arc::new(NotReady), levels: levels.clone(), is_read_only: false };
     let listener = BoundListener::bind("HTTP", "127.0.0.1", 0, 16).unwrap();
     (HttpServer::start(listener, state).unwrap(), levels)
 }
