@@ -29,21 +29,53 @@ spec:
     port: 9093
     tls: true
     type: NodePort
-  - loadBalancerSourceRanges:
+  - authentication:
+      type: none
+    loadBalancerSourceRanges:
     - 192.0.2.0/24
     name: public
+    networkPolicyPeers:
+    - namespaceSelector: {}
+    - ipBlock:
+        cidr: 0.0.0.0/0
+    - ipBlock:
+        cidr: "::/0"
     port: 9094
     tls: true
     type: LoadBalancer
-  - name: private
+  - authentication:
+      type: none
+    name: private
+    networkPolicyPeers:
+    - namespaceSelector: {}
+    - ipBlock:
+        cidr: 0.0.0.0/0
+    - ipBlock:
+        cidr: "::/0"
     port: 9095
     tls: true
     type: Internal
-  - name: routed
+  - authentication:
+      type: none
+    name: routed
+    networkPolicyPeers:
+    - namespaceSelector: {}
+    - ipBlock:
+        cidr: 0.0.0.0/0
+    - ipBlock:
+        cidr: "::/0"
     port: 9098
     tls: true
     type: Route
-  - name: sharded
+  - authentication:
+      type: none
+    name: sharded
+    networkPolicyPeers:
+    - namespaceSelector: {}
+    - ipBlock:
+        cidr: 0.0.0.0/0
+    - ipBlock:
+        cidr: "::/0"
     port: 9099
     tls: true
     type: Internal
@@ -107,7 +139,15 @@ spec:
   authorization:
     allowEveryoneIfNoAclFound: false
   listeners:
-  - name: plain
+  - authentication:
+      type: none
+    name: plain
+    networkPolicyPeers:
+    - namespaceSelector: {}
+    - ipBlock:
+        cidr: 0.0.0.0/0
+    - ipBlock:
+        cidr: "::/0"
     port: 9092
     tls: false
     type: Internal

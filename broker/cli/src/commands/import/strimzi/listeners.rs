@@ -40,8 +40,9 @@ pub(super) fn convert(kafka: &mut Manifest, templates: &Templates) -> Converted<
 }
 
 fn has_reserved_port(listener: &Value) -> bool {
-    let is_open =
-        listener["type"] == "Internal" && listener["tls"] == false && listener["authentication"].is_null();
+    let is_open = listener["type"] == "Internal"
+        && listener["tls"] == false
+        && listener["authentication"]["type"] == "none";
     listener["port"] == HTTP_PORT || listener["port"] == BROKER_PORT && !is_open
 }
 
@@ -60,6 +61,14 @@ fn listener(kafka: &mut Manifest, at: &str, templates: &Templates) -> Converted<
         "authentication": authentication,
         "networkPolicyPeers": kafka.take(&of("networkPolicyPeers")),
     });
+    let names_sources = listener["networkPolicyPeers"].as_array().is_some_and(|peers| !peers.is_empty());
+    if authentication["type"] == "none" && !names_sources {
+        kafka.note(format!(
+            "listener {} has no login and admits every source, as with Strimzi; narrow its networkPolicyPeers",
+            listener["name"]
+        ));
+        listener["networkPolicyPeers"] = json!([{"namespaceSelector": {}}, {"ipBlock": {"cidr": "0.0.0.0/0"}}, {"ipBlock": {"cidr": "::/0"}}]);
+    }
     if matches!(kind, "NodePort" | "LoadBalancer") {
         listener["externalTrafficPolicy"] = kafka.text(&of("configuration/externalTrafficPolicy"))?.into();
     }
@@ -97,10 +106,10 @@ fn kind(kafka: &mut Manifest, listener: &str, templates: &Templates) -> Converte
     Ok("Internal")
 }
 
-/// Returns null for an open listener, and `None` if there is no equivalent.
+/// Returns `None` if there is no equivalent.
 fn authentication(kafka: &mut Manifest, at: &str) -> Converted<Option<Value>> {
     if kafka.peek(at).is_null() {
-        return Ok(Some(Value::Null));
+        return Ok(Some(json!({"type": "none"})));
     }
     Ok(match kafka.required(&format!("{at}/type"))?.as_str() {
         "scram-sha-512" => Some(json!({"type": "scram"})),
