@@ -151,6 +151,11 @@ rules:
   - apiGroups: [kafka.strimzi.io]
     resources: [kafkas]
     verbs: [list]
+  {{- /* KafkaUsers that are deleted together with their definition keep their access. */}}
+  - apiGroups: [apiextensions.k8s.io]
+    resources: [customresourcedefinitions]
+    resourceNames: [kafkausers.kafka.strimzi.io]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

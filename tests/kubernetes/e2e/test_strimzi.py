@@ -66,6 +66,11 @@ def wait_ready(namespace, kind, name):
     return eventually(ready, 90, what=f"{kind} {name} is ready")
 
 
+def client_of(cluster, user):
+    password = base64.b64decode(cluster.namespace.get("secret", f"kafka-{user}")["data"]["password"]).decode()
+    return scram_client(cluster, "password", user, password)
+
+
 def test_a_topic_follows_its_manifest_and_reports_what_is_left_out(served):
     home = served.namespace
     spec = {
@@ -129,7 +134,7 @@ def test_an_acl_that_is_added_to_the_user_is_removed(served):
     eventually(lambda: acls() == before)
 
 
-def test_a_deletion_takes_effect_only_if_the_cluster_opts_in(served):
+def test_a_deletion_ends_a_users_access_and_deletes_a_topic_only_if_the_cluster_opts_in(served):
     home = served.namespace
     manifests = [
         resource("KafkaTopic", "app", {"partitions": 3}),
@@ -138,13 +143,16 @@ def test_a_deletion_takes_effect_only_if_the_cluster_opts_in(served):
     with home.having(manifests):
         wait_ready(home, "kafkatopic", "app")
         wait_ready(home, "kafkauser", "app")
-        password = base64.b64decode(home.get("secret", "kafka-app")["data"]["password"]).decode()
-    client = scram_client(served, "password", "app", password)
-    send(client, "app")
+        client = client_of(served, "app")
+        send(client, "app")
+    eventually(lambda: not home.find("users.ottla.dev", "app") and not home.find("secret", "kafka-app"), 90)
+    with pytest.raises(KafkaException, match="AUTHENTICATION"):
+        send(client, "app")
     served.change(strimzi={"deletionPolicy": "Delete"})
     with home.having(manifests):
         wait_ready(home, "kafkatopic", "app")
         wait_ready(home, "kafkauser", "app")
+        client = client_of(served, "app")
         send(client, "app")
         assert served.read("app") == ["x"] * 6
         home.run("annotate", "kafkauser", "app", "strimzi.io/pause-reconciliation=true")
@@ -177,9 +185,11 @@ def test_a_topic_that_is_released_just_before_its_deletion_keeps_its_records(ser
 
 def test_a_user_keeps_its_password_if_the_policy_changes_just_before_its_deletion(served, name):
     home = served.namespace
-    served.change(strimzi={"deletionPolicy": "Delete"})
-    with home.having([resource("KafkaUser", name, strimzi.user_spec("scram-sha-512", name))]):
+    spec = strimzi.user_spec("scram-sha-512", name)
+    with home.having([resource("KafkaUser", name, spec)]):
         wait_ready(home, "kafkauser", name)
-        served.change(strimzi={"deletionPolicy": "Retain"})
-    assert wait_ready(home, "users.ottla.dev", name)["spec"]["deletionPolicy"] == "Retain"
-    assert not home.get("secret", f"kafka-{name}")["metadata"].get("ownerReferences")
+        served.change(strimzi={"userDeletionPolicy": "Retain"})
+    # A later KafkaUser is served only by a pass that has seen the deletion.
+    with home.having([resource("KafkaUser", f"{name}-later", spec)]):
+        wait_ready(home, "kafkauser", f"{name}-later")
+    send(client_of(served, name), name)

@@ -5,13 +5,15 @@ use crate::dependents::list_pages;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::ResourceExt;
 use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, ListParams};
 use kube::runtime::watcher::{self, Event, watcher};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::decoding::Lenient;
 use ottla_operator_core::strimzi::{
-    CLUSTER_LABEL, COUNTERPART_LABEL, ENTITY_OPERATORS, GROUP, Kind, Managers, VERSIONS,
+    CLUSTER_LABEL, COUNTERPART_LABEL, ENTITY_OPERATORS, GROUP, Kind, Managers, USER_DEFINITION,
+    UserDefinition, VERSIONS,
 };
 use std::time::Duration;
 
@@ -87,6 +89,15 @@ pub(super) async fn list_strimzi(
         }
     }
     Ok(None)
+}
+
+/// `None` if the definition of KafkaUsers is gone, or is being removed.
+pub(super) async fn read_user_definition(
+    context: &Context,
+) -> Result<Option<UserDefinition>, ReconcileError> {
+    let definitions = Api::<CustomResourceDefinition>::all(context.client.clone());
+    let definition = definitions.get_metadata_opt(USER_DEFINITION).await?;
+    Ok(definition.and_then(|definition| UserDefinition::new(&definition.metadata)))
 }
 
 pub(super) async fn read_managers(

@@ -12,7 +12,9 @@ use kube::api::{
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::decoding::Lenient;
 use ottla_operator_core::names;
-use ottla_operator_core::strimzi::{self, Claim, Decision, DeletionStep, Kind, Managers, State};
+use ottla_operator_core::strimzi::{
+    self, Claim, Decision, DeletionStep, Kind, Managers, State, UserDefinition,
+};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -31,10 +33,18 @@ pub(super) async fn serve(
     let Some((resource, sources)) = api::list_strimzi(context, scope, kind.of_source()).await? else {
         return Ok(());
     };
+    let definition = match kind {
+        Kind::User if !clusters.is_empty() => api::read_user_definition(context).await,
+        _ => Ok(None),
+    };
+    // Without the definition, the sources are still served, and revocations wait.
+    let (definition, mut first_error) = match definition {
+        Ok(definition) => (definition, None),
+        Err(error) => (None, Some(error)),
+    };
+    let definition = definition.as_ref();
     let counterparts = api::list(context, scope, &api::of_ottla(kind.of_counterpart()), "").await?;
-    let name_of = |object: &DynamicObject| (object.namespace(), object.name_any());
     let by_name: BTreeMap<_, _> = counterparts.iter().map(|it| (name_of(it), it)).collect();
-    let mut first_error = None;
     for batch in sources.chunks(BATCH_SIZE) {
         let mut requests = Vec::new();
         for source in batch {
@@ -42,7 +52,8 @@ pub(super) async fn serve(
             let claim = strimzi::claim(source, existing, clusters, managers);
             let deletion = strimzi::deletion_step(kind, source, existing, &claim, &sources);
             requests.push(
-                Pair { context, kind, resource: &resource, source, existing }.reconcile(claim, deletion),
+                Pair { context, kind, resource: &resource, source, existing, definition }
+                    .reconcile(claim, deletion),
             );
         }
         // A conflict comes with a change, and so with another pass.
@@ -50,7 +61,32 @@ pub(super) async fn serve(
         first_error = first_error.or(errors.find(|error| !error.is_conflict()));
         tokio::task::yield_now().await;
     }
+    if let Some(definition) = definition {
+        let sources: BTreeMap<_, _> = sources.iter().map(|it| (name_of(it), it)).collect();
+        for (name, user) in by_name {
+            let source = sources.get(&name).copied();
+            let Some((step, claim)) = definition.revocation(user, source, clusters, managers) else {
+                continue;
+            };
+            tracing::info!(namespace = name.0, name = name.1, "the KafkaUser was deleted, ending its access");
+            // The User stands in for its source, which had the same name.
+            let pair = Pair {
+                context,
+                kind,
+                resource: &resource,
+                source: user,
+                existing: Some(user),
+                definition: None,
+            };
+            first_error =
+                first_error.or(pair.take(step, &claim).await.err().filter(|error| !error.is_conflict()));
+        }
+    }
     first_error.map_or(Ok(()), Err)
+}
+
+fn name_of(object: &DynamicObject) -> (Option<String>, String) {
+    (object.namespace(), object.name_any())
 }
 
 struct Pair<'a> {
@@ -60,10 +96,15 @@ struct Pair<'a> {
     resource: &'a ApiResource,
     source: &'a DynamicObject,
     existing: Option<&'a DynamicObject>,
+    /// `None` for a KafkaTopic.
+    definition: Option<&'a UserDefinition>,
 }
 
 impl Pair<'_> {
     async fn reconcile(self, claim: Claim<'_>, deletion: Option<DeletionStep>) -> Result<(), ReconcileError> {
+        if let (Claim::Served(..), Some(existing)) = (&claim, self.existing) {
+            self.record_definition(existing).await?;
+        }
         if let Some(step) = deletion {
             self.take(step, &claim).await?;
         }
@@ -117,11 +158,21 @@ impl Pair<'_> {
             None => None,
         };
         let Some(counterpart) = written.as_ref().or(self.existing) else { return Ok(()) };
+        if self.existing.is_none() {
+            self.record_definition(counterpart).await?;
+        }
         // The User reports a conflict until it has seen the adopted Secret.
         if self.adopt_secret(counterpart).await? {
             return Ok(());
         }
         self.report(Some(counterpart), &State::of(counterpart), warnings).await
+    }
+
+    async fn record_definition(&self, user: &DynamicObject) -> Result<(), ReconcileError> {
+        let Some(patch) = self.definition.and_then(|definition| definition.record_in(user)) else {
+            return Ok(());
+        };
+        self.patch(&api::of_ottla(self.kind.of_counterpart()), Patch::Merge(patch)).await.map(drop)
     }
 
     async fn adopt_secret(&self, user: &DynamicObject) -> Result<bool, ReconcileError> {

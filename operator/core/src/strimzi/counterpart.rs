@@ -129,7 +129,7 @@ fn resource(
     spec["clusterRef"] = compact(json!({"name": cluster.name_any(), "namespace": other_namespace}));
     // The deletion of a namespace should end its users' access. A Topic gets `Delete` only once its source is deleted.
     spec["deletionPolicy"] =
-        json!(if kind == Kind::User { strimzi.deletion_policy } else { DeletionPolicy::Retain });
+        if kind == Kind::User { json!(strimzi.user_policy()) } else { json!(DeletionPolicy::Retain) };
     let mut resource = json!({
         "apiVersion": "ottla.dev/v1",
         "kind": kind.of_counterpart(),

@@ -1,4 +1,4 @@
-//! Decides whether the deletion of a source deletes its topic or its access.
+//! Decides whether the deletion of a KafkaTopic deletes its topic. [`super::revocation`] does so for users.
 //!
 //! A finalizer holds the deleted source, so that the decision is made on the last state of the source and the Cluster.
 //! With an owner reference, the garbage collector would miss a change that was made just before the deletion.
@@ -29,7 +29,7 @@ pub enum DeletionStep {
     DeleteCounterpart,
 }
 
-/// `sources` are all of this kind.
+/// `sources` are all of this kind. A KafkaUser only loses the finalizer that an earlier release has added.
 #[must_use]
 pub fn deletion_step(
     kind: Kind,
@@ -39,11 +39,11 @@ pub fn deletion_step(
     sources: &[DynamicObject],
 ) -> Option<DeletionStep> {
     let counterpart = existing.filter(|it| it.labels().contains_key(COUNTERPART_LABEL));
-    let propagates = propagates(kind, source, counterpart, claim);
+    let propagates = kind == Kind::Topic && propagates(source, counterpart, claim);
     let is_held = source.finalizers().iter().any(|name| name == OWN_FINALIZER);
-    if let Some(counterpart) = counterpart.filter(|_| is_held) {
+    if let Some(counterpart) = counterpart.filter(|_| is_held && kind == Kind::Topic) {
         if propagates && is_deleted(source) {
-            let is_handed_over = kind == Kind::Topic && has_successor(source, sources);
+            let is_handed_over = has_successor(source, sources);
             return delete(
                 kind,
                 counterpart,
@@ -60,23 +60,19 @@ pub fn deletion_step(
     (finalizers != source.finalizers()).then_some(DeletionStep::PatchSource(patch))
 }
 
-const fn is_deleted(object: &DynamicObject) -> bool {
+pub(super) const fn is_deleted(object: &DynamicObject) -> bool {
     object.metadata.deletion_timestamp.is_some()
 }
 
-/// People pause a KafkaTopic to protect its records, but nobody expects a deleted KafkaUser to keep its access.
-fn propagates(
-    kind: Kind,
-    source: &DynamicObject,
-    counterpart: Option<&DynamicObject>,
-    claim: &Claim<'_>,
-) -> bool {
+/// People pause a KafkaTopic to protect its records.
+fn propagates(source: &DynamicObject, counterpart: Option<&DynamicObject>, claim: &Claim<'_>) -> bool {
     let Claim::Served(cluster, strimzi) = claim else { return false };
     // A Topic that an earlier KafkaTopic of this name has left behind may stand for another topic.
     let is_same_topic =
         counterpart.is_none_or(|it| it.data["spec"]["topicName"].as_str() == topic_name(source));
     strimzi.deletion_policy == DeletionPolicy::Delete
-        && (kind == Kind::User || is_same_topic && exemption(kind, source).is_none())
+        && is_same_topic
+        && exemption(Kind::Topic, source).is_none()
         && counterpart.is_none_or(|counterpart| refers_to(counterpart, cluster))
 }
 
@@ -95,7 +91,11 @@ fn has_successor(source: &DynamicObject, sources: &[DynamicObject]) -> bool {
     sources.iter().any(|other| !is_deleted(other) && target(other) == own)
 }
 
-fn delete(kind: Kind, counterpart: &DynamicObject, policy: DeletionPolicy) -> Option<DeletionStep> {
+pub(super) fn delete(
+    kind: Kind,
+    counterpart: &DynamicObject,
+    policy: DeletionPolicy,
+) -> Option<DeletionStep> {
     // A User applies its policy to its Secret, and to the record that revokes a team's access.
     let is_due = !is_deleted(counterpart) && (kind == Kind::Topic || is_observed(counterpart));
     set_policy(kind, counterpart, policy).or(is_due.then_some(DeletionStep::DeleteCounterpart))

@@ -9,6 +9,7 @@
 mod counterpart;
 mod deletion;
 mod ownership;
+mod revocation;
 mod secrets;
 mod status;
 #[cfg(test)]
@@ -17,6 +18,7 @@ mod tests;
 pub use counterpart::{Decision, decide};
 pub use deletion::{DeletionStep, deletion_step};
 pub use ownership::{Claim, Managers, claim};
+pub use revocation::{USER_DEFINITION, UserDefinition};
 pub use secrets::{adopt_user_secret, awaited_secret, ca_secret};
 pub use status::{Report, State, source_status};
 

@@ -58,10 +58,21 @@ pub fn claim<'a>(
     let (Some(name), Some(namespace)) = (source.labels().get(CLUSTER_LABEL), source.namespace()) else {
         return Claim::Foreign;
     };
-    let mut is_managed = managers.find(&namespace, name).is_some();
+    claim_for(name, &namespace, counterpart, clusters, managers)
+}
+
+/// The claim on a source in `namespace` whose label names the Strimzi cluster `name`.
+pub(super) fn claim_for<'a>(
+    name: &str,
+    namespace: &str,
+    counterpart: Option<&DynamicObject>,
+    clusters: &[&'a Cluster],
+    managers: &Managers,
+) -> Claim<'a> {
+    let mut is_managed = managers.find(namespace, name).is_some();
     let mut candidates = Vec::new();
     for &cluster in clusters {
-        let Some(strimzi) = cluster.spec.strimzi.as_ref().filter(|it| it.cluster == *name) else { continue };
+        let Some(strimzi) = cluster.spec.strimzi.as_ref().filter(|it| it.cluster == name) else { continue };
         let home = cluster.namespace().unwrap_or_default();
         if home == namespace || cluster.spec.teams.iter().any(|team| team.namespace == namespace) {
             is_managed |= managers.find(&home, name).is_some();

@@ -91,6 +91,7 @@ fn an_omitted_number_of_partitions_changes_no_existing_topic() {
 fn a_counterpart_has_no_owner_and_replaces_no_other_resource() {
     let empty = source(json!({}));
     for (kind, policy) in [(Kind::User, "Delete"), (Kind::Topic, "Retain")] {
+        assert_eq!(applied(decision(kind, &empty, None, "Retain")).data["spec"]["deletionPolicy"], policy);
         let own = applied(decision(kind, &empty, None, "Delete"));
         assert!(own.owner_references().is_empty());
         assert_eq!(own.data["spec"]["deletionPolicy"], policy);
@@ -105,8 +106,9 @@ fn a_counterpart_has_no_owner_and_replaces_no_other_resource() {
     }
 }
 
-/// Serves a source with `Delete`, and then changes and deletes it before the operator looks again.
-fn fate(kind: Kind, change: fn(&mut Vec<DynamicObject>, &mut Cluster)) -> String {
+/// Serves a KafkaTopic with `Delete`, and then changes and deletes it before the operator looks again.
+fn fate(change: fn(&mut Vec<DynamicObject>, &mut Cluster)) -> String {
+    let kind = Kind::Topic;
     let mut sources = vec![source(json!({}))];
     let mut cluster = cluster("shop", "demo", "Delete");
     let mut counterpart = applied(decision(kind, &sources[0], None, "Delete"));
@@ -139,20 +141,66 @@ fn the_last_state_of_the_source_and_the_cluster_decides_a_deletion() {
     fn annotate(source: &mut DynamicObject, key: &str, value: bool) {
         source.annotations_mut().insert(format!("strimzi.io/{key}"), value.to_string());
     }
-    let fates = |change| Kind::ALL.map(|kind| fate(kind, change));
     let [kept, deleted] = ["kept with Retain", "deleted with Delete"];
-    assert_eq!(fates(|_, _| {}), [deleted, deleted]);
-    assert_eq!(fate(Kind::Topic, |all, _| all[0].data["spec"]["topicName"] = "b".into()), kept);
-    assert_eq!(fates(|all, _| annotate(&mut all[0], "managed", false)), [kept, deleted]);
-    assert_eq!(fates(|all, _| annotate(&mut all[0], "pause-reconciliation", true)), [kept, deleted]);
-    assert_eq!(fates(|all, _| all[0].labels_mut().clear()), [kept, kept]);
-    assert_eq!(fates(|_, it| *it = cluster("shop", "demo", "Retain")), [kept, kept]);
-    assert_eq!(fates(|_, it| *it = cluster("shop", "other", "Delete")), [kept, kept]);
-    assert_eq!(
-        fate(Kind::Topic, |all, _| all.push(source(json!({"topicName": "a"})))),
-        "deleted with Retain"
+    assert_eq!(fate(|_, _| {}), deleted);
+    assert_eq!(fate(|all, _| all[0].data["spec"]["topicName"] = "b".into()), kept);
+    assert_eq!(fate(|all, _| annotate(&mut all[0], "managed", false)), kept);
+    assert_eq!(fate(|all, _| annotate(&mut all[0], "pause-reconciliation", true)), kept);
+    assert_eq!(fate(|all, _| all[0].labels_mut().clear()), kept);
+    assert_eq!(fate(|_, it| *it = cluster("shop", "demo", "Retain")), kept);
+    assert_eq!(fate(|_, it| *it = cluster("shop", "other", "Delete")), kept);
+    assert_eq!(fate(|all, _| all.push(source(json!({"topicName": "a"})))), "deleted with Retain");
+    assert_eq!(fate(|all, _| all.push(source(json!({"topicName": "b"})))), deleted);
+}
+
+#[test]
+fn a_deleted_user_loses_its_access_unless_its_definition_is_removed() {
+    let definition = |metadata| UserDefinition::new(&read(metadata));
+    let deleted_at = json!("2027-01-01T00:00:00Z");
+    assert_eq!(definition(json!({"uid": "d", "deletionTimestamp": deleted_at})), None);
+    let [present, reinstalled] = ["d", "e"].map(|uid| definition(json!({"uid": uid})).unwrap());
+    let (mut cluster, mut source) = (cluster("shop", "demo", "Retain"), source(json!({})));
+    let mut user = applied(decision(Kind::User, &source, None, "Retain"));
+    user.metadata.namespace = source.namespace();
+    let step = |definition: &UserDefinition,
+                user: &DynamicObject,
+                source: Option<&DynamicObject>,
+                cluster: &Cluster| {
+        definition.revocation(user, source, &[cluster], &Managers::default()).map(|(step, _)| step)
+    };
+    assert_eq!(step(&present, &user, None, &cluster), None, "this operator has never seen the source");
+    user.metadata.annotations = read(present.record_in(&user).unwrap()["metadata"]["annotations"].take());
+    assert_eq!(present.record_in(&user), None);
+    assert_eq!(step(&present, &user, Some(&source), &cluster), None);
+    assert_eq!(step(&present, &user, None, &cluster), Some(DeletionStep::DeleteCounterpart));
+    source.metadata.deletion_timestamp = read(deleted_at);
+    assert_eq!(step(&present, &user, Some(&source), &cluster), Some(DeletionStep::DeleteCounterpart));
+    assert_eq!(step(&reinstalled, &user, None, &cluster), None);
+    assert_eq!(step(&present, &user, None, &self::cluster("shop", "other", "Retain")), None);
+
+    let mut managers = Managers::default();
+    managers.add_pod(&source.metadata);
+    assert!(present.revocation(&user, None, &[&cluster], &managers).is_none());
+
+    // The User of a KafkaUser that was paused before the upgrade still has the former policy.
+    user.data["spec"]["deletionPolicy"] = "Retain".into();
+    let Some(DeletionStep::PatchCounterpart(patch)) = step(&present, &user, None, &cluster) else { panic!() };
+    assert_eq!(patch["spec"]["deletionPolicy"], "Delete");
+    cluster.spec.strimzi.as_mut().unwrap().user_deletion_policy = read(json!("Retain"));
+    assert_eq!(step(&present, &user, None, &cluster), None);
+}
+
+#[test]
+fn no_finalizer_holds_a_user() {
+    let (cluster, mut source) = (cluster("shop", "demo", "Delete"), source(json!({})));
+    let user = applied(decision(Kind::User, &source, None, "Delete"));
+    let claim = claim(&source, None, &[&cluster], &Managers::default());
+    assert_eq!(deletion_step(Kind::User, &source, Some(&user), &claim, &[]), None);
+    source.finalizers_mut().push("ottla.dev/strimzi".to_owned());
+    let step = deletion_step(Kind::User, &source, Some(&user), &claim, &[]);
+    assert!(
+        matches!(step, Some(DeletionStep::PatchSource(patch)) if patch["metadata"]["finalizers"] == json!([]))
     );
-    assert_eq!(fate(Kind::Topic, |all, _| all.push(source(json!({"topicName": "b"})))), deleted);
 }
 
 #[test]
