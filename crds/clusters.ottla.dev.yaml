@@ -269,7 +269,7 @@ spec:
                       maxProperties: 100
                       type: object
                     authentication:
-                      description: How the clients prove their identity. By default, they do not.
+                      description: How the clients prove their identity. By default, they do not. A listener that is not `Internal` must name a type, which may be `none`.
                       properties:
                         caSecretName:
                           description: 'For `tls`: a Secret whose `ca.crt` is trusted instead of the operator''s clients CA.'
@@ -323,14 +323,15 @@ spec:
                           - jwksUrl
                           type: object
                         type:
-                          default: none
-                          description: '`tls` requires a client certificate. `scram` enables SCRAM-SHA-512 and SCRAM-SHA-256, `plain` checks SASL/PLAIN against the same credentials, and `oauth` enables OAUTHBEARER.'
+                          description: '`tls` requires a client certificate. `scram` enables SCRAM-SHA-512 and SCRAM-SHA-256, `plain` checks SASL/PLAIN against the same credentials, and `oauth` enables OAUTHBEARER. `none` demands no login.'
                           enum:
                           - none
                           - tls
                           - scram
                           - plain
                           - oauth
+                          - null
+                          nullable: true
                           type: string
                       type: object
                     bootstrap:
@@ -434,7 +435,7 @@ spec:
                       pattern: ^[a-z][a-z0-9]*$
                       type: string
                     networkPolicyPeers:
-                      description: The sources from which the NetworkPolicy allows connections. The default is any source.
+                      description: The sources from which the NetworkPolicy allows connections. An empty list allows any source. The default is the Cluster's namespace for a listener without a login and without `loadBalancerSourceRanges`, and otherwise any source. While the condition ClosedByDefault is false, the default is any source for all listeners.
                       items:
                         description: NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain combinations of fields are allowed
                         properties:
@@ -497,6 +498,7 @@ spec:
                             type: object
                         type: object
                       maxItems: 100
+                      nullable: true
                       type: array
                     parentRefs:
                       description: The Gateways to which the TLSRoutes attach.
@@ -556,7 +558,7 @@ spec:
                   type: object
                   x-kubernetes-validations:
                   - message: 'removing authentication would open the listener to everyone: set its type to none instead'
-                    rule: has(self.authentication) || !has(oldSelf.authentication) || oldSelf.authentication.type == 'none'
+                    rule: has(self.authentication) && has(self.authentication.type) || !has(oldSelf.authentication) || !has(oldSelf.authentication.type) || oldSelf.authentication.type == 'none'
                   - message: 'removing networkPolicyPeers would allow any source: set an empty list instead'
                     rule: has(self.networkPolicyPeers) || !has(oldSelf.networkPolicyPeers) || size(oldSelf.networkPolicyPeers) == 0
                   - message: 'removing loadBalancerSourceRanges would allow any source: set an empty list instead'
@@ -577,6 +579,72 @@ spec:
                     default: true
                     description: Whether to create a NetworkPolicy that allows ingress only to the listeners and the metrics port.
                     type: boolean
+                  metricsPeers:
+                    description: The sources that may reach port 9644, such as Prometheus. That port has no login, and its metrics name topics and groups. An empty list allows any source. The default is the Cluster's namespace, or any source while the condition ClosedByDefault is false.
+                    items:
+                      description: NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain combinations of fields are allowed
+                      properties:
+                        ipBlock:
+                          properties:
+                            cidr:
+                              type: string
+                            except:
+                              items:
+                                type: string
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                        podSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 100
+                    nullable: true
+                    type: array
                 type: object
               paused:
                 default: false
@@ -4467,7 +4535,7 @@ spec:
                     type: string
                   deletionPolicy:
                     default: Retain
-                    description: With `Delete`, deleting a KafkaTopic or a KafkaUser deletes its topic or its access. So does removing Strimzi's CustomResourceDefinitions.
+                    description: With `Delete`, deleting a KafkaTopic deletes its topic. So does removing Strimzi's CustomResourceDefinitions.
                     enum:
                     - Retain
                     - Delete
@@ -4476,6 +4544,13 @@ spec:
                     description: Prefix of the names of new users' Secrets.
                     maxLength: 100
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
+                    type: string
+                  userDeletionPolicy:
+                    description: With `Retain`, a deleted KafkaUser keeps its access. By default, it keeps its access only if it is deleted together with its CustomResourceDefinition.
+                    enum:
+                    - Delete
+                    - Retain
+                    nullable: true
                     type: string
                 required:
                 - cluster
@@ -4953,7 +5028,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Reconciling, Stalled, Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a scale-down, RollbackPossible only after a change of the image, and LimitNear until all brokers have room again. VolumeLimitReached needs `autoGrow`, and StrimziServed needs `spec.strimzi`. BucketProblem and Restored need `spec.tieredStorage`.
+                description: Ready, Healthy, Progressing, ConfigurationApplied, ZoneTolerant and ClosedByDefault. Reconciling, Stalled, Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a scale-down, RollbackPossible only after a change of the image, and LimitNear until all brokers have room again. VolumeLimitReached needs `autoGrow`, and StrimziServed needs `spec.strimzi`. BucketProblem and Restored need `spec.tieredStorage`.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -5078,6 +5153,11 @@ spec:
                 items:
                   description: How clients connect to a listener.
                   properties:
+                    admits:
+                      description: The sources that the NetworkPolicy admits. This holds only if the network plugin enforces NetworkPolicies.
+                      items:
+                        type: string
+                      type: array
                     authentication:
                       description: How the clients prove their identity.
                       enum:
@@ -5107,6 +5187,11 @@ spec:
                   - name
                   - securityProtocol
                   type: object
+                type: array
+              metricsAdmit:
+                description: The sources that the NetworkPolicy admits to the metrics on port 9644.
+                items:
+                  type: string
                 type: array
               nominalBrokers:
                 description: Number of brokers from which the default replication settings are derived. A move does not raise it.

@@ -25,6 +25,12 @@ spec:
     auto.create.topics.enable: "false"
     log.retention.hours: "168"
     min.insync.replicas: "2"
+  networkPolicy:
+    # The namespace of Prometheus.
+    metricsPeers:
+      - namespaceSelector:
+          matchLabels:
+            kubernetes.io/metadata.name: monitoring
   rollout:
     singleReplica: MoveAway
     maxMoves: 10

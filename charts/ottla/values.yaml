@@ -27,7 +27,7 @@ operator:
   # rack before Kubernetes 1.35.
   readNodes: false
   # Let the operator serve Strimzi's KafkaTopics and KafkaUsers for Clusters with spec.strimzi. This creates a ClusterRole
-  # that lists Kafka resources.
+  # that lists Kafka resources and reads the definition of KafkaUsers.
   strimzi: false
   # Format of the operator's log.
   logFormat: json
@@ -154,7 +154,8 @@ mirrors: {}
 monitoring:
   # The monitors and rules require the Prometheus Operator (monitoring.coreos.com).
   podMonitor:
-    # Scrape the brokers in all watched namespaces.
+    # Scrape the brokers in all watched namespaces. A Prometheus in another namespace than a Cluster's must be in its
+    # spec.networkPolicy.metricsPeers.
     enabled: false
     # Labels by which Prometheus selects the PodMonitor.
     labels: {}

@@ -46,7 +46,7 @@ fn format_descriptions(schema: &mut JSONSchemaProps, levels: usize) {
     let below = levels.saturating_sub(1);
     for (name, field) in schema.properties.iter_mut().flatten() {
         let embeds_kubernetes_types =
-            matches!(name.as_str(), "podTemplate" | "resources" | "networkPolicyPeers");
+            matches!(name.as_str(), "podTemplate" | "resources" | "networkPolicyPeers" | "metricsPeers");
         format_descriptions(field, if embeds_kubernetes_types { below.min(2) } else { below });
     }
     if let Some(JSONSchemaPropsOrArray::Schema(item)) = &mut schema.items {

@@ -27,6 +27,14 @@ def test_one_install_gives_three_brokers_in_three_zones_and_a_topic(cluster, rel
     assert sorted(status["voters"]) == [0, 1, 2]
 
 
+def test_a_new_cluster_admits_only_its_namespace_without_a_login(cluster):
+    rules = cluster.namespace.get("networkpolicy", cluster.name)["spec"]["ingress"]
+    own, members, metrics = rules
+    assert (own["from"], metrics["from"]) == ([{"podSelector": {}}], [{"podSelector": {}}])
+    assert members["from"][1]["namespaceSelector"]["matchLabels"] == {"kubernetes.io/metadata.name": cluster.namespace.name}
+    assert cluster.status()["listeners"][0]["admits"][0] == f"namespace {cluster.namespace.name}"
+
+
 def test_brokers_know_their_zone(cluster):
     info = json.loads(cluster.ottla("cluster", "info", "-o", "json"))
     racks = {str(broker.get("rack")) for broker in info["brokers"]}

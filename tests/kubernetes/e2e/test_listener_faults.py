@@ -31,7 +31,7 @@ def test_a_cluster_is_ready_only_with_its_own_addresses_certificate_and_ingresse
     cluster.create(**cluster.spec, replicas=2, listeners=[{**edge, "advertisedHost": "kafka.example.com"}])
     wait_unready(cluster, "InvalidSpec", "kafka.example.com:9094", "{id}")
     present("www.example.com")
-    routed = {**edge, "type": "Ingress", "advertisedHost": "kafka-{id}.example.com"}
+    routed = {**edge, "type": "Ingress", "advertisedHost": "kafka-{id}.example.com", "authentication": {"type": "none"}}
     cluster.change(replicas=1, listeners=[routed, {"name": "tls", "port": 9093}])
     wait_unready(cluster, "InvalidCertificate", "kafka.example.com", "www.example.com")
     assert not cluster.pods()

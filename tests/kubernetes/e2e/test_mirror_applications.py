@@ -23,7 +23,8 @@ MIRROR = "old"
 DEADLINE_SECONDS = 180
 LISTENERS = [
     {"name": "plaintext", "port": 9092, "tls": False},
-    {"name": "outside", "port": 9094, "tls": False, "type": "NodePort"},
+    {"name": "outside", "port": 9094, "tls": False, "type": "NodePort", "authentication": {"type": "none"},
+     "networkPolicyPeers": []},
 ]
 
 

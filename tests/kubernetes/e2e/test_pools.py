@@ -16,7 +16,8 @@ NEW = {"name": "new", "firstId": 100, "replicas": 3}
 CONTROLLERS = {"name": "controllers", "firstId": 200, "replicas": 3, "roles": ["controller"]}
 LISTENERS = [
     {"name": "plaintext", "port": 9092, "tls": False},
-    {"name": "nodes", "port": 9094, "tls": False, "type": "NodePort"},
+    {"name": "nodes", "port": 9094, "tls": False, "type": "NodePort", "authentication": {"type": "none"},
+     "networkPolicyPeers": []},
 ]
 
 

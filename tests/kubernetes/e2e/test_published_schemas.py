@@ -38,7 +38,7 @@ def test_cert_manager_accepts_the_certificate(other_cluster):
 def test_the_gateway_api_accepts_the_routes(other_cluster):
     listener = {
         "name": "edge", "port": 9094, "type": "TLSRoute", "advertisedHost": "kafka-{id}.example.com",
-        "bootstrap": {"host": "kafka.example.com"},
+        "bootstrap": {"host": "kafka.example.com"}, "authentication": {"type": "scram"},
         "parentRefs": [{"name": "edge", "namespace": "gateways", "sectionName": "kafka"}],
     }
     with published.definitions("tlsroutes.gateway.networking.k8s.io"):
@@ -49,7 +49,8 @@ def test_the_gateway_api_accepts_the_routes(other_cluster):
 def test_openshift_accepts_the_routes_and_assigns_their_hosts(other_cluster):
     """The test does the work of OpenShift's API server and router."""
     cluster, kind = other_cluster, "routes.route.openshift.io"
-    listener = {"name": "edge", "port": 9094, "type": "Route", "bootstrap": {"host": "kafka.example.com"}}
+    listener = {"name": "edge", "port": 9094, "type": "Route", "bootstrap": {"host": "kafka.example.com"},
+                "authentication": {"type": "none"}}
 
     def report(route, host, **verdict):
         status = {"ingress": [{"host": host, "conditions": [{"type": "Admitted", **verdict}]}]}

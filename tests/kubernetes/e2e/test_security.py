@@ -253,7 +253,7 @@ def test_brokers_wait_for_load_balancers_and_cert_manager(other_cluster, tmp_pat
     if kubectl("get", "crd", "certificates.cert-manager.io", "tlsroutes.gateway.networking.k8s.io", "--ignore-not-found"):
         pytest.skip("needs a Kubernetes without cert-manager and the Gateway API")
     routed = lambda kind: {"name": kind.lower(), "type": kind, "advertisedHost": f"{kind.lower()}-{{id}}.example.com",
-                           "bootstrap": {"host": f"{kind.lower()}.example.com"}}
+                           "bootstrap": {"host": f"{kind.lower()}.example.com"}, "authentication": {"type": "none"}}
     listeners = [{**OUTSIDE, "type": "LoadBalancer"}, {**routed("Ingress"), "port": 9095},
                  {**routed("TLSRoute"), "port": 9096, "parentRefs": [{"name": "edge"}]}]
     cluster.create(**cluster.spec, replicas=1, listeners=listeners, tls={"issuerRef": {"name": "corporate"}})

@@ -67,6 +67,7 @@ def test_an_upgrade_can_be_rolled_back_until_that_is_refused(released, image, ma
         upgrade()
         settle(image, old_image)
         assert cluster.uids() == before, "a new operator restarts no broker"
+        assert cluster.status()["listeners"][0]["admits"] == ["any source"], "and shuts out no client"
         upgrade(image=image)
         settle(image, image)
 

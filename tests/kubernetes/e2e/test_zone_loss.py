@@ -31,7 +31,8 @@ TOPICS = {"ledger": 12, "payments": 6, **{f"small-{number}": 1 for number in ran
 PATIENCE = 180
 LISTENERS = [
     {"name": "plaintext", "port": 9092, "tls": False},
-    {"name": "outside", "port": 9094, "tls": False, "type": "NodePort"},
+    {"name": "outside", "port": 9094, "tls": False, "type": "NodePort", "authentication": {"type": "none"},
+     "networkPolicyPeers": []},
 ]
 PROBE = b"probe"
 

@@ -73,7 +73,9 @@ pub(super) async fn apply_supporting(
         apply_if_managed(context, cluster, bootstrap, outcome).await? == Applied::Unavailable;
     apply_budgets(context, cluster, &budgets, outcome).await?;
     if cluster.spec.network_policy.enabled {
-        apply_if_managed(context, cluster, objects::network_policy(cluster), outcome).await?;
+        // In a pod, the client's default namespace is that of the pod.
+        let policy = objects::network_policy(cluster, context.client.default_namespace());
+        apply_if_managed(context, cluster, policy, outcome).await?;
     } else {
         record(
             outcome,

@@ -63,7 +63,7 @@ async fn a_plaintext_cluster_gets_the_console_and_returns_to_its_previous_pods()
     assert!(get(BUNDLE)["data"]["console.ca.crt"].to_string().contains("BEGIN CERTIFICATE"));
     assert_eq!(get(SERVICE)["spec"]["ports"][0]["targetPort"], "https-console");
     assert_eq!(
-        get(POLICY)["spec"]["ingress"][1],
+        get(POLICY)["spec"]["ingress"][3],
         json!({"from": peers, "ports": [{"port": 9480, "protocol": "TCP"}]})
     );
     apply(&fixture, json!({})).await;

@@ -14,7 +14,10 @@ const HOST: &str = r"^([a-z0-9.:-]|\{id\})+$";
 /// A port on which the brokers accept clients.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[x_kube(
-    validation = Rule::new("has(self.authentication) || !has(oldSelf.authentication) || oldSelf.authentication.type == 'none'")
+    validation = Rule::new(
+        "has(self.authentication) && has(self.authentication.type) || !has(oldSelf.authentication) || \
+         !has(oldSelf.authentication.type) || oldSelf.authentication.type == 'none'"
+    )
         .message("removing authentication would open the listener to everyone: set its type to none instead"),
     validation = Rule::new("has(self.networkPolicyPeers) || !has(oldSelf.networkPolicyPeers) || size(oldSelf.networkPolicyPeers) == 0")
         .message("removing networkPolicyPeers would allow any source: set an empty list instead"),
@@ -39,7 +42,8 @@ pub struct Listener {
     /// Whether connections are encrypted.
     #[serde(default = "super::yes")]
     pub tls: bool,
-    /// How the clients prove their identity. By default, they do not.
+    /// How the clients prove their identity. By default, they do not. A listener that is not `Internal` must name
+    /// a type, which may be `none`.
     #[serde(default)]
     #[schemars(transform = crate::schema::without_default)]
     pub authentication: Authentication,
@@ -88,10 +92,12 @@ pub struct Listener {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub parent_refs: Vec<GatewayRef>,
-    /// The sources from which the NetworkPolicy allows connections. The default is any source.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// The sources from which the NetworkPolicy allows connections. An empty list allows any source. The default is
+    /// the Cluster's namespace for a listener without a login and without `loadBalancerSourceRanges`, and otherwise
+    /// any source. While the condition ClosedByDefault is false, the default is any source for all listeners.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100))]
-    pub network_policy_peers: Vec<NetworkPolicyPeer>,
+    pub network_policy_peers: Option<Vec<NetworkPolicyPeer>>,
     /// Checks that do not apply to this listener: `CertificateNames` if its clients do not verify host names,
     /// and `RouteStatus` if its proxy writes no status.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -110,7 +116,14 @@ impl Listener {
     /// The listener of a Cluster that does not set `spec.listeners`.
     #[must_use]
     pub fn plaintext() -> Self {
-        Self { name: names::PLAINTEXT_LISTENER.to_owned(), port: names::KAFKA_PORT, ..Self::default() }
+        let authentication =
+            Authentication { chosen: Some(AuthenticationType::None), ..Authentication::default() };
+        Self {
+            name: names::PLAINTEXT_LISTENER.to_owned(),
+            port: names::KAFKA_PORT,
+            authentication,
+            ..Self::default()
+        }
     }
 
     /// True if the clients of this listener connect to the inter-broker listener, in plaintext.
@@ -121,7 +134,7 @@ impl Listener {
 
     #[must_use]
     pub fn security_protocol(&self) -> SecurityProtocol {
-        match (self.tls, self.authentication.kind.sasl_mechanisms().is_empty()) {
+        match (self.tls, self.authentication.kind().sasl_mechanisms().is_empty()) {
             (false, true) => SecurityProtocol::Plaintext,
             (true, true) => SecurityProtocol::Ssl,
             (false, false) => SecurityProtocol::SaslPlaintext,
@@ -241,9 +254,9 @@ pub struct GatewayRef {
 #[serde(rename_all = "camelCase")]
 pub struct Authentication {
     /// `tls` requires a client certificate. `scram` enables SCRAM-SHA-512 and SCRAM-SHA-256, `plain` checks
-    /// SASL/PLAIN against the same credentials, and `oauth` enables OAUTHBEARER.
-    #[serde(default, rename = "type")]
-    pub kind: AuthenticationType,
+    /// SASL/PLAIN against the same credentials, and `oauth` enables OAUTHBEARER. `none` demands no login.
+    #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
+    pub chosen: Option<AuthenticationType>,
     /// For `tls`: a Secret whose `ca.crt` is trusted instead of the operator's clients CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253), regex(pattern = super::DNS_SUBDOMAIN))]
@@ -256,6 +269,14 @@ pub struct Authentication {
     /// For `oauth`: how tokens are validated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oauth: Option<OAuth>,
+}
+
+impl Authentication {
+    /// The type that applies.
+    #[must_use]
+    pub fn kind(&self) -> AuthenticationType {
+        self.chosen.unwrap_or_default()
+    }
 }
 
 /// The ways in which clients can authenticate.

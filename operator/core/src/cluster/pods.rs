@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::{
     Affinity, Container, EnvVar, LocalObjectReference, PodSecurityContext, SecurityContext, Toleration,
     TopologySpreadConstraint, Volume, VolumeMount,
 };
+use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -111,17 +112,23 @@ impl Default for PodTemplate {
 }
 
 /// Controls the NetworkPolicy of the broker pods.
-#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkPolicySpec {
     /// Whether to create a NetworkPolicy that allows ingress only to the listeners and the metrics port.
     #[serde(default = "enabled")]
     pub enabled: bool,
+    /// The sources that may reach port 9644, such as Prometheus. That port has no login, and its metrics name topics
+    /// and groups. An empty list allows any source. The default is the Cluster's namespace, or any source while the
+    /// condition ClosedByDefault is false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 100))]
+    pub metrics_peers: Option<Vec<NetworkPolicyPeer>>,
 }
 
 impl Default for NetworkPolicySpec {
     fn default() -> Self {
-        Self { enabled: true }
+        Self { enabled: true, metrics_peers: None }
     }
 }
 

@@ -44,6 +44,9 @@ pub struct ClusterStatus {
     /// Addresses of each listener.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listeners: Vec<ListenerStatus>,
+    /// The sources that the NetworkPolicy admits to the metrics on port 9644.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub metrics_admit: Vec<String>,
     /// State of the certificates and of mutual TLS between the brokers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsStatus>,
@@ -93,8 +96,8 @@ pub struct ClusterStatus {
     /// Dynamic settings that the operator manages. Each is reset when it is removed from `spec.config`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dynamic_config_keys: Vec<String>,
-    /// Ready, Healthy, Progressing, ConfigurationApplied and ZoneTolerant. Reconciling, Stalled, Quiesced,
-    /// VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a
+    /// Ready, Healthy, Progressing, ConfigurationApplied, ZoneTolerant and ClosedByDefault. Reconciling, Stalled,
+    /// Quiesced, VolumesAtRisk and FeaturesHeldBack are present only while they are true, ToleranceAtRisk only during a
     /// scale-down, RollbackPossible only after a change of the image, and LimitNear until all brokers have room again.
     /// VolumeLimitReached needs `autoGrow`, and StrimziServed needs `spec.strimzi`. BucketProblem and Restored need
     /// `spec.tieredStorage`.
@@ -116,6 +119,9 @@ pub struct ListenerStatus {
     pub security_protocol: String,
     /// How the clients prove their identity.
     pub authentication: AuthenticationType,
+    /// The sources that the NetworkPolicy admits. This holds only if the network plugin enforces NetworkPolicies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub admits: Vec<String>,
     /// Advertised addresses of the brokers, ordered by id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub brokers: Vec<String>,

@@ -1,6 +1,6 @@
 //! The addresses of a client listener, from the spec and from the Services that Kubernetes has set up.
 
-use super::{internal_names, pod_host};
+use super::{internal_names, pod_host, sources};
 use crate::cluster::{Listener, ListenerStatus, ListenerType};
 use crate::names;
 use crate::observed::{Observed, ServiceView};
@@ -106,7 +106,8 @@ impl ListenerAddresses {
             name: self.listener.name.clone(),
             bootstrap: (!bootstrap.is_empty()).then(|| bootstrap.join(",")),
             security_protocol: self.listener.security_protocol().name().to_owned(),
-            authentication: self.listener.authentication.kind,
+            authentication: self.listener.authentication.kind(),
+            admits: sources::admitted(observed.cluster, &self.listener),
             brokers: brokers.collect(),
         }
     }

@@ -8,6 +8,7 @@ pub(crate) mod console;
 mod inter_broker;
 mod routes;
 mod settings;
+pub(crate) mod sources;
 #[cfg(test)]
 mod tests;
 

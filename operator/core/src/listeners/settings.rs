@@ -195,7 +195,7 @@ fn client_settings(cluster: &Cluster, listener: &Listener) -> Settings {
     let keystore = SecretMount::keystore(cluster, listener);
     let mut settings: Settings =
         keystore.iter().map(|mount| ("ssl.keystore.location", mount.path())).collect();
-    if authentication.kind == AuthenticationType::Tls {
+    if authentication.kind() == AuthenticationType::Tls {
         let truststore = match SecretMount::ca(authentication.ca_secret_name.as_ref()) {
             Some(mount) => mount.file(CA_CERTIFICATE),
             None => SecretMount::of_brokers(cluster).file(CLIENTS_CA_CERTIFICATE),
@@ -206,7 +206,7 @@ fn client_settings(cluster: &Cluster, listener: &Listener) -> Settings {
     if let Some(mount) = SecretMount::revocation_lists(listener) {
         settings.push((ottla_security::tls::REVOCATION_LISTS, mount.file(REVOCATION_LISTS)));
     }
-    let mechanisms = authentication.kind.sasl_mechanisms();
+    let mechanisms = authentication.kind().sasl_mechanisms();
     if !mechanisms.is_empty() {
         settings.push(("sasl.enabled.mechanisms", mechanisms.join(",")));
     }

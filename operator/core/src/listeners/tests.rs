@@ -6,7 +6,11 @@ use crate::observed::{BrokerView, BrokersView, PodView, ServiceView};
 use crate::plan::{self, Plan, Step, WaitReason};
 use serde_json::{Value, json};
 
-fn cluster(listeners: Value) -> Cluster {
+/// The listeners choose to have no login, unless they name one.
+fn cluster(mut listeners: Value) -> Cluster {
+    for listener in listeners.as_array_mut().unwrap().iter_mut().filter(|it| it["authentication"].is_null()) {
+        listener["authentication"] = json!({"type": "none"});
+    }
     let spec =
         json!({"replicas": 2, "listeners": listeners, "authorization": {"superUsers": ["User:admin"]}});
     let mut cluster = Cluster::new("prod", serde_json::from_value(spec).unwrap());
@@ -99,7 +103,7 @@ fn listing_the_default_listener_changes_nothing() {
         let plan = plan::next(&observed(&cluster));
         assert!(plan.steps.is_empty() && !plan.holds_pods);
         let set = objects::stateful_set(&cluster, &plan.shapes[&PoolId::DEFAULT]);
-        (plan.config, set, objects::services(&cluster), objects::network_policy(&cluster))
+        (plan.config, set, objects::services(&cluster), objects::network_policy(&cluster, "ops"))
     });
     assert_eq!(default, listed);
     assert_eq!(default.0.files.keys().collect::<Vec<_>>(), ["server.properties"]);
@@ -191,16 +195,114 @@ fn services_are_deleted_with_their_broker_or_when_the_type_changes() {
     assert_eq!(deleted(ListenerType::Ingress), (3, 0));
 }
 
+/// The Cluster with the status that one reconciliation gives it.
+fn reconciled(mut cluster: Cluster) -> Cluster {
+    let observed = observed(&cluster);
+    let status = crate::status::compute(&observed, &plan::next(&observed), &Default::default(), observed.now);
+    cluster.status = Some(status);
+    cluster
+}
+
+fn with_status(spec: &Value, status: &Value) -> Cluster {
+    let metadata = json!({"name": "prod", "namespace": "shop"});
+    serde_json::from_value(json!({"metadata": metadata, "spec": spec, "status": status})).unwrap()
+}
+
+/// The peers of each rule for `port`. Null stands for any source.
+fn peers(cluster: &Cluster, port: i32) -> Value {
+    let rules = objects::network_policy(cluster, "ops").spec.unwrap().ingress.unwrap();
+    let ports = json!([{"port": port, "protocol": "TCP"}]);
+    rules.iter().filter(|rule| json!(rule.ports) == ports).map(|rule| json!(rule.from)).collect()
+}
+
+fn members() -> Value {
+    let operator = json!({"app.kubernetes.io/part-of": "ottla", "app.kubernetes.io/component": "operator"});
+    json!([
+        {"podSelector": {"matchLabels": names::selector("prod")}},
+        {"podSelector": {"matchLabels": operator}, "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "ops"}}},
+    ])
+}
+
 #[test]
 fn the_network_policy_keeps_clients_off_the_inter_broker_port() {
-    let peers = json!([{"podSelector": {"matchLabels": {"app": "shop"}}}]);
-    let cluster = cluster(
-        json!([{"name": "a", "port": 9093}, {"name": "b", "port": 9094, "networkPolicyPeers": peers}]),
-    );
-    let rules = objects::network_policy(&cluster).spec.unwrap().ingress.unwrap();
-    let ports =
-        |index: usize| rules[index].ports.iter().flatten().map(|port| json!(port.port)).collect::<Vec<_>>();
-    assert_eq!((ports(0), &rules[0].from), (vec![json!(9093), json!(9644)], &None));
-    assert_eq!((ports(1), rules[1].from.as_ref().unwrap().len()), (vec![json!(9092)], 2));
-    assert_eq!((ports(2), json!(rules[2].from)), (vec![json!(9094)], peers));
+    let cluster = cluster(json!([{"name": "a", "port": 9093, "authentication": {"type": "scram"}}]));
+    assert_eq!([9093, 9092].map(|port| peers(&cluster, port)), [json!([null]), json!([members()])]);
+}
+
+#[test]
+fn a_new_cluster_admits_only_its_namespace_without_a_login_and_an_earlier_one_stays_open() {
+    let own = json!([{"podSelector": {}}]);
+    let unread = json!({"observedGeneration": 1, "conditions": [
+        {"type": "Stalled", "status": "True", "reason": "RequestRefused", "message": "", "lastTransitionTime": "2027-01-01T00:00:00Z"},
+    ]});
+    for (status, from, admits) in [
+        (json!({"observedGeneration": -1}), &own, json!(["namespace shop", "the brokers and the operator"])),
+        (unread, &own, json!(["namespace shop", "the brokers and the operator"])),
+        (json!({"defaultImage": "ottla:0.5.0"}), &Value::Null, json!(["any source"])),
+        (json!({"clusterId": "c"}), &Value::Null, json!(["any source"])),
+    ] {
+        let mut cluster = with_status(&json!({}), &status);
+        for _ in 0..3 {
+            assert_eq!(peers(&cluster, 9092), json!([from, members()]), "{status}");
+            assert_eq!(peers(&cluster, 9644), json!([from]), "{status}");
+            cluster = reconciled(cluster);
+            let status = json!(cluster.status);
+            assert_eq!(
+                (&status["listeners"][0]["admits"], &status["metricsAdmit"][0]),
+                (&admits, &admits[0])
+            );
+        }
+    }
+}
+
+#[test]
+fn the_policy_and_the_status_follow_the_sources_that_the_spec_names() {
+    let named = json!([
+        {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "bank"}}},
+        {"podSelector": {"matchLabels": {"app": "a"}}},
+        {"namespaceSelector": {}, "podSelector": {"matchExpressions": [{"key": "app", "operator": "In", "values": ["b"]}]}},
+        {"ipBlock": {"cidr": "10.0.0.0/8", "except": ["10.1.0.0/16"]}},
+    ]);
+    let phrases = json!([
+        "namespace bank",
+        "pods with app=a in namespace shop",
+        "pods with app In (b) in all namespaces",
+        "10.0.0.0/8 except 10.1.0.0/16",
+    ]);
+    let everyone = json!([{"ipBlock": {"cidr": "0.0.0.0/0"}}, {"ipBlock": {"cidr": "::/0"}}]);
+    let ranges =
+        json!(["192.0.2.0/24 through the load balancer", "any source that reaches a pod or a node port"]);
+    for (mut listener, from, admits) in [
+        (json!({}), json!([{"podSelector": {}}]), json!(["namespace shop"])),
+        (json!({"type": "NodePort"}), json!([{"podSelector": {}}]), json!(["namespace shop"])),
+        (json!({"authentication": {"type": "tls"}}), Value::Null, json!(["any source"])),
+        (json!({"networkPolicyPeers": []}), Value::Null, json!(["any source"])),
+        (json!({"networkPolicyPeers": everyone}), Value::Null, json!(["any source"])),
+        (json!({"networkPolicyPeers": named}), named.clone(), phrases.clone()),
+        (json!({"type": "LoadBalancer", "loadBalancerSourceRanges": ["192.0.2.0/24"]}), Value::Null, ranges),
+    ] {
+        (listener["name"], listener["port"]) = ("a".into(), 9093.into());
+        let cluster = reconciled(cluster(json!([listener])));
+        assert_eq!(peers(&cluster, 9093), json!([from]), "{listener}");
+        assert_eq!(json!(cluster.status)["listeners"][0]["admits"], admits, "{listener}");
+    }
+    let scraped = reconciled(with_status(&json!({"networkPolicy": {"metricsPeers": named}}), &Value::Null));
+    assert_eq!((peers(&scraped, 9644), &json!(scraped.status)["metricsAdmit"]), (json!([named]), &phrases));
+    let unprotected = reconciled(with_status(&json!({"networkPolicy": {"enabled": false}}), &Value::Null));
+    assert_eq!(unprotected.status.unwrap().listeners[0].admits, ["any source"]);
+}
+
+#[test]
+fn only_a_new_cluster_must_choose_the_authentication_of_an_outside_listener() {
+    let errors = |authentication: &Value, status: Value| {
+        let listener =
+            json!({"name": "out", "port": 9094, "type": "NodePort", "authentication": authentication});
+        let cluster = reconciled(with_status(&json!({"listeners": [listener]}), &status));
+        let plan = plan::next(&observed(&cluster));
+        assert_eq!(plan.external.services.is_empty(), !plan.invalid.is_empty());
+        Vec::from_iter(plan.invalid.into_iter().map(|error| error.field))
+    };
+    assert_eq!(errors(&json!({}), Value::Null), ["spec.listeners[out].authentication.type"]);
+    assert!(errors(&json!({"type": "none"}), Value::Null).is_empty());
+    assert!(errors(&json!({}), json!({"defaultImage": "ottla:0.5.0"})).is_empty());
 }

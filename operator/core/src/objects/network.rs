@@ -2,6 +2,7 @@
 
 use super::meta;
 use crate::cluster::{Cluster, Listener, ListenerType, ServiceTemplate, Strimzi};
+use crate::listeners::sources::{NAMESPACE_LABEL, Sources};
 use crate::names;
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::api::networking::v1::{
@@ -113,31 +114,18 @@ pub fn console_service(cluster: &Cluster) -> Service {
     }
 }
 
-/// Allows ingress only to the listeners, the console and the HTTP port. Unless clients share the inter-broker
-/// port, only the brokers and the operator can reach it.
+/// Allows ingress only to the listeners, the console and the HTTP port, each from its [`Sources`]. The brokers and
+/// the operator, which runs in `operator_namespace`, always reach the inter-broker port.
 #[must_use]
-pub fn network_policy(cluster: &Cluster) -> NetworkPolicy {
+pub fn network_policy(cluster: &Cluster, operator_namespace: &str) -> NetworkPolicy {
     let name = cluster.name_any();
-    let port = |number| NetworkPolicyPort {
-        port: Some(IntOrString::Int(number)),
-        protocol: Some("TCP".to_owned()),
-        end_port: None,
-    };
-    let rule = |from, ports: Vec<i32>| NetworkPolicyIngressRule {
-        from,
-        ports: Some(ports.into_iter().map(port).collect()),
-    };
-    let (open, restricted): (Vec<_>, Vec<_>) =
-        cluster.spec.client_listeners().iter().partition(|listener| listener.network_policy_peers.is_empty());
-    let open: Vec<i32> = open.iter().map(|listener| listener.port).chain([names::HTTP_PORT]).collect();
-    let inter_broker = (!open.contains(&names::KAFKA_PORT))
-        .then(|| rule(Some(brokers_and_operator(&name)), vec![names::KAFKA_PORT]));
-    let mut rules = vec![rule(None, open)];
-    rules.extend(inter_broker);
-    rules.extend(restricted.iter().map(|one| rule(Some(one.network_policy_peers.clone()), vec![one.port])));
+    let members = brokers_and_operator(&name, operator_namespace);
+    let listeners = cluster.spec.client_listeners().iter();
+    let mut rules = Vec::from_iter(listeners.map(|it| rule(it.port, Sources::of_listener(cluster, it))));
+    rules.push(rule(names::KAFKA_PORT, Sources::Peers(&members)));
+    rules.push(rule(names::HTTP_PORT, Sources::of_http_port(cluster)));
     if let Some(console) = &cluster.spec.console {
-        let peers = Some(console.network_policy_peers.clone()).filter(|peers| !peers.is_empty());
-        rules.push(rule(peers, vec![names::CONSOLE_PORT]));
+        rules.push(rule(names::CONSOLE_PORT, Sources::named(&console.network_policy_peers)));
     }
     NetworkPolicy {
         metadata: meta(cluster, names::stateful_set(&name)),
@@ -150,8 +138,28 @@ pub fn network_policy(cluster: &Cluster) -> NetworkPolicy {
     }
 }
 
-/// The operator may run in any namespace.
-fn brokers_and_operator(cluster: &str) -> Vec<NetworkPolicyPeer> {
+fn rule(port: i32, sources: Sources<'_>) -> NetworkPolicyIngressRule {
+    let all_pods =
+        NetworkPolicyPeer { pod_selector: Some(LabelSelector::default()), ..NetworkPolicyPeer::default() };
+    let from = match sources {
+        Sources::Any => None,
+        Sources::OwnNamespace => Some(vec![all_pods]),
+        Sources::Peers(peers) => Some(peers.to_vec()),
+    };
+    let port = NetworkPolicyPort {
+        port: Some(IntOrString::Int(port)),
+        protocol: Some("TCP".to_owned()),
+        end_port: None,
+    };
+    NetworkPolicyIngressRule { from, ports: Some(vec![port]) }
+}
+
+/// Anyone can give a pod the operator's labels, so the namespace must match too.
+fn brokers_and_operator(cluster: &str, operator_namespace: &str) -> Vec<NetworkPolicyPeer> {
+    let namespace = LabelSelector {
+        match_labels: Some([(NAMESPACE_LABEL.to_owned(), operator_namespace.to_owned())].into()),
+        match_expressions: None,
+    };
     let labels = [("app.kubernetes.io/part-of", "ottla"), ("app.kubernetes.io/component", "operator")];
     let operator = LabelSelector {
         match_labels: Some(labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into()),
@@ -161,7 +169,7 @@ fn brokers_and_operator(cluster: &str) -> Vec<NetworkPolicyPeer> {
         NetworkPolicyPeer { pod_selector: Some(selector(cluster)), ..NetworkPolicyPeer::default() },
         NetworkPolicyPeer {
             pod_selector: Some(operator),
-            namespace_selector: Some(LabelSelector::default()),
+            namespace_selector: Some(namespace),
             ip_block: None,
         },
     ]

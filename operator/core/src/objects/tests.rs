@@ -115,7 +115,7 @@ fn the_cluster_owns_all_its_objects() {
         headless.metadata,
         bootstrap.metadata,
         disruption_budgets(&cluster).remove(0).metadata,
-        network_policy(&cluster).metadata,
+        network_policy(&cluster, "ops").metadata,
         service_account(&cluster).metadata,
         config_map(&cluster, &ClusterConfig::default()).metadata,
         stateful_set(&cluster, &shape()).metadata,

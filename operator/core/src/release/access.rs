@@ -18,7 +18,8 @@ pub(super) fn widened(kind: &str, current: &Value, target: &Value) -> Vec<&'stat
             ("authorization", weakens_acls(&current["authorization"], &target["authorization"])),
             (
                 "networkPolicy",
-                changes("/networkPolicy/enabled") && target["networkPolicy"]["enabled"] == false,
+                changes("/networkPolicy/enabled") && target["networkPolicy"]["enabled"] == false
+                    || opens_metrics(&current["networkPolicy"], &target["networkPolicy"]),
             ),
             ("teams", !is_subset(items(&target["teams"]), items(&current["teams"]))),
             ("tls", changes("/tls/clientsCa/secretName") || changes("/tls/clusterCa/secretName")),
@@ -66,14 +67,42 @@ fn keeps_sources(new: &Value, old: &Value, field: &str) -> bool {
     old.is_empty() || !new.is_empty() && is_subset(new, old)
 }
 
+fn opens_metrics(current: &Value, target: &Value) -> bool {
+    const FIELD: &str = "metricsPeers";
+    if current[FIELD].is_null() {
+        !is_own_namespace(&target[FIELD])
+    } else {
+        !keeps_sources(target, current, FIELD)
+    }
+}
+
+/// True if `peers` admit no more than the default of a port without a login, which may be the Cluster's namespace.
+fn is_own_namespace(peers: &Value) -> bool {
+    let is_local = |peer: &Value| peer["namespaceSelector"].is_null() && peer["ipBlock"].is_null();
+    peers.is_null() || !items(peers).is_empty() && items(peers).iter().all(is_local)
+}
+
+fn has_login(listener: &Value) -> bool {
+    !matches!(text(&listener["authentication"]["type"]), "" | "none")
+}
+
+/// True if the spec leaves it to the operator who reaches a listener without a login.
+fn has_default_sources(listener: &Value) -> bool {
+    !has_login(listener)
+        && listener["networkPolicyPeers"].is_null()
+        && items(&listener["loadBalancerSourceRanges"]).is_empty()
+}
+
 fn admits_no_more(new: &Value, old: &Value) -> bool {
     let keeps_exposure = ["type", "className", "parentRefs"].iter().all(|field| new[field] == old[field])
         && keeps_sources(new, old, "loadBalancerSourceRanges");
+    let peers = &new["networkPolicyPeers"];
+    let stays_local = if peers.is_null() { has_default_sources(new) } else { is_own_namespace(peers) };
     (new["type"] == "Internal" || keeps_exposure)
         && keeps_sources(new, old, "networkPolicyPeers")
         && (new["tls"] == true || old["tls"] == false)
-        && (new["authentication"] == old["authentication"]
-            || matches!(text(&old["authentication"]["type"]), "" | "none"))
+        && (new["authentication"] == old["authentication"] || !has_login(old))
+        && (!has_default_sources(old) || has_login(new) || stays_local)
 }
 
 fn weakens_acls(current: &Value, target: &Value) -> bool {

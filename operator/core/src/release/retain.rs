@@ -15,7 +15,7 @@ const FIELDS: [&[&str]; 9] = [
     &["groupId"],
     &["secretName"],
 ];
-/// A listener without these fields admits every client.
+/// A listener without these fields may admit every client.
 pub(super) const LISTENER_FIELDS: [&str; 2] = ["networkPolicyPeers", "loadBalancerSourceRanges"];
 /// The chart sets this annotation on its administrator unless the values list the ACLs.
 const DEFAULT_ACLS: &str = "ottla.dev/default-acls";
@@ -45,6 +45,10 @@ pub fn retain_omitted(resource: &mut Value, existing: &Value) {
     }
     if let Some(console) = spec.get_mut("console").filter(|console| console.is_object()) {
         restrictions(console, &existing["console"]);
+    }
+    let metrics_peers = &existing["networkPolicy"]["metricsPeers"];
+    if spec["networkPolicy"]["metricsPeers"].is_null() && !metrics_peers.is_null() {
+        spec["networkPolicy"]["metricsPeers"] = metrics_peers.clone();
     }
     // Without the field, every team would lose its access.
     if spec["teams"].is_null() && !existing["teams"].is_null() {

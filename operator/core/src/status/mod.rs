@@ -12,6 +12,7 @@ use crate::certificates::{self, CaKind};
 use crate::cluster::{
     BrokerPodStatus, ClusterStatus, PartitionCounts, PoolId, StepStatus, TlsMode, TlsStatus,
 };
+use crate::listeners::sources::{self, Sources};
 use crate::observed::{BrokersView, Observed, PodView};
 use crate::plan::{Operation, Plan, WaitReason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -153,10 +154,11 @@ impl RefusalReason {
 pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now: Timestamp) -> ClusterStatus {
     let cluster = observed.cluster;
     let before = cluster.status.clone().unwrap_or_default();
-    let listeners = if plan.invalid.is_empty() {
-        plan.listeners.clients.iter().map(|client| client.status(observed)).collect()
+    let (listeners, metrics_admit) = if plan.invalid.is_empty() {
+        let listeners = plan.listeners.clients.iter().map(|client| client.status(observed));
+        (listeners.collect(), Sources::of_http_port(cluster).describe(cluster))
     } else {
-        before.listeners
+        (before.listeners, before.metrics_admit)
     };
     let view = observed.brokers.as_ref().ok();
     let accepted = plan.shapes.values().next().filter(|_| !plan.holds_image);
@@ -175,6 +177,7 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
         cluster_id: view.map(|view| view.cluster_id.clone()).or(before.cluster_id),
         bootstrap: listeners.first().and_then(|listener| listener.bootstrap.clone()),
         listeners,
+        metrics_admit,
         tls: tls(observed, plan),
         controller: view.map(|view| view.controller).filter(|id| *id >= 0),
         voters: view.map_or(before.voters, voters),
@@ -200,6 +203,7 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
     limits::update(&mut status, observed);
     tiered_storage::update_problem(&mut status, observed);
     pools::update_growth(&mut status, plan);
+    sources::record_default(&mut status, cluster);
     crate::conditions::stamp(&mut status.conditions, now);
     status
 }

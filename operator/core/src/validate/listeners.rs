@@ -1,8 +1,9 @@
 //! Listeners must be reachable as specified, and no field may be accepted that has no effect.
 
 use super::FieldError;
-use crate::cluster::{AuthenticationType, ClusterSpec, Listener, ListenerCheck, ListenerType};
+use crate::cluster::{AuthenticationType, Cluster, ClusterSpec, Listener, ListenerCheck, ListenerType};
 use crate::listeners::ROUTED_PORT;
+use crate::listeners::sources::is_closed_by_default;
 use crate::names;
 use ottla_types::security::SecurityProtocol;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,6 +30,23 @@ pub(super) fn check(spec: &ClusterSpec) -> Vec<FieldError> {
     errors
 }
 
+/// A forgotten field must not publish the records.
+pub(super) fn check_choices(cluster: &Cluster) -> Vec<FieldError> {
+    if !is_closed_by_default(cluster) {
+        return Vec::new();
+    }
+    let outside = cluster.spec.client_listeners().iter().filter(|it| it.kind != ListenerType::Internal);
+    let error = |listener: &Listener| {
+        FieldError {
+        field: format!("spec.listeners[{}].authentication.type", listener.name),
+        reason: "a listener that is reached from outside needs a choice: scram, tls, plain or oauth, or else none \
+                 with the admitted sources in networkPolicyPeers"
+            .to_owned(),
+    }
+    };
+    outside.filter(|listener| listener.authentication.chosen.is_none()).map(error).collect()
+}
+
 fn reserved_port(listener: &Listener) -> Option<String> {
     let can_share = listener.kind == ListenerType::Internal
         && listener.security_protocol() == SecurityProtocol::Plaintext
@@ -51,7 +69,7 @@ fn reserved_port(listener: &Listener) -> Option<String> {
 fn authentication(listener: &Listener) -> Option<String> {
     let authentication = &listener.authentication;
     let is_exposed = !listener.tls && listener.kind != ListenerType::Internal;
-    let reason = match authentication.kind {
+    let reason = match authentication.kind() {
         AuthenticationType::Tls if !listener.tls => "authentication type tls requires tls: true",
         AuthenticationType::OAuth if authentication.oauth.is_none() => {
             "authentication type oauth requires authentication.oauth"
@@ -87,17 +105,17 @@ fn unused_field(listener: &Listener) -> Option<String> {
         (
             "authentication.caSecretName",
             authentication.ca_secret_name.is_some(),
-            authentication.kind == AuthenticationType::Tls,
+            authentication.kind() == AuthenticationType::Tls,
         ),
         (
             "authentication.crlSecretName",
             authentication.crl_secret_name.is_some(),
-            authentication.kind == AuthenticationType::Tls,
+            authentication.kind() == AuthenticationType::Tls,
         ),
         (
             "authentication.oauth",
             authentication.oauth.is_some(),
-            authentication.kind == AuthenticationType::OAuth,
+            authentication.kind() == AuthenticationType::OAuth,
         ),
         ("skipChecks: CertificateNames", skips(ListenerCheck::CertificateNames), *tls && !is_managed),
         ("skipChecks: RouteStatus", skips(ListenerCheck::RouteStatus), kind.is_routed()),

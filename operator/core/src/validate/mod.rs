@@ -49,6 +49,7 @@ pub fn cluster(cluster: &Cluster) -> Vec<FieldError> {
         }
     }));
     invalid.extend(listeners::check(spec));
+    invalid.extend(listeners::check_choices(cluster));
     invalid.extend(console::check(spec));
     invalid.extend(schema_registry::check(spec));
     invalid.extend(tiered_storage::check(spec));

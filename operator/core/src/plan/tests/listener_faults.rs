@@ -110,6 +110,7 @@ fn expose(model: &mut Model, kind: ListenerType, targets: &[&str], route: &Route
 fn the_cluster_is_ready_once_its_routes_are_and_fills_no_broker_without_one() {
     let listener = json!({
         "name": "out", "port": 9094, "type": "TLSRoute", "parentRefs": [{"name": "edge"}],
+        "authentication": {"type": "none"},
         "advertisedHost": "b{id}.example", "bootstrap": {"host": "kafka.example"},
     });
     let mut model = Model::new(spec(json!({"listeners": [listener]})));
@@ -132,7 +133,7 @@ fn the_cluster_is_ready_once_its_routes_are_and_fills_no_broker_without_one() {
 
 #[test]
 fn load_balancers_with_one_address_are_reported() {
-    let listener = json!({"name": "out", "port": 9094, "type": "LoadBalancer", "tls": false});
+    let listener = json!({"name": "out", "port": 9094, "type": "LoadBalancer", "tls": false, "authentication": {"type": "none"}});
     let mut model = Model::new(spec(json!({"listeners": [listener]})));
     expose(&mut model, ListenerType::LoadBalancer, &["bootstrap", "0", "1", "2"], &RouteState::Pending);
     assert_condition(&model, "Ready", &["False/SharedAddress", "lb.example:9094"]);

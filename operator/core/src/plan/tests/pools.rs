@@ -204,7 +204,7 @@ fn dedicated_controllers_get_no_client_and_need_their_feature_level() {
     assert!(next(&model.observe()).invalid[0].reason.contains("require ottla.metadata.version 6"));
     model.status().features = None;
     model.cluster.spec.listeners =
-        spec(json!({"listeners": [{"name": "out", "port": 9094, "type": "NodePort"}]})).listeners;
+        spec(json!({"listeners": [{"name": "out", "port": 9094, "type": "NodePort", "authentication": {"type": "none"}}]})).listeners;
     let plan = next(&model.observe());
     assert_eq!((plan.external.services.len(), plan.nominal_brokers), (4, 3));
     let set = json!(objects::stateful_set(&model.cluster, &plan.shapes[&PoolId::of(100)]));
