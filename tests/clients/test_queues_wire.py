@@ -206,6 +206,10 @@ def test_delivery_headers_are_checked_and_applied(wire, topic, join):
     alter_config(wire, 2, topic, {"ottla.delivery.max.delay.ms": "60000", "ottla.delivery.ttl.enable": "true"})
     for header in (b"ottla-deliver-after", b"60001"), (b"ottla-deliver-at", b"soon"), (b"ottla-ttl", None):
         assert produce(wire, topic, batch([(None, b"v", [header])]))["ErrorCode"] == ERRORS["INVALID_RECORD"]
+    soon = int(time.time()) + 30
+    for value in soon, soon * 10**6, soon * 10**9, f"{soon}000.5", 30_000, 20270105, -1:
+        refused = produce(wire, topic, batch([(None, b"v", [(b"ottla-deliver-at", str(value).encode())])]))
+        assert refused["ErrorCode"] == ERRORS["INVALID_RECORD"] and "milliseconds" in refused["ErrorMessage"]
     old = batch([(None, b"v", [(b"ottla-deliver-at", b"%d" % (time.time() * 1000 + 50_000))])], timestamps=[1])
     assert "retention.ms" in produce(wire, topic, old)["ErrorMessage"]
     headers = [(b"ottla-ttl", b"1"), (b"ottla-deliver-after", b"60000"), (b"ottla-deliver-after", b"2000")]

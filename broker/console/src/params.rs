@@ -102,9 +102,12 @@ impl Params {
     /// A time in UTC, or a duration before now.
     pub fn time_ms(&self, name: &str) -> Result<i64> {
         let text = self.text(name).trim();
-        let ago = |_| time::parse_duration(text).map(|ms| time::now_ms() - ms);
-        time::parse(text).or_else(ago).map(|time_ms| time_ms.max(0)).map_err(|_| {
-            Error::invalid("Enter a time in UTC such as 2026-11-22 20:15, or an age such as 30m.")
+        let ago =
+            |reason| time::parse_duration(text).map(|ms| (time::now_ms() - ms).max(0)).map_err(|_| reason);
+        time::parse_position(text).or_else(ago).map_err(|reason| {
+            let advice = "Enter a time in UTC such as 2026-11-22 20:15, or an age such as 30m or 7d.";
+            let is_date = time::parse_ns(text).is_ok();
+            Error::invalid(if is_date { format!("The time {reason}. {advice}") } else { advice.to_owned() })
         })
     }
 

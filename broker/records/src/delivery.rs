@@ -4,7 +4,7 @@
 
 use crate::validate::{ProduceError, RecordError};
 use crate::{BatchHeader, RecordBatch, RecordRef};
-use ottla_types::TimestampMs;
+use ottla_types::{TimestampMs, unix_time};
 
 /// The time of the first delivery, since the Unix epoch.
 pub const DELIVER_AT: &str = "ottla-deliver-at";
@@ -28,13 +28,17 @@ pub struct DeliveryRules {
 /// Returns the valid value of a header, or else a message for the producer. A negative value, as results from
 /// "due minus now", counts as 0.
 pub fn milliseconds(record: &RecordRef<'_>, name: &str) -> Result<Option<i64>, String> {
+    Ok(number(record, name)?.map(|number| number.max(0)))
+}
+
+fn number(record: &RecordRef<'_>, name: &str) -> Result<Option<i64>, String> {
     let Some((_, value)) = record.headers().filter(|(key, _)| *key == name.as_bytes()).last() else {
         return Ok(None);
     };
     let number = value.and_then(|value| str::from_utf8(value).ok()?.parse::<i64>().ok());
     number
-        .map(|number| Some(number.max(0)))
-        .ok_or_else(|| format!("The header {name} must be a number of milliseconds in decimal text."))
+        .map(Some)
+        .ok_or_else(|| format!("The header {name} must be a whole number of milliseconds in decimal text."))
 }
 
 /// The later of the times that the two headers request.
@@ -72,6 +76,11 @@ impl DeliveryRules {
         }
         if self.max_delay_ms == 0 {
             return Ok(());
+        }
+        // A time in another unit would be long past, and its job would run at once.
+        if let Some(at) = number(record, DELIVER_AT)? {
+            unix_time::require_milliseconds(at)
+                .map_err(|reason| format!("The header {DELIVER_AT} {reason}."))?;
         }
         let (max, timestamp) =
             (self.max_delay_ms, Some(record.timestamp(header)).filter(|it| *it >= 0).unwrap_or(now));

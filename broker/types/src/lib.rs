@@ -23,6 +23,7 @@ pub mod share;
 pub mod tier;
 pub mod tolerance;
 mod transaction;
+pub mod unix_time;
 
 pub use error_code::ErrorCode;
 pub use ids::{

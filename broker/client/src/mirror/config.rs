@@ -3,8 +3,8 @@
 use super::{Filter, Patterns, Properties};
 use crate::{ClientOptions, ClientTls, Login, Mechanism, TlsSettings};
 use ottla_security::sasl::jaas::JaasConfig;
-use ottla_types::TimestampMs;
 use ottla_types::security::SecurityProtocol;
+use ottla_types::{TimestampMs, unix_time};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -54,7 +54,15 @@ struct Reader<'a> {
     used: RefCell<BTreeSet<String>>,
 }
 
+const START: &str = "ottla.mirror.start";
+
 impl MirrorConfig {
+    /// Refuses new settings that [`Self::parse`] would misread. Stored ones keep their meaning.
+    pub fn check_new(properties: &Properties) -> Result<(), String> {
+        let start = properties.0.get(START).and_then(|text| text.trim().parse().ok());
+        start.map_or(Ok(()), unix_time::require_milliseconds).map_err(|reason| format!("{START} {reason}"))
+    }
+
     /// The error is a message for the user, and contains no secret.
     pub fn parse(properties: &Properties) -> Result<Self, String> {
         for (key, value) in &properties.0 {
@@ -142,7 +150,7 @@ impl Reader<'_> {
     }
 
     fn start(&self) -> Result<StartPosition, String> {
-        match self.get("ottla.mirror.start").unwrap_or("earliest") {
+        match self.get(START).unwrap_or("earliest") {
             text if text.eq_ignore_ascii_case("earliest") => Ok(StartPosition::Earliest),
             text if text.eq_ignore_ascii_case("latest") => Ok(StartPosition::Latest),
             text => {

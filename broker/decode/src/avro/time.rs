@@ -53,6 +53,8 @@ impl Clock {
             (Self::Utc, Ok(time)) => return Some(time.as_nanosecond()),
             // The other types would drop the zone.
             (_, Ok(_)) => return None,
+            // They would also drop the name of a zone, as in `20:15[Europe/Berlin]`.
+            (_, Err(_)) if text.contains('[') => return None,
             // The last day of the year 9999, which often stands for "never", is beyond the range of a `Timestamp`.
             (Self::Utc, Err(_)) => text.strip_suffix('Z').unwrap_or(text).parse().ok()?,
             (Self::TimeOfDay, Err(_)) => EPOCH.date().to_datetime(text.parse::<Time>().ok()?),

@@ -2,7 +2,7 @@
 
 use super::Mirrors;
 use super::link::Link;
-use ottla_client::mirror::{Altered, MirrorAction, Patterns, Properties};
+use ottla_client::mirror::{Altered, MirrorAction, MirrorConfig, Patterns, Properties};
 use ottla_core::controller::{ApiError, MirrorCommand, Transition};
 use ottla_core::metadata::Image;
 use ottla_core::metadata::record::Mirror;
@@ -117,6 +117,7 @@ impl Mirrors {
     }
 
     async fn store(&self, name: &str, config: Properties, is_update: bool) -> Result<Altered, ApiError> {
+        MirrorConfig::check_new(&config).map_err(|reason| ApiError::new(ErrorCode::InvalidConfig, reason))?;
         let link = Link::new(
             self.broker.clone(),
             &Mirror { config: config.0.clone(), ..Mirror::default() },

@@ -9,7 +9,7 @@ use crate::progress;
 use anyhow::{Context, ensure};
 use clap::Args;
 use ottla_client::mirror::check::{self, Level, Report};
-use ottla_client::mirror::{Patterns, Source};
+use ottla_client::mirror::{MirrorConfig, Patterns, Source};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 
@@ -33,7 +33,9 @@ pub(super) async fn run(args: CheckArgs) -> anyhow::Result<()> {
     let Some(file) = &args.mirror_config else {
         return args.dry_run.run(&args.connect, Patterns::split(&args.topics), &args.output).await;
     };
-    let config = config::parse(&config::load(file)?)?;
+    let properties = config::load(file)?;
+    MirrorConfig::check_new(&properties).map_err(anyhow::Error::msg)?;
+    let config = config::parse(&properties)?;
     let patterns = Patterns::new(&Patterns::split(&args.topics)).map_err(anyhow::Error::msg)?;
     let admin = args.connect.admin_with_quorum().await?;
     let source = Source::connect(&config).await.context("the source")?;

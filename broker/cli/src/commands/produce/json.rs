@@ -1,5 +1,6 @@
 //! Parses a line of `--format json`. Every field is used or refused, and only an explicit null is a tombstone.
 
+use crate::time;
 use anyhow::{Context, anyhow, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -47,10 +48,21 @@ pub(super) fn record(line: &str, mut record: OutgoingRecord) -> anyhow::Result<O
         record.partition.get_or_insert(partition.context("partition must be a whole number")?);
     }
     if let Some(timestamp) = fields.get("timestamp") {
-        let timestamp = timestamp.value.as_i64().context("timestamp must be milliseconds since 1970")?;
-        record.timestamp.get_or_insert(timestamp);
+        let is_copy = fields.get("offset").is_some();
+        if record.timestamp.is_none() {
+            record.timestamp = Some(timestamp_ms(timestamp, is_copy)?);
+        }
     }
     Ok(record)
+}
+
+/// A line with an offset is from `ottla consume`, and keeps the timestamp that was stored, whatever it is.
+fn timestamp_ms(field: &Json<'_>, is_copy: bool) -> anyhow::Result<i64> {
+    match field.value.as_i64() {
+        Some(stored_ms) if is_copy => Ok(stored_ms),
+        _ => time::parse(field.value.as_str().unwrap_or(field.text))
+            .map_err(|reason| anyhow!("timestamp {reason}")),
+    }
 }
 
 fn header(item: &RawValue) -> anyhow::Result<(String, Option<Bytes>)> {
@@ -133,6 +145,16 @@ mod tests {
         assert_eq!(record.headers, [("h".to_owned(), None)]);
         assert_eq!(record.partition, Some(2));
         assert_eq!(parse(r#"{"value":null}"#).unwrap().value, None);
+    }
+
+    #[test]
+    fn a_timestamp_is_read_like_the_option_unless_the_line_is_a_copy() {
+        let timestamp = |rest: &str| parse(&format!(r#"{{"value":1,"timestamp":{rest}}}"#)).ok()?.timestamp;
+        for text in ["1795378500", "1795378500.0", "1795378500000", r#""2026-11-22T20:15:00Z""#] {
+            assert_eq!(timestamp(text), Some(1_795_378_500_000), "{text}");
+        }
+        assert_eq!(["20270105", "20270105120000", "true"].map(timestamp), [None; 3]);
+        assert_eq!(timestamp(r#"1795378500,"offset":0"#), Some(1_795_378_500));
     }
 
     #[test]

@@ -10,7 +10,7 @@
 
 use super::decimal::Decimal;
 use super::pasted::{split_at_mark, split_json};
-use super::term::{Field, Relation, Term, date_ms};
+use super::term::{Field, Relation, Term, is_date};
 use super::{Expression, Filter, hints};
 use ottla_decode::json::unescaped;
 use std::cmp::Ordering;
@@ -253,13 +253,13 @@ impl Parser<'_> {
         loop {
             let (next, after) = Self { rest: self.rest.trim_start(), ..self.clone() }.split_word();
             let longer = format!("{word} {next}");
-            if !(next.contains(':') || next == "UTC") || date_ms(&longer).is_none() {
+            if !(next.contains(':') || next == "UTC") || !is_date(&longer) {
                 break;
             }
             word = longer;
             self.rest = after;
         }
-        let is_understood = Decimal::parse(word.as_bytes()).is_some() || date_ms(&word).is_some();
+        let is_understood = Decimal::parse(word.as_bytes()).is_some() || is_date(&word);
         if is_understood || word.starts_with(char::is_alphabetic) {
             return Ok(word);
         }

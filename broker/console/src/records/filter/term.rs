@@ -102,8 +102,8 @@ fn is_word(text: &str) -> bool {
 }
 
 /// Takes no number for a time.
-pub fn date_ms(text: &str) -> Option<i64> {
-    time::parse(text).ok().filter(|_| text.contains('-'))
+pub fn is_date(text: &str) -> bool {
+    text.contains('-') && time::parse_ns(text).is_ok()
 }
 
 impl Term {
@@ -263,7 +263,7 @@ impl Term {
 
     fn compare_as_time(&self, text: &[u8]) -> Option<Ordering> {
         let limit_ns = self.time_ns.filter(|_| text.len() <= MAX_TIME_BYTES)?;
-        Some(time::parse_ns(str::from_utf8(text).ok()?).ok()?.cmp(&limit_ns))
+        Some(time::of_field_ns(str::from_utf8(text).ok()?)?.cmp(&limit_ns))
     }
 
     fn test_text(&self, text: &[u8]) -> bool {
