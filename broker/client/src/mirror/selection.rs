@@ -2,9 +2,10 @@
 
 use super::MirrorConfig;
 use ottla_types::acl::{Acl, Operation, Permission, Resource, ResourceType, WILDCARD_PRINCIPAL};
+use ottla_types::mirror::pattern;
 use regex::{Regex, RegexSet};
 
-/// Regular expressions, of which one must match a whole name.
+/// Names and regular expressions, of which one must match a whole name.
 #[derive(Debug, Clone, Default)]
 pub struct Patterns(RegexSet);
 
@@ -14,7 +15,7 @@ impl Patterns {
         if let Some(invalid) = patterns.iter().find(|pattern| Regex::new(pattern).is_err()) {
             return Err(format!("{invalid:?} is not a regular expression; `.*` matches any text"));
         }
-        let anchored = patterns.iter().map(|pattern| format!("^(?s:{pattern})$"));
+        let anchored = patterns.iter().map(|text| pattern::anchored(text));
         RegexSet::new(anchored).map(Self).map_err(|error| error.to_string())
     }
 
@@ -98,5 +99,22 @@ impl MirrorConfig {
         } else {
             (*acl == fence_acl(&acl.resource_name)).then_some("it fences a topic of the source")
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_selects_only_itself_and_an_expression_all_that_it_matches() {
+        let selected = |list: &str| {
+            let patterns = Patterns::new(&Patterns::split(list)).unwrap();
+            ["orders.eu", "orders-eu", "orders.eu2"].map(|name| patterns.matches(name))
+        };
+        assert_eq!(selected("other,orders.eu"), [true, false, false]);
+        assert_eq!(selected(r"orders\.eu"), [true, false, false]);
+        assert_eq!(selected("orders[.-]eu"), [true, true, false]);
+        assert_eq!(selected("orders.*"), [true; 3]);
     }
 }

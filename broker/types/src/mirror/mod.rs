@@ -2,6 +2,7 @@
 
 mod failure;
 mod handover;
+pub mod pattern;
 mod request;
 pub mod settings;
 mod status;

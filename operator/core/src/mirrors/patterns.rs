@@ -1,12 +1,13 @@
 //! Evaluates the regular expressions of a Mirror, and writes them as settings.
 
 use crate::mirror::Selection;
+use ottla_types::mirror::pattern::anchored;
 use regex::Regex;
 
 /// The expression that matches whole names, or `None` if the pattern is invalid.
 pub(super) fn compile(pattern: &str) -> Option<Regex> {
     // Unbalanced parentheses could escape the anchors.
-    Regex::new(pattern).and_then(|_| Regex::new(&format!("^(?s:{pattern})$"))).ok()
+    Regex::new(pattern).and_then(|_| Regex::new(&anchored(pattern))).ok()
 }
 
 /// A compiled [`Selection`]. An invalid pattern errs towards selecting a name.

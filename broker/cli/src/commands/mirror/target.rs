@@ -60,7 +60,7 @@ impl Target {
 
 #[derive(Debug, Args)]
 pub(super) struct Selection {
-    /// Comma-separated regular expressions, each of which must match a whole name. The default is all topics.
+    /// Comma-separated names, or regular expressions that match a whole name. The default is all topics.
     #[arg(long, value_name = "PATTERNS", value_parser = pattern_list)]
     topics: Vec<String>,
     #[command(flatten)]
@@ -69,7 +69,7 @@ pub(super) struct Selection {
 
 /// Changes `--topics` for a command that cannot be undone.
 pub(super) fn required(topics: Arg) -> Arg {
-    topics.required(true).help("Comma-separated regular expressions, each of which must match a whole name")
+    topics.required(true).help("Comma-separated names, or regular expressions that match a whole name")
 }
 
 pub(super) fn pattern_list(text: &str) -> Result<String, String> {
